@@ -10,8 +10,8 @@ where
     F: FnOnce() -> T + Send + 'static,
 {
     #[cfg(test)]
-    if crate::simulation::is_on() {
-        return crate::simulation::run_later(work);
+    if crate::world::is_on() {
+        return crate::world::run_later(work);
     }
     tokio::task::spawn_blocking(work)
 }

@@ -30,12 +30,16 @@ mod planted;
 mod replica;
 mod replication;
 #[cfg(test)]
+mod seeded_runtime;
+#[cfg(test)]
 mod simulation;
 mod status;
 #[cfg(test)]
 mod testing;
 mod timing;
 mod trust;
+#[cfg(test)]
+mod world;
 
 pub use hydrascale_machine::{
     ApplyContext, Effects, FEATURE_LEVELS, LevelError, Levels, MachineError, ReplicaId, Row,

@@ -5,7 +5,7 @@ use hydrascale_machine::{Bug, PLANTED_BUG, chosen_bug};
 /// Returns true if `bug` is enabled in this process or in this simulation.
 pub(crate) fn is_planted(bug: Bug) -> bool {
     #[cfg(test)]
-    if crate::simulation::planted() == Some(bug) {
+    if crate::world::planted() == Some(bug) {
         return true;
     }
     hydrascale_machine::is_planted(bug)

@@ -129,10 +129,11 @@ impl Replica {
     pub(crate) async fn start_simulated(
         config: ReplicaConfig,
         disk: Arc<dyn crate::log::engine::Engine>,
-        host: crate::simulation::Host,
+        transport: Arc<dyn crate::replication::network::Transport>,
+        serve: impl FnOnce(connection::Connections),
         machine: Arc<dyn StateMachine>,
     ) -> Result<Self, StartError> {
-        let inner = start::start_simulated(config, disk, host, machine).await?;
+        let inner = start::start_simulated(config, disk, transport, serve, machine).await?;
         Ok(Self {
             inner: Arc::new(inner),
         })

@@ -19,7 +19,7 @@ openraft::declare_raft_types!(
 use openraft::TokioRuntime as Runtime;
 
 #[cfg(test)]
-use crate::simulation::Runtime;
+use crate::seeded_runtime::Runtime;
 
 /// Proposal in the form that openraft stores and replicates.
 #[derive(Clone, Debug, PartialEq)]

@@ -151,7 +151,7 @@ impl Peer for PeerService {
         let answer = answer.map_err(|error| Status::unavailable(error.to_string()))?;
         #[cfg(test)]
         if answer.vote_granted {
-            crate::simulation::promised(self.core.id(), answer.vote);
+            crate::world::promised(self.core.id(), answer.vote);
         }
         Ok(Response::new(vote_reply_to_proto(&answer)))
     }

@@ -65,15 +65,15 @@ pub(super) async fn start(
 pub(super) async fn start_simulated(
     config: ReplicaConfig,
     disk: Arc<dyn crate::log::engine::Engine>,
-    host: crate::simulation::Host,
+    transport: Arc<dyn Transport>,
+    serve: impl FnOnce(Connections),
     machine: Arc<dyn StateMachine>,
 ) -> Result<Inner, StartError> {
-    let transport = Arc::new(host.clone());
-    let open = move |_: &PeerName, _: &Tls, _: &AddressBook| transport as Arc<dyn Transport>;
+    let open = move |_: &PeerName, _: &Tls, _: &AddressBook| transport;
     let open_store =
         move |settings: &StorageConfig, machine| Storage::open_on(disk, settings, machine);
     let prepared = prepare(config, machine, open, open_store).await?;
-    host.serve(connections(&prepared));
+    serve(connections(&prepared));
     run(prepared).await
 }
 

@@ -12,8 +12,8 @@ use tokio::time::{Duration, sleep};
 use super::cluster::Cluster;
 use super::machine::{Ledger, Line};
 use super::replica::Running;
-use super::{choose, millis, note, passed, random, violation};
 use crate::ProposeError;
+use crate::world::{choose, millis, note, passed, random, violation};
 
 /// An operation and its result.
 struct Operation {

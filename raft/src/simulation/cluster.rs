@@ -16,8 +16,8 @@ use super::machine::Ledger;
 use super::network::{Hub, PORT, host_name};
 use super::replica::{CLUSTER, Running, SimulatedReplica, member};
 use super::secrets::Secrets;
-use super::{chance, millis, note, random, violation};
 use crate::Fatal;
+use crate::world::{chance, millis, note, random, violation};
 
 /// Replicas of one simulation.
 pub(super) struct Cluster {

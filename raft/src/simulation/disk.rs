@@ -7,13 +7,13 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use bytes::Bytes;
 
-use super::{chance, random, violation, voted};
 use crate::log::engine::sim::SimEngine;
 use crate::log::engine::synced::SyncedMark;
 use crate::log::engine::{
     Engine, EngineError, KeyRange, KeyValue, Read, Rows, Table, Write, WriteBatch,
 };
 use crate::log::meta;
+use crate::world::{chance, random, violation, voted};
 
 /// Disk as used by one start of a replica.
 pub(super) struct Disk {

@@ -10,8 +10,8 @@ use tokio::time::sleep;
 use super::cluster::{Cluster, Keep};
 use super::replica::Running;
 use super::secrets::rotate;
-use super::{DISK, chance, choose, millis, note, random, with};
 use crate::ReplicaId;
+use crate::world::{DISK, chance, choose, millis, note, random, with};
 
 /// Number of injected faults by kind; crashes are counted per replica.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

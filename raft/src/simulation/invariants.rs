@@ -8,7 +8,7 @@ use tokio::time::{Duration, sleep};
 
 use super::cluster::{Cluster, Keep};
 use super::replica::Running;
-use super::violation;
+use crate::world::violation;
 
 /// Checks until the task is aborted.
 pub(super) async fn watch(cluster: Arc<Cluster>, seen: Arc<parking_lot::Mutex<Seen>>) {

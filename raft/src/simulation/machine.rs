@@ -7,7 +7,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use parking_lot::Mutex;
 
-use super::violation;
+use crate::world::{mix, violation};
 use crate::{ApplyContext, Effects, MachineError, Row, RowWrite, StateMachine};
 
 /// A list, represented by its length and a digest of all its elements.
@@ -188,11 +188,4 @@ fn digest(lines: &Lines) -> u64 {
         mix(mix(sum, key), mix(line.length, line.digest))
     };
     lines.iter().fold(0, add)
-}
-
-/// Combines two numbers into a hash.
-pub(super) fn mix(one: u64, two: u64) -> u64 {
-    let mixed = (one ^ two.rotate_left(32)).wrapping_add(0x9e37_79b9_7f4a_7c15);
-    let mixed = (mixed ^ (mixed >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-    (mixed ^ (mixed >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb)
 }

@@ -22,15 +22,15 @@ use turmoil::net::{TcpListener, TcpStream};
 use turmoil::{Sim, hold, partition, release, repair};
 
 use super::wire::Wire;
-use super::{chance, note};
 use crate::replica::connection::Connections;
 use crate::replication::network::{Lane, PeerChannel, PeerInfo, Transport, channel};
 use crate::timing::{MULTIPLIERS, Timing};
 use crate::trust::tls::PeerName;
+use crate::world::{chance, note};
 
 /// All links between replicas.
 #[derive(Clone, Default)]
-pub(crate) struct Hub(Arc<Mutex<State>>);
+pub(super) struct Hub(Arc<Mutex<State>>);
 
 #[derive(Default)]
 struct State {
@@ -207,14 +207,14 @@ impl State {
 
 /// Network interface of one start of a replica.
 #[derive(Clone)]
-pub(crate) struct Host {
+pub(super) struct Host {
     pub(super) hub: Hub,
     pub(super) name: PeerName,
 }
 
 impl Host {
     /// Listens for connections from now on.
-    pub(crate) fn serve(&self, connections: Connections) {
+    pub(super) fn serve(&self, connections: Connections) {
         let host = self.clone();
         let accepting = host.accept(connections.clone());
         connections.accept_with(accepting);

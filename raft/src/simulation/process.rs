@@ -12,10 +12,10 @@ use super::disk::Disk;
 use super::machine::Lists;
 use super::network::{Host, host_name};
 use super::replica::{CLUSTER, Running, SimulatedReplica, Work, member};
-use super::{chance, check_promise, note, passed, violation};
 use crate::log::meta;
 use crate::log::type_config::Member;
 use crate::trust::tls::PeerName;
+use crate::world::{chance, check_promise, note, passed, violation};
 use crate::{Clock, DiskFailure, Replica, ReplicaConfig};
 
 /// Adds a host for each replica of `cluster` to the simulation.
@@ -52,7 +52,10 @@ impl Cluster {
         let shown: Arc<Lists> = Arc::clone(&machine);
         let engine: Arc<Disk> = Arc::clone(&disk);
         note(&[1, id]);
-        let replica = match Replica::start_simulated(config, engine, host, shown).await {
+        let transport = Arc::new(host.clone());
+        let serve = |connections| host.serve(connections);
+        let replica = match Replica::start_simulated(config, engine, transport, serve, shown).await
+        {
             Ok(replica) => replica,
             Err(error) => {
                 violation(format!(

@@ -9,11 +9,11 @@ use tokio::sync::{mpsc, oneshot};
 
 use super::disk::Disk;
 use super::machine::Lists;
-use super::millis;
 use super::network::{PORT, host_name};
 use crate::Replica;
 use crate::log::engine::sim::SimEngine;
 use crate::log::type_config::Member;
+use crate::world::millis;
 
 /// Id of every simulated cluster.
 pub(super) const CLUSTER: &str = "simulation";

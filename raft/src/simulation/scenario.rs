@@ -12,12 +12,11 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::clients::{Counts, History, client};
 use super::cluster::Cluster;
-use super::entropy::set_clocks;
 use super::faults::{Done, inject_faults};
 use super::invariants::{Seen, watch};
 use super::network::DELAY_MAX;
 use super::process::add_hosts;
-use super::{begin, end, violation, violations};
+use crate::world::{begin, end, set_clocks, violation, violations};
 
 /// Result of a simulation.
 #[derive(Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

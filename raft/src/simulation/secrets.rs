@@ -6,9 +6,9 @@ use std::path::{Path, PathBuf};
 use hydrascale_proto::raft::v1::{Admin, InitCluster, admin};
 use time::OffsetDateTime;
 
-use super::{chance, random};
 use crate::trust::identity::Folder;
 use crate::trust::tls::{Authority, Credentials, PeerName, ReplicaKey};
+use crate::world::{chance, random};
 use crate::{FEATURE_LEVELS, Keyring, Replica, SealingKeys};
 
 /// Initial certificate authority of a simulated cluster, and its sealing keys.

@@ -13,7 +13,7 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio_util::sync::{CancellationToken, WaitForCancellationFutureOwned};
 use turmoil::net::TcpStream;
 
-use super::note;
+use crate::world::note;
 
 /// End of a connection; fails at once, with all segments in flight, when it is reset.
 pub(super) struct Wire {

@@ -67,7 +67,7 @@ impl SyncThread {
     ) -> io::Result<Self> {
         let (waiters, queued) = mpsc::channel(WAITERS_MAX);
         #[cfg(test)]
-        if crate::simulation::is_on() {
+        if crate::world::is_on() {
             tokio::spawn(simulated(engine, fatal, queued));
             let queue = SyncQueue { waiters };
             return Ok(Self {
@@ -153,9 +153,9 @@ async fn simulated(
     let mut waiters = Vec::new();
     let mut stopping = false;
     while !stopping && queued.recv_many(&mut waiters, WAITERS_MAX).await > 0 {
-        crate::simulation::disk_delay().await;
+        crate::world::disk_delay().await;
         let result = sync(&*engine, &fatal);
-        crate::simulation::disk_delay().await;
+        crate::world::disk_delay().await;
         for waiter in waiters.drain(..) {
             stopping = stopping || matches!(waiter, Waiter::Stop);
             answer(waiter, result.clone().map_err(io::Error::other));

@@ -28,7 +28,7 @@ pub(super) fn fix() {
 }
 
 /// Sets the clocks of this thread to the elapsed simulated time.
-pub(super) fn set_clocks(elapsed: Duration) {
+pub(crate) fn set_clocks(elapsed: Duration) {
     NOW.set(i64::try_from(elapsed.as_millis()).unwrap_or(i64::MAX));
 }
 

@@ -62,8 +62,8 @@ impl AsyncRuntime for Runtime {
     }
 
     fn thread_rng() -> Self::ThreadLocalRng {
-        let seed = if super::is_on() {
-            super::random(0..u64::MAX)
+        let seed = if crate::world::is_on() {
+            crate::world::random(0..u64::MAX)
         } else {
             rand::random()
         };
