@@ -6,6 +6,7 @@
 //! current state reads it with [`Cluster::linearizable`].
 
 mod administration;
+mod alarms;
 mod announce;
 mod catch_up;
 #[cfg(test)]

@@ -42,7 +42,10 @@ fn report(status: Status, state: &State) -> ClusterReport {
     });
     let dead = status.members.iter().filter_map(dead_member);
     let warnings = settings.into_iter().chain(versions).chain(dead);
-    let warnings = warnings.chain(reserved_names(state));
+    let alarms = state
+        .alarms()
+        .map(|(subject, text)| format!("{subject}: {text}"));
+    let warnings = warnings.chain(alarms).chain(reserved_names(state));
     ClusterReport {
         upgrade: upgrade_status(&status),
         warnings: warnings.chain(sealing(&status, state)).collect(),

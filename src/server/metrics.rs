@@ -120,6 +120,11 @@ fn cluster_samples(cluster: &Cluster, streams: &MapStreams) -> Vec<Sample> {
         value,
     };
     vec![
+        gauge(
+            "alarms",
+            "Failures outside the cluster; `cluster status` lists them",
+            count(state.alarms().count()),
+        ),
         gauge("map_streams", "Open map streams", count(streams.count())),
         gauge("nodes", "Nodes of the tailnet", count(state.node_count())),
         gauge(

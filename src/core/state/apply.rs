@@ -10,6 +10,7 @@
 
 mod addresses;
 mod admit;
+mod alarms;
 mod deadlines;
 mod extra_records;
 mod keys;
@@ -167,6 +168,7 @@ impl Txn<'_> {
             Op::ResealNoiseKey(op) => self.reseal_noise_key(op),
             Op::SetExtraRecords(op) => self.set_extra_records(op),
             Op::ReserveLabels(op) => self.reserve_labels(op),
+            Op::SetAlarm(op) => self.set_alarm(op),
             Op::BackfillAddresses(op) => self.backfill_addresses(op),
             Op::CreateUser(op) => self.create_user(op),
             Op::RenameUser(op) => self.rename_user(op),

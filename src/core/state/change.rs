@@ -38,6 +38,8 @@ pub struct Change {
     pub policy: bool,
     /// True if [`super::State::extra_records`] changed.
     pub extra_records: bool,
+    /// True if [`super::State::alarms`] changed.
+    pub alarms: bool,
 }
 
 impl Change {
@@ -62,6 +64,7 @@ impl Change {
         self.settings |= later.settings;
         self.policy |= later.policy;
         self.extra_records |= later.extra_records;
+        self.alarms |= later.alarms;
     }
 
     /// Adds the changes of one node.

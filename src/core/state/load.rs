@@ -54,6 +54,7 @@ impl Loader {
             Table::SshChecks => self.ssh_check(row),
             Table::SshApprovals => self.ssh_approval(row),
             Table::ExtraRecords => self.extra_records(row),
+            Table::Alarms => self.alarm(row),
         }
         .map_err(|error| error.at(table, row))
     }
@@ -173,6 +174,13 @@ impl Loader {
             return Err(RowError::Missing("src_node_id"));
         }
         self.state.put_ssh_approval(approval);
+        Ok(())
+    }
+
+    fn alarm(&mut self, row: &Row) -> Result<(), RowError> {
+        let hydrascale_proto::state::v1::AlarmRow { subject, text } = message(row)?;
+        check_key(row, &Table::Alarms.name_key(&subject))?;
+        self.state.alarms.insert(subject, text);
         Ok(())
     }
 

@@ -24,6 +24,13 @@ pub(super) const MAX_SSH_CHECKS: usize = 1024;
 pub(super) const SSH_APPROVAL_LIFE: Duration = Duration::from_hours(168);
 
 impl State {
+    /// Returns the subjects and texts of the raised alarms, sorted by subject.
+    pub fn alarms(&self) -> impl Iterator<Item = (&str, &str)> {
+        self.alarms
+            .iter()
+            .map(|(subject, text)| (&**subject, &**text))
+    }
+
     /// Returns the tailnet; `None` before the first command of the cluster.
     pub fn tailnet(&self) -> Option<&Tailnet> {
         self.tailnet.as_deref()

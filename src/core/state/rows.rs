@@ -31,10 +31,11 @@ pub(super) enum Table {
     SshChecks = 0x90,
     SshApprovals = 0xa0,
     ExtraRecords = 0xb0,
+    Alarms = 0xb4,
 }
 
 impl Table {
-    const ALL: [Self; 12] = [
+    const ALL: &[Self] = &[
         Self::Tailnet,
         Self::Users,
         Self::Replicas,
@@ -47,10 +48,11 @@ impl Table {
         Self::SshChecks,
         Self::SshApprovals,
         Self::ExtraRecords,
+        Self::Alarms,
     ];
 
     pub(super) fn from_tag(tag: u8) -> Option<Self> {
-        Self::ALL.into_iter().find(|table| *table as u8 == tag)
+        Self::ALL.iter().copied().find(|table| *table as u8 == tag)
     }
 
     pub(super) const fn name(self) -> &'static str {
@@ -67,6 +69,7 @@ impl Table {
             Self::SshChecks => "ssh_checks",
             Self::SshApprovals => "ssh_approvals",
             Self::ExtraRecords => "extra_records",
+            Self::Alarms => "alarms",
         }
     }
 
@@ -114,6 +117,7 @@ impl State {
             .chain(self.ssh_checks.values().map(|row| ssh_check(row)))
             .chain(self.ssh_approvals.values().map(ssh_approval))
             .chain(self.extra_records.iter().map(|row| extra_records(row)))
+            .chain(self.alarms().map(|(subject, text)| alarm(subject, text)))
     }
 
     /// Returns a hash over all rows; it is equal on replicas that applied the same commands.
@@ -129,7 +133,7 @@ impl State {
     }
 }
 
-fn row(key: Bytes, message: &impl Message) -> Row {
+pub(super) fn row(key: Bytes, message: &impl Message) -> Row {
     Row {
         key,
         value: message.encode_to_vec().into(),
@@ -302,6 +306,14 @@ pub(super) fn ssh_approval(approval: &SshApproval) -> Row {
         policy_version: approval.policy_version,
     };
     row(Table::SshApprovals.ssh_login_key(&approval.login), &message)
+}
+
+pub(super) fn alarm(subject: &str, text: &str) -> Row {
+    let message = v1::AlarmRow {
+        subject: subject.to_owned(),
+        text: text.to_owned(),
+    };
+    row(Table::Alarms.name_key(subject), &message)
 }
 
 pub(super) fn extra_records(extra: &ExtraRecords) -> Row {

@@ -28,6 +28,8 @@ pub struct State {
     /// Approvals by source, destination and local user.
     pub(super) ssh_approvals: OrdMap<SshLogin, SshApproval>,
     pub(super) extra_records: Option<Arc<ExtraRecords>>,
+    /// Texts of alarms by their subject.
+    pub(super) alarms: OrdMap<String, String>,
     pub(super) index: Index,
 }
 

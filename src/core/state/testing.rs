@@ -112,6 +112,10 @@ impl World {
             expires_at_ms: None,
         });
         world.ok(v1::SetExtraRecords::default());
+        world.ok(v1::SetAlarm {
+            subject: "DNS provider".into(),
+            text: "no answer".into(),
+        });
         world
     }
 
@@ -435,7 +439,7 @@ macro_rules! operations {
 
 operations! {
     InitTailnet Batch Tick UpdateSettings ResealNoiseKey BackfillAddresses
-    SetExtraRecords ReserveLabels
+    SetExtraRecords ReserveLabels SetAlarm
     CreateUser RenameUser DestroyUser SetUserRole
     CreatePreAuthKey ExpirePreAuthKey DeletePreAuthKey CreateApiKey ExpireApiKey DeleteApiKey
     RegisterNode StartLogin ApproveLogin RejectLogin LogoutNode

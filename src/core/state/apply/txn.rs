@@ -32,7 +32,7 @@ pub(super) struct Txn<'a> {
     pub(super) state: State,
     pub(super) ctx: &'a ApplyContext,
     writes: Vec<RowWrite>,
-    change: Change,
+    pub(super) change: Change,
 }
 
 /// State to restore if an operation is refused.
@@ -374,11 +374,11 @@ impl<'a> Txn<'a> {
         self.change.derp_map |= self.state.derp_map() != old_map;
     }
 
-    fn put(&mut self, row: Row) {
+    pub(super) fn put(&mut self, row: Row) {
         self.writes.push(RowWrite::Put(row));
     }
 
-    fn delete(&mut self, key: Bytes) {
+    pub(super) fn delete(&mut self, key: Bytes) {
         self.writes.push(RowWrite::Delete(key));
     }
 }

@@ -1,0 +1,60 @@
+//! Alarms: failures outside the cluster that `cluster status` shows on every replica.
+
+use hydrascale_proto::state::v1::SetAlarm;
+use hydrascale_proto::state::v1::command::Op;
+
+use super::handle::Cluster;
+
+/// Maximum length of the text of an alarm, in characters. It may quote another server's answer.
+const TEXT_CHARS_MAX: usize = 512;
+
+impl Cluster {
+    /// Logs that `subject` fails and adds `subject: text` to the warnings of the cluster. Does
+    /// nothing if the alarm already has this text. There is one attempt, so callers repeat the call
+    /// at each failure.
+    pub async fn raise_alarm(&self, subject: &str, text: &str) {
+        let text = text.replace(char::is_control, " ");
+        let text: String = text.chars().take(TEXT_CHARS_MAX).collect();
+        if !self.state().alarms().any(|alarm| alarm == (subject, &text)) {
+            tracing::warn!(subject, text, "alarm raised");
+            self.set_alarm(subject, text).await;
+        }
+    }
+
+    /// Removes the alarm about `subject`, if there is one.
+    pub async fn clear_alarm(&self, subject: &str) {
+        if self.state().alarms().any(|(raised, _)| raised == subject) {
+            tracing::info!(subject, "alarm cleared");
+            self.set_alarm(subject, String::new()).await;
+        }
+    }
+
+    async fn set_alarm(&self, subject: &str, text: String) {
+        let op = Op::SetAlarm(SetAlarm {
+            subject: subject.to_owned(),
+            text,
+        });
+        if let Err(error) = self.propose(op).await {
+            tracing::debug!(subject, %error, "alarm not stored");
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use hydrascale_core::types::Timestamp;
+
+    use super::*;
+    use crate::cluster::plain_tailnet;
+
+    #[tokio::test]
+    async fn an_alarm_is_one_line_of_the_status_until_it_is_cleared() {
+        let (cluster, _control) = Cluster::local(plain_tailnet(), Timestamp::default())
+            .await
+            .unwrap();
+        cluster.raise_alarm("DNS provider", "no\nanswer").await;
+        assert_eq!(cluster.report().warnings, ["DNS provider: no answer"]);
+        cluster.clear_alarm("DNS provider").await;
+        assert!(cluster.report().warnings.is_empty());
+    }
+}
