@@ -70,6 +70,10 @@ pub struct Options {
     pub cluster_lines: &'static str,
     /// Additional lines of the `dns:` block, in the same form.
     pub dns_lines: &'static str,
+    /// Additional lines of the `derp:` block, in the same form.
+    pub derp_lines: &'static str,
+    /// Additional blocks. In all additional lines, `$ADDRESS` is the address of the replica.
+    pub blocks: &'static str,
     /// True if replicas connect to each other by name. Each replica resolves these names to its own
     /// proxies.
     pub proxied: bool,
@@ -90,6 +94,8 @@ impl Options {
         tls: Tls::Off,
         cluster_lines: "",
         dns_lines: "",
+        derp_lines: "",
+        blocks: "",
         proxied: false,
         own_clock: false,
         expect: None,
@@ -101,15 +107,8 @@ impl Default for Options {
     fn default() -> Self {
         Self {
             timing_multiplier: TIMING_MULTIPLIER,
-            snapshot_every: None,
             log_level: "debug",
-            tls: Tls::Off,
-            cluster_lines: "",
-            dns_lines: "",
-            proxied: false,
-            own_clock: false,
-            expect: None,
-            disk_mib: None,
+            ..Self::PRODUCTION
         }
     }
 }
@@ -130,6 +129,8 @@ pub(super) fn text(index: usize, name: &str, folder: &Path, options: &Options) -
         log_level,
         cluster_lines,
         dns_lines,
+        derp_lines,
+        blocks,
         ..
     } = options;
     let snapshots = options
@@ -161,7 +162,7 @@ dns:
   override_local_dns: false{dns_lines}
 derp:
   server:
-    stun_listen_addr: {address}:{STUN_PORT}
+    stun_listen_addr: {address}:{STUN_PORT}{derp_lines}
 cli:
   timeout: {COMMAND_TIMEOUT}
 log:
@@ -178,8 +179,9 @@ cluster:
     public_host: {address}
     public_ipv4: {address}
     insecure_for_tests: true{relay_certificate}
-"
+{blocks}"
     )
+    .replace("$ADDRESS", &address.to_string())
 }
 
 /// Returns the configuration lines for the replica's certificate, for clients and for the relay.
