@@ -7,6 +7,8 @@ use std::{
 
 use anyhow::{Context as _, Result};
 
+use crate::address::{REPLICAS_MAX, replica_ip};
+
 /// Certificate file, which clients trust in addition to the system's authorities.
 const CERTIFICATE: &str = "tls.crt";
 const KEY: &str = "tls.key";
@@ -18,7 +20,24 @@ const BOTH: &str = "tls.pem";
 /// # Errors
 /// Returns an error if a file cannot be written.
 pub fn make(scratch: &Path, name: &str) -> Result<()> {
-    let made = rcgen::generate_simple_self_signed([name.to_owned()])?;
+    write(scratch, vec![name.to_owned()])
+}
+
+/// Creates a certificate for the addresses of all replicas in [`relay_folder`].
+pub(crate) fn make_for_relays(scratch: &Path) -> Result<()> {
+    let folder = relay_folder(scratch);
+    fs::create_dir_all(&folder)?;
+    let names = (0..REPLICAS_MAX).map(|index| replica_ip(index).to_string());
+    write(&folder, names.collect())
+}
+
+/// Returns the folder of the relays' certificate, which clients trust as well.
+pub(crate) fn relay_folder(scratch: &Path) -> PathBuf {
+    scratch.join("relay-certificate")
+}
+
+fn write(folder: &Path, names: Vec<String>) -> Result<()> {
+    let made = rcgen::generate_simple_self_signed(names)?;
     let (certificate, key) = (made.cert.pem(), made.signing_key.serialize_pem());
     let files = [
         (CERTIFICATE, &certificate),
@@ -26,7 +45,7 @@ pub fn make(scratch: &Path, name: &str) -> Result<()> {
         (BOTH, &format!("{certificate}{key}")),
     ];
     for (file, text) in files {
-        let path = scratch.join(file);
+        let path = folder.join(file);
         fs::write(&path, text).with_context(|| format!("write {}", path.display()))?;
     }
     Ok(())

@@ -93,6 +93,9 @@ impl Cluster {
         if options.tls != Tls::Off {
             certificate::make(context.scratch(), &BALANCER_IP.to_string())?;
         }
+        if options.trusted_relays {
+            certificate::make_for_relays(context.scratch())?;
+        }
         let replicas: Result<Vec<Replica>> = (0..size)
             .map(|index| Replica::prepare(context.scratch(), index, &copy, &options))
             .collect();

@@ -49,7 +49,7 @@ impl ClientOptions {
         let user = self.user.to_string();
         let mut command = Command::new("setpriv");
         command
-            .args(["--reuid", &user, "--regid", &user, "--clear-groups"])
+            .args(["--reuid", &user, "--regid", &user, "--groups", &user])
             .args([
                 "--inh-caps",
                 "+net_admin",
@@ -66,6 +66,7 @@ impl ClientOptions {
             .env("XDG_CONFIG_HOME", home)
             .env("TMPDIR", home)
             .env("SSL_CERT_FILE", certificate::certificate(&self.scratch))
+            .env("SSL_CERT_DIR", certificate::relay_folder(&self.scratch))
             .env("TS_NO_LOGS_NO_SUPPORT", "true");
         command
     }

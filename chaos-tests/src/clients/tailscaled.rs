@@ -148,6 +148,29 @@ impl Tailscaled {
         self.expect(&ping, "pong from").await.map(drop)
     }
 
+    /// Waits until the client's resolver answers `name` with `address`.
+    ///
+    /// # Errors
+    /// As [`Self::expect`].
+    pub async fn resolve(&self, name: &str, address: &str) -> Result<()> {
+        let kind = if address.contains(':') { "AAAA" } else { "A" };
+        self.expect(&format!("dns query {name} {kind}"), address.trim())
+            .await
+            .map(drop)
+    }
+
+    /// Returns the id of the node.
+    ///
+    /// # Errors
+    /// Returns an error if the client is not logged in.
+    pub async fn id(&self) -> Result<String> {
+        let status = self.status().await?;
+        Ok(status["Self"]["ID"]
+            .as_str()
+            .context("the node has no id")?
+            .to_owned())
+    }
+
     /// Returns the host name.
     pub fn hostname(&self) -> &str {
         &self.options.hostname

@@ -74,6 +74,13 @@ pub struct Options {
     pub derp_lines: &'static str,
     /// Additional blocks. In all additional lines, `$ADDRESS` is the address of the replica.
     pub blocks: &'static str,
+    /// True if clients get a global name server. `dns_lines` then continue its block `nameservers:`,
+    /// as in "\n    split: ...".
+    pub global_nameserver: bool,
+    /// True if the relays have a certificate that clients trust, instead of a pinned one.
+    pub trusted_relays: bool,
+    /// True if the relays also have an IPv6 address. Each then has another port.
+    pub dual_stack_relays: bool,
     /// True if replicas connect to each other by name. Each replica resolves these names to its own
     /// proxies.
     pub proxied: bool,
@@ -96,6 +103,9 @@ impl Options {
         dns_lines: "",
         derp_lines: "",
         blocks: "",
+        global_nameserver: false,
+        trusted_relays: false,
+        dual_stack_relays: false,
         proxied: false,
         own_clock: false,
         expect: None,
@@ -122,7 +132,18 @@ pub(super) fn text(index: usize, name: &str, folder: &Path, options: &Options) -
         address.to_string()
     };
     let url = options.tls.url();
-    let (certificate, relay_certificate) = certificate_lines(folder, options.tls);
+    let (certificate, relay_certificate) = certificate_lines(folder, options);
+    let relay = match options.dual_stack_relays {
+        true => format!(
+            "\"[::]:{}\"\n    public_ipv6: \"::1\"",
+            usize::from(RELAY_PORT) + index
+        ),
+        false => format!("{address}:{RELAY_PORT}"),
+    };
+    let nameservers = match options.global_nameserver {
+        true => "true\n  nameservers:\n    global: [127.0.0.1]",
+        false => "false",
+    };
     let folder = folder.display();
     let Options {
         timing_multiplier,
@@ -159,7 +180,7 @@ prefixes:
 dns:
   magic_dns: true
   base_domain: {BASE_DOMAIN}
-  override_local_dns: false{dns_lines}
+  override_local_dns: {nameservers}{dns_lines}
 derp:
   server:
     stun_listen_addr: {address}:{STUN_PORT}{derp_lines}
@@ -175,7 +196,7 @@ cluster:
   raft:
     timing_multiplier: {timing_multiplier}{snapshots}
   derp:
-    listen_addr: {address}:{RELAY_PORT}
+    listen_addr: {relay}
     public_host: {address}
     public_ipv4: {address}
     insecure_for_tests: true{relay_certificate}
@@ -186,16 +207,25 @@ cluster:
 
 /// Returns the configuration lines for the replica's certificate, for clients and for the relay.
 /// The certificate is in the scenario's folder, one level above the replica's.
-fn certificate_lines(folder: &Path, tls: Tls) -> (String, String) {
+fn certificate_lines(folder: &Path, options: &Options) -> (String, String) {
+    let lines = |folder: &Path, cert_key: &str, key_key: &str| {
+        let (cert, key) = (certificate::certificate(folder), certificate::key(folder));
+        format!(
+            "\n{cert_key}: {}\n{key_key}: {}",
+            cert.display(),
+            key.display()
+        )
+    };
+    let relay = |folder: &Path| lines(folder, "    cert_file", "    key_file");
     let scratch = folder.parent().unwrap_or(folder);
-    let cert = certificate::certificate(scratch);
-    let key = certificate::key(scratch);
-    let (cert, key) = (cert.display(), key.display());
-    match tls {
-        Tls::Off | Tls::Balancer => Default::default(),
-        Tls::Replicas => (
-            format!("\ntls_cert_path: {cert}\ntls_key_path: {key}"),
-            format!("\n    cert_file: {cert}\n    key_file: {key}"),
-        ),
+    if options.tls == Tls::Replicas {
+        (
+            lines(scratch, "tls_cert_path", "tls_key_path"),
+            relay(scratch),
+        )
+    } else if options.trusted_relays {
+        (String::new(), relay(&certificate::relay_folder(scratch)))
+    } else {
+        Default::default()
     }
 }

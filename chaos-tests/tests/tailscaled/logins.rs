@@ -3,6 +3,7 @@
 use anyhow::{Context as _, Result, ensure};
 use hydrascale_chaos_tests::Context;
 use hydrascale_chaos_tests::clients::Tailscaled;
+use hydrascale_chaos_tests::cluster::Options;
 use hydrascale_chaos_tests::program::Program;
 
 use crate::tailnet::Tailnet;
@@ -11,11 +12,8 @@ pub(crate) async fn join(context: Context) -> Result<()> {
     let mut tailnet = Tailnet::start(&context).await?;
     let desktop = tailnet.join("desktop", "").await?;
 
-    let key = tailnet
-        .administer("preauthkeys create --tags tag:web")
-        .await?;
     let mut options = tailnet.client("server");
-    options.auth_key = key["key"].as_str().context("there is no key")?.to_owned();
+    options.auth_key = tailnet.create_key("--tags tag:web").await?;
     let server = tailnet.join_with(Program::Tailscale, &options, "").await?;
     server
         .expect("status --json --peers=false", "tag:web")
@@ -44,14 +42,18 @@ pub(crate) async fn another_user(context: Context) -> Result<()> {
     let laptop = tailnet.join("laptop", "").await?;
     laptop.run("logout").await?;
     tailnet.kill_leader().await?;
-    laptop.up(&format!("--auth-key={key}")).await?;
+    laptop.up(&format!("--reset --auth-key={key}")).await?;
     let address = laptop.run("ip -4").await?;
     server.expect(&format!("whois {address}"), "bob").await?;
     laptop.reach("server").await
 }
 
 pub(crate) async fn upgrade(context: Context) -> Result<()> {
-    let mut tailnet = Tailnet::start(&context).await?;
+    let options = Options {
+        trusted_relays: true,
+        ..Options::default()
+    };
+    let mut tailnet = Tailnet::start_with(&context, options).await?;
     let options = tailnet.client("laptop");
     let laptop = tailnet
         .join_with(Program::TailscaleOldest, &options, "")

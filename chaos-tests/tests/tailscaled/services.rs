@@ -21,15 +21,10 @@ pub(crate) async fn extra_records(context: Context) -> Result<()> {
     };
     let mut tailnet = Tailnet::start_with(&context, options).await?;
     let laptop = tailnet.join("laptop", "").await?;
-    laptop
-        .expect("dns query wiki.tail.test", "100.64.0.9")
-        .await?;
+    laptop.resolve("wiki.tail.test", "100.64.0.9").await?;
     tailnet.kill_leader().await?;
     publish("100.64.0.10")?;
-    laptop
-        .expect("dns query wiki.tail.test", "100.64.0.10")
-        .await
-        .map(drop)
+    laptop.resolve("wiki.tail.test", "100.64.0.10").await
 }
 
 pub(crate) async fn taildrop(context: Context) -> Result<()> {

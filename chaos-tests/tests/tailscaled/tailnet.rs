@@ -2,12 +2,12 @@
 
 use std::sync::atomic::{AtomicU32, Ordering};
 
-use anyhow::Result;
+use anyhow::{Context as _, Result};
 use hydrascale_chaos_tests::Context;
 use hydrascale_chaos_tests::balancer::Balancer;
 use hydrascale_chaos_tests::clients::{ClientOptions, Tailscaled};
 use hydrascale_chaos_tests::cluster::{Cluster, Options};
-use hydrascale_chaos_tests::program::Program;
+use hydrascale_chaos_tests::program::{Program, is_tailscale_at_least};
 use serde_json::Value;
 
 /// User id of the next client. No id is used twice, because routing rules outlast their scenario.
@@ -30,6 +30,12 @@ impl Tailnet {
     }
 
     pub(crate) async fn start_with(context: &Context, options: Options) -> Result<Self> {
+        let options = Options {
+            // Without one, clients up to 1.94 resolve no names in userspace mode.
+            global_nameserver: true,
+            trusted_relays: options.trusted_relays || !is_tailscale_at_least(82),
+            ..options
+        };
         let cluster = Cluster::start_with(context, 3, options).await?;
         let balancer = Balancer::start_with(context, options.tls).await?;
         balancer.wait_checked().await?;
@@ -82,6 +88,23 @@ impl Tailnet {
         let words: Vec<_> = line.split(' ').collect();
         let replica = self.next_replica();
         self.cluster.retry_command(replica, &words).await
+    }
+
+    /// Replaces the policy.
+    pub(crate) async fn set_policy(&mut self, policy: &Value) -> Result<()> {
+        let file = self.context.scratch().join("policy.json");
+        std::fs::write(&file, policy.to_string())?;
+        self.administer(&format!("policy set -f {}", file.display()))
+            .await
+            .map(drop)
+    }
+
+    /// Creates a pre-auth key with these flags of `preauthkeys create`.
+    pub(crate) async fn create_key(&mut self, flags: &str) -> Result<String> {
+        let made = self
+            .administer(&format!("preauthkeys create {flags}"))
+            .await?;
+        Ok(made["key"].as_str().context("there is no key")?.to_owned())
     }
 
     /// Kills the leader and waits for the next one.
