@@ -3,6 +3,7 @@
 
 #![allow(missing_docs, reason = "a test")]
 
+mod diagnostics;
 mod logins;
 mod outages;
 mod routes;
@@ -42,7 +43,8 @@ fn main() -> ExitCode {
         "an exit node forwards connections" => routes::exit_node,
         "names from a changed file of DNS records resolve" => services::extra_records,
         "a file arrives by Taildrop" => services::taildrop,
-        "diagnostic commands report no problem" => services::diagnostics,
+        "diagnostic commands report no problem" => diagnostics::commands,
+        "an idle tailnet makes few requests, and none is refused" => diagnostics::quiet,
     };
     runner::main("tailscaled", &scenarios)
 }

@@ -40,25 +40,3 @@ pub(crate) async fn taildrop(context: Context) -> Result<()> {
     ensure!(received == "hello", "the file contains {received:?}");
     Ok(())
 }
-
-pub(crate) async fn diagnostics(context: Context) -> Result<()> {
-    let mut tailnet = Tailnet::start(&context).await?;
-    let laptop = tailnet.join("laptop", "").await?;
-    let address = laptop.run("ip -4").await?;
-    let whois = format!("whois {address}");
-    let commands = [
-        ("status --json", "\"Health\": []"),
-        ("netcheck", "UDP: true"),
-        (&whois, "alice"),
-        ("dns query laptop.tail.test", address.trim()),
-        ("lock status", "NOT enabled"),
-    ];
-    for (command, expected) in commands {
-        laptop.expect(command, expected).await?;
-    }
-    tailnet.kill_leader().await?;
-    for (command, expected) in commands {
-        laptop.expect(command, expected).await?;
-    }
-    Ok(())
-}

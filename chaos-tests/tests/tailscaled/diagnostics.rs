@@ -1,0 +1,89 @@
+//! A healthy tailnet looks healthy, and is quiet.
+
+use std::time::Duration;
+
+use anyhow::{Result, ensure};
+use hydrascale_chaos_tests::Context;
+use hydrascale_chaos_tests::clients::Tailscaled;
+use hydrascale_chaos_tests::cluster::{Cluster, Options};
+use hydrascale_chaos_tests::log::Mark;
+use tokio::time::sleep;
+
+use crate::tailnet::Tailnet;
+
+/// Time for which the requests of idle clients are counted.
+const MINUTE: Duration = Duration::from_secs(60);
+/// Time in which clients report their new endpoints and home relays after a replica's death.
+const SETTLING: Duration = Duration::from_secs(10);
+/// Maximum number of map requests of an idle client in a minute.
+const MAP_REQUESTS_MAX: usize = 3;
+
+pub(crate) async fn commands(context: Context) -> Result<()> {
+    // `debug derp` reports a missing IPv6 address as an error, and up to 1.94 a pinned certificate.
+    let options = Options {
+        trusted_relays: true,
+        dual_stack_relays: true,
+        ..Options::default()
+    };
+    let mut tailnet = Tailnet::start_with(&context, options).await?;
+    let laptop = tailnet.join("laptop", "").await?;
+    expect_healthy(&laptop, &tailnet.cluster).await?;
+    tailnet.kill_leader().await?;
+    expect_healthy(&laptop, &tailnet.cluster).await
+}
+
+async fn expect_healthy(client: &Tailscaled, cluster: &Cluster) -> Result<()> {
+    let address = client.run("ip -4").await?;
+    client.resolve("laptop.tail.test", &address).await?;
+    client.expect("netcheck", "UDP: true").await?;
+    client.expect(&format!("whois {address}"), "alice").await?;
+    client.expect("lock status", "NOT enabled").await?;
+    for (_, replica) in cluster.running() {
+        let command = format!("debug derp {}", replica.name());
+        client.expect(&command, "\"Errors\": null").await?;
+    }
+    client
+        .expect("status --json", "\"Health\": []")
+        .await
+        .map(drop)
+}
+
+pub(crate) async fn quiet(context: Context) -> Result<()> {
+    let mut tailnet = Tailnet::start(&context).await?;
+    let laptop = tailnet.join("laptop", "").await?;
+    tailnet.kill_leader().await?;
+    let server = tailnet.join("server", "").await?;
+    laptop.reach("server").await?;
+    sleep(SETTLING).await;
+
+    let logs = [laptop.process().log(), server.process().log()];
+    let marks = logs.map(|log| log.mark());
+    sleep(MINUTE).await;
+    for (log, mark) in logs.into_iter().zip(marks) {
+        let count = |mark| {
+            log.lines_since(mark, |line| line.contains("PollNetMap: stream="))
+                .len()
+        };
+        ensure!(
+            count(Mark::START) > 0,
+            "the client does not log its map requests"
+        );
+        context.measured("map requests of an idle client in a minute", count(mark));
+        ensure!(
+            count(mark) <= MAP_REQUESTS_MAX,
+            "see {}",
+            log.path().display()
+        );
+    }
+    for (_, replica) in tailnet.cluster.running() {
+        let metrics = replica.metrics().await?;
+        let requests = metrics
+            .lines()
+            .filter(|line| line.contains("noise_requests_total{"));
+        // 503 is the answer during an election.
+        let is_served = |line: &str| line.contains("status=\"20") || line.contains("status=\"503");
+        let refused: Vec<_> = requests.filter(|line| !is_served(line)).collect();
+        ensure!(refused.is_empty(), "requests were refused: {refused:?}");
+    }
+    Ok(())
+}
