@@ -10,11 +10,12 @@ use hydrascale_core::state::{Node, State, tags_not_permitted};
 use hydrascale_core::types::{NodeId, Timestamp};
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{
-    BackfillAddresses, DeleteNode, RenameNode, SetApprovedRoutes, SetNodeExpiry, SetNodeTags,
+    BackfillAddresses, DeleteNode, MoveNode, RenameNode, SetApprovedRoutes, SetNodeExpiry,
+    SetNodeTags,
 };
 use serde::{Deserialize, Serialize};
 
-use super::body::{JsonBody, Params, parse_id};
+use super::body::{IdText, JsonBody, Params, parse_id};
 use super::error::{ApiError, ErrorKind};
 use super::json::{Empty, NodeJson, NodeView};
 use super::state::{ApiState, ReadState};
@@ -25,6 +26,7 @@ pub(super) fn routes() -> Router<ApiState> {
         .route("/node/{id}", routing::get(get).delete(delete))
         .route("/node/{id}/expire", routing::post(expire))
         .route("/node/{id}/rename/{name}", routing::post(rename))
+        .route("/node/{id}/user", routing::post(move_to_user))
         .route("/node/{id}/tags", routing::post(set_tags))
         .route("/node/{id}/approve_routes", routing::post(approve_routes))
         .route("/node/backfillips", routing::post(backfill_addresses))
@@ -64,6 +66,11 @@ struct NodesResponse {
 #[derive(Serialize)]
 struct BackfillResponse {
     changes: Vec<String>,
+}
+
+#[derive(Deserialize)]
+struct MoveRequest {
+    user: Option<IdText>,
 }
 
 #[derive(Deserialize)]
@@ -175,6 +182,20 @@ async fn rename(
         .map_err(|error| {
             ApiError::from(error).with_kind(ErrorKind::Conflict, ErrorKind::BadRequest)
         })?;
+    NodeResponse::after(&api, NodeId(node_id), NodeView::Single)
+}
+
+/// Gives a node to the user with this id, as in headscale up to 0.27.
+async fn move_to_user(
+    AxumState(api): AxumState<ApiState>,
+    Path(id): Path<String>,
+    JsonBody(body): JsonBody<MoveRequest>,
+) -> Result<Json<NodeResponse>, ApiError> {
+    let node_id = parse_id(&id, "path.nodeId")?;
+    let user_id = parse_id(body.user.unwrap_or_default().as_str(), "body.user")?;
+    api.cluster
+        .propose(Op::MoveNode(MoveNode { node_id, user_id }))
+        .await?;
     NodeResponse::after(&api, NodeId(node_id), NodeView::Single)
 }
 

@@ -7,8 +7,8 @@ use serde_json::json;
 use super::client::escape;
 use super::context::Context;
 use super::table::{Cell, Table};
-use super::time;
 use super::value::Value;
+use super::{time, users};
 
 #[derive(Debug, Subcommand)]
 pub(super) enum NodesCommand {
@@ -33,6 +33,15 @@ pub(super) enum NodesCommand {
         node: NodeArgs,
         /// New name, which must be a DNS label
         new_name: String,
+    },
+    /// Give a node to another user
+    #[command(visible_alias = "mv")]
+    Move {
+        #[command(flatten)]
+        node: NodeArgs,
+        /// Name or id of the new owner
+        #[arg(short, long, short_alias = 'n', alias = "namespace")]
+        user: String,
     },
     /// Delete a node
     #[command(visible_alias = "del")]
@@ -109,6 +118,17 @@ pub(super) async fn run(
         NodesCommand::Rename { node, new_name } => {
             let path = format!("/node/{}/rename/{}", node.identifier, escape(&new_name));
             update(context, &path, json!({}), "Node renamed").await
+        }
+        NodesCommand::Move { node, user } => {
+            let user = users::find_id(context.api()?, &user).await?;
+            let path = format!("/node/{}/user", node.identifier);
+            update(
+                context,
+                &path,
+                json!({ "user": user }),
+                "Node moved to another user",
+            )
+            .await
         }
         NodesCommand::Delete(node) => delete(node.identifier, context).await,
         NodesCommand::Tag { node, tags } => {

@@ -4,6 +4,7 @@
 #![allow(missing_docs, reason = "a test")]
 
 mod diagnostics;
+mod lifecycle;
 mod logins;
 mod outages;
 mod routes;
@@ -36,6 +37,10 @@ fn main() -> ExitCode {
         "clients join by key, by web login and by tag" => logins::join,
         "a client logs out and in as another user" => logins::another_user,
         "the oldest client fails over and is upgraded in place" => logins::upgrade,
+        "a node key expires, is extended, and is renewed by a login" => lifecycle::expiry,
+        "a node is renamed and moved to another user" => lifecycle::rename_and_move,
+        "a client switches between two profiles" => lifecycle::profiles,
+        "ephemeral nodes are deleted after a logout and after a crash" => lifecycle::ephemeral,
         "a client keeps its tailnet over a restart without the control server" => outages::restart_without_replicas,
         "a certificate is renewed by SIGHUP" => outages::renewed_certificate,
         "a client without direct paths uses the relays" => outages::relay_only,

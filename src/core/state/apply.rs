@@ -189,6 +189,7 @@ impl Txn<'_> {
             Op::DecideSshCheck(op) => self.decide_ssh_check(op),
             Op::DeleteNode(op) => self.delete_node(op),
             Op::RenameNode(op) => self.rename_node(op),
+            Op::MoveNode(op) => self.move_node(op),
             Op::SetNodeExpiry(op) => self.set_node_expiry(op),
             Op::SetNodeTags(op) => self.set_node_tags(op),
             Op::SetApprovedRoutes(op) => self.set_approved_routes(op),

@@ -12,7 +12,7 @@ pub fn required_level(op: &Op) -> u32 {
             inner.map(required_level).max().unwrap_or(1)
         }
         Op::ResealNoiseKey(_) => 2,
-        Op::SetExtraRecords(_) | Op::ReserveLabels(_) | Op::SetAlarm(_) => 3,
+        Op::SetExtraRecords(_) | Op::ReserveLabels(_) | Op::SetAlarm(_) | Op::MoveNode(_) => 3,
         Op::InitTailnet(_)
         | Op::Tick(_)
         | Op::UpdateSettings(_)

@@ -439,7 +439,7 @@ macro_rules! operations {
 
 operations! {
     InitTailnet Batch Tick UpdateSettings ResealNoiseKey BackfillAddresses
-    SetExtraRecords ReserveLabels SetAlarm
+    SetExtraRecords ReserveLabels SetAlarm MoveNode
     CreateUser RenameUser DestroyUser SetUserRole
     CreatePreAuthKey ExpirePreAuthKey DeletePreAuthKey CreateApiKey ExpireApiKey DeleteApiKey
     RegisterNode StartLogin ApproveLogin RejectLogin LogoutNode

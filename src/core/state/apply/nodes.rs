@@ -1,14 +1,14 @@
-//! Commands of administrators on nodes: delete, rename, expire and tag.
+//! Commands of administrators on nodes: delete, rename, move, expire and tag.
 
 use hydrascale_proto::state::v1::{
-    DeleteNode, Refusal, RefusalCode, RenameNode, SetNodeExpiry, SetNodeTags,
+    DeleteNode, MoveNode, Refusal, RefusalCode, RenameNode, SetNodeExpiry, SetNodeTags,
 };
 
 use super::result::{OpResult, done, invalid, refuse};
 use super::txn::Txn;
 use crate::state::convert::timestamp;
 use crate::state::{Node, names};
-use crate::types::NodeId;
+use crate::types::{NodeId, UserId};
 
 impl Txn<'_> {
     pub(super) fn existing_node(&self, id: NodeId) -> Result<Node, Refusal> {
@@ -40,6 +40,26 @@ impl Txn<'_> {
             ));
         }
         self.put_node(Node { given_name, ..node });
+        Ok(done(op.node_id))
+    }
+
+    /// Gives the node to another user. A device has at most one node of each user, because a login
+    /// finds its node by machine key and user.
+    pub(super) fn move_node(&mut self, op: &MoveNode) -> OpResult {
+        let node = self.existing_node(NodeId(op.node_id))?;
+        let user_id = Some(self.existing_user(UserId(op.user_id))?.id);
+        if node.is_tagged() {
+            let text = "a tagged node has no user: log it in again as that user";
+            return Err(refuse(RefusalCode::Precondition, text));
+        }
+        let other = self
+            .state
+            .node_by_machine_and_user(node.machine_key, user_id);
+        if let Some(id) = other.map(|other| other.id).filter(|id| *id != node.id) {
+            let text = format!("that user already has node {id} on this device: delete it first");
+            return Err(refuse(RefusalCode::Precondition, text));
+        }
+        self.put_node(Node { user_id, ..node });
         Ok(done(op.node_id))
     }
 
@@ -80,7 +100,7 @@ mod tests {
     use hydrascale_proto::state::v1::{ApproveRoutes, SetApprovedRoutes};
 
     use super::*;
-    use crate::state::testing::{World, refusal};
+    use crate::state::testing::{World, refusal, registration};
     use crate::types::Timestamp;
 
     fn node(world: &World, id: NodeId) -> Node {
@@ -242,5 +262,34 @@ mod tests {
             tags: vec!["tag:a".into()],
         });
         assert!(node(&world, id).is_expired(world.now));
+    }
+
+    #[test]
+    fn a_node_moves_unless_it_is_tagged_or_its_device_has_a_node_of_that_user() {
+        let mut world = World::new();
+        let id = world.add_node(1);
+        let (bob, eve) = (world.create_user("bob"), world.create_user("eve"));
+        let to = |user: UserId| MoveNode {
+            node_id: id.0,
+            user_id: user.0,
+        };
+        assert!(world.ok(to(bob)).change.nodes[&id].full);
+        assert_eq!(node(&world, id).user_id, Some(bob));
+        assert!(world.ok(to(bob)).writes.is_empty());
+        assert_eq!(
+            refusal(&world.apply(to(UserId(9)))).0,
+            RefusalCode::NotFound
+        );
+
+        let key = world.auth_key(eve);
+        world.ok(registration(1, 2, &key));
+        let text = "that user already has node 2 on this device: delete it first";
+        assert_eq!(refusal(&world.apply(to(eve))).1, text);
+        world.ok(SetNodeTags {
+            node_id: id.0,
+            tags: vec!["tag:a".into()],
+        });
+        let text = "a tagged node has no user: log it in again as that user";
+        assert_eq!(refusal(&world.apply(to(bob))).1, text);
     }
 }

@@ -21,6 +21,16 @@ pub(super) fn scenario() -> World {
         });
     }
     labels(&mut world);
+    world.ok(v1::MoveNode {
+        node_id: 2,
+        user_id: 1,
+    });
+    for text in ["no answer", ""] {
+        world.ok(v1::SetAlarm {
+            subject: "DNS provider".into(),
+            text: text.into(),
+        });
+    }
     world
 }
 

@@ -184,6 +184,8 @@ fn node_op() -> impl Strategy<Value = Op> {
                 expires_at_ms,
             })
         }),
+        (id.clone(), 1..4_u64)
+            .prop_map(|(node_id, user_id)| Op::MoveNode(v1::MoveNode { node_id, user_id })),
         id.clone().prop_map(|node_id| {
             Op::SetNodeTags(v1::SetNodeTags {
                 node_id,
