@@ -28,6 +28,7 @@ const INSIDE: &str = "HYDRASCALE_CHAOS_INSIDE";
 /// Mount point of the client programs. The cache folder may be in a home that only its owner can
 /// read, and clients run as separate users.
 pub const CLIENTS: &str = "/mnt";
+const PASSWD: &str = "/etc/passwd";
 const RESOLV_CONF: &str = "/etc/resolv.conf";
 /// Preference of the local routing table. The rules of a test must come before it, because it
 /// answers for all addresses of the namespace.
@@ -129,6 +130,17 @@ pub fn set_up(scratch: &Path, clients: &Path) -> Result<()> {
     let resolv_conf = scratch.join("resolv.conf");
     fs::write(&resolv_conf, "nameserver 127.0.0.1\n")?;
     bind(&resolv_conf, Path::new(RESOLV_CONF))
+}
+
+/// Adds a user account inside the namespace.
+///
+/// # Errors
+/// Returns an error if the file of accounts cannot be written or mounted.
+pub fn add_account(name: &str, user: u32, home: &Path) -> Result<()> {
+    let file = home.join("passwd");
+    let account = format!("{name}:x:{user}:{user}::{}:/bin/sh", home.display());
+    fs::write(&file, format!("{account}\n{}", fs::read_to_string(PASSWD)?))?;
+    bind(&file, Path::new(PASSWD))
 }
 
 fn bind(what: &Path, here: &Path) -> Result<()> {

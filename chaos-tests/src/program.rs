@@ -21,6 +21,8 @@ pub enum Program {
     Server,
     /// HAProxy.
     Haproxy,
+    /// OpenSSH client.
+    Ssh,
     /// Folder with `tailscaled` and `tailscale` of the version under test.
     Tailscale,
     /// The same of the oldest version that is served.
@@ -49,6 +51,7 @@ impl Program {
         match self {
             Self::Server => env::var_os(SERVER).map_or_else(built_server, PathBuf::from),
             Self::Haproxy => in_path("haproxy").unwrap_or_else(|| PathBuf::from("haproxy")),
+            Self::Ssh => in_path("ssh").unwrap_or_else(|| PathBuf::from("ssh")),
             Self::Tailscale => clients.join(format!("tailscale-{}", tailscale_version())),
             Self::TailscaleOldest => {
                 let oldest = tailscale_versions().next().unwrap_or_default();
@@ -70,7 +73,7 @@ impl Program {
         }
         let remedy = match self {
             Self::Server => "cargo build --bin hydrascale",
-            Self::Haproxy => ".ci/packages test",
+            Self::Haproxy | Self::Ssh => ".ci/packages test",
             Self::Tailscale | Self::TailscaleOldest => ".ci/tailscale",
             Self::Etcd => ".ci/packages bench",
             Self::Caddy | Self::Forwarder | Self::ForwarderOld | Self::Ark => ".ci/clients",

@@ -9,6 +9,7 @@ mod logins;
 mod outages;
 mod routes;
 mod services;
+mod ssh;
 mod tailnet;
 
 use std::process::ExitCode;
@@ -22,6 +23,7 @@ const LIMIT: Duration = Duration::from_secs(240);
 const NEEDS: &[Program] = &[
     Program::Server,
     Program::Haproxy,
+    Program::Ssh,
     Program::Tailscale,
     Program::TailscaleOldest,
 ];
@@ -41,6 +43,7 @@ fn main() -> ExitCode {
         "a node is renamed and moved to another user" => lifecycle::rename_and_move,
         "a client switches between two profiles" => lifecycle::profiles,
         "ephemeral nodes are deleted after a logout and after a crash" => lifecycle::ephemeral,
+        "SSH logins are accepted, checked and recorded" => ssh::logins,
         "a client keeps its tailnet over a restart without the control server" => outages::restart_without_replicas,
         "a certificate is renewed by SIGHUP" => outages::renewed_certificate,
         "a client without direct paths uses the relays" => outages::relay_only,

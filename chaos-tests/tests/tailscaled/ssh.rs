@@ -1,0 +1,128 @@
+//! Tailscale SSH, with OpenSSH as the client.
+
+use std::time::Duration;
+
+use anyhow::{Context as _, Result, ensure};
+use hydrascale_chaos_tests::clients::Tailscaled;
+use hydrascale_chaos_tests::log::Mark;
+use hydrascale_chaos_tests::process::Process;
+use hydrascale_chaos_tests::program::Program;
+use hydrascale_chaos_tests::{Context, netns};
+use serde_json::json;
+use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader};
+use tokio::net::TcpListener;
+use tokio::process::Command;
+
+use crate::tailnet::Tailnet;
+
+/// Command of each login, and its output.
+const COMMAND: &str = "echo logged in as $USER";
+const OUTPUT: &str = "logged in as deploy";
+/// Time limit for one line of a login.
+const LINE_LIMIT: Duration = Duration::from_secs(45);
+
+pub(crate) async fn logins(context: Context) -> Result<()> {
+    let mut tailnet = Tailnet::start(&context).await?;
+    let laptop = tailnet.join("laptop", "").await?;
+    let options = tailnet.client("server");
+    let server = tailnet
+        .join_with(Program::Tailscale, &options, "--ssh")
+        .await?;
+    netns::add_account("deploy", options.user, server.home())?;
+    allow(&mut tailnet, "accept", &[]).await?;
+    server.expect("debug netmap", "deploy").await?;
+    laptop.reach("server").await?;
+    line_with(&log_in(&laptop)?, OUTPUT).await?;
+
+    let mut options = tailnet.client("recorder");
+    options.auth_key = tailnet.create_key("--tags tag:recorder").await?;
+    let _recorder = tailnet.join_with(Program::Tailscale, &options, "").await?;
+    allow(&mut tailnet, "check", &["tag:recorder"]).await?;
+    server.expect("debug netmap", "holdAndDelegate").await?;
+    server.reach("recorder").await?;
+    let login = log_in(&laptop)?;
+    let link = line_with(&login, "/auth/").await?;
+    let (_, id) = link.rsplit_once('/').context("the link has no id")?;
+    tailnet.kill_leader().await?;
+    ensure!(!has_run(&login), "the login did not wait for its check");
+    let recorder = TcpListener::bind("127.0.0.1:80").await?;
+    tailnet
+        .administer(&format!("auth approve --auth-id {id}"))
+        .await?;
+    let (_upload, _) = tokio::try_join!(record(recorder), line_with(&login, OUTPUT))?;
+
+    // The approval is still valid, but the recorder no longer listens.
+    let login = log_in(&laptop)?;
+    line_with(&login, "record").await?;
+    ensure!(!has_run(&login), "the login ran without its recorder");
+    Ok(())
+}
+
+async fn allow(tailnet: &mut Tailnet, action: &str, recorders: &[&str]) -> Result<()> {
+    let policy = json!({
+        "tagOwners": {"tag:recorder": []},
+        "acls": [{"action": "accept", "src": ["alice@"], "dst": ["autogroup:self:22"]}],
+        "ssh": [{
+            "action": action, "src": ["alice@"], "dst": ["autogroup:self"], "users": ["deploy"],
+            "recorder": recorders, "enforceRecorder": !recorders.is_empty(),
+        }],
+    });
+    tailnet.set_policy(&policy).await
+}
+
+fn log_in(from: &Tailscaled) -> Result<Process> {
+    let tailscale = Program::Tailscale.path().join("tailscale");
+    let mut command = Command::new(Program::Ssh.path());
+    command
+        .current_dir(from.home())
+        .args([
+            "-nF/dev/null",
+            "-oStrictHostKeyChecking=no",
+            "-oUserKnownHostsFile=known_hosts",
+        ])
+        .arg(format!(
+            "-oProxyCommand={} --socket=tailscaled.sock nc %h %p",
+            tailscale.display()
+        ))
+        .args(["deploy@server", COMMAND]);
+    Process::start("ssh", command, &from.home().join("ssh.log"))
+}
+
+async fn line_with(login: &Process, text: &str) -> Result<String> {
+    let line = login
+        .log()
+        .wait_for(text, Mark::START, LINE_LIMIT, |line| line.contains(text));
+    Ok(line.await?.text.to_string())
+}
+
+fn has_run(login: &Process) -> bool {
+    !login
+        .log()
+        .lines_since(Mark::START, |line| line.contains(OUTPUT))
+        .is_empty()
+}
+
+/// Accepts uploads of recordings until one contains [`OUTPUT`]. Returns its connection, whose end
+/// would end the login.
+async fn record(listener: TcpListener) -> Result<impl Send> {
+    loop {
+        let mut lines = BufReader::new(listener.accept().await?.0).lines();
+        // The client tries HTTP/2 first.
+        if !lines
+            .next_line()
+            .await?
+            .is_some_and(|line| line.starts_with("POST /record"))
+        {
+            continue;
+        }
+        lines
+            .get_mut()
+            .write_all(b"HTTP/1.1 100 Continue\r\n\r\n")
+            .await?;
+        while let Some(line) = lines.next_line().await? {
+            if line.contains(OUTPUT) {
+                return Ok(lines);
+            }
+        }
+    }
+}
