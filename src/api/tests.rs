@@ -2,6 +2,7 @@
 
 mod headplane;
 mod tags;
+mod warnings;
 
 use std::time::Duration;
 

@@ -12,6 +12,8 @@ use super::upgrade::upgrade_status;
 
 /// Maximum number of warnings about names of nodes; the next ones appear when these are renamed.
 const NAME_WARNINGS_MAX: usize = 10;
+/// First capability version that accepts a pinned certificate of a relay: Tailscale 1.82.
+const PINNED_RELAY_CAPVER: u16 = 115;
 
 impl Cluster {
     /// Returns [`Self::status`] with the data announced by the replicas and with warnings for
@@ -46,6 +48,7 @@ fn report(status: Status, state: &State) -> ClusterReport {
         .alarms()
         .map(|(subject, text)| format!("{subject}: {text}"));
     let warnings = warnings.chain(alarms).chain(reserved_names(state));
+    let warnings = warnings.chain(nodes_without_relays(state));
     ClusterReport {
         upgrade: upgrade_status(&status),
         warnings: warnings.chain(sealing(&status, state)).collect(),
@@ -108,6 +111,21 @@ fn reserved_names(state: &State) -> impl Iterator<Item = String> {
         ))
     });
     warnings.take(NAME_WARNINGS_MAX)
+}
+
+/// Returns a warning if online nodes are too old for a relay's self-signed certificate.
+fn nodes_without_relays(state: &State) -> Option<String> {
+    let mut relays = state
+        .replicas()
+        .filter_map(|replica| replica.relay.as_ref());
+    relays.find(|relay| !relay.cert_name.is_empty())?;
+    let mut online = state.nodes().filter(|node| state.is_online(node.id));
+    let node = online.find(|node| node.capver < PINNED_RELAY_CAPVER)?;
+    Some(format!(
+        "clients before Tailscale 1.82, such as node {} ({}), cannot use relays with a self-signed \
+         certificate: upgrade them, or set cluster.derp.cert_file on all replicas",
+        node.id, node.given_name
+    ))
 }
 
 /// Returns a warning for a member that was declared dead.
