@@ -12,6 +12,7 @@ mod convert;
 mod deadline;
 mod decode;
 mod derp_map;
+mod dns_challenges;
 mod hostinfo;
 mod index;
 mod level;

@@ -12,6 +12,7 @@ mod addresses;
 mod admit;
 mod alarms;
 mod deadlines;
+mod dns_challenges;
 mod extra_records;
 mod keys;
 mod labels;
@@ -167,6 +168,10 @@ impl Txn<'_> {
             Op::UpdateSettings(op) => self.update_settings(op),
             Op::ResealNoiseKey(op) => self.reseal_noise_key(op),
             Op::SetExtraRecords(op) => self.set_extra_records(op),
+            Op::AddDnsRecord(op) => self.add_dns_record(op),
+            Op::DeleteDnsRecords(op) => self.delete_dns_records(op),
+            Op::AddDnsChallenge(op) => self.add_dns_challenge(op),
+            Op::DeleteDnsChallenge(op) => self.delete_dns_challenge(op),
             Op::ReserveLabels(op) => self.reserve_labels(op),
             Op::SetAlarm(op) => self.set_alarm(op),
             Op::BackfillAddresses(op) => self.backfill_addresses(op),

@@ -36,8 +36,10 @@ pub struct Change {
     pub settings: bool,
     /// True if there is a new policy version.
     pub policy: bool,
-    /// True if [`super::State::extra_records`] changed.
+    /// True if [`super::State::extra_records`] or [`super::State::added_dns_records`] changed.
     pub extra_records: bool,
+    /// True if [`super::State::dns_challenges`] changed.
+    pub dns_challenges: bool,
     /// True if [`super::State::alarms`] changed.
     pub alarms: bool,
 }
@@ -64,6 +66,7 @@ impl Change {
         self.settings |= later.settings;
         self.policy |= later.policy;
         self.extra_records |= later.extra_records;
+        self.dns_challenges |= later.dns_challenges;
         self.alarms |= later.alarms;
     }
 

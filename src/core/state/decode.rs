@@ -176,6 +176,7 @@ pub(super) fn extra_records(row: v1::ExtraRecordsRow) -> ExtraRecords {
         version: row.version,
         records: row.records.into_iter().map(extra_record).collect(),
         reserved_labels: row.reserved_labels.into_iter().collect(),
+        added: row.added.into_iter().map(extra_record).collect(),
     }
 }
 

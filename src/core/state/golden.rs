@@ -6,6 +6,7 @@
 //! `HYDRASCALE_UPDATE_GOLDEN=1 cargo test -p hydrascale-core --lib state::golden`. The logs of
 //! released levels never change.
 
+mod dns;
 mod level_3;
 
 use std::fmt::Write as _;
@@ -24,9 +25,10 @@ type Scenario = fn() -> World;
 
 /// Files of the recorded logs, and the scenarios that they contain: up to feature level 2, and the
 /// commands of level 3.
-const LOGS: [(&str, Scenario); 2] = [
+const LOGS: [(&str, Scenario); 3] = [
     ("commands.log", scenario),
     ("commands_level_3.log", level_3::scenario),
+    ("commands_dns.log", dns::scenario),
 ];
 
 fn fixture(name: &str) -> PathBuf {

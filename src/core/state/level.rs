@@ -13,6 +13,8 @@ pub fn required_level(op: &Op) -> u32 {
         }
         Op::ResealNoiseKey(_) => 2,
         Op::SetExtraRecords(_) | Op::ReserveLabels(_) | Op::SetAlarm(_) | Op::MoveNode(_) => 3,
+        Op::AddDnsRecord(_) | Op::DeleteDnsRecords(_) => 3,
+        Op::AddDnsChallenge(_) | Op::DeleteDnsChallenge(_) => 3,
         Op::InitTailnet(_)
         | Op::Tick(_)
         | Op::UpdateSettings(_)

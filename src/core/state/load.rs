@@ -55,6 +55,7 @@ impl Loader {
             Table::SshApprovals => self.ssh_approval(row),
             Table::ExtraRecords => self.extra_records(row),
             Table::Alarms => self.alarm(row),
+            Table::DnsChallenges => self.dns_challenges(row),
         }
         .map_err(|error| error.at(table, row))
     }
@@ -188,6 +189,14 @@ impl Loader {
         let extra = decode::extra_records(message(row)?);
         check_key(row, &Table::ExtraRecords.name_key(""))?;
         self.state.extra_records = Some(Arc::new(extra));
+        Ok(())
+    }
+
+    fn dns_challenges(&mut self, row: &Row) -> Result<(), RowError> {
+        let stored: hydrascale_proto::state::v1::DnsChallengesRow = message(row)?;
+        let id = NodeId(stored.node_id);
+        check_key(row, &Table::DnsChallenges.id_key(id.0))?;
+        self.state.dns_challenges.insert(id, stored.challenges);
         Ok(())
     }
 

@@ -1,5 +1,6 @@
 //! Property tests of the invariants that hold after any sequence of commands.
 
+mod dns;
 mod operations;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -114,6 +115,7 @@ fn assert_change_is_complete(before: &State, after: &State, applied: &Applied, t
     assert!(!change.pending_logins.is_empty() || logins(before) == logins(after));
     assert!(!change.ssh_checks.is_empty() || before.ssh_checks == after.ssh_checks);
     assert!(change.ssh_approvals || before.ssh_approvals == after.ssh_approvals);
+    assert!(change.dns_challenges || before.dns_challenges == after.dns_challenges);
     assert!(change.extra_records || before.extra_records == after.extra_records);
 }
 

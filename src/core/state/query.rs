@@ -10,6 +10,7 @@ use super::{
     ApiKey, ExtraRecords, MapStream, Node, PendingLogin, PolicyVersion, PreAuthKey, Replica,
     Settings, SshCheck, SshLogin, State, Tailnet, User, hostinfo, names,
 };
+use crate::tailcfg::DnsRecord;
 use crate::types::{MachineKey, NodeId, NodeKey, RegionId, ReplicaId, Timestamp, UserId};
 
 /// Maximum number of pending interactive logins in the tailnet; a new login replaces the oldest.
@@ -287,6 +288,13 @@ impl State {
         self.extra_records
             .as_deref()
             .filter(|extra| extra.version > 0)
+    }
+
+    /// Returns the DNS records that administrators added, oldest first.
+    pub fn added_dns_records(&self) -> &[DnsRecord] {
+        self.extra_records
+            .as_ref()
+            .map_or(&[], |extra| &extra.added)
     }
 
     /// Returns the labels that DNS records of the base domain have, in ascending order.

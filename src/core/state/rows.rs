@@ -13,6 +13,7 @@ use super::{
     SshApproval, SshCheck, SshLogin, State, Tailnet, User,
 };
 use crate::tailcfg::DnsRecord;
+use crate::types::NodeId;
 
 /// Table of rows. The number is the first byte of the key. Rows are loaded in this order, so a
 /// table comes after the tables to which it refers.
@@ -32,6 +33,7 @@ pub(super) enum Table {
     SshApprovals = 0xa0,
     ExtraRecords = 0xb0,
     Alarms = 0xb4,
+    DnsChallenges = 0xc8,
 }
 
 impl Table {
@@ -49,6 +51,7 @@ impl Table {
         Self::SshApprovals,
         Self::ExtraRecords,
         Self::Alarms,
+        Self::DnsChallenges,
     ];
 
     pub(super) fn from_tag(tag: u8) -> Option<Self> {
@@ -70,6 +73,7 @@ impl Table {
             Self::SshApprovals => "ssh_approvals",
             Self::ExtraRecords => "extra_records",
             Self::Alarms => "alarms",
+            Self::DnsChallenges => "dns_challenges",
         }
     }
 
@@ -118,6 +122,7 @@ impl State {
             .chain(self.ssh_approvals.values().map(ssh_approval))
             .chain(self.extra_records.iter().map(|row| extra_records(row)))
             .chain(self.alarms().map(|(subject, text)| alarm(subject, text)))
+            .chain(self.dns_challenges.iter().map(dns_challenges))
     }
 
     /// Returns a hash over all rows; it is equal on replicas that applied the same commands.
@@ -326,8 +331,17 @@ pub(super) fn extra_records(extra: &ExtraRecords) -> Row {
         version: extra.version,
         records: extra.records.iter().map(record).collect(),
         reserved_labels: extra.reserved_labels.iter().cloned().collect(),
+        added: extra.added.iter().map(record).collect(),
     };
     row(Table::ExtraRecords.name_key(""), &message)
+}
+
+pub(super) fn dns_challenges((node, challenges): (&NodeId, &Vec<v1::DnsChallenge>)) -> Row {
+    let message = v1::DnsChallengesRow {
+        node_id: node.0,
+        challenges: challenges.clone(),
+    };
+    row(Table::DnsChallenges.id_key(node.0), &message)
 }
 
 pub(super) fn replica(replica: &Replica) -> Row {

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use hydrascale_proto::state::v1::DnsChallenge;
 use imbl::OrdMap;
 
 use super::index::Index;
@@ -28,6 +29,8 @@ pub struct State {
     /// Approvals by source, destination and local user.
     pub(super) ssh_approvals: OrdMap<SshLogin, SshApproval>,
     pub(super) extra_records: Option<Arc<ExtraRecords>>,
+    /// Challenges by node; no list is empty.
+    pub(super) dns_challenges: OrdMap<NodeId, Vec<DnsChallenge>>,
     /// Texts of alarms by their subject.
     pub(super) alarms: OrdMap<String, String>,
     pub(super) index: Index,

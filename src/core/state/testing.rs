@@ -445,6 +445,7 @@ operations! {
     RegisterNode StartLogin ApproveLogin RejectLogin LogoutNode
     DeleteNode RenameNode SetNodeExpiry SetNodeTags SetApprovedRoutes UpdateNode
     ApproveRoutes StartSshCheck DecideSshCheck
+    AddDnsRecord DeleteDnsRecords AddDnsChallenge DeleteDnsChallenge
     OpenMapStream CloseMapStream
     ReplicaUp ReplicaDown RemoveReplica DrainReplica ReplicaStopping SetPolicy
 }

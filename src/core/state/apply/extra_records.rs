@@ -1,12 +1,16 @@
 //! DNS records that clients get in addition to the names of the nodes.
 
-use hydrascale_proto::state::v1::{Refusal, RefusalCode, ReserveLabels, SetExtraRecords};
+use hydrascale_proto::state::v1::{
+    AddDnsRecord, DeleteDnsRecords, Refusal, RefusalCode, ReserveLabels, SetExtraRecords,
+};
 
 use super::result::{OpResult, done, invalid, refuse};
 use super::txn::Txn;
 use crate::state::{ExtraRecords, decode};
+use crate::tailcfg::DnsRecord;
 
-/// Maximum number of additional DNS records. Every client gets all of them with each change.
+/// Maximum number of additional DNS records of a file, and of added ones. Every client gets all of
+/// them with each change.
 pub const EXTRA_RECORDS_MAX: usize = 2048;
 
 impl Txn<'_> {
@@ -33,8 +37,37 @@ impl Txn<'_> {
         Ok(done(version + 1))
     }
 
+    pub(super) fn add_dns_record(&mut self, op: &AddDnsRecord) -> OpResult {
+        let record = DnsRecord {
+            name: op.name.clone(),
+            r#type: op.kind.clone(),
+            value: op.value.clone(),
+        };
+        let mut row = self.extra_records_row();
+        if !row.added.contains(&record) {
+            row.added.push(record);
+            check_count(row.added.len())?;
+            self.put_extra_records(row);
+        }
+        Ok(done(0))
+    }
+
+    pub(super) fn delete_dns_records(&mut self, op: &DeleteDnsRecords) -> OpResult {
+        let mut row = self.extra_records_row();
+        row.added.retain(|record| {
+            record.name != op.name || op.value.as_ref().is_some_and(|it| *it != record.value)
+        });
+        if row.added.len() == self.state.added_dns_records().len() {
+            let text = "no such DNS record was added; `dns list` shows the source of each record";
+            return Err(refuse(RefusalCode::NotFound, text));
+        }
+        self.put_extra_records(row);
+        Ok(done(0))
+    }
+
     pub(super) fn reserve_labels(&mut self, op: &ReserveLabels) -> OpResult {
-        check_count(op.labels.len())?;
+        // Configured and added records have a maximum each.
+        check_count(op.labels.len().div_ceil(2))?;
         let mut row = self.extra_records_row();
         let labels = op.labels.iter().cloned().collect();
         if row.reserved_labels != labels {

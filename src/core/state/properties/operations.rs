@@ -309,6 +309,7 @@ pub(super) fn any_op() -> impl Strategy<Value = Op> {
         6 => register_op(),
         4 => login_op(),
         2 => ssh_op(),
+        1 => super::dns::dns_op(),
         4 => node_op(),
         5 => presence_op(),
         1 => tailnet_op(),

@@ -1,0 +1,102 @@
+//! ACME DNS-01 challenges of nodes.
+//!
+//! No deadline deletes a challenge: the leader does, after the DNS provider has deleted its record.
+
+use std::time::Duration;
+
+use hydrascale_proto::state::v1::{AddDnsChallenge, DeleteDnsChallenge, DnsChallenge, RefusalCode};
+
+use super::result::{OpResult, done, refuse};
+use super::txn::Txn;
+use crate::state::rows::{self, Table};
+use crate::types::NodeId;
+
+/// Life of a challenge. A certificate authority validates it within seconds.
+const CHALLENGE_LIFE: Duration = Duration::from_mins(10);
+
+impl Txn<'_> {
+    pub(super) fn add_dns_challenge(&mut self, op: &AddDnsChallenge) -> OpResult {
+        let id = self.existing_node(NodeId(op.node_id))?.id;
+        let current = self.state.dns_challenges_of(id);
+        let mut challenges = current.to_vec();
+        challenges.retain(|other| other.name != op.name || other.value != op.value);
+        if challenges.len() == current.len() && !self.state.has_room_for_dns_challenge(id) {
+            let text = "too many DNS challenges are pending; try again in ten minutes";
+            return Err(refuse(RefusalCode::Precondition, text));
+        }
+        challenges.push(DnsChallenge {
+            name: op.name.clone(),
+            value: op.value.clone(),
+            expires_at_ms: self.now().saturating_add(CHALLENGE_LIFE).unix_ms(),
+        });
+        self.put_dns_challenges(id, challenges);
+        Ok(done(op.node_id))
+    }
+
+    pub(super) fn delete_dns_challenge(&mut self, op: &DeleteDnsChallenge) -> OpResult {
+        let id = NodeId(op.node_id);
+        let mut challenges = self.state.dns_challenges_of(id).to_vec();
+        challenges.retain(|other| Some(other) != op.challenge.as_ref());
+        self.put_dns_challenges(id, challenges);
+        Ok(done(op.node_id))
+    }
+
+    fn put_dns_challenges(&mut self, id: NodeId, challenges: Vec<DnsChallenge>) {
+        if self.state.dns_challenges_of(id) == challenges {
+            return;
+        }
+        if challenges.is_empty() {
+            self.delete(Table::DnsChallenges.id_key(id.0));
+            self.state.dns_challenges.remove(&id);
+        } else {
+            self.put(rows::dns_challenges((&id, &challenges)));
+            self.state.dns_challenges.insert(id, challenges);
+        }
+        self.change.dns_challenges = true;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::state::dns_challenges::NODE_CHALLENGES_MAX;
+    use crate::state::testing::{World, refusal};
+
+    fn add(node: NodeId, value: usize) -> AddDnsChallenge {
+        AddDnsChallenge {
+            node_id: node.0,
+            name: "_acme-challenge.web.tn.example.org".into(),
+            value: value.to_string(),
+        }
+    }
+
+    #[test]
+    fn a_node_at_its_limit_can_repeat_a_challenge_and_hinders_no_other_node() {
+        let mut world = World::new();
+        let (one, two) = (world.add_node(1), world.add_node(2));
+        for value in 0..NODE_CHALLENGES_MAX {
+            world.ok(add(one, value));
+        }
+        let text = "too many DNS challenges are pending; try again in ten minutes";
+        assert_eq!(refusal(&world.apply(add(one, 99))).1, text);
+        world.ok(add(one, 0));
+        world.ok(add(two, 99));
+    }
+
+    #[test]
+    fn a_challenge_that_was_extended_since_it_was_read_is_not_deleted() {
+        let mut world = World::new();
+        let node = world.add_node(1);
+        let delete = |world: &World| DeleteDnsChallenge {
+            node_id: node.0,
+            challenge: world.state.dns_challenges_of(node).first().cloned(),
+        };
+        world.ok(add(node, 0));
+        let outdated = delete(&world);
+        world.pass(1);
+        world.ok(add(node, 0));
+        assert!(world.ok(outdated).writes.is_empty());
+        world.ok(delete(&world));
+        assert_eq!(world.state.dns_challenges().count(), 0);
+    }
+}

@@ -1,0 +1,41 @@
+//! Scenario of the recorded log of DNS records and challenges, at feature level 3.
+
+use hydrascale_proto::state::v1;
+
+use crate::state::testing::World;
+
+/// Adds and deletes records and challenges.
+pub(super) fn scenario() -> World {
+    let mut world = World::new();
+    world.level = 3;
+    let node = world.add_node(1);
+    let name = "wiki.tn.example.org";
+    for value in ["100.64.0.9", "100.64.0.8", "100.64.0.9"] {
+        world.ok(v1::AddDnsRecord {
+            name: name.into(),
+            kind: "A".into(),
+            value: value.into(),
+        });
+    }
+    for value in [Some("100.64.0.9".to_owned()), None, None] {
+        world.apply(v1::DeleteDnsRecords {
+            name: name.into(),
+            value,
+        });
+    }
+    for value in (0..9).chain([0]) {
+        world.pass(1);
+        world.apply(v1::AddDnsChallenge {
+            node_id: node.0,
+            name: "_acme-challenge.web.tn.example.org".into(),
+            value: value.to_string(),
+        });
+    }
+    while let Some(challenge) = world.state.dns_challenges_of(node).first().cloned() {
+        world.ok(v1::DeleteDnsChallenge {
+            node_id: node.0,
+            challenge: Some(challenge),
+        });
+    }
+    world
+}
