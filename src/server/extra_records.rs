@@ -15,6 +15,7 @@ use hydrascale_core::dns::ExtraRecord;
 use hydrascale_core::state::{ExtraRecords, required_level};
 use hydrascale_proto::state::v1 as pb;
 use hydrascale_proto::state::v1::command::Op;
+use hydrascale_raft::Role;
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 
@@ -30,6 +31,8 @@ const FILE_BYTES_MAX: usize = 512 * 1024;
 const HANDLED: &str = "extra_records.handled";
 /// Length of a digest in hex digits.
 const DIGEST_DIGITS: usize = 64;
+/// Start of the subject of the alarm about an unusable file; the id of the replica follows.
+const ALARM: &str = "DNS records file of replica ";
 
 /// Reason why the file was not applied yet.
 #[derive(Debug, PartialEq, Eq)]
@@ -76,6 +79,25 @@ impl Follower {
             handled: handled.filter(|digest| digest.len() == DIGEST_DIGITS),
             was_unusable: false,
             logged: None,
+        }
+    }
+
+    /// Follows the file once and reports the result. A file becomes an alarm when it has the same
+    /// error twice: the first time, it may have been half written.
+    async fn step(&mut self, cluster: &Cluster) {
+        let result = self.follow(cluster).await;
+        match &result {
+            Err(obstacle @ Obstacle::File(reason)) if self.logged.as_ref() == Some(obstacle) => {
+                let path = self.path.display();
+                let text = format!("{path}: {reason}; the previous records stay in use");
+                set_alarm(cluster, Some(&text)).await;
+            }
+            Err(_) => {}
+            Ok(()) => set_alarm(cluster, None).await,
+        }
+        match result {
+            Ok(()) => self.logged = None,
+            Err(obstacle) => self.log(obstacle),
         }
     }
 
@@ -164,22 +186,46 @@ impl Follower {
     }
 }
 
-/// Starts the task that follows the file, if one is configured.
+/// Starts the task that follows the file. Without one, it clears the alarm about an earlier file.
 pub(super) fn spawn(config: &Config, cluster: &Cluster, tasks: &mut JoinSet<()>) {
-    let Some(path) = config.extra_records_path.clone() else {
-        return;
-    };
+    let path = config.extra_records_path.clone();
     let (data_dir, cluster) = (config.cluster.data_dir.clone(), cluster.clone());
     tasks.spawn(async move {
-        let mut follower = Follower::open(path, &data_dir).await;
+        let mut follower = match path {
+            Some(path) => Some(Follower::open(path, &data_dir).await),
+            None => None,
+        };
         loop {
-            match follower.follow(&cluster).await {
-                Ok(()) => follower.logged = None,
-                Err(obstacle) => follower.log(obstacle),
+            match &mut follower {
+                Some(follower) => follower.step(&cluster).await,
+                None => set_alarm(&cluster, None).await,
             }
             sleep(READ_INTERVAL).await;
         }
     });
+}
+
+/// Raises or clears the alarm of this replica. The leader also clears those of removed replicas.
+async fn set_alarm(cluster: &Cluster, text: Option<&str>) {
+    let (state, status) = (cluster.state(), cluster.status());
+    let level = required_level(&Op::SetAlarm(pb::SetAlarm::default()));
+    if status.feature_level < Some(level) || cluster.lacks_leader().is_some() {
+        return;
+    }
+    let own = format!("{ALARM}{}", cluster.replica_id());
+    match text {
+        Some(text) => cluster.raise_alarm(&own, text).await,
+        None => cluster.clear_alarm(&own).await,
+    }
+    let is_removed = |id: &str| status.members.iter().all(|it| it.id.to_string() != id);
+    let orphan = state
+        .alarms()
+        .find(|(subject, _)| subject.strip_prefix(ALARM).is_some_and(is_removed));
+    if let Some((subject, _)) = orphan
+        && status.role == Role::Leader
+    {
+        cluster.clear_alarm(subject).await;
+    }
 }
 
 /// Checks the file, if one is configured.
@@ -348,5 +394,26 @@ mod tests {
         cluster.change_member(removal, None).await.unwrap();
         let mut restored = Site::with("100.64.0.3").await;
         assert_eq!(restored.follow(&cluster).await, "100.64.0.3");
+    }
+
+    #[tokio::test]
+    async fn a_file_that_stays_broken_is_an_alarm_until_it_is_repaired_or_its_replica_removed() {
+        let cluster = cluster().await;
+        let mut site = Site::with("no address").await;
+        for alarms in [0, 1, 1] {
+            site.follower.step(&cluster).await;
+            assert_eq!(cluster.state().alarms().count(), alarms);
+        }
+        cluster.raise_alarm(&format!("{ALARM}2"), "member").await;
+        cluster.raise_alarm(&format!("{ALARM}7"), "removed").await;
+        site.write("100.64.0.9");
+        site.follower.step(&cluster).await;
+        assert!(
+            cluster
+                .state()
+                .alarms()
+                .map(|(_, text)| text)
+                .eq(["member"])
+        );
     }
 }
