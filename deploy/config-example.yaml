@@ -64,6 +64,22 @@ dns:
   # Instead of extra_records: a JSON list of such records. A change of the file takes effect within
   # seconds, for all replicas; of different files, the one that was changed last counts.
   # extra_records_path: records.json
+  # Certificates for `tailscale cert` and `tailscale serve`; see FEATURES.md. Configure one provider,
+  # the same on all replicas.
+  # certificates:
+  #   provider: builtin # the replicas are the name servers of base_domain; or: rfc2136
+  #   builtin:
+  #     # UDP and TCP. On a host with several addresses, name the one that receives the queries.
+  #     listen_addr: 192.0.2.11:53
+  #     nameservers: [replica-1.example.com, replica-2.example.com, replica-3.example.com]
+  #   rfc2136:
+  #     server: ns1.example.com:53 # primary name server, over TCP
+  #     zone: example.com # default: base_domain
+  #     key_name: hydrascale
+  #     key_algorithm: hmac-sha256 # or: hmac-sha384, hmac-sha512
+  #     key_file: tsig.secret # the secret in base64; read at start
+  #     # Servers that must have a new record, as host:port. Default: the NS records of the zone.
+  #     check_servers: []
 
 # Access policy. The mode must be the same on all replicas.
 policy:

@@ -15,6 +15,7 @@ mod compat;
 mod data_folder;
 mod derp;
 mod dns;
+mod dns_provider;
 mod duration;
 mod error;
 mod extra_records;
@@ -35,12 +36,14 @@ use std::path::PathBuf;
 use hydrascale_core::dns::DnsConfig;
 use hydrascale_core::netmap::{FeatureConfig, NetmapConfig};
 
+pub(crate) use self::address::parse_ascii_domain;
 pub use self::address::{HostPort, ServerUrl};
 pub use self::backup::BackupConfig;
 pub use self::bootstrap::BootstrapConfig;
 pub use self::client::{ApiSecret, ClientConfig, OutputForm};
 pub use self::cluster::ClusterConfig;
 pub use self::derp::{DerpConfig, RelayCertificate};
+pub use self::dns_provider::{BuiltinDnsConfig, DnsProviderConfig, Rfc2136Config};
 pub use self::duration::{DurationError, parse_go_duration, parse_prometheus_duration};
 pub use self::error::{ConfigError, ConfigErrors, Notice, Origin};
 pub use self::extra_records::ExtraRecordsFile;
@@ -71,6 +74,8 @@ pub struct Config {
     pub features: FeatureConfig,
     /// DNS settings that are sent to clients.
     pub dns: DnsConfig,
+    /// Publisher of the challenges for certificates of nodes; absent = no certificates.
+    pub dns_provider: Option<DnsProviderConfig>,
     /// File of additional DNS records (`dns.extra_records_path`), read again when it changes.
     pub extra_records_path: Option<PathBuf>,
     /// Relay and STUN server of this replica.
@@ -134,7 +139,9 @@ impl Config {
         let tailnet = TailnetConfig::read(&mut reader);
         let features = tailnet::read_features(&mut reader);
         let extra_records_path = reader.path("dns.extra_records_path");
-        let dns = dns::read(&mut reader, &server_url, extra_records_path.is_some());
+        let mut dns = dns::read(&mut reader, &server_url, extra_records_path.is_some());
+        let dns_provider = DnsProviderConfig::read(&mut reader, &dns.base_domain);
+        dns.certificates = dns_provider.is_some();
         let headscale_database = HeadscaleDatabase::read(&mut reader);
         let headscale_file = headscale_database
             .as_ref()
@@ -159,6 +166,7 @@ impl Config {
             tailnet,
             features,
             dns,
+            dns_provider,
             extra_records_path,
             derp,
             cluster,

@@ -12,6 +12,7 @@
 mod context;
 mod diagnostics;
 mod http2;
+mod https;
 mod keep_alive;
 pub mod limits;
 mod listener;

@@ -12,6 +12,7 @@
 //! server                composition root: starts the parts of a replica, and stops them in order
 //! api                   REST API v1 for administrators
 //! control               HTTP and Noise sessions for clients
+//! dns_challenge         DNS records with which nodes get certificates
 //! map_stream            netmaps and their changes for connected nodes
 //! cluster               typed proposals to and reads from the replicated state
 //! stun, telemetry       STUN server; logs and traces
@@ -40,6 +41,7 @@ pub mod config;
 pub mod control;
 pub mod demo;
 pub mod derp;
+pub mod dns_challenge;
 pub mod map_stream;
 pub mod noise;
 mod retry_after;

@@ -6,6 +6,7 @@ mod boot;
 mod bootstrap_dns;
 mod client_port;
 mod clock;
+mod dns_challenges;
 mod error;
 mod extra_records;
 mod headscale_data;

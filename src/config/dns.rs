@@ -32,6 +32,7 @@ pub(super) fn read(
         search_domains: reader.parse_list("dns.search_domains", parse_domain),
         extra_records: read_extra_records(reader, has_records_file),
         extra_records_in_state: has_records_file,
+        certificates: false,
     }
 }
 

@@ -1,5 +1,6 @@
 //! Tests of complete configurations.
 
+mod dns_provider;
 mod headscale;
 
 use std::path::{Path, PathBuf};

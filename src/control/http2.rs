@@ -26,7 +26,7 @@ use super::limits::{
 use super::metrics::{Handshake, Limit, SessionEnd};
 use super::reply::Reply;
 use super::session::{Peer, Session};
-use super::{diagnostics, keep_alive, map, register, ssh};
+use super::{diagnostics, https, keep_alive, map, register, ssh};
 use crate::noise::NoiseStream;
 
 /// Oldest capability version that is served, as in headscale: Tailscale 1.80.
@@ -245,6 +245,12 @@ async fn answer(
             Ok(None) => Reply::empty(StatusCode::OK),
             Err(reply) => reply,
         },
+        Route::QueryFeature => https::query_feature(session, body)
+            .await
+            .unwrap_or_else(|refusal| refusal),
+        Route::SetDns => https::set_dns(session, body)
+            .await
+            .unwrap_or_else(|refusal| refusal),
         Route::UpdateHealth => diagnostics::update_health(session, body).await,
         Route::AuditLog => diagnostics::audit_log(session, body).await,
         Route::SshAction => ssh::handle(session, &head.uri).await,
@@ -274,6 +280,10 @@ enum Route {
     Register,
     /// `tailcfg.MapRequest`
     Map,
+    /// `tailcfg.QueryFeatureRequest`
+    QueryFeature,
+    /// `tailcfg.SetDNSRequest`
+    SetDns,
     /// `tailcfg.HealthChangeRequest`
     UpdateHealth,
     /// `tailcfg.AuditLogRequest`
@@ -302,18 +312,12 @@ impl Route {
             "update-health" => (Method::POST, Self::UpdateHealth),
             "audit-log" => (Method::POST, Self::AuditLog),
             "whoami" => (Method::GET, Self::Whoami),
-            "set-dns" => (
-                Method::POST,
-                Self::Unsupported("no DNS provider is configured"),
-            ),
+            "set-dns" => (Method::POST, Self::SetDns),
             "id-token" => (
                 Method::POST,
                 Self::Unsupported("this server issues no identity tokens"),
             ),
-            "feature/query" => (
-                Method::POST,
-                Self::Unsupported("this server has no feature flags"),
-            ),
+            "feature/query" => (Method::POST, Self::QueryFeature),
             "set-device-attr" => (
                 Method::PATCH,
                 Self::Unsupported("this server stores no device attributes"),
@@ -343,6 +347,8 @@ impl Route {
         match self {
             Self::Register => "register",
             Self::Map => "map",
+            Self::QueryFeature => "feature-query",
+            Self::SetDns => "set-dns",
             Self::UpdateHealth => "update-health",
             Self::AuditLog => "audit-log",
             Self::SshAction => "ssh-action",
@@ -368,9 +374,7 @@ mod tests {
         assert_eq!(find("GET", action), Route::SshAction);
         assert_eq!(find("POST", action), Route::WrongMethod);
         for (method, path) in [
-            ("POST", "/machine/set-dns"),
             ("POST", "/machine/id-token"),
-            ("POST", "/machine/feature/query"),
             ("PATCH", "/machine/set-device-attr"),
             ("POST", "/machine/webclient/init/1/to/2"),
             ("GET", "/machine/tka/sync/offer"),

@@ -10,6 +10,8 @@ use hydrascale_core::types::{MachinePrivateKey, Timestamp};
 use ipnet::IpNet;
 use serde::Serialize;
 
+use crate::dns_challenge::Publisher;
+
 /// Function that returns the wall-clock time.
 pub type Clock = Arc<dyn Fn() -> Timestamp + Send + Sync>;
 /// Function that returns the cluster's Noise key from the state, unsealed if it is sealed.
@@ -43,6 +45,8 @@ pub struct ControlOptions {
     pub noise_key: NoiseKeySource,
     /// Names of the control plane and of the relays.
     pub bootstrap_names: BootstrapNames,
+    /// Publisher of the challenges for certificates of nodes; absent = no certificates.
+    pub challenges: Option<Arc<Publisher>>,
     /// Trusted load balancers and proxies: their own addresses do not identify a client, but the
     /// addresses that they forward do.
     pub trusted_proxies: Vec<IpNet>,
@@ -57,6 +61,7 @@ impl ControlOptions {
             clock: Arc::new(system_clock),
             noise_key: Arc::new(raw_noise_key),
             bootstrap_names: Arc::new(BTreeMap::new),
+            challenges: None,
             trusted_proxies: Vec::new(),
         }
     }

@@ -56,10 +56,15 @@ impl Reply {
     /// Creates the response to a request above a rate limit; the next one is allowed after
     /// `wait_s` seconds.
     pub(super) fn too_many(text: &str, wait_s: u32) -> Self {
+        Self::text(StatusCode::TOO_MANY_REQUESTS, text).with_retry_after(wait_s)
+    }
+
+    /// Adds a `Retry-After` of `wait_s` seconds and a random part.
+    pub(super) fn with_retry_after(self, wait_s: u32) -> Self {
         let wait = Duration::from_secs(wait_s.into());
         Self {
             retry_after_s: Some(retry_after(wait, rand::random())),
-            ..Self::text(StatusCode::TOO_MANY_REQUESTS, text)
+            ..self
         }
     }
 

@@ -105,6 +105,19 @@ impl TestServer {
         }
     }
 
+    /// Returns this replica with changed options.
+    pub(super) fn with_options(self, edit: impl FnOnce(&mut ControlOptions)) -> Self {
+        let mut options = self.control.options().clone();
+        edit(&mut options);
+        let (cluster, streams) = (self.cluster.clone(), self.control.streams().clone());
+        let control = Control::new(cluster, streams, options, ControlMetrics::default());
+        Self {
+            router: with_security_headers(router(control.clone())),
+            control,
+            ..self
+        }
+    }
+
     /// Opens a connection to the client port.
     pub(super) fn connect(&self) -> DuplexStream {
         let (near, far) = duplex(64 * 1024);

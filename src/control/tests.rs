@@ -1,6 +1,7 @@
 //! End-to-end tests: a client that speaks the whole protocol to one or more replicas.
 
 mod hostile;
+mod https;
 mod logins;
 mod logs;
 mod map;

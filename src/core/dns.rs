@@ -3,7 +3,7 @@
 mod config;
 mod nextdns;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::{Ipv4Addr, Ipv6Addr};
 
 use ipnet::{Ipv4Net, Ipv6Net};
@@ -13,6 +13,9 @@ use self::nextdns::NextDns;
 use crate::state::{Node, Settings, State};
 use crate::tailcfg::{self, CapMap, DnsRecord, Resolver};
 use crate::types::Timestamp;
+
+/// Start of the name of an ACME DNS-01 challenge; the name of the certificate follows.
+pub const CHALLENGE_PREFIX: &str = "_acme-challenge.";
 
 /// IPv4 range whose reverse zones the clients serve themselves.
 const CGNAT: Ipv4Net = Ipv4Net::new_assert(Ipv4Addr::new(100, 64, 0, 0), 10);
@@ -28,6 +31,18 @@ pub fn node_name(node: &Node, base_domain: &str) -> String {
     } else {
         format!("{}.{base_domain}.", node.given_name)
     }
+}
+
+/// Returns the node with this name, which is in lower case and has no trailing dot.
+pub fn node_by_name<'a>(state: &'a State, name: &str, base_domain: &str) -> Option<&'a Node> {
+    let (label, domain) = name.split_once('.').unwrap_or((name, ""));
+    let node = state.node_by_given_name(label)?;
+    (domain == base_domain).then_some(&**node)
+}
+
+/// Returns the name of the TXT records with which a node proves its name, without a trailing dot.
+pub fn challenge_name(node: &Node, base_domain: &str) -> String {
+    format!("{CHALLENGE_PREFIX}{}.{base_domain}", node.given_name)
 }
 
 /// Returns the `tailcfg.DNSConfig` of a node with these attributes. A node whose key has expired
@@ -50,6 +65,7 @@ pub fn dns_config(
     };
     let magic = config.magic_dns && !config.base_domain.is_empty();
     let base = magic.then(|| config.base_domain.clone());
+    let own_name = || format!("{}.{}", viewer.given_name, config.base_domain);
     tailcfg::DnsConfig {
         resolvers,
         routes: Some(routes(config, state.settings(), &nextdns)),
@@ -59,13 +75,27 @@ pub fn dns_config(
             .chain(config.search_domains.iter().cloned())
             .collect(),
         proxied: config.magic_dns,
+        cert_domains: config.certificates.then(own_name).into_iter().collect(),
         extra_records: extra_records(config, state),
         ..Default::default()
     }
 }
 
-/// Returns the additional records in effect: those of the configuration, or those of the state.
+/// Returns the additional records in effect: the configured ones, then those that administrators
+/// added.
 pub fn extra_records(config: &DnsConfig, state: &State) -> Vec<DnsRecord> {
+    let mut records = configured_records(config, state);
+    let mut added = state.added_dns_records().to_vec();
+    if !added.is_empty() {
+        let known: BTreeSet<_> = records.iter().map(|it| (&it.name, &it.value)).collect();
+        added.retain(|it| !known.contains(&(&it.name, &it.value)));
+    }
+    records.append(&mut added);
+    records
+}
+
+/// Returns the records of `dns.extra_records`, or those of the file `dns.extra_records_path`.
+pub fn configured_records(config: &DnsConfig, state: &State) -> Vec<DnsRecord> {
     if config.extra_records_in_state {
         let extra = state.extra_records();
         return extra.map_or_else(Vec::new, |extra| extra.records.clone());

@@ -9,8 +9,9 @@ use tokio::net::{TcpListener, UnixListener};
 use super::client_port::ClientPort;
 use super::error::ServeError;
 use super::local_socket;
-use crate::config::Config;
+use crate::config::{Config, DnsProviderConfig};
 use crate::derp::RelayListener;
+use crate::dns_challenge::NameServer;
 use crate::stun::StunSockets;
 
 /// Listeners for clients, relay, STUN, local administration and metrics.
@@ -25,6 +26,8 @@ pub(super) struct Listeners {
 pub(super) struct ClientListeners {
     pub(super) port: ClientPort,
     pub(super) local_socket: UnixListener,
+    /// Name server for the challenges of clients.
+    pub(super) name_server: Option<NameServer>,
 }
 
 impl Listeners {
@@ -46,6 +49,13 @@ impl Listeners {
         let stun_addr = config.derp.stun_listen;
         let stun = StunSockets::bind(stun_addr)
             .map_err(|source| cannot_listen("STUN", stun_addr, source))?;
+        let name_server = match &config.dns_provider {
+            Some(DnsProviderConfig::Builtin(dns)) => {
+                let bound = NameServer::bind(dns).await;
+                Some(bound.map_err(|source| cannot_listen("DNS", dns.listen, source))?)
+            }
+            Some(DnsProviderConfig::Rfc2136(_)) | None => None,
+        };
         let unix_socket = &listeners.unix_socket;
         let local_socket = local_socket::bind(unix_socket, listeners.unix_socket_mode).await;
         let local_socket = local_socket.map_err(|source| ServeError::Socket {
@@ -53,7 +63,11 @@ impl Listeners {
             source,
         })?;
         Ok(Self {
-            clients: ClientListeners { port, local_socket },
+            clients: ClientListeners {
+                port,
+                local_socket,
+                name_server,
+            },
             metrics,
             relay,
             stun,

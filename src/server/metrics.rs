@@ -20,6 +20,7 @@ use super::backups::BackupMetrics;
 use crate::cluster::Cluster;
 use crate::control::ControlMetrics;
 use crate::derp::{RelayMetrics, Sample};
+use crate::dns_challenge::DnsMetrics;
 use crate::map_stream::MapStreams;
 use crate::stun::StunMetrics;
 
@@ -40,6 +41,8 @@ pub(super) struct MetricsSources {
     pub(super) streams: MapStreams,
     /// Control protocol.
     pub(super) control: ControlMetrics,
+    /// Challenges for certificates of nodes, if these are on.
+    pub(super) dns: Option<DnsMetrics>,
     /// Scheduled backups.
     pub(super) backups: Arc<BackupMetrics>,
 }
@@ -53,10 +56,14 @@ pub(super) fn metrics_router(sources: MetricsSources) -> Router {
         stun,
         streams,
         control,
+        dns,
         backups,
     } = sources;
     let mut own = Registry::with_prefix("hydrascale");
     control.register(&mut own);
+    if let Some(dns) = dns {
+        dns.register(&mut own);
+    }
     cluster.metrics().register(&mut own);
     streams.metrics().register(&mut own);
     register(

@@ -19,8 +19,8 @@ use super::policy_file::{self, PolicyFile, PolicyFileError};
 use super::tls::{self, ClientTls};
 use super::version::version;
 use super::{
-    backups, boot, bootstrap_dns, extra_records, http, mesh, noise_key, relay, reserved_labels,
-    sealing,
+    backups, boot, bootstrap_dns, dns_challenges, extra_records, http, mesh, noise_key, relay,
+    reserved_labels, sealing,
 };
 use crate::api::{self, ApiState};
 use crate::cluster::{
@@ -30,6 +30,7 @@ use crate::cluster::{
 use crate::config::Config;
 use crate::control::{self, Control, ControlMetrics, ControlOptions};
 use crate::derp::{BootstrapDns, RelayHandle, RelayServer, ResolvedNames};
+use crate::dns_challenge::DnsMetrics;
 use crate::map_stream::MapStreams;
 use crate::stun::StunServer;
 use crate::tasks::Tasks;
@@ -122,6 +123,7 @@ impl RunningReplica {
                 stun: stun.metrics(),
                 streams: clients.streams.clone(),
                 control: clients.metrics.clone(),
+                dns: clients.dns_metrics.clone(),
                 backups,
             };
             tasks.spawn(http::serve(listener, metrics_router(sources)));
@@ -197,6 +199,7 @@ struct ClientServices {
     control: Control,
     streams: MapStreams,
     metrics: ControlMetrics,
+    dns_metrics: Option<DnsMetrics>,
 }
 
 fn serve_clients(
@@ -209,9 +212,12 @@ fn serve_clients(
 ) -> Result<ClientServices, ServeError> {
     let streams = MapStreams::new(cluster.clone(), config.netmap(), now);
     let metrics = ControlMetrics::default();
+    let challenges = dns_challenges::spawn(config, listeners.name_server, cluster, tasks);
+    let dns_metrics = challenges.as_ref().map(|it| it.metrics().clone());
     let options = ControlOptions {
         noise_key: sealing::noise_key_source(keyring),
         bootstrap_names: Arc::new(move || names.addresses()),
+        challenges,
         trusted_proxies: config.listeners.trusted_proxies.clone(),
         ..ControlOptions::new(config.server_url.as_str(), version())
     };
@@ -234,6 +240,7 @@ fn serve_clients(
         control,
         streams,
         metrics,
+        dns_metrics,
     })
 }
 

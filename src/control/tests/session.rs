@@ -77,8 +77,6 @@ async fn unsupported_paths_say_so_also_to_get_with_a_body() {
             "this server does not support tailnet lock".into()
         )
     );
-    let (status, _) = session.post("/machine/set-dns", &json!({})).await;
-    assert_eq!(status, StatusCode::NOT_IMPLEMENTED);
     let (status, _) = session.exchange(Method::GET, "/machine/nothing", "").await;
     assert_eq!(status, StatusCode::NOT_IMPLEMENTED);
     let (status, _) = session.exchange(Method::GET, "/nothing", "").await;

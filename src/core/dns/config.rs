@@ -26,6 +26,10 @@ pub struct DnsConfig {
     /// and a digest of the configuration is compared between versions.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub extra_records_in_state: bool,
+    /// True if nodes can get certificates for their names (`dns.certificates.provider`). Serialized
+    /// only if true, for the same reason.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub certificates: bool,
 }
 
 /// Additional DNS record.

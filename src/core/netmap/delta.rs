@@ -191,6 +191,12 @@ impl Delta {
         let mut builder = self.message_builder(config, &outline.without(viewer.id));
         if let Some(change) = self.change.nodes.get(&viewer.id) {
             builder.add_own(self.context(config), viewer, change);
+            // The DNS configuration contains the name of the viewer's certificate.
+            let old = self.before.state.node(viewer.id);
+            if config.dns.certificates && old.is_some_and(|old| old.given_name != viewer.given_name)
+            {
+                builder.add_dns(self.context(config), viewer);
+            }
         }
         self.add_policy(&mut builder, config, viewer);
         builder.finish(&self.after.state)

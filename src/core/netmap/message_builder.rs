@@ -60,12 +60,17 @@ impl MessageBuilder {
         self.message.node = Some(context.own(viewer));
         self.owners.insert(owner(viewer));
         if change.expiry {
-            let state = &context.basis.state;
-            let attributes = context.basis.engine.attributes(viewer.id);
-            let asking = (viewer, &attributes);
-            let dns = dns_config(&context.config.dns, state, asking, context.now);
-            self.message.dns_config = Some(dns);
+            self.add_dns(context, viewer);
         }
+    }
+
+    /// Adds the DNS configuration of the viewer.
+    pub(super) fn add_dns(&mut self, context: NodeContext<'_>, viewer: &Node) {
+        let state = &context.basis.state;
+        let attributes = context.basis.engine.attributes(viewer.id);
+        let asking = (viewer, &attributes);
+        let dns = dns_config(&context.config.dns, state, asking, context.now);
+        self.message.dns_config = Some(dns);
     }
 
     /// Returns the message; `None` if it is empty.

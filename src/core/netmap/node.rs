@@ -151,6 +151,9 @@ fn capabilities(config: &NetmapConfig) -> CapMap {
             vec![json!(config.features.auto_update)],
         ),
     ]);
+    if config.dns.certificates {
+        map.insert("https".to_owned(), none());
+    }
     if config.features.taildrop {
         map.insert("https://tailscale.com/cap/file-sharing".to_owned(), none());
     }

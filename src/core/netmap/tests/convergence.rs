@@ -140,6 +140,7 @@ impl Tailnet {
             devices: BTreeMap::new(),
             streams: BTreeMap::new(),
         };
+        tailnet.world.config.dns.certificates = true;
         tailnet.world.replica_up(1);
         // Two nodes that offer the same subnet, because random events rarely produce this case.
         for device in [1, 2] {

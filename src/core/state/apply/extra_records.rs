@@ -100,6 +100,7 @@ mod tests {
     use hydrascale_proto::state::v1::ExtraRecord;
 
     use super::*;
+    use crate::dns::{DnsConfig, extra_records};
     use crate::state::testing::{World, done_id, refusal};
 
     fn set(values: &[&str], replaces: u64) -> SetExtraRecords {
@@ -143,5 +144,32 @@ mod tests {
         let many = set(&["100.64.0.9"; EXTRA_RECORDS_MAX + 1], 0);
         assert_eq!(refusal(&world.apply(many)).0, RefusalCode::Invalid);
         world.ok(set(&["100.64.0.9"; EXTRA_RECORDS_MAX], 0));
+    }
+
+    #[test]
+    fn added_records_stand_beside_those_of_the_file_and_neither_deletes_the_other() {
+        let mut world = World::new();
+        let config = DnsConfig {
+            extra_records_in_state: true,
+            ..DnsConfig::default()
+        };
+        let name = "wiki.tn.example.org";
+        for value in ["100.64.0.1", "100.64.0.2"] {
+            world.ok(AddDnsRecord {
+                name: name.into(),
+                kind: "A".into(),
+                value: value.into(),
+            });
+        }
+        world.ok(set(&["100.64.0.2", "100.64.0.3"], 0));
+        assert_eq!(extra_records(&config, &world.state).len(), 3);
+        let delete = DeleteDnsRecords {
+            name: name.into(),
+            value: None,
+        };
+        world.ok(delete.clone());
+        assert_eq!(extra_records(&config, &world.state).len(), 2);
+        let text = "no such DNS record was added; `dns list` shows the source of each record";
+        assert_eq!(refusal(&world.apply(delete)).1, text);
     }
 }

@@ -1,0 +1,144 @@
+//! DNS provider that publishes the challenges for certificates of nodes (`dns.certificates`).
+
+use std::fmt;
+use std::net::SocketAddr;
+use std::path::Path;
+
+use data_encoding::BASE64;
+use hickory_proto::rr::rdata::tsig::TsigAlgorithm;
+use hickory_proto::rr::{Name, TSigner};
+
+use super::address::{HostPort, parse_ascii_domain, parse_listen_addr};
+use super::reader::Reader;
+
+const PROVIDER: &str = "dns.certificates.provider";
+/// Tolerated difference between the clocks of a replica and a name server (RFC 8945, section 10).
+const FUDGE_S: u16 = 300;
+
+/// Publisher of the TXT records of ACME DNS-01 challenges.
+#[derive(Clone, Debug)]
+pub enum DnsProviderConfig {
+    /// The replicas are the name servers of the base domain.
+    Builtin(BuiltinDnsConfig),
+    /// Another name server accepts dynamic updates.
+    Rfc2136(Rfc2136Config),
+}
+
+/// Name server of a replica (`dns.certificates.builtin`).
+#[derive(Clone, Debug)]
+pub struct BuiltinDnsConfig {
+    /// Address for UDP and TCP (`listen_addr`).
+    pub listen: SocketAddr,
+    /// The base domain.
+    pub zone: Name,
+    /// Names in the NS records of the delegation (`nameservers`); not empty.
+    pub nameservers: Vec<Name>,
+}
+
+/// Name server that accepts signed updates (`dns.certificates.rfc2136`).
+#[derive(Clone)]
+pub struct Rfc2136Config {
+    /// Primary name server (`server`).
+    pub server: HostPort,
+    /// Zone that contains the base domain (`zone`).
+    pub zone: Name,
+    /// TSIG key (`key_name`, `key_algorithm`, `key_file`).
+    pub key: TSigner,
+    /// Servers that must have a new record (`check_servers`); empty = those of the NS records.
+    pub check_servers: Vec<HostPort>,
+}
+
+impl fmt::Debug for Rfc2136Config {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Rfc2136Config")
+            .field("server", &self.server)
+            .field("zone", &self.zone)
+            .finish_non_exhaustive()
+    }
+}
+
+impl DnsProviderConfig {
+    /// Returns `None` if no provider is configured.
+    pub(super) fn read(reader: &mut Reader<'_>, base_domain: &str) -> Option<Self> {
+        let provider = reader.string(PROVIDER)?;
+        let problem = match (provider.as_str(), parse_name(base_domain)) {
+            ("builtin", Ok(base)) => return read_builtin(reader, base).map(Self::Builtin),
+            ("rfc2136", Ok(base)) => return read_rfc2136(reader, base).map(Self::Rfc2136),
+            (_, Ok(_)) => "must be builtin or rfc2136".to_owned(),
+            (_, Err(problem)) => format!("needs dns.base_domain, which {problem}"),
+        };
+        reader.fail_key(PROVIDER, problem);
+        None
+    }
+}
+
+fn read_builtin(reader: &mut Reader<'_>, zone: Name) -> Option<BuiltinDnsConfig> {
+    const LISTEN: &str = "dns.certificates.builtin.listen_addr";
+    const NAMESERVERS: &str = "dns.certificates.builtin.nameservers";
+    require(reader, LISTEN, "an address of this host with port 53");
+    let nameservers = reader.parse_list(NAMESERVERS, parse_name);
+    if nameservers.is_empty() || nameservers.iter().any(|name| zone.zone_of(name)) {
+        let problem = "must list the public names of the replicas, outside dns.base_domain";
+        reader.fail_key(NAMESERVERS, problem);
+    }
+    Some(BuiltinDnsConfig {
+        listen: reader.parse(LISTEN, parse_listen_addr)?,
+        zone,
+        nameservers,
+    })
+}
+
+fn read_rfc2136(reader: &mut Reader<'_>, base: Name) -> Option<Rfc2136Config> {
+    let key = |name: &str| format!("dns.certificates.rfc2136.{name}");
+    require(reader, &key("server"), "host:port of the primary server");
+    require(reader, &key("key_name"), "the name of the TSIG key");
+    require(reader, &key("key_file"), "a file with the TSIG secret");
+    let server = reader.parse(&key("server"), HostPort::parse);
+    let check_servers = reader.parse_list(&key("check_servers"), HostPort::parse);
+    let zone = reader.parse(&key("zone"), |text| {
+        let zone = Some(parse_name(text)?).filter(|zone| zone.zone_of(&base));
+        zone.ok_or("must be dns.base_domain or a domain above it")
+    });
+    let name = reader.parse(&key("key_name"), parse_name);
+    let algorithm = reader.parse(&key("key_algorithm"), parse_algorithm);
+    let algorithm = algorithm.unwrap_or(TsigAlgorithm::HmacSha256);
+    let signer = read_key(&reader.path(&key("key_file"))?, name?, algorithm);
+    let signer = signer.map_err(|problem| reader.fail_key(&key("key_file"), problem));
+    Some(Rfc2136Config {
+        server: server?,
+        zone: zone.unwrap_or(base),
+        key: signer.ok()?,
+        check_servers,
+    })
+}
+
+fn require(reader: &mut Reader<'_>, key: &str, value: &str) {
+    if reader.setting(key).is_none_or(|it| it.text() == Some("")) {
+        reader.fail_key(key, format!("is missing; set it to {value}"));
+    }
+}
+
+fn read_key(path: &Path, name: Name, algorithm: TsigAlgorithm) -> Result<TSigner, String> {
+    let text = std::fs::read(path).map_err(|error| {
+        let path = path.display();
+        format!("cannot be read: {error}; create {path} or correct the path")
+    })?;
+    let secret = BASE64.decode(text.trim_ascii()).unwrap_or_default();
+    if secret.is_empty() {
+        return Err("must contain only the secret of the key, in base64".to_owned());
+    }
+    TSigner::new(secret, algorithm, name, FUDGE_S).map_err(|error| error.to_string())
+}
+
+fn parse_algorithm(text: &str) -> Result<TsigAlgorithm, &'static str> {
+    match text {
+        "hmac-sha256" => Ok(TsigAlgorithm::HmacSha256),
+        "hmac-sha384" => Ok(TsigAlgorithm::HmacSha384),
+        "hmac-sha512" => Ok(TsigAlgorithm::HmacSha512),
+        _ => Err("must be hmac-sha256, hmac-sha384 or hmac-sha512"),
+    }
+}
+
+fn parse_name(text: &str) -> Result<Name, &'static str> {
+    Name::from_ascii(parse_ascii_domain(text)? + ".").map_err(|_| "must be a domain name")
+}

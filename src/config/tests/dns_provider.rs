@@ -1,0 +1,40 @@
+//! Tests of `dns.certificates`.
+
+use super::{MINIMAL, check, errors, notices};
+
+fn with(provider: &str, keys: &str) -> String {
+    let block = format!("dns: {{certificates: {{provider: {provider}, {provider}: {{{keys}}}}}, ");
+    MINIMAL.replace("dns: {", &block)
+}
+
+#[test]
+fn a_provider_turns_certificates_on_and_its_secret_is_never_printed() {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    let path = file.path().display();
+    let text = with(
+        "rfc2136",
+        &format!("server: 'ns:53', key_name: acme, key_file: {path}"),
+    );
+    std::fs::write(&file, "secret: AQID").unwrap();
+    assert!(errors(&text).contains("in base64") && !errors(&text).contains("AQID"));
+    std::fs::write(&file, "AQID\n").unwrap();
+    let config = check(&text).unwrap();
+    assert!(config.dns.certificates && !check(MINIMAL).unwrap().dns.certificates);
+    assert_eq!(notices(&config), "");
+    assert!(!format!("{config:?}").contains("1, 2, 3"));
+}
+
+#[test]
+fn a_provider_that_cannot_work_is_an_error() {
+    for (provider, keys, expected) in [
+        ("other", "", "builtin or rfc2136"),
+        ("builtin", "nameservers: [ns.example.com]", "listen_addr"),
+        ("builtin", "nameservers: [ns.net.example.com]", "outside"),
+        ("rfc2136", "", "TSIG secret"),
+        ("rfc2136", "zone: example.org", "a domain above it"),
+        ("rfc2136", "key_algorithm: hmac-md5", "hmac-sha256"),
+    ] {
+        let errors = errors(&with(provider, keys));
+        assert!(errors.contains(expected), "{errors}");
+    }
+}

@@ -1,0 +1,125 @@
+//! Requests of `tailscale serve`, `funnel` and `cert`: `feature/query` and `set-dns`.
+
+use axum::http::StatusCode;
+use data_encoding::BASE64URL_NOPAD;
+use h2::RecvStream;
+use hydrascale_core::types::NodeKey;
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+
+use super::reply::Reply;
+use super::session::Session;
+use crate::dns_challenge::PublishError;
+
+/// Length of the SHA-256 digest in a challenge (RFC 8555, section 8.4).
+const DIGEST_BYTES: usize = 32;
+/// Delay that a node is told after a failure of the DNS provider.
+const PROVIDER_WAIT_S: u32 = 30;
+
+const NO_CERTIFICATES: &str = "\
+Nothing was configured: HTTPS needs a certificate, and this tailnet has no DNS provider for them.
+An administrator can set dns.certificates.provider on the control server.
+Plain HTTP works now, and is encrypted inside the tailnet:
+
+    tailscale serve --bg --http=80 TARGET";
+const NO_FUNNEL: &str = "\
+Nothing was configured: Funnel needs the public ingress servers of Tailscale's hosted service.
+Use `tailscale serve` inside the tailnet, or a reverse proxy on a node with a public address.";
+
+/// `tailcfg.QueryFeatureRequest`.
+#[derive(Default, Deserialize)]
+#[serde(rename_all = "PascalCase", default)]
+struct QueryFeatureRequest {
+    feature: String,
+    node_key: NodeKey,
+}
+
+/// `tailcfg.QueryFeatureResponse`. Unless it is complete, the client prints the text and ends.
+#[derive(Serialize)]
+#[serde(rename_all = "PascalCase")]
+struct QueryFeatureResponse {
+    complete: bool,
+    text: &'static str,
+}
+
+/// `tailcfg.SetDNSRequest`.
+#[derive(Default, Deserialize)]
+#[serde(rename_all = "PascalCase", default)]
+struct SetDnsRequest {
+    node_key: NodeKey,
+    name: String,
+    r#type: String,
+    value: String,
+}
+
+/// Tells a node that a feature works, or the reason why it does not.
+pub(super) async fn query_feature(session: &Session, body: RecvStream) -> Result<Reply, Reply> {
+    let request: QueryFeatureRequest = session.read_message(body).await?;
+    session.authenticate(&request.node_key).await?;
+    let text = match request.feature.as_str() {
+        "serve" if session.control.options().challenges.is_some() => "",
+        "serve" => NO_CERTIFICATES,
+        "funnel" => NO_FUNNEL,
+        _ => return Err(bad_request("Feature must be serve or funnel")),
+    };
+    Ok(Reply::json(&QueryFeatureResponse {
+        complete: text.is_empty(),
+        text,
+    }))
+}
+
+/// Publishes a challenge for the node's own name.
+pub(super) async fn set_dns(session: &Session, body: RecvStream) -> Result<Reply, Reply> {
+    let control = &session.control;
+    let request: SetDnsRequest = session.read_message(body).await?;
+    // The node may just have lost its name on another replica.
+    let state = control.cluster().linearizable().await;
+    let state = state.map_err(|error| unavailable(&error))?;
+    let node = session.authenticate(&request.node_key).await?;
+    let Some(publisher) = &control.options().challenges else {
+        return Err(forbidden(
+            "certificates are off; an administrator can set dns.certificates.provider",
+        ));
+    };
+    if node.is_expired(state.effective_now(control.now())) {
+        return Err(forbidden("the node key has expired; log in again"));
+    }
+    check_record(&request, &publisher.name_for(&node))?;
+    let published = publisher.publish(&node, &request.value).await;
+    published.map_err(|error| match &error {
+        PublishError::TooMany(wait) => {
+            let wait_s = u32::try_from(wait.as_secs() + 1).unwrap_or(u32::MAX);
+            Reply::too_many(&error.to_string(), wait_s)
+        }
+        PublishError::Cluster(_) => unavailable(&error),
+        PublishError::Provider => unavailable(&error).with_retry_after(PROVIDER_WAIT_S),
+    })?;
+    Ok(Reply::json(&json!({})))
+}
+
+fn check_record(request: &SetDnsRequest, own_name: &str) -> Result<(), Reply> {
+    if request.r#type != "TXT" {
+        return Err(bad_request("Type must be TXT"));
+    }
+    let digest = BASE64URL_NOPAD.decode(request.value.as_bytes());
+    if !digest.is_ok_and(|digest| digest.len() == DIGEST_BYTES) {
+        return Err(bad_request("Value must be a SHA-256 digest in base64url"));
+    }
+    let name = request.name.strip_suffix('.').unwrap_or(&request.name);
+    if !name.eq_ignore_ascii_case(own_name) {
+        return Err(forbidden(&format!("Name must be {own_name}")));
+    }
+    Ok(())
+}
+
+fn bad_request(text: &str) -> Reply {
+    Reply::text(StatusCode::BAD_REQUEST, text)
+}
+
+fn forbidden(text: &str) -> Reply {
+    Reply::text(StatusCode::FORBIDDEN, text)
+}
+
+fn unavailable(error: &impl ToString) -> Reply {
+    Reply::text(StatusCode::SERVICE_UNAVAILABLE, error.to_string())
+}

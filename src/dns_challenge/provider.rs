@@ -1,0 +1,37 @@
+//! Interface to name servers outside the cluster.
+
+use futures::future::BoxFuture;
+
+/// Time to live of challenges and of negative answers, in seconds. A wildcard certificate needs a
+/// second value moments after the first was looked up.
+pub(super) const CHALLENGE_TTL_S: u32 = 1;
+
+/// TXT record of a challenge.
+#[derive(Clone, Copy, Debug)]
+pub struct TxtRecord<'a> {
+    /// Name in lower case, without a dot at the end.
+    pub name: &'a str,
+    /// Text of the record.
+    pub value: &'a str,
+}
+
+/// Failure of a provider with its remedy, for the operator. The text becomes an alarm, so it is the
+/// same for all records.
+#[derive(Debug, thiserror::Error)]
+#[error("{0}")]
+pub struct ProviderError(pub String);
+
+/// Name servers outside the cluster. Every method can be repeated, and ends within a bounded time.
+pub trait Provider: Send + Sync {
+    /// Adds the record; other values of its name stay.
+    fn add<'a>(&'a self, record: TxtRecord<'a>) -> BoxFuture<'a, Result<(), ProviderError>>;
+
+    /// Waits until the authoritative servers answer with the record.
+    fn wait_visible<'a>(
+        &'a self,
+        record: TxtRecord<'a>,
+    ) -> BoxFuture<'a, Result<(), ProviderError>>;
+
+    /// Deletes the record if it exists; other values of its name stay.
+    fn delete<'a>(&'a self, record: TxtRecord<'a>) -> BoxFuture<'a, Result<(), ProviderError>>;
+}

@@ -1,0 +1,37 @@
+//! Starts the parts that publish the challenges for certificates of nodes.
+
+use std::sync::Arc;
+
+use tokio::task::JoinSet;
+
+use super::clock::now;
+use crate::cluster::Cluster;
+use crate::config::{Config, DnsProviderConfig};
+use crate::dns_challenge::{NameServer, Provider, Publisher, Rfc2136};
+
+/// Starts the name server and the cleanup. Without a configured provider there is no publisher, but
+/// the cleanup still deletes the challenges and alarms of an earlier one.
+pub(super) fn spawn(
+    config: &Config,
+    name_server: Option<NameServer>,
+    cluster: &Cluster,
+    tasks: &mut JoinSet<()>,
+) -> Option<Arc<Publisher>> {
+    let provider: Option<Box<dyn Provider>> = match config.dns_provider.as_ref() {
+        Some(DnsProviderConfig::Rfc2136(server)) => {
+            Some(Box::new(Rfc2136::new(server.clone(), now)))
+        }
+        Some(DnsProviderConfig::Builtin(_)) | None => None,
+    };
+    let publisher = Arc::new(Publisher::new(
+        cluster.clone(),
+        &config.dns.base_domain,
+        provider,
+    ));
+    if let Some(server) = name_server {
+        server.spawn(cluster.clone(), publisher.metrics().clone(), tasks);
+    }
+    let cleanup = Arc::clone(&publisher);
+    tasks.spawn(async move { cleanup.run_cleanup(now).await });
+    config.dns.certificates.then_some(publisher)
+}
