@@ -14,6 +14,7 @@ mod blocking;
 mod body;
 mod clock;
 pub(crate) mod cluster;
+mod dns;
 mod error;
 mod health;
 mod json;
@@ -76,6 +77,7 @@ pub fn router(api: ApiState) -> Router {
         .merge(users::routes())
         .merge(preauthkeys::routes())
         .merge(apikeys::routes())
+        .merge(dns::routes())
         .merge(nodes::routes())
         .merge(logins::routes())
         .merge(policy::routes())

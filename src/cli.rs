@@ -17,6 +17,7 @@ mod cluster;
 mod command;
 mod context;
 mod debug;
+mod dns;
 mod format;
 mod local;
 mod nodes;
@@ -163,6 +164,7 @@ fn execute(
         | Command::Auth(_)
         | Command::Policy(_)
         | Command::Apikeys(_)
+        | Command::Dns(_)
         | Command::Cluster(_)
         | Command::Backup(_)
         | Command::Debug(_)
@@ -206,6 +208,7 @@ async fn run_async(command: Command, context: &mut Context<'_, '_>) -> anyhow::R
         Command::Auth(command) => auth::run(command, context).await,
         Command::Policy(command) => policy::run(command, context).await,
         Command::Apikeys(command) => apikeys::run(command, context).await,
+        Command::Dns(command) => dns::run(command, context).await,
         Command::Cluster(command) => cluster::run(command, context).await,
         Command::Backup(command) => backup::run(command, context).await,
         Command::Debug(command) => debug::run(command, context).await,

@@ -27,6 +27,7 @@ mod tests;
 
 use std::sync::Arc;
 
+use hydrascale_core::dns::DnsConfig;
 use hydrascale_core::netmap::{Basis, KeepAlive, NetmapConfig};
 use hydrascale_core::state::State;
 use hydrascale_core::types::Timestamp;
@@ -163,6 +164,11 @@ impl MapStreams {
     /// Returns the number of open streams.
     pub fn count(&self) -> usize {
         self.inner.registry.count()
+    }
+
+    /// Returns the DNS settings from which netmaps are built.
+    pub fn dns(&self) -> &DnsConfig {
+        &self.inner.context.config.dns
     }
 
     /// Returns the counters of map streams.

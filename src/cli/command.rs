@@ -9,6 +9,7 @@ use super::auth::AuthCommand;
 use super::backup::BackupCommand;
 use super::cluster::ClusterCommand;
 use super::debug::DebugCommand;
+use super::dns::DnsCommand;
 use super::local::GenerateCommand;
 use super::nodes::NodesCommand;
 use super::policy::PolicyCommand;
@@ -55,6 +56,9 @@ pub(super) enum Command {
     /// Manage keys for the REST API
     #[command(subcommand, visible_aliases = ["apikey", "api"])]
     Apikeys(ApikeysCommand),
+    /// Manage additional DNS records
+    #[command(subcommand)]
+    Dns(DnsCommand),
     /// Manage the cluster and its replicas
     #[command(subcommand)]
     Cluster(ClusterCommand),

@@ -72,7 +72,7 @@ fn labels(dns: &DnsConfig, state: &State) -> Vec<String> {
         .filter(|(_, domain)| *domain == dns.base_domain)
         .map(|(label, _)| label.to_owned())
         .collect();
-    labels.into_iter().take(EXTRA_RECORDS_MAX).collect()
+    labels.into_iter().take(2 * EXTRA_RECORDS_MAX).collect()
 }
 
 #[cfg(test)]

@@ -1,0 +1,182 @@
+//! Routes under `/dns`.
+
+use std::net::IpAddr;
+
+use axum::extract::{Path, State as AxumState};
+use axum::{Json, Router, routing};
+use hydrascale_core::dns::{configured_records, node_by_name};
+use hydrascale_core::tailcfg::DnsRecord;
+use hydrascale_proto::state::v1::command::Op;
+use hydrascale_proto::state::v1::{AddDnsRecord, DeleteDnsRecords};
+use serde::{Deserialize, Serialize};
+
+use super::body::{JsonBody, Params};
+use super::error::{ApiError, ErrorKind};
+use super::json::Empty;
+use super::state::{ApiState, ReadState};
+use crate::config::parse_ascii_domain;
+
+pub(super) fn routes() -> Router<ApiState> {
+    Router::new()
+        .route("/dns/record", routing::get(list).post(create))
+        .route("/dns/record/{name}", routing::delete(delete))
+}
+
+/// Place in which a record is defined and can be changed.
+#[derive(Clone, Copy, Serialize)]
+#[serde(rename_all = "lowercase")]
+enum Source {
+    Config,
+    File,
+    Api,
+}
+
+#[derive(Serialize)]
+struct RecordJson {
+    name: String,
+    r#type: String,
+    value: String,
+    source: Source,
+}
+
+impl RecordJson {
+    fn new(record: DnsRecord, source: Source) -> Self {
+        Self {
+            name: record.name,
+            r#type: record.r#type,
+            value: record.value,
+            source,
+        }
+    }
+}
+
+#[derive(Serialize)]
+struct RecordResponse {
+    record: RecordJson,
+}
+
+#[derive(Serialize)]
+struct RecordsResponse {
+    records: Vec<RecordJson>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct CreateRequest {
+    name: String,
+    r#type: Option<String>,
+    value: String,
+}
+
+async fn list(
+    AxumState(api): AxumState<ApiState>,
+    ReadState(state): ReadState,
+) -> Json<RecordsResponse> {
+    let dns = api.streams.dns();
+    let source = if dns.extra_records_in_state {
+        Source::File
+    } else {
+        Source::Config
+    };
+    let configured = configured_records(dns, &state).into_iter();
+    let configured = configured.map(|record| RecordJson::new(record, source));
+    let added = state.added_dns_records().iter();
+    let added = added.map(|record| RecordJson::new(record.clone(), Source::Api));
+    Json(RecordsResponse {
+        records: configured.chain(added).collect(),
+    })
+}
+
+async fn create(
+    AxumState(api): AxumState<ApiState>,
+    ReadState(state): ReadState,
+    JsonBody(body): JsonBody<CreateRequest>,
+) -> Result<Json<RecordResponse>, ApiError> {
+    let record = parse_record(body)?;
+    if let Some(node) = node_by_name(&state, &record.name, &api.streams.dns().base_domain) {
+        let (name, id) = (&record.name, node.id);
+        let detail = format!("{name} is the name of node {id}: choose another or rename the node");
+        return Err(ApiError::new(ErrorKind::Conflict, detail).at("body.name"));
+    }
+    let op = Op::AddDnsRecord(AddDnsRecord {
+        name: record.name.clone(),
+        kind: record.r#type.clone(),
+        value: record.value.clone(),
+    });
+    api.cluster.propose(op).await?;
+    Ok(Json(RecordResponse {
+        record: RecordJson::new(record, Source::Api),
+    }))
+}
+
+/// Deletes the records of a name, or only the one with the address in `value`.
+async fn delete(
+    AxumState(api): AxumState<ApiState>,
+    Path(name): Path<String>,
+    params: Params,
+) -> Result<Json<Empty>, ApiError> {
+    let value = params.parsed::<IpAddr>("value", "an IP address")?;
+    let op = Op::DeleteDnsRecords(DeleteDnsRecords {
+        name: parse_name(&name, "path.name")?,
+        value: value.map(|address| address.to_string()),
+    });
+    api.cluster.propose(op).await?;
+    Ok(Json(Empty {}))
+}
+
+fn parse_record(body: CreateRequest) -> Result<DnsRecord, ApiError> {
+    let wanted = body.r#type.unwrap_or_default().to_ascii_uppercase();
+    if !["", "A", "AAAA"].contains(&wanted.as_str()) {
+        let detail = format!(
+            "type {wanted:.16} is not supported, because Tailscale clients ignore all records but \
+             A and AAAA: put it on a name server and list that in dns.nameservers.split"
+        );
+        return Err(ApiError::bad_request(detail).at("body.type"));
+    }
+    let (kind, address) = match (wanted.as_str(), body.value.parse()) {
+        ("" | "A", Ok(address @ IpAddr::V4(_))) => ("A", address),
+        ("" | "AAAA", Ok(address @ IpAddr::V6(_))) => ("AAAA", address),
+        _ => {
+            let detail = "value must be an IPv4 address for type A, or an IPv6 address for AAAA";
+            return Err(ApiError::bad_request(detail).at("body.value"));
+        }
+    };
+    Ok(DnsRecord {
+        name: parse_name(&body.name, "body.name")?,
+        r#type: kind.to_owned(),
+        value: address.to_string(),
+    })
+}
+
+fn parse_name(name: &str, location: &str) -> Result<String, ApiError> {
+    parse_ascii_domain(name)
+        .map_err(|problem| ApiError::bad_request(format!("name {problem}")).at(location))
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use crate::api::testing::TestTailnet;
+
+    #[tokio::test]
+    async fn a_record_that_clients_cannot_use_is_refused_with_its_field() {
+        let mut tailnet = TestTailnet::new().await;
+        tailnet.node("ann", "web", &[]).await;
+        for (name, kind, value, expected, field) in [
+            ("a.example", "cname", "b.example", 400, "body.type"),
+            ("_a._tcp.example", "SRV", "0 0 1 b", 400, "body.type"),
+            ("a.example", "A", "fd7a::1", 400, "body.value"),
+            ("a.example", "", "b.example", 400, "body.value"),
+            ("*.example", "A", "10.0.0.1", 400, "body.name"),
+            ("\u{e4}.example", "A", "10.0.0.1", 400, "body.name"),
+            ("", "A", "10.0.0.1", 400, "body.name"),
+            ("Web.", "A", "10.0.0.1", 409, "body.name"),
+        ] {
+            let record = json!({ "name": name, "type": kind, "value": value });
+            let (status, body) = tailnet.call("POST", "/dns/record", Some(record)).await;
+            assert_eq!(status, expected, "{body}");
+            assert_eq!(body["errors"][0]["location"], field);
+        }
+    }
+}
