@@ -6,6 +6,8 @@ use std::net::{Ipv4Addr, SocketAddr};
 pub const BALANCER_IP: Ipv4Addr = Ipv4Addr::new(10, 99, 0, 1);
 /// Number of replica addresses.
 pub const REPLICAS_MAX: usize = 6;
+/// Address at which official clients expect their certificate authority.
+pub const ACME_ADDRESS: &str = "127.0.0.1:14000";
 
 /// Port of every replica for clients; also the port of the balancer.
 pub const CLIENT_PORT: u16 = 8080;

@@ -21,6 +21,14 @@ pub enum Program {
     Server,
     /// HAProxy.
     Haproxy,
+    /// curl.
+    Curl,
+    /// Name server of Knot DNS.
+    Knot,
+    /// DNS client of Knot DNS.
+    Kdig,
+    /// ACME server for tests.
+    Pebble,
     /// OpenSSH client.
     Ssh,
     /// Folder with `tailscaled` and `tailscale` of the version under test.
@@ -50,6 +58,10 @@ impl Program {
         let forwarder = "baseshift_tailscale/binaries/baseshift-dubhub-ts-forwarder-linux-amd64";
         match self {
             Self::Server => env::var_os(SERVER).map_or_else(built_server, PathBuf::from),
+            Self::Curl => in_path("curl").unwrap_or_else(|| PathBuf::from("curl")),
+            Self::Knot => in_path("knotd").unwrap_or_else(|| PathBuf::from("knotd")),
+            Self::Kdig => in_path("kdig").unwrap_or_else(|| PathBuf::from("kdig")),
+            Self::Pebble => in_path("pebble").unwrap_or_else(|| PathBuf::from("pebble")),
             Self::Haproxy => in_path("haproxy").unwrap_or_else(|| PathBuf::from("haproxy")),
             Self::Ssh => in_path("ssh").unwrap_or_else(|| PathBuf::from("ssh")),
             Self::Tailscale => clients.join(format!("tailscale-{}", tailscale_version())),
@@ -75,6 +87,7 @@ impl Program {
             Self::Server => "cargo build --bin hydrascale",
             Self::Haproxy | Self::Ssh => ".ci/packages test",
             Self::Tailscale | Self::TailscaleOldest => ".ci/tailscale",
+            Self::Curl | Self::Knot | Self::Kdig | Self::Pebble => ".ci/packages test",
             Self::Etcd => ".ci/packages bench",
             Self::Caddy | Self::Forwarder | Self::ForwarderOld | Self::Ark => ".ci/clients",
         };

@@ -11,7 +11,7 @@ use serde_json::Value;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::options::ClientOptions;
-use crate::{process::Process, program::Program};
+use crate::{address::ACME_ADDRESS, process::Process, program::Program};
 
 /// Time limit for a command that must succeed.
 const COMMAND_LIMIT: Duration = Duration::from_secs(60);
@@ -44,6 +44,11 @@ impl Tailscaled {
         command
             .args(["--tun=userspace-networking", "--verbose=1", SOCKET])
             .arg(format!("--port={}", PORT_BASE + options.user))
+            .arg(format!("--socks5-server={}", proxy_address(options)))
+            .env(
+                "TS_DEBUG_ACME_DIRECTORY_URL",
+                format!("https://{ACME_ADDRESS}/dir"),
+            )
             .arg("--statedir")
             .arg(&home);
         let client = Self {
@@ -176,6 +181,11 @@ impl Tailscaled {
         &self.options.hostname
     }
 
+    /// Returns the URL of the proxy through which programs reach the peers of this client.
+    pub fn proxy_url(&self) -> String {
+        format!("socks5h://{}", proxy_address(&self.options))
+    }
+
     /// Returns the home folder, which is the working directory of commands.
     pub fn home(&self) -> &Path {
         &self.home
@@ -185,4 +195,8 @@ impl Tailscaled {
     pub const fn process(&self) -> &Process {
         &self.process
     }
+}
+
+fn proxy_address(options: &ClientOptions) -> String {
+    format!("127.0.0.1:{}", PORT_BASE + options.user)
 }

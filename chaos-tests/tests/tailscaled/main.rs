@@ -4,9 +4,12 @@
 #![allow(missing_docs, reason = "a test")]
 
 mod diagnostics;
+mod dns;
+mod knot;
 mod lifecycle;
 mod logins;
 mod outages;
+mod pebble;
 mod routes;
 mod services;
 mod ssh;
@@ -23,6 +26,10 @@ const LIMIT: Duration = Duration::from_secs(240);
 const NEEDS: &[Program] = &[
     Program::Server,
     Program::Haproxy,
+    Program::Curl,
+    Program::Kdig,
+    Program::Knot,
+    Program::Pebble,
     Program::Ssh,
     Program::Tailscale,
     Program::TailscaleOldest,
@@ -50,6 +57,10 @@ fn main() -> ExitCode {
         "a killed subnet router is replaced" => routes::subnet_router,
         "an exit node forwards connections" => routes::exit_node,
         "names from a changed file of DNS records resolve" => services::extra_records,
+        "added DNS records and split DNS resolve" => dns::records,
+        "serve gets a certificate through the replicas as name servers" => dns::own_name_servers,
+        "serve gets a certificate through dynamic DNS updates" => dns::dynamic_updates,
+        "serve and funnel without certificates say what works" => dns::without_provider,
         "a file arrives by Taildrop" => services::taildrop,
         "diagnostic commands report no problem" => diagnostics::commands,
         "an idle tailnet makes few requests, and none is refused" => diagnostics::quiet,

@@ -1,0 +1,157 @@
+//! DNS records, certificates, and `tailscale serve`.
+
+use std::fs;
+
+use anyhow::{Context as _, Result, ensure};
+use data_encoding::BASE64;
+use hydrascale_chaos_tests::Context;
+use hydrascale_chaos_tests::address::replica_ip;
+use hydrascale_chaos_tests::clients::Tailscaled;
+use hydrascale_chaos_tests::cluster::Options;
+use hydrascale_chaos_tests::program::is_tailscale_at_least;
+use serde_json::json;
+
+use crate::tailnet::Tailnet;
+use crate::{knot, pebble};
+
+const BUILTIN: &str = "
+  certificates:
+    provider: builtin
+    builtin: {listen_addr: '$ADDRESS:53', nameservers: [replicas.test]}";
+const RFC_2136: &str = "
+  certificates:
+    provider: rfc2136
+    rfc2136: {server: '127.0.0.1:53', zone: test, key_name: acme, key_file: ../tsig.secret}";
+/// Continues the block `nameservers`.
+const SPLIT: &str = "
+    split: {corp.test: [127.0.0.2]}
+  extra_records: [{name: git.tail.test, type: A, value: 100.64.0.77}]";
+
+pub(crate) async fn own_name_servers(context: Context) -> Result<()> {
+    let mut tailnet = start(&context, BUILTIN).await?;
+    tailnet.kill_leader().await?;
+    // The first client joins through the first replica.
+    let (last, _) = tailnet.cluster.running().last().context("no replica")?;
+    let server = replica_ip(last).to_string();
+    let _pebble = pebble::start(&context, &server).await?;
+    let web = tailnet.join("web", "").await?;
+    serve_https(&context, &mut tailnet, &web).await?;
+    for (query, text) in [
+        ("+tcp _acme-challenge.web.tail.test TXT", "ANSWER: 1"),
+        ("+edns tail.test NS", "replicas.test"),
+        ("web.tail.test CAA", "NOERROR"),
+        ("web.tail.test A", "ANSWER: 0; AUTHORITY: 1"),
+    ] {
+        knot::expect(&server, query, text).await?;
+    }
+    rename(&mut tailnet, &web, &server).await
+}
+
+pub(crate) async fn dynamic_updates(context: Context) -> Result<()> {
+    fs::write(
+        context.scratch().join("tsig.secret"),
+        BASE64.encode(&knot::SECRET),
+    )?;
+    let mut with_other_key = knot::primary(&context, &[8; 32]).await?;
+    let _secondary = knot::secondary(&context).await?;
+    let _pebble = pebble::start(&context, knot::SECONDARY).await?;
+    let mut tailnet = start(&context, RFC_2136).await?;
+    let web = tailnet.join("web", "").await?;
+    let refused = format!("{:?}", web.run("cert web.tail.test").await);
+    ensure!(refused.contains("the DNS provider failed"), "{refused}");
+    let status = tailnet.administer("cluster status").await?.to_string();
+    ensure!(status.contains("BadSig"), "no alarm: {status}");
+
+    with_other_key.kill().await?;
+    let _primary = knot::primary(&context, &knot::SECRET).await?;
+    serve_https(&context, &mut tailnet, &web).await?;
+    let status = tailnet.administer("cluster status").await?.to_string();
+    ensure!(!status.contains("DNS pro"), "the alarm stays: {status}");
+    tailnet.kill_leader().await?;
+    rename(&mut tailnet, &web, knot::SECONDARY).await
+}
+
+pub(crate) async fn without_provider(context: Context) -> Result<()> {
+    let mut tailnet = Tailnet::start(&context).await?;
+    let web = tailnet.join("web", "").await?;
+    tailnet.kill_leader().await?;
+    let laptop = tailnet.join("laptop", "").await?;
+    web.expect("serve --bg 8000", "--http=80").await?;
+    web.expect("funnel --bg 8000", "Funnel needs").await?;
+    web.expect("serve status", "No serve config").await?;
+    web.run("serve --bg --http=80 text:hello").await?;
+    fetch(&context, &laptop, "http").await
+}
+
+pub(crate) async fn records(context: Context) -> Result<()> {
+    let _server = knot::secondary(&context).await?;
+    let mut tailnet = start(&context, SPLIT).await?;
+    let laptop = tailnet.join("laptop", "").await?;
+    for address in ["100.64.0.9", "fd7a:115c:a1e0::9"] {
+        let add = format!("dns add wiki.tail.test {address}");
+        tailnet.administer(&add).await?;
+        laptop.resolve("wiki.tail.test", address).await?;
+    }
+    tailnet.kill_leader().await?;
+    let wiki = tailnet.join("wiki", "").await?;
+    wiki.expect("status --json", "wiki-1.tail.test").await?;
+    wiki.resolve("wiki.tail.test", "100.64.0.9").await?;
+    tailnet.administer("dns delete wiki.tail.test").await?;
+    laptop
+        .expect("dns query wiki.tail.test", "NameError")
+        .await?;
+    laptop.resolve("git.tail.test", "100.64.0.77").await?;
+    laptop.resolve("docs.corp.test", "192.0.2.7").await?;
+
+    // The proxy of a client looks up records in a table of its own.
+    wiki.run("serve --bg --http=80 text:hello").await?;
+    let address = wiki.run("ip -4").await?;
+    let add = format!("dns add wiki.tail.test {}", address.trim());
+    tailnet.administer(&add).await?;
+    laptop.resolve("wiki.tail.test", &address).await?;
+    laptop.reach("wiki-1").await?;
+    let proxy = laptop.proxy_url();
+    let line = format!("--proxy {proxy} --header Host:wiki-1 http://wiki.tail.test/");
+    pebble::curl(&context, &line).await.map(drop)
+}
+
+async fn start(context: &Context, dns_lines: &'static str) -> Result<Tailnet> {
+    let options = Options {
+        dns_lines,
+        ..Options::default()
+    };
+    Tailnet::start_with(context, options).await
+}
+
+/// Gets a certificate at the first attempt, and fetches a page with it through a new peer.
+async fn serve_https(context: &Context, tailnet: &mut Tailnet, web: &Tailscaled) -> Result<()> {
+    web.run("cert web.tail.test").await?;
+    web.run("serve --bg text:hello").await?;
+    fetch(context, &tailnet.join("laptop", "").await?, "https").await
+}
+
+async fn fetch(context: &Context, peer: &Tailscaled, scheme: &str) -> Result<()> {
+    peer.reach("web").await?;
+    let line = format!("--proxy {} {scheme}://web.tail.test/", peer.proxy_url());
+    let page = pebble::curl(context, &line).await?;
+    ensure!(page == "hello", "the page is {page:?}");
+    Ok(())
+}
+
+/// Renames the node and gets a certificate for its new name, a wildcard if the client supports it.
+/// The challenge of the old name must disappear from `server`.
+async fn rename(tailnet: &mut Tailnet, web: &Tailscaled, server: &str) -> Result<()> {
+    let policy = json!({"nodeAttrs": [{"target": ["*"], "attr": ["dns-subdomain-resolve"]}]});
+    tailnet.set_policy(&policy).await?;
+    let line = format!("nodes rename -i {} shop", web.id().await?);
+    tailnet.administer(&line).await?;
+    web.expect("status --json", "\"shop.tail.test\"").await?;
+    let (command, values) = if is_tailscale_at_least(102) {
+        ("cert *.shop.tail.test", "ANSWER: 2")
+    } else {
+        ("cert shop.tail.test", "ANSWER: 1")
+    };
+    web.run(command).await?;
+    knot::expect(server, "_acme-challenge.shop.tail.test TXT", values).await?;
+    knot::expect(server, "_acme-challenge.web.tail.test TXT", "ANSWER: 0").await
+}
