@@ -22,6 +22,7 @@ mod model;
 mod names;
 mod planted;
 mod query;
+mod routers;
 mod rows;
 mod schedule;
 pub mod secret;
@@ -54,6 +55,7 @@ pub use self::model::{
     UserRole,
 };
 pub use self::names::tags_not_permitted;
+pub(crate) use self::routers::RouterRank;
 pub use self::ssh_login_limit::SshLoginLimit;
 pub use self::store::State;
 pub use self::tailnet::Tailnet;

@@ -3,4 +3,5 @@
 mod convergence;
 mod messages;
 mod policy;
+mod routers;
 mod scenarios;

@@ -7,7 +7,7 @@ use ipnet::IpNet;
 
 use super::address_set::Range;
 use super::posture::{Attributes, Device, Posture};
-use crate::state::{Node, State};
+use crate::state::{Node, RouterRank, State};
 use crate::types::{NodeId, UserId};
 
 /// A node as the policy engine sees it.
@@ -24,23 +24,23 @@ pub(super) struct PolicyNode {
     pub(super) subnets: Vec<IpNet>,
     /// Exit routes that are advertised and approved.
     pub(super) exits: Vec<IpNet>,
-    /// True if the node is online; always false for nodes without routes, for which it is not
-    /// needed.
-    pub(super) is_online: bool,
+    /// Rank among routers; the default for nodes without routes, for which it is not needed.
+    pub(super) rank: RouterRank,
     /// Posture attributes; empty if the policy does not use postures.
     pub(super) device: Device,
 }
 
 impl PolicyNode {
     pub(super) fn of(node: &Node, state: &State, needs_hostinfo: bool) -> Self {
-        let advertised = &node.hostinfo.routable_ips;
-        let routes = node
-            .approved_routes
-            .iter()
-            .filter(|route| advertised.contains(route));
+        let routes = node.active_routes();
         let (exits, subnets): (Vec<_>, Vec<_>) = routes.partition(|route| route.prefix_len() == 0);
         let v4 = node.ipv4.map(IpAddr::from);
-        let is_online = !(exits.is_empty() && subnets.is_empty()) && state.is_online(node.id);
+        let has_routes = !(exits.is_empty() && subnets.is_empty());
+        let rank = if has_routes {
+            state.router_rank(node.id)
+        } else {
+            RouterRank::default()
+        };
         Self {
             id: node.id,
             owner: node.user_id.filter(|_| node.tags.is_empty()),
@@ -48,7 +48,7 @@ impl PolicyNode {
             addresses: v4.into_iter().chain(node.ipv6.map(IpAddr::from)).collect(),
             subnets,
             exits,
-            is_online,
+            rank,
             device: if needs_hostinfo {
                 Device::of(&node.hostinfo)
             } else {

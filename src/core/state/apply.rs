@@ -23,6 +23,7 @@ mod policy;
 mod register;
 mod replicas;
 mod result;
+mod routers;
 mod routes;
 mod settings;
 mod ssh;
@@ -79,6 +80,7 @@ impl State {
         }
         let mut txn = Txn::new(self.clone(), ctx);
         txn.process_deadlines();
+        txn.elect_primaries(self);
         let result = match &command.op {
             Some(Op::Batch(batch)) => outcome::Result::Batch(txn.batch(&batch.commands)),
             Some(op) => txn.run(op, 0),
@@ -137,8 +139,9 @@ impl Txn<'_> {
         let before = self.savepoint();
         match self.dispatch(op, position) {
             Ok(done) => {
-                self.keep(before);
                 self.process_deadlines();
+                self.elect_primaries(&before.state);
+                self.keep(before);
                 outcome::Result::Done(done)
             }
             Err(refusal) => {
@@ -199,6 +202,7 @@ impl Txn<'_> {
             Op::SetNodeTags(op) => self.set_node_tags(op),
             Op::SetApprovedRoutes(op) => self.set_approved_routes(op),
             Op::ApproveRoutes(op) => self.approve_routes(op),
+            Op::SetRouterHealth(op) => self.set_router_health(op),
             Op::UpdateNode(op) => self.update_node(op),
             Op::OpenMapStream(op) => self.open_map_stream(op, position),
             Op::CloseMapStream(op) => self.close_map_stream(op),

@@ -87,7 +87,7 @@ pub struct NodeChange {
     pub removed: bool,
     /// True if the owner, DNS label, addresses or tags changed: peers need the full node again.
     pub full: bool,
-    /// True if the advertised or approved routes changed.
+    /// True if the advertised or approved routes changed, the primary ones, or the router's health.
     pub routes: bool,
     /// True if the Hostinfo changed, apart from NetInfo.
     pub hostinfo: bool,

@@ -8,6 +8,7 @@
 
 mod dns;
 mod level_3;
+mod routers;
 
 use std::fmt::Write as _;
 use std::fs;
@@ -25,10 +26,11 @@ type Scenario = fn() -> World;
 
 /// Files of the recorded logs, and the scenarios that they contain: up to feature level 2, and the
 /// commands of level 3.
-const LOGS: [(&str, Scenario); 3] = [
+const LOGS: [(&str, Scenario); 4] = [
     ("commands.log", scenario),
     ("commands_level_3.log", level_3::scenario),
     ("commands_dns.log", dns::scenario),
+    ("commands_routers.log", routers::scenario),
 ];
 
 fn fixture(name: &str) -> PathBuf {

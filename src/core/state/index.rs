@@ -4,6 +4,7 @@
 use std::net::IpAddr;
 
 use imbl::{OrdMap, OrdSet};
+use ipnet::IpNet;
 
 use super::deadline::Deadlines;
 use super::names::split_number;
@@ -51,6 +52,10 @@ impl<K: Ord + Clone, V: Ord + Clone + Default> OrdMultimap<K, V> {
             .map(|(_, value)| value)
     }
 
+    pub(super) fn iter(&self) -> impl Iterator<Item = &(K, V)> {
+        self.0.iter()
+    }
+
     pub(super) fn contains_key(&self, key: K) -> bool {
         self.get(key).next().is_some()
     }
@@ -64,6 +69,7 @@ pub(super) struct Index {
     pub(super) nodes_by_machine: OrdMultimap<MachineKey, NodeId>,
     pub(super) nodes_by_user: OrdMultimap<UserId, NodeId>,
     pub(super) nodes_by_home: OrdMultimap<RegionId, NodeId>,
+    pub(super) routers_by_subnet: OrdMultimap<IpNet, NodeId>,
     pub(super) node_by_key: OrdMap<NodeKey, NodeId>,
     pub(super) node_by_ip: OrdMap<IpAddr, NodeId>,
     pub(super) node_by_name: OrdMap<String, NodeId>,
@@ -122,6 +128,21 @@ impl Index {
         );
         let name = |node: &Node| node.given_name.clone();
         self.move_name(old.map(name), new.map(name), id);
+        self.move_subnets(id, old, new);
+    }
+
+    fn move_subnets(&mut self, id: NodeId, old: Option<&Node>, new: Option<&Node>) {
+        let [old, new] =
+            [old, new].map(|node| Vec::from_iter(node.into_iter().flat_map(Node::subnets)));
+        if old == new {
+            return;
+        }
+        for prefix in old {
+            self.routers_by_subnet.remove(prefix, id);
+        }
+        for prefix in new {
+            self.routers_by_subnet.insert(prefix, id);
+        }
     }
 
     fn move_name(&mut self, old: Option<String>, new: Option<String>, id: NodeId) {

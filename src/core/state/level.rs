@@ -11,6 +11,7 @@ pub fn required_level(op: &Op) -> u32 {
             let inner = batch.commands.iter().filter_map(|one| one.op.as_ref());
             inner.map(required_level).max().unwrap_or(1)
         }
+        Op::SetRouterHealth(_) => 3,
         Op::ResealNoiseKey(_) => 2,
         Op::SetExtraRecords(_) | Op::ReserveLabels(_) | Op::SetAlarm(_) | Op::MoveNode(_) => 3,
         Op::AddDnsRecord(_) | Op::DeleteDnsRecords(_) => 3,

@@ -5,6 +5,7 @@
 use std::sync::Arc;
 
 use hydrascale_machine::Row;
+use hydrascale_proto::state::v1::{PrimaryRow, RouterRow};
 use prost::Message;
 
 use super::load_error::{LoadError, RowError, hex};
@@ -50,6 +51,8 @@ impl Loader {
             Table::ApiKeys => self.api_key(row),
             Table::PendingLogins => self.pending_login(row),
             Table::MapStreams => self.map_stream(row),
+            Table::Routers => self.router(row),
+            Table::Primaries => self.primary(row),
             Table::Policies => self.policy(row),
             Table::SshChecks => self.ssh_check(row),
             Table::SshApprovals => self.ssh_approval(row),
@@ -150,6 +153,27 @@ impl Loader {
             return Err(RowError::Missing("replica_id"));
         }
         self.state.set_map_stream(stream.node_id, Some(stream));
+        Ok(())
+    }
+
+    fn router(&mut self, row: &Row) -> Result<(), RowError> {
+        let router: RouterRow = message(row)?;
+        check_key(row, &Table::Routers.id_key(router.node_id))?;
+        if !self.has_node(NodeId(router.node_id)) {
+            return Err(RowError::Missing("node_id"));
+        }
+        self.state.routers.insert(NodeId(router.node_id), router);
+        Ok(())
+    }
+
+    fn primary(&mut self, row: &Row) -> Result<(), RowError> {
+        let PrimaryRow { prefix, node_id } = message(row)?;
+        let prefix = prefix.parse().map_err(|_| RowError::Field("prefix"))?;
+        check_key(row, &Table::Primaries.prefix_key(prefix))?;
+        if !self.has_node(NodeId(node_id)) {
+            return Err(RowError::Missing("node_id"));
+        }
+        self.state.primaries.insert(prefix, NodeId(node_id));
         Ok(())
     }
 

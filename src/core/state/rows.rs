@@ -5,6 +5,7 @@
 use bytes::{BufMut, Bytes, BytesMut};
 use hydrascale_machine::Row;
 use hydrascale_proto::state::v1;
+use ipnet::IpNet;
 use prost::Message;
 
 use super::convert::{endpoints_to_proto, relay_to_proto, settings_to_proto};
@@ -34,6 +35,8 @@ pub(super) enum Table {
     ExtraRecords = 0xb0,
     Alarms = 0xb4,
     DnsChallenges = 0xc8,
+    Routers = 0xd0,
+    Primaries = 0xd1,
 }
 
 impl Table {
@@ -52,6 +55,8 @@ impl Table {
         Self::ExtraRecords,
         Self::Alarms,
         Self::DnsChallenges,
+        Self::Routers,
+        Self::Primaries,
     ];
 
     pub(super) fn from_tag(tag: u8) -> Option<Self> {
@@ -74,6 +79,8 @@ impl Table {
             Self::ExtraRecords => "extra_records",
             Self::Alarms => "alarms",
             Self::DnsChallenges => "dns_challenges",
+            Self::Routers => "routers",
+            Self::Primaries => "primaries",
         }
     }
 
@@ -83,6 +90,21 @@ impl Table {
         key.put_u8(self as u8);
         key.put_u64(id);
         key.freeze()
+    }
+
+    /// Returns the key of the row for this prefix. Keys have the order of their prefixes.
+    pub(super) fn prefix_key(self, prefix: IpNet) -> Bytes {
+        let (version, address) = match prefix {
+            IpNet::V4(net) => (4, net.addr().octets().to_vec()),
+            IpNet::V6(net) => (6, net.addr().octets().to_vec()),
+        };
+        [
+            vec![self as u8, version],
+            address,
+            vec![prefix.prefix_len()],
+        ]
+        .concat()
+        .into()
     }
 
     /// Returns the key of the row for this SSH login.
@@ -123,6 +145,8 @@ impl State {
             .chain(self.extra_records.iter().map(|row| extra_records(row)))
             .chain(self.alarms().map(|(subject, text)| alarm(subject, text)))
             .chain(self.dns_challenges.iter().map(dns_challenges))
+            .chain(self.routers.values().map(router))
+            .chain(self.primaries.iter().map(|(net, id)| primary(*net, *id)))
     }
 
     /// Returns a hash over all rows; it is equal on replicas that applied the same commands.
@@ -276,6 +300,18 @@ pub(super) fn map_stream(stream: &MapStream) -> Row {
         closed_at_ms: stream.closed_at.map(|at| at.unix_ms()),
     };
     row(Table::MapStreams.id_key(stream.node_id.0), &message)
+}
+
+pub(super) fn router(router: &v1::RouterRow) -> Row {
+    row(Table::Routers.id_key(router.node_id), router)
+}
+
+pub(super) fn primary(prefix: IpNet, id: NodeId) -> Row {
+    let message = v1::PrimaryRow {
+        prefix: prefix.to_string(),
+        node_id: id.0,
+    };
+    row(Table::Primaries.prefix_key(prefix), &message)
 }
 
 pub(super) fn policy(policy: &PolicyVersion) -> Row {

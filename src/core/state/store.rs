@@ -2,8 +2,9 @@
 
 use std::sync::Arc;
 
-use hydrascale_proto::state::v1::DnsChallenge;
+use hydrascale_proto::state::v1::{DnsChallenge, RouterRow};
 use imbl::OrdMap;
+use ipnet::IpNet;
 
 use super::index::Index;
 use super::{
@@ -24,6 +25,9 @@ pub struct State {
     pub(super) api_keys: OrdMap<u64, Arc<ApiKey>>,
     pub(super) pending_logins: OrdMap<String, Arc<PendingLogin>>,
     pub(super) map_streams: OrdMap<NodeId, MapStream>,
+    pub(super) routers: OrdMap<NodeId, RouterRow>,
+    /// Primary routers of the subnets that have several routers.
+    pub(super) primaries: OrdMap<IpNet, NodeId>,
     pub(super) policies: OrdMap<u64, Arc<PolicyVersion>>,
     pub(super) ssh_checks: OrdMap<String, Arc<SshCheck>>,
     /// Approvals by source, destination and local user.

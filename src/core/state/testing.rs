@@ -443,6 +443,7 @@ operations! {
     CreateUser RenameUser DestroyUser SetUserRole
     CreatePreAuthKey ExpirePreAuthKey DeletePreAuthKey CreateApiKey ExpireApiKey DeleteApiKey
     RegisterNode StartLogin ApproveLogin RejectLogin LogoutNode
+    SetRouterHealth
     DeleteNode RenameNode SetNodeExpiry SetNodeTags SetApprovedRoutes UpdateNode
     ApproveRoutes StartSshCheck DecideSshCheck
     AddDnsRecord DeleteDnsRecords AddDnsChallenge DeleteDnsChallenge

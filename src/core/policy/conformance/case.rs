@@ -192,7 +192,7 @@ fn node(id: NodeId, captured: &Value, users: &PolicyUsers) -> PolicyNode {
         addresses: addresses.to_vec(),
         subnets,
         exits,
-        is_online: true,
+        rank: Default::default(),
         device: Device::default(),
     }
 }

@@ -59,7 +59,7 @@ impl Tailnet {
             ],
             subnets: Vec::new(),
             exits: Vec::new(),
-            is_online: true,
+            rank: Default::default(),
             device: Device::default(),
         };
         self.nodes.insert(index, node);

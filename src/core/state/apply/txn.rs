@@ -37,7 +37,7 @@ pub(super) struct Txn<'a> {
 
 /// State to restore if an operation is refused.
 pub(super) struct Savepoint {
-    state: State,
+    pub(super) state: State,
     writes: usize,
     change: Change,
 }

@@ -195,7 +195,7 @@ fn node_op() -> impl Strategy<Value = Op> {
         id.clone().prop_map(|node_id| {
             Op::SetApprovedRoutes(v1::SetApprovedRoutes {
                 node_id,
-                routes: vec!["::/0".into()],
+                routes: vec!["::/0".into(), "10.0.0.0/8".into()],
             })
         }),
         (id.clone(), prop::option::of(0..4_u64)).prop_map(|(node_id, user_id)| {
@@ -234,6 +234,9 @@ fn presence_op() -> impl Strategy<Value = Op> {
                 Op::OpenMapStream(v1::OpenMapStream { node_id, replica_id, incarnation, known })
             }
         ),
+        1 => (node.clone(), node.clone()).prop_map(|(failing, healthy)| {
+            Op::SetRouterHealth(v1::SetRouterHealth { failing: vec![failing], healthy: vec![healthy] })
+        }),
         2 => (node, 1..60_u64).prop_map(|(node_id, index)| {
             let stream_no = Some(v1::MapStreamNo { index, position: 0 });
             Op::CloseMapStream(v1::CloseMapStream { node_id, stream_no })

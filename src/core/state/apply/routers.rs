@@ -1,0 +1,118 @@
+//! Results of probes, and the election of primary routers after every change of a router.
+
+use std::collections::BTreeSet;
+
+use hydrascale_proto::state::v1::{RouterRow, SetRouterHealth};
+use ipnet::IpNet;
+
+use super::result::{OpResult, done};
+use super::txn::Txn;
+use crate::state::rows::{self, Table};
+use crate::state::{NodeChange, State};
+use crate::types::NodeId;
+
+/// Feature level from which primaries and the health of routers are stored.
+const STORED_PRIMARIES_LEVEL: u32 = 3;
+
+impl Txn<'_> {
+    pub(super) fn set_router_health(&mut self, op: &SetRouterHealth) -> OpResult {
+        for (ids, failing) in [(&op.failing, true), (&op.healthy, false)] {
+            for id in ids.iter().copied().map(NodeId) {
+                if self.is_online_router(id) && self.state.router_row(id).failing != failing {
+                    self.put_router(id, failing);
+                    self.announce_routes(id);
+                }
+            }
+        }
+        Ok(done(0))
+    }
+
+    /// Updates the rows of the changed routers and elects the primaries of their subnets. `before`
+    /// is the state without the change.
+    pub(super) fn elect_primaries(&mut self, before: &State) {
+        if self.ctx.level < STORED_PRIMARIES_LEVEL {
+            return;
+        }
+        let changed = self.change.nodes.iter();
+        let changed =
+            changed.filter(|(_, it)| it.added || it.removed || it.routes || it.online || it.expiry);
+        let changed: Vec<NodeId> = changed.map(|(id, _)| *id).collect();
+        let mut subnets = BTreeSet::new();
+        for id in changed {
+            let versions = before.node(id).into_iter().chain(self.state.node(id));
+            subnets.extend(versions.flat_map(|node| node.subnets()));
+            if !self.is_online_router(id) {
+                self.delete_router(id);
+            } else if !before.is_online(id) {
+                self.put_router(id, false);
+            }
+        }
+        for prefix in subnets {
+            self.elect(prefix, before.primary_router(prefix));
+        }
+    }
+
+    /// Keeps the current primary unless another router has a better availability.
+    fn elect(&mut self, prefix: IpNet, current: Option<NodeId>) {
+        let state = &self.state;
+        let elected = state.routers_of(prefix).min_by_key(|id| {
+            let is_expired = state
+                .node(*id)
+                .is_some_and(|node| node.is_expired(self.now()));
+            let rank = state.router_rank(*id);
+            (
+                is_expired,
+                rank.availability,
+                Some(*id) != current,
+                rank,
+                *id,
+            )
+        });
+        let is_shared = state.routers_of(prefix).nth(1).is_some();
+        if let Some(id) = elected.filter(|_| is_shared) {
+            if self.state.primaries.insert(prefix, id) != Some(id) {
+                self.put(rows::primary(prefix, id));
+            }
+        } else if self.state.primaries.remove(&prefix).is_some() {
+            self.delete(Table::Primaries.prefix_key(prefix));
+        }
+        if elected != current {
+            for id in current.into_iter().chain(elected) {
+                self.announce_routes(id);
+            }
+        }
+    }
+
+    fn is_online_router(&self, id: NodeId) -> bool {
+        let node = self.state.node(id).filter(|_| self.state.is_online(id));
+        node.is_some_and(|node| node.active_routes().next().is_some())
+    }
+
+    fn put_router(&mut self, id: NodeId, failing: bool) {
+        let mut row = RouterRow {
+            failing,
+            ..self.state.router_row(id)
+        };
+        if !failing {
+            row.returned_at_ms = self.now().unix_ms();
+        }
+        self.put(rows::router(&row));
+        self.state.routers.insert(id, row);
+    }
+
+    fn delete_router(&mut self, id: NodeId) {
+        if self.state.routers.remove(&id).is_some() {
+            self.delete(Table::Routers.id_key(id.0));
+        }
+    }
+
+    fn announce_routes(&mut self, id: NodeId) {
+        self.change.node(
+            id,
+            NodeChange {
+                routes: true,
+                ..NodeChange::default()
+            },
+        );
+    }
+}

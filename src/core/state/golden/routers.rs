@@ -1,0 +1,133 @@
+//! Elections of primary routers: the scenario of their recorded log, and tests of the rules.
+
+use hydrascale_proto::state::v1;
+use proptest::prelude::*;
+
+use crate::state::testing::World;
+use crate::types::NodeId;
+
+const SUBNET: &str = "10.1.0.0/16";
+
+/// Lets routers fail, recover, expire and leave.
+pub(super) fn scenario() -> World {
+    let mut world = three_routers(3);
+    probed(&mut world, &[1, 2, 3], &[]);
+    assert_eq!(primary(&world), Some(1), "no router is better");
+    probed(&mut world, &[], &[3]);
+    probed(&mut world, &[], &[1, 2]);
+    assert_eq!(
+        primary(&world),
+        Some(3),
+        "a recovered router takes nothing back"
+    );
+    world.ok(v1::SetNodeExpiry {
+        node_id: 3,
+        expires_at_ms: Some(world.now.unix_ms() + 1000),
+    });
+    world.tick_after(1000);
+    assert_eq!(primary(&world), Some(1), "an expired router is replaced");
+    disconnect(&mut world, 1);
+    world.open(NodeId(1), 1, 1);
+    assert_eq!(primary(&world), Some(2));
+    world.delete_node(NodeId(2));
+    approve(&mut world, 3, &[]);
+    assert_eq!(primary(&world), Some(1));
+    assert!(world.state.primaries.is_empty() && world.state.redundant_routers().is_empty());
+    world
+}
+
+fn three_routers(level: u32) -> World {
+    let mut world = World::new();
+    world.level = level;
+    world.replica_up(1, 1);
+    for device in 1..=3 {
+        let id = world.add_node(device);
+        world.open(id, 1, 1);
+        world.ok(v1::UpdateNode {
+            node_id: id.0,
+            hostinfo_json: format!(r#"{{"RoutableIPs":["{SUBNET}","9.0.0.0/8","fd00::/8"]}}"#)
+                .into(),
+            ..Default::default()
+        });
+        approve(&mut world, id.0, &[SUBNET, "9.0.0.0/8", "fd00::/8"]);
+    }
+    world
+}
+
+fn approve(world: &mut World, node_id: u64, routes: &[&str]) {
+    let routes = routes.iter().map(ToString::to_string).collect();
+    world.ok(v1::SetApprovedRoutes { node_id, routes });
+}
+
+fn probed(world: &mut World, failing: &[u64], healthy: &[u64]) {
+    world.ok(v1::SetRouterHealth {
+        failing: failing.to_vec(),
+        healthy: healthy.to_vec(),
+    });
+}
+
+fn disconnect(world: &mut World, id: u64) {
+    if let Some(stream) = world.state.map_stream(NodeId(id)).copied() {
+        world.close(stream.node_id, stream.no);
+        world.tick_after(10_000);
+    }
+}
+
+fn primary(world: &World) -> Option<u64> {
+    world
+        .state
+        .primary_router(SUBNET.parse().unwrap())
+        .map(|id| id.0)
+}
+
+#[test]
+fn the_lowest_id_takes_its_route_back_only_below_level_3() {
+    for (level, expected) in [(2, 1), (3, 2)] {
+        let mut world = three_routers(2);
+        disconnect(&mut world, 1);
+        assert!(world.state.primaries.is_empty() && world.state.routers.is_empty());
+        world.level = level;
+        world.open(NodeId(1), 1, 1);
+        assert_eq!(primary(&world), Some(expected));
+    }
+}
+
+#[test]
+fn the_primary_stays_while_it_moves_from_a_dead_replica_to_another() {
+    let mut world = three_routers(3);
+    world.replica_up(2, 1);
+    world.replica_down(1, 1);
+    for id in [3, 2, 1] {
+        world.tick_after(5000);
+        world.open(NodeId(id), 2, 1);
+        assert_eq!(primary(&world), Some(1));
+    }
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig::with_cases(32))]
+
+    #[test]
+    fn a_route_moves_exactly_when_another_router_is_better(
+        events in prop::collection::vec((0..6, 1..4_u64), 1..30),
+    ) {
+        let mut world = three_routers(3);
+        for (event, id) in events {
+            let before = primary(&world);
+            match event {
+                0 => probed(&mut world, &[id], &[]),
+                1 => probed(&mut world, &[], &[id]),
+                2 => approve(&mut world, id, &[]),
+                3 => approve(&mut world, id, &[SUBNET]),
+                4 => disconnect(&mut world, id),
+                _ => _ = world.open(NodeId(id), 1, 1),
+            }
+            let routers = || world.state.routers_of(SUBNET.parse().unwrap());
+            let availability = |id| world.state.router_rank(id).availability;
+            let best = routers().map(availability).min();
+            let is_best = |id| routers().any(|it| Some(it.0) == id && Some(availability(it)) == best);
+            prop_assert_eq!(is_best(primary(&world)), best.is_some());
+            prop_assert!(!is_best(before) || primary(&world) == before);
+        }
+    }
+}

@@ -1,0 +1,99 @@
+//! Health of routers, and the primary router of each subnet.
+//!
+//! A route is active if a node advertises it and it is approved. Of several nodes with the same
+//! active subnet route one is primary, so that no two peers of a netmap have it.
+
+use std::collections::BTreeSet;
+
+use hydrascale_proto::state::v1::RouterRow;
+use ipnet::IpNet;
+
+use super::{Node, State};
+use crate::types::NodeId;
+
+/// Availability of a router; the best one first.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Availability {
+    #[default]
+    Healthy,
+    /// Online, but it did not answer its last probe.
+    Failing,
+    Offline,
+}
+
+/// Order in which routers are chosen: by availability, then the one that has worked the longest.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct RouterRank {
+    pub(super) availability: Availability,
+    returned_at_ms: i64,
+}
+
+impl State {
+    /// Returns the primary router of a subnet. Unless one is stored, which needs feature level 3, it
+    /// is the online router with the lowest ID, or the lowest ID if all are offline.
+    pub fn primary_router(&self, prefix: IpNet) -> Option<NodeId> {
+        let stored = self.primaries.get(&prefix).copied();
+        stored.or_else(|| {
+            self.routers_of(prefix)
+                .min_by_key(|id| (!self.is_online(*id), *id))
+        })
+    }
+
+    /// Returns the routers that share a subnet with another router.
+    pub fn redundant_routers(&self) -> BTreeSet<NodeId> {
+        let routes = || self.index.routers_by_subnet.iter();
+        let neighbours = routes().zip(routes().skip(1));
+        let shared = neighbours.filter(|(one, next)| one.0 == next.0);
+        shared.flat_map(|(one, next)| [one.1, next.1]).collect()
+    }
+
+    /// Returns the online routers that did not answer their last probe, in ID order.
+    pub fn failing_routers(&self) -> impl Iterator<Item = NodeId> {
+        let failing = self.routers.values().filter(|row| row.failing);
+        failing.map(|row| NodeId(row.node_id))
+    }
+
+    /// Returns the active subnet routes of all nodes.
+    pub(crate) fn subnets(&self) -> BTreeSet<IpNet> {
+        let routes = self.index.routers_by_subnet.iter();
+        routes.map(|(prefix, _)| *prefix).collect()
+    }
+
+    pub(crate) fn router_rank(&self, id: NodeId) -> RouterRank {
+        let row = self.router_row(id);
+        let availability = match (self.is_online(id), row.failing) {
+            (true, false) => Availability::Healthy,
+            (true, true) => Availability::Failing,
+            (false, _) => Availability::Offline,
+        };
+        RouterRank {
+            availability,
+            returned_at_ms: row.returned_at_ms,
+        }
+    }
+
+    pub(super) fn router_row(&self, id: NodeId) -> RouterRow {
+        let row = self.routers.get(&id).copied().unwrap_or_default();
+        RouterRow {
+            node_id: id.0,
+            ..row
+        }
+    }
+
+    pub(super) fn routers_of(&self, prefix: IpNet) -> impl Iterator<Item = NodeId> {
+        self.index.routers_by_subnet.get(prefix).copied()
+    }
+}
+
+impl Node {
+    /// Returns the routes that are both advertised and approved, sorted.
+    pub(crate) fn active_routes(&self) -> impl Iterator<Item = IpNet> {
+        let approved = self.approved_routes.iter().copied();
+        approved.filter(|route| self.hostinfo.routable_ips.contains(route))
+    }
+
+    /// Returns the active routes without exit routes.
+    pub(super) fn subnets(&self) -> impl Iterator<Item = IpNet> {
+        self.active_routes().filter(|route| route.prefix_len() > 0)
+    }
+}
