@@ -6,6 +6,7 @@
 //! and design decisions: `netmap/DESIGN.md`.
 
 mod basis;
+mod connectors;
 mod delta;
 mod dial_plan;
 

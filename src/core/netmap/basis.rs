@@ -5,11 +5,13 @@ use std::sync::Arc;
 
 use ipnet::IpNet;
 
+use super::connectors::Connectors;
 use super::routes::RouteTable;
+use crate::dns::{DnsConfig, dns_config};
 use crate::policy::Engine;
 use crate::state::{Change, Node, State};
-use crate::tailcfg::DerpMap;
-use crate::types::NodeId;
+use crate::tailcfg::{self, CapMap, DerpMap, FilterRule};
+use crate::types::{NodeId, Timestamp};
 
 /// State with the derived data that all netmaps need. Cloning is cheap.
 #[derive(Clone)]
@@ -21,6 +23,7 @@ pub struct Basis {
     /// Policy engine for the nodes of the state.
     pub engine: Arc<Engine>,
     routes: Arc<RouteTable>,
+    pub(super) connectors: Connectors,
 }
 
 impl std::fmt::Debug for Basis {
@@ -33,9 +36,11 @@ impl std::fmt::Debug for Basis {
 impl Basis {
     /// Computes the derived data of a state.
     pub fn of(index: u64, state: Arc<State>) -> Self {
+        let engine = Arc::new(Engine::of(&state));
         Self {
             index,
-            engine: Arc::new(Engine::of(&state)),
+            connectors: Connectors::of(&state, &engine),
+            engine,
             routes: Arc::new(RouteTable::of(&state)),
             state,
         }
@@ -52,6 +57,7 @@ impl Basis {
         change.derp_map |= self.engine.document().derp_map != engine.document().derp_map;
         let next = Self {
             index,
+            connectors: self.connectors.follow(&state, &engine, &change),
             engine,
             routes,
             state,
@@ -73,6 +79,30 @@ impl Basis {
     pub fn peers<'a>(&'a self, viewer: &Node) -> impl Iterator<Item = &'a Node> {
         let peers = self.engine.peers(viewer.id);
         peers.filter_map(|id| self.state.node(id).map(|node| &**node))
+    }
+
+    /// Returns the DNS configuration of a viewer with these attributes, including the domains of app
+    /// connectors.
+    pub(super) fn dns_config(
+        &self,
+        config: &DnsConfig,
+        (viewer, attributes): (&Node, &CapMap),
+        now: Timestamp,
+    ) -> tailcfg::DnsConfig {
+        let mut dns = dns_config(config, &self.state, (viewer, attributes), now);
+        if let Some(routes) = &mut dns.routes {
+            routes.extend(self.connectors.dns_routes(&self.engine, viewer.id));
+        }
+        dns
+    }
+
+    /// Returns the packet filter of a node, including the rule for DNS queries to an app connector.
+    pub(super) fn filter(&self, id: NodeId) -> Vec<FilterRule> {
+        let mut filter = self.engine.filter(id);
+        if self.connectors.contains(id) {
+            filter.extend(self.engine.query_rule(id));
+        }
+        filter
     }
 
     /// Returns the subnet routes for which the node is primary, sorted.

@@ -15,7 +15,6 @@ use super::node::NodeContext;
 use super::outline::Outline;
 use super::profile::owner;
 use super::{BASE_FILTER, Basis, Encoding, NetmapConfig};
-use crate::dns::dns_config;
 use crate::policy::Difference;
 use crate::state::{Change, Node};
 use crate::tailcfg::{CapMap, MapResponse};
@@ -99,7 +98,13 @@ impl Delta {
                 || difference.may_change_ssh_policy(engine, viewer)
                 || difference.may_change_attributes(engine, viewer)
         });
-        by_policy || self.change.extra_records
+        by_policy || self.may_change_dns(viewer)
+    }
+
+    /// Returns true if the DNS configuration of a viewer may differ although its attributes do not.
+    fn may_change_dns(&self, viewer: NodeId) -> bool {
+        let (old, new) = (&self.before.connectors, &self.after.connectors);
+        self.change.extra_records || new.may_differ(old, &self.change, viewer)
     }
 
     /// Returns the group of viewers with the same outline as `viewer`.
@@ -240,21 +245,20 @@ impl Delta {
         let (old, new, id) = (&self.before.engine, &self.after.engine, viewer.id);
         let difference = self.difference.as_ref();
         let by_policy = difference.is_some_and(|it| it.may_change_attributes(new, id));
-        if by_policy || self.change.extra_records {
+        if by_policy || self.may_change_dns(id) {
             let attributes = [old, new].map(|engine| engine.attributes(id));
             self.add_attributes(builder, config, viewer, &attributes);
         }
-        let Some(difference) = difference else {
-            return;
-        };
-        if difference.may_change_filter(new, id) {
-            let filter = new.filter(id);
-            if old.filter(id) != filter {
+        let changes_role =
+            self.before.connectors.contains(id) != self.after.connectors.contains(id);
+        if changes_role || difference.is_some_and(|it| it.may_change_filter(new, id)) {
+            let filter = self.after.filter(id);
+            if self.before.filter(id) != filter {
                 let filters = [(BASE_FILTER.to_owned(), Some(filter))];
                 builder.message.packet_filters = filters.into();
             }
         }
-        if difference.may_change_ssh_policy(new, id) {
+        if difference.is_some_and(|it| it.may_change_ssh_policy(new, id)) {
             let ssh_policy = new.ssh_policy(id);
             if old.ssh_policy(id) != ssh_policy {
                 builder.message.ssh_policy = Some(ssh_policy);
@@ -263,7 +267,7 @@ impl Delta {
     }
 
     /// Adds the viewer's node if its attributes, old and new, differ, and its DNS configuration if
-    /// it differs because of them or of the additional records.
+    /// it differs because of them, of the additional records or of app connectors.
     fn add_attributes(
         &self,
         builder: &mut MessageBuilder,
@@ -274,11 +278,11 @@ impl Delta {
         let [old, new] = attributes;
         if old != new {
             builder.message.node = Some(self.context(config).own(viewer));
-        } else if !self.change.extra_records {
+        } else if !self.may_change_dns(viewer.id) {
             return;
         }
         let dns = |basis: &Basis, attributes| {
-            dns_config(&config.dns, &basis.state, (viewer, attributes), self.now)
+            basis.dns_config(&config.dns, (viewer, attributes), self.now)
         };
         let resolved = dns(&self.after, new);
         if dns(&self.before, old) != resolved {

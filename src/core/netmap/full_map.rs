@@ -19,7 +19,6 @@ use super::frame::{encode_piece, frame, json};
 use super::node::NodeContext;
 use super::profile::{owner, user_profile};
 use super::{BASE_FILTER, Basis, Encoding, NetmapConfig};
-use crate::dns::dns_config;
 use crate::state::Node;
 use crate::tailcfg::{Debug, MapResponse};
 use crate::types::{NodeId, Timestamp};
@@ -157,10 +156,10 @@ fn viewer_fields(
     MapResponse {
         node: Some(context.own(viewer)),
         derp_map: Some(basis.derp_map()),
-        dns_config: Some(dns_config(&config.dns, state, asking, now)),
+        dns_config: Some(basis.dns_config(&config.dns, asking, now)),
         domain: config.domain().to_owned(),
         collect_services: Some(false),
-        packet_filters: [(BASE_FILTER.to_owned(), Some(basis.engine.filter(viewer.id)))].into(),
+        packet_filters: [(BASE_FILTER.to_owned(), Some(basis.filter(viewer.id)))].into(),
         user_profiles: owners
             .into_iter()
             .filter_map(|id| user_profile(state, id))

@@ -5,7 +5,6 @@ use std::collections::BTreeSet;
 use super::node::{NodeContext, endpoints};
 use super::outline::Outline;
 use super::profile::{owner, user_profile};
-use crate::dns::dns_config;
 use crate::state::{Change, Node, NodeChange, State};
 use crate::tailcfg::{MapResponse, PeerChange};
 use crate::types::{RegionId, UserId};
@@ -66,10 +65,11 @@ impl MessageBuilder {
 
     /// Adds the DNS configuration of the viewer.
     pub(super) fn add_dns(&mut self, context: NodeContext<'_>, viewer: &Node) {
-        let state = &context.basis.state;
         let attributes = context.basis.engine.attributes(viewer.id);
         let asking = (viewer, &attributes);
-        let dns = dns_config(&context.config.dns, state, asking, context.now);
+        let dns = context
+            .basis
+            .dns_config(&context.config.dns, asking, context.now);
         self.message.dns_config = Some(dns);
     }
 

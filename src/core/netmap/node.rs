@@ -6,6 +6,7 @@ use std::net::{IpAddr, SocketAddr};
 use ipnet::IpNet;
 use serde_json::{Value, json};
 
+use super::connectors::{APP_CONNECTORS, STORE_ROUTES};
 use super::profile::owner;
 use super::routes::exit_routes;
 use super::text::plain;
@@ -46,6 +47,9 @@ impl NodeContext<'_> {
         cap_map.extend(self.basis.engine.attributes(node.id));
         if cap_map.contains_key(STORE_NO_NETMAP) {
             cap_map.remove(STORE_NETMAP);
+        }
+        if cap_map.contains_key(APP_CONNECTORS) {
+            cap_map.entry(STORE_ROUTES.to_owned()).or_default();
         }
         tailcfg::Node {
             machine: Some(node.machine_key),

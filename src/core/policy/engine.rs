@@ -1,5 +1,6 @@
 //! A policy, compiled for one state of the tailnet.
 
+mod dns_access;
 mod follow;
 
 use std::collections::BTreeSet;

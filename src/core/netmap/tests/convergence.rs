@@ -319,8 +319,9 @@ fn report(event: &Event) -> pb::UpdateNode {
 
 /// Policies that differ in all results that clients get: peers, filters, routes and their nodes,
 /// SSH logins and attributes.
-const POLICIES: [&str; 7] = [
+const POLICIES: [&str; 8] = [
     "",
+    super::connectors::POLICY,
     r#"{"acls": []}"#,
     r#"{"acls": [{"action": "accept", "src": ["alice@"], "dst": ["bob@:22", "10.1.0.0/16:*"]}]}"#,
     r#"{"tagOwners": {"tag:web": ["alice@"]},
@@ -343,7 +344,7 @@ fn hostinfo(variant: u8) -> String {
         0 => r#"{"OS":"linux","Hostname":"x"}"#.to_owned(),
         1 => r#"{"OS":"linux","RoutableIPs":["10.1.0.0/16","0.0.0.0/0","::/0"]}"#.to_owned(),
         2 => r#"{"OS":"linux","RoutableIPs":["10.1.0.0/16"],"RequestTags":["tag:web"]}"#.to_owned(),
-        3 => r#"{"Services":[{"Proto":"peerapi4","Port":1},{"Proto":"tcp","Port":22}]}"#.to_owned(),
+        3 => super::connectors::HOSTINFO.to_owned(),
         4 => r#"{"NetInfo":{"PreferredDERP":902}}"#.to_owned(),
         _ => r#"{"OS":"a \"quoted\" one"}"#.to_owned(),
     }

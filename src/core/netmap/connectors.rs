@@ -1,0 +1,168 @@
+//! App connectors: nodes that resolve the domains of an application for their peers, and advertise
+//! routes to the addresses in the answers.
+
+use std::collections::BTreeMap;
+use std::net::SocketAddrV4;
+
+use serde::Deserialize;
+
+use crate::policy::Engine;
+use crate::state::{Change, Node, State};
+use crate::tailcfg::{CapMap, Resolver};
+use crate::types::{NodeId, Timestamp};
+
+/// Attribute whose values are applications.
+pub(super) const APP_CONNECTORS: &str = "tailscale.com/app-connectors";
+/// Attribute with which a connector remembers the domain of each route, and withdraws the route when
+/// the policy no longer has the domain.
+pub(super) const STORE_ROUTES: &str = "store-appc-routes";
+/// Maximum number of resolvers per application: a client sends each query to all of them.
+const RESOLVERS_MAX: usize = 4;
+
+/// Application (`appctype.AppConnectorAttr`).
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct App {
+    #[serde(alias = "Domains")]
+    domains: Vec<String>,
+    /// Tags of its connectors, or `*`.
+    #[serde(alias = "Connectors")]
+    connectors: Vec<String>,
+}
+
+impl App {
+    fn all(attributes: &CapMap) -> impl Iterator<Item = Self> {
+        let values = attributes.get(APP_CONNECTORS).into_iter().flatten();
+        values.filter_map(|value| Self::deserialize(value).ok())
+    }
+
+    fn is_served_by(&self, tags: &[String]) -> bool {
+        self.connectors
+            .iter()
+            .any(|name| name == "*" || tags.contains(name))
+    }
+}
+
+#[derive(Clone, PartialEq)]
+struct Connector {
+    peer_api: SocketAddrV4,
+    tags: Vec<String>,
+    is_online: bool,
+}
+
+impl Connector {
+    /// Returns `None` unless the node offers to be a connector and the policy names it as one.
+    fn of(node: &Node, state: &State, engine: &Engine) -> Option<Self> {
+        let announced = state.effective_now(Timestamp::default());
+        if node.hostinfo.app_connector != Some(true)
+            || node.is_expired(announced)
+            || engine.hides_ipv4(node.id)
+            || !App::all(&engine.attributes(node.id)).any(|app| app.is_served_by(&node.tags))
+        {
+            return None;
+        }
+        let mut services = node.hostinfo.services.iter();
+        let port = services.find(|service| service.proto == "peerapi4")?.port;
+        Some(Self {
+            peer_api: SocketAddrV4::new(node.ipv4?, port),
+            tags: node.tags.clone(),
+            is_online: state.is_online(node.id),
+        })
+    }
+
+    fn resolver(&self) -> Resolver {
+        Resolver {
+            addr: format!("http://{}/dns-query", self.peer_api),
+            ..Resolver::default()
+        }
+    }
+}
+
+/// App connectors of one state. Cloning is cheap.
+#[derive(Clone, PartialEq)]
+pub(super) struct Connectors(imbl::OrdMap<NodeId, Connector>);
+
+impl Connectors {
+    pub(super) fn of(state: &State, engine: &Engine) -> Self {
+        let nodes = state.nodes();
+        Self(
+            nodes
+                .filter_map(|node| Some((node.id, Connector::of(node, state, engine)?)))
+                .collect(),
+        )
+    }
+
+    /// Returns the connectors of the state after a change.
+    pub(super) fn follow(&self, state: &State, engine: &Engine, change: &Change) -> Self {
+        if change.policy || !change.users.is_empty() {
+            return Self::of(state, engine);
+        }
+        let mut next = self.clone();
+        for id in change.nodes.keys() {
+            match state
+                .node(*id)
+                .and_then(|node| Connector::of(node, state, engine))
+            {
+                Some(connector) => next.0.insert(*id, connector),
+                None => next.0.remove(id),
+            };
+        }
+        next
+    }
+
+    pub(super) fn contains(&self, id: NodeId) -> bool {
+        self.0.contains_key(&id)
+    }
+
+    /// Returns true if the change from `before` may change the DNS routes of a viewer.
+    pub(super) fn may_differ(&self, before: &Self, change: &Change, viewer: NodeId) -> bool {
+        let is_changed = |id: &NodeId| change.nodes.get(id).is_some_and(|node| node.full);
+        let by_policy = change.policy
+            || !change.users.is_empty()
+            || change.nodes.contains_key(&viewer)
+            || self.0.keys().any(is_changed);
+        self != before || (by_policy && !self.0.is_empty())
+    }
+
+    /// Returns the split DNS routes of a viewer. A connector gets none, because it would forward
+    /// the queries of its peers to another connector, and that one back.
+    pub(super) fn dns_routes(
+        &self,
+        engine: &Engine,
+        viewer: NodeId,
+    ) -> BTreeMap<String, Vec<Resolver>> {
+        let mut routes = BTreeMap::new();
+        if self.0.is_empty() || self.contains(viewer) {
+            return routes;
+        }
+        let usable = self
+            .0
+            .iter()
+            .filter(|(id, _)| engine.may_query(viewer, **id));
+        let mut usable: Vec<&Connector> = usable.map(|(_, connector)| connector).collect();
+        usable.sort_by_key(|connector| !connector.is_online);
+        for app in App::all(&engine.attributes(viewer)) {
+            let serving = usable.iter().filter(|it| app.is_served_by(&it.tags));
+            let resolvers: Vec<_> = serving
+                .take(RESOLVERS_MAX)
+                .map(|it| it.resolver())
+                .collect();
+            if !resolvers.is_empty() {
+                let suffixes = app.domains.iter().filter_map(|domain| suffix(domain));
+                routes.extend(suffixes.map(|suffix| (suffix, resolvers.clone())));
+            }
+        }
+        routes
+    }
+}
+
+/// Returns the DNS suffix of `example.com` or `*.example.com`; `None` for an invalid domain.
+fn suffix(domain: &str) -> Option<String> {
+    let name = domain
+        .strip_prefix("*.")
+        .unwrap_or(domain)
+        .trim_end_matches('.');
+    let is_allowed = |c: char| c.is_ascii_alphanumeric() || c == '-' || c == '_';
+    let is_label = |label: &str| (1..=63).contains(&label.len()) && label.chars().all(is_allowed);
+    (name.len() <= 253 && name.split('.').all(is_label)).then(|| name.to_ascii_lowercase())
+}

@@ -1,0 +1,61 @@
+//! Netmaps of app connectors and their peers.
+
+use hydrascale_proto::state::v1 as pb;
+use serde_json::json;
+
+use crate::netmap::Encoding;
+use crate::netmap::testing::{World, full_map};
+
+pub(super) const POLICY: &str = r#"{"tagOwners": {"tag:web": []},
+    "grants": [{"src": ["alice@", "tag:web"], "dst": ["tag:web", "bob@"], "ip": ["tcp:53"]},
+               {"src": ["bob@"], "dst": ["tag:web"], "ip": ["tcp:80"]}],
+    "nodeAttrs": [{"target": ["*"], "app": {"tailscale.com/app-connectors": [
+        {"connectors": ["tag:web"], "domains": ["*.App.example", "", "a b"]}]}}]}"#;
+pub(super) const HOSTINFO: &str = r#"{"AppConnector":true,
+    "Services":[{"Proto":"peerapi4","Port":1},{"Proto":"tcp","Port":22}]}"#;
+
+#[test]
+fn only_permitted_nodes_send_queries_and_only_to_connectors_that_the_policy_names() {
+    let mut world = World::new();
+    let [alice, bob, connector] = [(1, "alice"), (2, "bob"), (3, "bob")]
+        .map(|(device, user)| world.register(device, device + 10, user).unwrap());
+    world.set_policy(POLICY);
+    world.tag(connector, &["tag:web"]);
+    world.take_delta();
+    for id in [bob, connector] {
+        world.update(
+            id,
+            pb::UpdateNode {
+                hostinfo_json: HOSTINFO.into(),
+                ..Default::default()
+            },
+        );
+    }
+    let delta = world.take_delta();
+    let map = |id| full_map(&world.basis(), &world.config, id, world.now, Encoding::Raw);
+    let change = |id| {
+        let viewer = world.state.node(id).unwrap();
+        delta
+            .message(&world.config, viewer, &delta.outline(id))
+            .unwrap()
+    };
+
+    let routes = |id| map(id).dns_config.unwrap().routes.unwrap();
+    let mut of_alice = routes(alice);
+    let resolvers = of_alice.remove("app.example");
+    assert_eq!(
+        json!(resolvers),
+        json!([{"Addr": "http://100.64.0.3:1/dns-query"}])
+    );
+    assert_eq!(routes(bob), of_alice);
+    assert_eq!(routes(connector), of_alice);
+    assert_eq!(change(alice).dns_config, map(alice).dns_config);
+
+    let filters = map(connector).packet_filters;
+    let rule = json!(filters["base"].as_ref().unwrap().last());
+    assert_eq!(rule["DstPorts"][0]["IP"], "0.0.0.0");
+    let sources = rule["SrcIPs"].to_string();
+    assert!(sources.contains("100.64.0.1") && !sources.contains("100.64.0.2"));
+    assert_eq!(change(connector).packet_filters, filters);
+    assert!(change(bob).packet_filters.is_empty());
+}

@@ -1,0 +1,68 @@
+//! Access to the resolver of an app connector: nodes that may connect to its TCP port 53 have it.
+
+use std::collections::BTreeSet;
+
+use super::Engine;
+use crate::policy::plan::{Rule, Source, Target};
+use crate::policy::sources::texts;
+use crate::tailcfg::{FilterRule, NetPortRange, PortRange};
+use crate::types::NodeId;
+
+const DNS_PORT: u16 = 53;
+const TCP: u8 = 6;
+
+impl Engine {
+    /// Returns true if `viewer` may send DNS queries to `connector`.
+    pub(crate) fn may_query(&self, viewer: NodeId, connector: NodeId) -> bool {
+        self.table.index(viewer).is_some_and(|viewer| {
+            let mut sources = self.dns_sources(connector);
+            sources.any(|source| self.terms.any_match(&source.terms, viewer))
+        })
+    }
+
+    /// Returns the filter rule that admits these queries. They arrive at the peer API, where the
+    /// client checks its filter for TCP to `0.0.0.0:53`.
+    pub(crate) fn query_rule(&self, connector: NodeId) -> Option<FilterRule> {
+        let sources = self.dns_sources(connector);
+        let sources: BTreeSet<String> = sources
+            .flat_map(|source| texts(source, &self.terms, &self.table))
+            .collect();
+        let port = NetPortRange {
+            ip: "0.0.0.0".to_owned(),
+            ports: PortRange {
+                first: DNS_PORT,
+                last: DNS_PORT,
+            },
+        };
+        (!sources.is_empty()).then(|| FilterRule {
+            ip_proto: vec![TCP.into()],
+            ..FilterRule::ports(sources.into_iter().collect(), vec![port])
+        })
+    }
+
+    fn dns_sources(&self, connector: NodeId) -> impl Iterator<Item = &Source> {
+        let index = self.table.index(connector);
+        self.plan.rules.iter().filter_map(move |rule| {
+            let (
+                Rule::Ports {
+                    source,
+                    connections,
+                    targets,
+                },
+                Some(index),
+            ) = (rule, index)
+            else {
+                return None;
+            };
+            let is_dns = |ports: &PortRange| (ports.first..=ports.last).contains(&DNS_PORT);
+            let is_connector = |target: &Target| match target {
+                Target::Any => true,
+                Target::Term(term) => self.terms.any_match(&[*term], index),
+            };
+            let admits = connections.protocol.is_none_or(|protocol| protocol == TCP)
+                && connections.ports.iter().any(is_dns)
+                && targets.iter().any(is_connector);
+            self.plan.sources.get(*source).filter(|_| admits)
+        })
+    }
+}
