@@ -92,6 +92,12 @@ node:
   ephemeral:
     # Time offline after which an ephemeral node is deleted; must be more than 65s.
     inactivity_timeout: 30m
+  routes:
+    # Probes of routers that share a subnet. A primary that stops answering is replaced within the
+    # sum of both times. The settings of the leader are in effect.
+    ha:
+      probe_interval: 6s # 0 = off; default: probe_timeout + 1s
+      probe_timeout: 5s
 
 # Client settings.
 logtail:

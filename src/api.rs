@@ -12,6 +12,7 @@
 mod apikeys;
 mod blocking;
 mod body;
+mod c2n;
 mod clock;
 pub(crate) mod cluster;
 mod dns;
@@ -78,6 +79,7 @@ pub fn router(api: ApiState) -> Router {
         .merge(preauthkeys::routes())
         .merge(apikeys::routes())
         .merge(dns::routes())
+        .merge(c2n::routes())
         .merge(nodes::routes())
         .merge(logins::routes())
         .merge(policy::routes())

@@ -23,6 +23,7 @@ mod file;
 mod headscale_database;
 mod listeners;
 mod policy;
+mod probes;
 mod reader;
 mod tailnet;
 mod telemetry;
@@ -51,6 +52,7 @@ pub use self::file::{Environment, find_config_file};
 pub use self::headscale_database::HeadscaleDatabase;
 pub use self::listeners::{Listeners, TlsFiles};
 pub use self::policy::{PolicyConfig, PolicyMode};
+pub use self::probes::ProbeConfig;
 use self::reader::Reader;
 pub use self::tailnet::TailnetConfig;
 pub use self::telemetry::{LogConfig, LogFormat, OtlpConfig};
@@ -86,6 +88,8 @@ pub struct Config {
     pub backup: Option<BackupConfig>,
     /// Source of the policy.
     pub policy: PolicyConfig,
+    /// Probes of subnet routers.
+    pub probes: ProbeConfig,
     /// Log output.
     pub log: LogConfig,
     /// Trace export; absent = none.
@@ -151,6 +155,7 @@ impl Config {
         let derp = DerpConfig::read(&mut reader, &server_url, noise_key_import.as_deref());
         let backup = BackupConfig::read(&mut reader);
         let policy = PolicyConfig::read(&mut reader);
+        let probes = ProbeConfig::read(&mut reader);
         let log = LogConfig::read(&mut reader);
         let otlp = OtlpConfig::read(&mut reader);
         let client = ClientConfig::read(&mut reader);
@@ -172,6 +177,7 @@ impl Config {
             cluster,
             backup,
             policy,
+            probes,
             log,
             otlp,
             client,

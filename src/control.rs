@@ -9,6 +9,7 @@
 //! Stateless: reads and writes go through `cluster`, netmaps come from `map_stream`. The
 //! administration API and the relay are separate modules (`api`, `derp`).
 
+mod c2n;
 mod context;
 mod diagnostics;
 mod http2;

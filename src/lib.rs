@@ -14,6 +14,7 @@
 //! control               HTTP and Noise sessions for clients
 //! dns_challenge         DNS records with which nodes get certificates
 //! map_stream            netmaps and their changes for connected nodes
+//! c2n                   requests to clients; probes of subnet routers
 //! cluster               typed proposals to and reads from the replicated state
 //! stun, telemetry       STUN server; logs and traces
 //! derp                  relay
@@ -34,6 +35,7 @@
 
 pub mod api;
 pub mod backup;
+pub mod c2n;
 pub mod certificate;
 pub mod cli;
 pub mod cluster;

@@ -44,6 +44,7 @@ use self::recorder::Recorder;
 use self::registry::Registry;
 pub use self::service_state::ServiceState;
 pub use self::stream::{MapKind, StreamRequest};
+use crate::c2n::C2n;
 use crate::cluster::Cluster;
 use crate::tasks::Tasks;
 
@@ -70,6 +71,7 @@ impl MapStreams {
         let recorder = Recorder::new(cluster.clone(), Arc::clone(&registry), metrics.clone());
         tasks.spawn(recorder.run());
         let context = StreamContext {
+            c2n: Arc::new(C2n::new(cluster.clone())),
             cluster,
             config,
             clock,
@@ -159,6 +161,11 @@ impl MapStreams {
     /// fault.
     pub async fn ended(&self) -> String {
         self.inner.tasks.ended().await
+    }
+
+    /// Returns the requests to clients, which map streams carry.
+    pub fn c2n(&self) -> &Arc<C2n> {
+        &self.inner.context.c2n
     }
 
     /// Returns the number of open streams.

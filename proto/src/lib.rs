@@ -14,6 +14,14 @@
     reason = "generated code; the .proto files are the documentation"
 )]
 
+/// Messages between replicas about requests to clients.
+pub mod c2n {
+    /// Version 1.
+    pub mod v1 {
+        include!(concat!(env!("OUT_DIR"), "/hydrascale.c2n.v1.rs"));
+    }
+}
+
 /// Messages between replicas, and records on their disks.
 pub mod raft {
     /// Version 1.

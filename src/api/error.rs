@@ -37,6 +37,8 @@ pub(super) enum ErrorKind {
     Unprocessable,
     /// An internal error occurred.
     Internal,
+    /// A client or its replica did not execute a request.
+    BadGateway,
     /// There is no leader at the moment; the request can be retried.
     Unavailable,
     /// The change may or may not have been made.
@@ -56,6 +58,7 @@ impl ErrorKind {
             Self::TooLarge => (StatusCode::PAYLOAD_TOO_LARGE, 8),
             Self::Unprocessable => (StatusCode::UNPROCESSABLE_ENTITY, 3),
             Self::Internal => (StatusCode::INTERNAL_SERVER_ERROR, 2),
+            Self::BadGateway => (StatusCode::BAD_GATEWAY, 2),
             Self::Unavailable => (StatusCode::SERVICE_UNAVAILABLE, 14),
             Self::OutcomeUnknown => (StatusCode::GATEWAY_TIMEOUT, 4),
         }

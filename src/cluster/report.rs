@@ -44,6 +44,7 @@ fn report(status: Status, state: &State) -> ClusterReport {
     });
     let dead = status.members.iter().filter_map(dead_member);
     let warnings = settings.into_iter().chain(versions).chain(dead);
+    let warnings = warnings.chain(failing_routers(state));
     let alarms = state
         .alarms()
         .map(|(subject, text)| format!("{subject}: {text}"));
@@ -54,6 +55,21 @@ fn report(status: Status, state: &State) -> ClusterReport {
         warnings: warnings.chain(sealing(&status, state)).collect(),
         status,
     }
+}
+
+/// Returns a warning that names the first of the routers that fail their probes.
+fn failing_routers(state: &State) -> Option<String> {
+    let nodes = state.failing_routers().filter_map(|id| state.node(id));
+    let names = nodes.map(|node| format!("{} ({})", node.given_name, node.id));
+    let names: Vec<String> = names.take(NAME_WARNINGS_MAX).collect();
+    (!names.is_empty()).then(|| {
+        format!(
+            "subnet routers that do not answer probes: {}, {} in total; check their clients and \
+             networks (`debug ping NODE`)",
+            names.join(", "),
+            state.failing_routers().count()
+        )
+    })
 }
 
 fn report_member(mut status: MemberStatus, state: &State) -> MemberReport {

@@ -55,7 +55,7 @@ const REMOVED: [(&str, &str); 8] = [
 ];
 
 /// Keys without effect: a group, its members, and why.
-const IGNORED: [(&str, &[&str], &str); 8] = [
+const IGNORED: [(&str, &[&str], &str); 7] = [
     (
         "database",
         DATABASE_KEYS,
@@ -82,14 +82,6 @@ const IGNORED: [(&str, &[&str], &str); 8] = [
         ],
         "only replicas can be in the DERP map yet; clients must reach their relays, by default on port \
          8443/tcp",
-    ),
-    (
-        "node.routes.ha",
-        &[
-            "node.routes.ha.probe_interval",
-            "node.routes.ha.probe_timeout",
-        ],
-        "subnet routers are not probed yet",
     ),
     (
         "tuning",
@@ -222,7 +214,6 @@ pub(super) fn translate(reader: &mut Reader<'_>) {
 pub(super) fn check_ignored(reader: &mut Reader<'_>) {
     check_choices(reader);
     check_oidc(reader);
-    check_probes(reader);
     for (group, keys, why) in IGNORED {
         let mut set: Vec<&str> = keys
             .iter()
@@ -313,26 +304,5 @@ fn check_oidc(reader: &mut Reader<'_>) {
             "is missing, but oidc.issuer is set; set it or oidc.client_secret_path",
         ),
         (true, false) | (false, true) => {}
-    }
-}
-
-fn check_probes(reader: &mut Reader<'_>) {
-    use std::time::Duration;
-    let interval = reader.duration("node.routes.ha.probe_interval");
-    let timeout = reader.duration("node.routes.ha.probe_timeout");
-    let interval = interval.unwrap_or(Duration::from_secs(10));
-    let timeout = timeout.unwrap_or(Duration::from_secs(5));
-    if interval.is_zero() {
-        return;
-    }
-    if interval < Duration::from_secs(2) {
-        reader.fail_key(
-            "node.routes.ha.probe_interval",
-            "must be 0 (off) or at least 2s",
-        );
-    }
-    if timeout < Duration::from_secs(1) || timeout >= interval {
-        let problem = "must be at least 1s and less than probe_interval";
-        reader.fail_key("node.routes.ha.probe_timeout", problem);
     }
 }

@@ -49,6 +49,7 @@ impl Control {
         options: ControlOptions,
         metrics: ControlMetrics,
     ) -> Self {
+        streams.c2n().set_server_url(&options.server_url);
         let inner = Inner {
             logins: LoginWatch::spawn(&cluster),
             login_limiter: LoginLimiter::new(),

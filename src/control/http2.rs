@@ -26,7 +26,7 @@ use super::limits::{
 use super::metrics::{Handshake, Limit, SessionEnd};
 use super::reply::Reply;
 use super::session::{Peer, Session};
-use super::{diagnostics, https, keep_alive, map, register, ssh};
+use super::{c2n, diagnostics, https, keep_alive, map, register, ssh};
 use crate::noise::NoiseStream;
 
 /// Oldest capability version that is served, as in headscale: Tailscale 1.80.
@@ -251,6 +251,7 @@ async fn answer(
         Route::SetDns => https::set_dns(session, body)
             .await
             .unwrap_or_else(|refusal| refusal),
+        Route::C2n => c2n::handle(session, head.uri.path(), body).await,
         Route::UpdateHealth => diagnostics::update_health(session, body).await,
         Route::AuditLog => diagnostics::audit_log(session, body).await,
         Route::SshAction => ssh::handle(session, &head.uri).await,
@@ -284,6 +285,8 @@ enum Route {
     QueryFeature,
     /// `tailcfg.SetDNSRequest`
     SetDns,
+    /// Answer to a `tailcfg.PingRequest`
+    C2n,
     /// `tailcfg.HealthChangeRequest`
     UpdateHealth,
     /// `tailcfg.AuditLogRequest`
@@ -331,8 +334,8 @@ impl Route {
                 Self::Unsupported("this server does not support tailnet lock"),
             ),
             _ if path.starts_with("ssh/action/") => (Method::GET, Self::SshAction),
+            _ if path == "c2n" || path.starts_with("c2n/") => (Method::POST, Self::C2n),
             // Any method, and any path of a future client.
-            "c2n" => return Self::Unsupported("this server sends no requests to its clients"),
             _ => return Self::Unsupported("this server does not support this request"),
         };
         if *method == wanted {
@@ -349,6 +352,7 @@ impl Route {
             Self::Map => "map",
             Self::QueryFeature => "feature-query",
             Self::SetDns => "set-dns",
+            Self::C2n => "c2n",
             Self::UpdateHealth => "update-health",
             Self::AuditLog => "audit-log",
             Self::SshAction => "ssh-action",
@@ -384,7 +388,7 @@ mod tests {
                 "{path}"
             );
         }
-        for path in ["/machine/c2n", "/machine/nothing", "/machine/"] {
+        for path in ["/machine/nothing", "/machine/"] {
             assert!(
                 matches!(find("POST", path), Route::Unsupported(_)),
                 "{path}"

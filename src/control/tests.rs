@@ -1,5 +1,6 @@
 //! End-to-end tests: a client that speaks the whole protocol to one or more replicas.
 
+mod c2n;
 mod hostile;
 mod https;
 mod logins;

@@ -6,6 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use hydrascale_core::netmap::{KeepAlive, NetmapConfig};
 use hydrascale_core::state::State;
+use hydrascale_core::tailcfg::PingRequest;
 use hydrascale_core::types::Timestamp;
 use rand::Rng;
 use tokio::sync::broadcast::error::RecvError;
@@ -19,6 +20,7 @@ use super::metrics::{Bound, MapMetrics, StreamEnd};
 use super::service_state::ServiceState;
 use super::shared_delta::SharedDelta;
 use super::stream::{MapKind, MapStream, Step, StreamRequest};
+use crate::c2n::{C2n, Inbox};
 use crate::cluster::Cluster;
 
 /// Minimum idle time before a keep-alive; clients give up after 120 s.
@@ -55,6 +57,7 @@ pub enum SinkError {
 /// Data that all map streams of this replica share.
 pub(super) struct StreamContext {
     pub(super) cluster: Cluster,
+    pub(super) c2n: Arc<C2n>,
     pub(super) config: NetmapConfig,
     pub(super) clock: fn() -> Timestamp,
     pub(super) feed: Feed,
@@ -73,6 +76,7 @@ pub(super) struct Driver<'a> {
     stream: MapStream,
     items: broadcast::Receiver<Item>,
     service: watch::Receiver<ServiceState>,
+    requests: Inbox<'a>,
     kind: MapKind,
     /// True if the first map could not be confirmed as current: it contains the warning in any
     /// case.
@@ -93,6 +97,7 @@ impl<'a> Driver<'a> {
             // Subscribes before the state is read, so that no later change is missed.
             items: context.feed.subscribe(),
             service: context.feed.service(),
+            requests: context.c2n.inbox(request.node_id),
             kind: request.kind,
             assume_degraded: request.stale,
             stream: MapStream::new(request, found),
@@ -106,6 +111,8 @@ impl<'a> Driver<'a> {
         if let Err(end) = self.send_full_map(sink).await {
             return end;
         }
+        // Not earlier: a router that waits for its first map must not fail a probe.
+        self.requests.open();
         // A client that connects to a cut-off replica found no other one.
         let drained = *self.service.borrow() == ServiceState::Drained;
         self.schedule_leave(drained);
@@ -117,6 +124,7 @@ impl<'a> Driver<'a> {
                 () = sleep_until(leave_at.unwrap_or_else(Instant::now)), if leave_at.is_some() => {
                     return StreamEnd::HandedOff;
                 }
+                Some(request) = self.requests.next() => Event::Request(request),
                 item = self.items.recv() => Event::Item(item),
                 Ok(()) = self.service.changed() => Event::ServiceState,
                 () = sleep_until(self.keep_alive_at) => Event::KeepAlive,
@@ -151,6 +159,7 @@ impl<'a> Driver<'a> {
                 self.schedule_leave(service.should_move_clients());
                 self.stream.service(service)
             }
+            Event::Request(request) => Step::Send(self.stream.request_frame(*request)),
             Event::KeepAlive => {
                 let encoding = self.stream.encoding();
                 Step::Send(self.context.keep_alive.frame(encoding))
@@ -241,6 +250,9 @@ impl<'a> Driver<'a> {
                 biased;
                 prepared = &mut preparation => return Ok(prepared),
                 () = sink.closed() => return Err(StreamEnd::Closed),
+                Some(request) = self.requests.next() => {
+                    self.send(self.stream.request_frame(*request), sink).await?;
+                }
                 () = sleep_until(self.keep_alive_at), if self.kind == MapKind::Stream => {
                     let frame = self.context.keep_alive.frame(self.stream.encoding());
                     self.send(frame, sink).await?;
@@ -301,6 +313,7 @@ async fn build_full_map(
 
 enum Event {
     Item(Result<Item, RecvError>),
+    Request(Box<PingRequest>),
     ServiceState,
     KeepAlive,
 }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use hydrascale_core::netmap::{Basis, DeltaFrames, Encoding, NetmapConfig, encode, logout_message};
 use hydrascale_core::state::{Node, State};
-use hydrascale_core::tailcfg::MapResponse;
+use hydrascale_core::tailcfg::{MapResponse, PingRequest};
 use hydrascale_core::types::{NodeId, NodeKey, Timestamp};
 
 use super::full_maps::SharedFullMap;
@@ -171,6 +171,17 @@ impl MapStream {
         let mut message = MapResponse::default();
         service.announce(&mut message, self.request.capver);
         Step::Send(encode(&message, self.encoding()))
+    }
+
+    /// Returns the message with a request to the client. It is a keep-alive, so that the client does
+    /// not process its netmap again.
+    pub(super) fn request_frame(&self, request: PingRequest) -> Bytes {
+        let message = MapResponse {
+            keep_alive: true,
+            ping_request: Some(request),
+            ..MapResponse::default()
+        };
+        encode(&message, self.encoding())
     }
 
     /// Ends a stream whose node was deleted or has another key. The deletion is reported even

@@ -1,11 +1,13 @@
 //! Transport between this replica's relay and the relays of the other replicas, over the replica
-//! connections: these are authenticated and need no leader.
+//! connections: these are authenticated and need no leader. The same streams carry the messages
+//! about requests to clients.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures::{Stream, StreamExt, future, stream};
 use hydrascale_core::types::ReplicaId;
 use hydrascale_raft::{MessageHandler, MessageSink, Replica, Status};
 use parking_lot::Mutex;
@@ -13,6 +15,7 @@ use tokio::sync::Notify;
 use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::{sleep, timeout};
 
+use crate::c2n::C2n;
 use crate::derp::{MeshReceiver, RelayHandle};
 
 /// Minimum delay between the end of a stream and the next attempt.
@@ -22,20 +25,41 @@ const RECONNECT_DELAY_MIN: Duration = Duration::from_millis(50);
 const RECONNECT_DELAY: Duration = Duration::from_secs(1);
 
 /// Starts the tasks that stream to the relays of all other replicas, and accepts their streams.
-pub(super) fn spawn(replica: &Replica, relay: RelayHandle, tasks: &mut JoinSet<()>) {
-    let (acceptor, signals) = StreamAcceptor::new(relay.clone());
+pub(super) fn spawn(
+    replica: &Replica,
+    relay: RelayHandle,
+    c2n: &Arc<C2n>,
+    tasks: &mut JoinSet<()>,
+) {
+    let (acceptor, signals) = StreamAcceptor::new(relay.clone(), Arc::downgrade(c2n));
     // There is one relay per process, so this is set once.
     let _ = replica.set_message_handler(Arc::new(acceptor));
-    tasks.spawn(maintain_streams(replica.clone(), relay, signals));
+    tasks.spawn(maintain_streams(
+        replica.clone(),
+        relay,
+        c2n.clone(),
+        signals,
+    ));
 }
 
-async fn maintain_streams(replica: Replica, relay: RelayHandle, signals: Arc<PeerStreamSignals>) {
+async fn maintain_streams(
+    replica: Replica,
+    relay: RelayHandle,
+    c2n: Arc<C2n>,
+    signals: Arc<PeerStreamSignals>,
+) {
     let mut status = replica.status();
     let mut links = OutgoingStreams::default();
     loop {
         let others = others(&status.borrow_and_update());
         links.follow(&others, |to| {
-            maintain_stream(replica.clone(), relay.clone(), to, signals.of(to))
+            maintain_stream(
+                replica.clone(),
+                relay.clone(),
+                c2n.clone(),
+                to,
+                signals.of(to),
+            )
         });
         if status.changed().await.is_err() {
             // The replica has stopped, which also ends this task.
@@ -78,13 +102,31 @@ impl OutgoingStreams {
     }
 }
 
-async fn maintain_stream(replica: Replica, relay: RelayHandle, to: ReplicaId, signal: Arc<Notify>) {
+async fn maintain_stream(
+    replica: Replica,
+    relay: RelayHandle,
+    c2n: Arc<C2n>,
+    to: ReplicaId,
+    signal: Arc<Notify>,
+) {
     loop {
-        if let Err(error) = replica.send_messages(to, relay.mesh_stream(to)).await {
+        let messages = messages(&relay, &c2n, to);
+        if let Err(error) = replica.send_messages(to, messages).await {
             tracing::debug!(%error, "stream to other relay failed");
         }
         wait_for_next_attempt(&signal).await;
     }
+}
+
+/// Returns all messages for another replica, until the stream of the relay ends.
+fn messages(
+    relay: &RelayHandle,
+    c2n: &C2n,
+    to: ReplicaId,
+) -> impl Stream<Item = Bytes> + Send + use<> {
+    let relay = relay.mesh_stream(to).map(Some).chain(stream::iter([None]));
+    let both = stream::select(relay, c2n.messages_for(to).map(Some));
+    both.scan((), |(), message| future::ready(message)).boxed()
 }
 
 /// Waits until the next attempt is due.
@@ -112,15 +154,18 @@ impl PeerStreamSignals {
 /// Receiver of the streams from other relays.
 struct StreamAcceptor {
     relay: RelayHandle,
+    /// Weak, because it refers to the replica that owns this receiver.
+    c2n: Weak<C2n>,
     signals: Arc<PeerStreamSignals>,
 }
 
 impl StreamAcceptor {
     /// Creates a receiver with its notifications.
-    fn new(relay: RelayHandle) -> (Self, Arc<PeerStreamSignals>) {
+    fn new(relay: RelayHandle, c2n: Weak<C2n>) -> (Self, Arc<PeerStreamSignals>) {
         let signals = Arc::<PeerStreamSignals>::default();
         let acceptor = Self {
             relay,
+            c2n,
             signals: signals.clone(),
         };
         (acceptor, signals)
@@ -130,15 +175,26 @@ impl StreamAcceptor {
 impl MessageHandler for StreamAcceptor {
     fn open(&self, from: ReplicaId) -> Box<dyn MessageSink> {
         self.signals.of(from).notify_one();
-        Box::new(IncomingStream(self.relay.mesh_receiver(from)))
+        Box::new(IncomingStream {
+            from,
+            relay: self.relay.mesh_receiver(from),
+            c2n: self.c2n.clone(),
+        })
     }
 }
 
-struct IncomingStream(MeshReceiver);
+struct IncomingStream {
+    from: ReplicaId,
+    relay: MeshReceiver,
+    c2n: Weak<C2n>,
+}
 
 impl MessageSink for IncomingStream {
     fn receive(&mut self, message: Bytes) {
-        self.0.receive(message);
+        let c2n = self.c2n.upgrade();
+        if !c2n.is_some_and(|c2n| c2n.receive(self.from, &message)) {
+            self.relay.receive(message);
+        }
     }
 }
 
@@ -153,7 +209,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_restarted_relay_gets_the_streams_of_others_without_delay() {
         let relay = TestRelay::start(|_| Verdict::Allow);
-        let (acceptor, signals) = StreamAcceptor::new(relay.handle.clone());
+        let (acceptor, signals) = StreamAcceptor::new(relay.handle.clone(), Weak::new());
         let streams_here = |from: ReplicaId| drop(acceptor.open(from));
         let [early, late, other] = [2, 3, 4].map(ReplicaId);
 

@@ -66,6 +66,7 @@ pub(super) fn metrics_router(sources: MetricsSources) -> Router {
     }
     cluster.metrics().register(&mut own);
     streams.metrics().register(&mut own);
+    streams.c2n().metrics().register(&mut own);
     register(
         &mut own,
         Box::new(move || cluster_samples(&cluster, &streams)),
@@ -134,6 +135,11 @@ fn cluster_samples(cluster: &Cluster, streams: &MapStreams) -> Vec<Sample> {
         ),
         gauge("map_streams", "Open map streams", count(streams.count())),
         gauge("nodes", "Nodes of the tailnet", count(state.node_count())),
+        gauge(
+            "routers_failing",
+            "Online subnet routers that did not answer their last probe",
+            count(state.failing_routers().count()),
+        ),
         gauge(
             "nodes_online",
             "Nodes with a map stream on a live replica",

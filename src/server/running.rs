@@ -23,6 +23,7 @@ use super::{
     reserved_labels, sealing,
 };
 use crate::api::{self, ApiState};
+use crate::c2n::Prober;
 use crate::cluster::{
     Announcement, AnnouncementRefused, Cluster, Machine, spawn_announcer, spawn_membership_task,
     spawn_presence, spawn_route_approval,
@@ -96,7 +97,6 @@ impl RunningReplica {
         let mut tasks = JoinSet::new();
         let names = bootstrap_dns::spawn(config.server_url.host(), &cluster, &mut tasks);
         let relay = relay::start(config, listeners.relay, &cluster, names.clone())?;
-        mesh::spawn(&replica, relay.handle(), &mut tasks);
         let stun = StunServer::start(listeners.stun, &relay.handle().health());
         let keyring = replica.keyring().clone();
         let keys = keyring.keys();
@@ -115,6 +115,7 @@ impl RunningReplica {
             sources,
             &mut tasks,
         )?;
+        mesh::spawn(&replica, relay.handle(), clients.streams.c2n(), &mut tasks);
         if let Some(listener) = listeners.metrics {
             let sources = MetricsSources {
                 cluster: cluster.clone(),
@@ -224,6 +225,12 @@ fn serve_clients(
     let control = Control::new(cluster.clone(), streams.clone(), options, metrics.clone());
     let remote = ApiState::remote(cluster, &streams, config.policy.mode);
     let router = control::router(control.clone()).merge(api::router(remote));
+    let prober = Prober {
+        cluster: cluster.clone(),
+        c2n: Arc::clone(streams.c2n()),
+        config: config.probes,
+    };
+    tasks.spawn(prober.run());
     let addr = config.listeners.client;
     let client_port = listeners.port.listen();
     let client_port = client_port.map_err(|source| cannot_listen("clients", addr, source))?;

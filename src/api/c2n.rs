@@ -1,0 +1,181 @@
+//! Routes that send a request to the client of a node. `{id}` is its id, name or address.
+
+use std::time::Duration;
+
+use axum::extract::{Path, State as AxumState};
+use axum::{Json, Router, routing};
+use hydrascale_core::state::{Node, State};
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+use tokio::time::Instant;
+
+use super::body::JsonBody;
+use super::error::{ApiError, ErrorKind};
+use super::state::{ApiState, ReadState};
+use crate::c2n::{AskError, ECHO};
+
+/// Time that a client has to answer: less than the default timeout of the command line.
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(4);
+/// Maximum number of headers in an answer; clients send up to three.
+const HEADERS_MAX: usize = 32;
+/// Maximum length of a client's text in an error, in characters: errors are logged.
+const QUOTED_CHARS_MAX: usize = 200;
+
+pub(super) fn routes() -> Router<ApiState> {
+    let fixed = |line: &'static str| {
+        move |AxumState(api): AxumState<ApiState>,
+              ReadState(state): ReadState,
+              Path(id): Path<String>| async move {
+            ask(&api, find(&state, &id)?, line).await.map(Json)
+        }
+    };
+    Router::new()
+        .route("/node/{id}/debug/ping", routing::post(fixed(ECHO)))
+        .route(
+            "/node/{id}/debug/prefs",
+            routing::get(fixed("GET /debug/prefs")),
+        )
+        .route(
+            "/node/{id}/debug/sockstats",
+            routing::post(fixed("POST /sockstats")),
+        )
+        .route("/node/{id}/debug/log", routing::post(set_log))
+}
+
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+struct ClientAnswer {
+    node_id: String,
+    name: String,
+    latency_ms: u64,
+    /// Body of the client's response, safe to print on a terminal.
+    text: String,
+}
+
+#[derive(Deserialize)]
+struct LogRequest {
+    component: String,
+    /// Duration of the verbose log; 0 ends it.
+    seconds: u32,
+}
+
+async fn set_log(
+    AxumState(api): AxumState<ApiState>,
+    ReadState(state): ReadState,
+    Path(id): Path<String>,
+    JsonBody(LogRequest { component, seconds }): JsonBody<LogRequest>,
+) -> Result<Json<ClientAnswer>, ApiError> {
+    if !(1..=32).contains(&component.len()) || !component.chars().all(|c| c.is_ascii_alphanumeric())
+    {
+        let detail = "the component must be a word such as magicsock";
+        return Err(ApiError::bad_request(detail).at("body.component"));
+    }
+    let node = find(&state, &id)?;
+    let line = format!("POST /debug/component-logging?component={component}&secs={seconds}");
+    let answer = ask(&api, node, &line).await?;
+    // Clients report a failure with status 200.
+    let result: Value =
+        serde_json::from_str(&answer.text).map_err(|_| refused(node, &answer.text))?;
+    match result["Error"].as_str() {
+        Some(error) => Err(refused(node, error)),
+        None => Ok(Json(answer)),
+    }
+}
+
+fn find<'a>(state: &'a State, id: &str) -> Result<&'a Node, ApiError> {
+    let node = match (id.parse(), id.parse()) {
+        (Ok(id), _) => state.node(id),
+        (_, Ok(address)) => state.node_by_ip(address),
+        _ => state.node_by_given_name(id),
+    };
+    let unknown = || ApiError::not_found(format!("there is no node {id:?}; see `nodes list`"));
+    node.map(AsRef::as_ref).ok_or_else(unknown)
+}
+
+async fn ask(api: &ApiState, node: &Node, line: &str) -> Result<ClientAnswer, ApiError> {
+    let start = Instant::now();
+    let answer = api.streams.c2n().ask(node, line, ANSWER_TIMEOUT).await;
+    let answer = answer.map_err(|error| {
+        let kind = match error {
+            AskError::NotConnected => ErrorKind::Conflict,
+            AskError::Replica(_) => ErrorKind::BadGateway,
+            AskError::Silent(_) => ErrorKind::OutcomeUnknown,
+        };
+        ApiError::new(
+            kind,
+            format!("no answer from node {}: {error}", node.given_name),
+        )
+    })?;
+    Ok(ClientAnswer {
+        node_id: node.id.to_string(),
+        name: node.given_name.clone(),
+        latency_ms: start.elapsed().as_millis().try_into().unwrap_or(u64::MAX),
+        text: body(&answer).map_err(|text| refused(node, &text))?,
+    })
+}
+
+/// Returns the printable body of an HTTP response, as the error unless the status is 200.
+fn body(http: &[u8]) -> Result<String, String> {
+    let mut headers = [httparse::EMPTY_HEADER; HEADERS_MAX];
+    let mut response = httparse::Response::new(&mut headers);
+    let Ok(httparse::Status::Complete(head)) = response.parse(http) else {
+        return Err("the answer is not an HTTP response".to_owned());
+    };
+    let text = printable(&String::from_utf8_lossy(&http[head..]));
+    if response.code == Some(200) {
+        Ok(text)
+    } else {
+        Err(text)
+    }
+}
+
+fn refused(node: &Node, text: &str) -> ApiError {
+    let text: String = text.trim().chars().take(QUOTED_CHARS_MAX).collect();
+    let detail = format!(
+        "node {} did not execute the request: {text:?}",
+        node.given_name
+    );
+    ApiError::new(ErrorKind::BadGateway, detail)
+}
+
+/// Replaces the characters that control a terminal or are invisible, except line breaks and tabs.
+fn printable(text: &str) -> String {
+    let is_safe =
+        |c: char| c.is_ascii_graphic() || c == '\n' || c == '\t' || c.escape_debug().len() == 1;
+    text.replace(|c| !is_safe(c), "\u{fffd}")
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+    use crate::api::testing::TestTailnet;
+
+    #[test]
+    fn an_answer_cannot_control_the_terminal() {
+        let answer = "HTTP/1.1 200 OK\r\n\r\n\"é\" \u{1b}[2J\r\u{9b}\u{202e}\n";
+        let text = body(answer.as_bytes()).unwrap();
+        assert_eq!(text.replace('\u{fffd}', "?"), "\"é\" ?[2J???\n");
+        assert_eq!(body(b"HTTP/1.1 500 X\r\n\r\nno"), Err("no".to_owned()));
+        assert!(body(b"\xff").is_err() && body(b"").is_err());
+    }
+
+    #[tokio::test]
+    async fn requests_that_cannot_be_sent_get_their_reason() {
+        let mut tailnet = TestTailnet::new().await;
+        tailnet.node("ann", "laptop", &[]).await;
+        for (node, status) in [("1", 409), ("laptop", 409), ("100.64.0.1", 409), ("2", 404)] {
+            let path = format!("/node/{node}/debug/ping");
+            assert_eq!(tailnet.call("POST", &path, None).await.0, status, "{node}");
+        }
+        let body = json!({"component": "a HTTP/1.1\r\n", "seconds": 1});
+        assert_eq!(
+            tailnet
+                .call("POST", "/node/1/debug/log", Some(body))
+                .await
+                .0,
+            400
+        );
+    }
+}
