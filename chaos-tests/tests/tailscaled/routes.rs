@@ -1,63 +1,365 @@
-//! Connections to hosts outside the tailnet.
+//! Connections to hosts outside the tailnet, and requests of the control plane to clients.
 
-use std::time::Instant;
+use std::process::Stdio;
+use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
 use hydrascale_chaos_tests::Context;
 use hydrascale_chaos_tests::clients::Tailscaled;
+use hydrascale_chaos_tests::cluster::Options;
+use hydrascale_chaos_tests::log::Mark;
 use hydrascale_chaos_tests::netns::ip;
 use hydrascale_chaos_tests::process::Signal;
 use hydrascale_chaos_tests::program::Program;
-use tokio::io::AsyncWriteExt as _;
-use tokio::net::TcpListener;
+use hydrascale_chaos_tests::wait::until;
+use serde_json::json;
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::net::{TcpListener, UdpSocket};
+use tokio::process::Command;
 use tokio::task::JoinSet;
+use tokio::time::{sleep, timeout};
 
 use crate::tailnet::Tailnet;
 
 const SUBNET: &str = "10.77.0.0/24";
 const GREETING: &str = "hello";
+/// Maximum time from the failure of a router until its peers know the next one.
+const FAILOVER_MAX: Duration = Duration::from_secs(15);
+/// Maximum delay on a connection that a failover must not affect.
+const DELAY_MAX: Duration = Duration::from_secs(2);
+const PATIENCE: Duration = Duration::from_secs(60);
+const PAUSE: Duration = Duration::from_millis(200);
 
-pub(crate) async fn subnet_router(context: Context) -> Result<()> {
-    let mut tailnet = Tailnet::start(&context).await?;
-    let (laptop, host) = laptop_and_host(&mut tailnet, "10.77.0.7").await?;
-    let flag = format!("--advertise-routes={SUBNET}");
-    let first = tailnet.join("first", &flag).await?;
-    let second = tailnet.join("second", &flag).await?;
-    tailnet.kill_leader().await?;
-    approve(&mut tailnet, &first, SUBNET).await?;
-    laptop.expect(&host.connect, GREETING).await?;
-    approve(&mut tailnet, &second, SUBNET).await?;
+pub(crate) async fn killed_router(context: Context) -> Result<()> {
+    let mut site = Site::start(&context, "10.77.0.7").await?;
+    site.tailnet.kill_leader().await?;
+    site.first.process().signal(Signal::Kill).await?;
+    site.fail_over(&context).await?;
+    site.first = site.first.restart(Program::Tailscale).await?;
+    site.tailnet.administer("debug ping first").await?;
+    site.primary_stays("second", DELAY_MAX).await
+}
 
-    first.process().signal(Signal::Kill).await?;
-    let begin = Instant::now();
-    second
-        .expect("status --json --peers=false", "PrimaryRoutes")
+pub(crate) async fn frozen_router(context: Context) -> Result<()> {
+    let mut site = Site::start(&context, "10.77.0.8").await?;
+    site.tailnet.kill_leader().await?;
+    let other = site
+        .tailnet
+        .join("other", "--advertise-routes=10.78.0.0/24")
         .await?;
-    context.measured(
-        "kill of a subnet router to the next primary",
-        format!("{:.1?}", begin.elapsed()),
-    );
-    laptop.expect(&host.connect, GREETING).await.map(drop)
+    approve(&mut site.tailnet, &other, "10.78.0.0/24").await?;
+    let other_host = Host::start("10.78.0.8", site.laptop_user).await?;
+    site.laptop.expect(&other_host.connect, GREETING).await?;
+    let failover = async {
+        site.first.process().signal(Signal::Stop).await?;
+        site.fail_over(&context).await?;
+        site.wait_failing(1).await?;
+        site.first.process().signal(Signal::Continue).await?;
+        site.wait_failing(0).await?;
+        site.primary_stays("second", DELAY_MAX).await
+    };
+    with_connection(&site.laptop, "10.78.0.8", failover).await?;
+
+    context.step("all routers freeze");
+    site.first.process().signal(Signal::Stop).await?;
+    site.second.process().signal(Signal::Stop).await?;
+    site.wait_failing(2).await?;
+    site.primary_stays("second", DELAY_MAX).await
+}
+
+pub(crate) async fn unreachable_router(context: Context) -> Result<()> {
+    let mut site = Site::start(&context, "10.77.0.9").await?;
+    context.step("the replica through which the primary joined is killed");
+    site.tailnet.cluster.kill(1).await?;
+    site.primary_stays("first", FAILOVER_MAX).await?;
+    let user = site.first_user;
+    ip(&format!(
+        "rule add pref 10 uidrange {user}-{user} blackhole"
+    ))?;
+    site.fail_over(&context).await
 }
 
 pub(crate) async fn exit_node(context: Context) -> Result<()> {
     let mut tailnet = Tailnet::start(&context).await?;
-    let (laptop, host) = laptop_and_host(&mut tailnet, "203.0.113.7").await?;
+    let (laptop, user) = join(&mut tailnet, "laptop", "--accept-routes").await?;
+    let host = Host::start("203.0.113.7", user).await?;
     let gateway = tailnet.join("gateway", "--advertise-exit-node").await?;
     tailnet.kill_leader().await?;
+    let policy = json!({
+        "grants": [{"src": ["alice@"], "dst": ["autogroup:internet"], "ip": ["*"]}],
+        "nodeAttrs": [{"target": ["*"], "attr": ["suggest-exit-node"]}],
+    });
+    tailnet.set_policy(&policy).await?;
     approve(&mut tailnet, &gateway, "0.0.0.0/0").await?;
-    laptop.expect("exit-node list", "gateway").await?;
+    laptop.expect("exit-node suggest", "gateway").await?;
+    host.is_hidden_from(&laptop).await?;
     laptop.run("set --exit-node=gateway").await?;
+    laptop.expect(&host.connect, GREETING).await?;
+    context.step("the policy no longer allows the internet");
+    let policy = json!({"grants": [{"src": ["alice@"], "dst": ["alice@"], "ip": ["*"]}]});
+    tailnet.set_policy(&policy).await?;
+    let is_hidden = async || host.is_hidden_from(&laptop).await.ok();
+    until("the host is unreachable", PATIENCE, is_hidden)
+        .await
+        .map(drop)
+}
+
+pub(crate) async fn via6(context: Context) -> Result<()> {
+    const ROUTE: &str = "fd7a:115c:a1e0:b1a:0:7:a4f:0/120";
+    const ADDRESS: &str = "fd7a:115c:a1e0:b1a:0:7:a4f:7";
+    let options = Options {
+        dns_lines: "\n  extra_records: \
+            [{name: printer.tail.test, type: AAAA, value: 'fd7a:115c:a1e0:b1a:0:7:a4f:7'}]",
+        ..Options::default()
+    };
+    let mut tailnet = Tailnet::start_with(&context, options).await?;
+    let (laptop, user) = join(&mut tailnet, "laptop", "--accept-routes").await?;
+    let host = Host::start("10.79.0.7", user).await?;
+    let policy = json!({
+        "grants": [{"src": ["alice@"], "dst": [ROUTE], "ip": ["*"]}],
+        "autoApprovers": {"routes": {ROUTE: ["alice@"]}},
+    });
+    tailnet.set_policy(&policy).await?;
+    tailnet.kill_leader().await?;
+    let _router = tailnet
+        .join("router", &format!("--advertise-routes={ROUTE}"))
+        .await?;
+    laptop.resolve("10-79-0-7-via-7", ADDRESS).await?;
+    laptop.resolve("printer.tail.test", ADDRESS).await?;
+    let connect = host.connect.replace("10.79.0.7", ADDRESS);
+    laptop.expect(&connect, GREETING).await.map(drop)
+}
+
+pub(crate) async fn app_connector(context: Context) -> Result<()> {
+    let mut tailnet = Tailnet::start(&context).await?;
+    let (laptop, user) = join(&mut tailnet, "laptop", "--accept-routes").await?;
+    let host = Host::start("198.51.100.7", user).await?;
+    let _name_server = name_server([198, 51, 100, 7]).await?;
+    let app = json!({"name": "shop", "connectors": ["tag:connector"], "domains": ["*.shop.test"]});
+    let policy = json!({
+        "tagOwners": {"tag:connector": ["alice@"]},
+        "grants": [
+            {"src": ["alice@"], "dst": ["tag:connector"], "ip": ["tcp:53"]},
+            {"src": ["alice@"], "dst": ["autogroup:internet"], "ip": ["*"]},
+        ],
+        "autoApprovers": {"routes": {"0.0.0.0/0": ["tag:connector"]}},
+        "nodeAttrs": [{"target": ["*"], "app": {"tailscale.com/app-connectors": [app]}}],
+    });
+    tailnet.set_policy(&policy).await?;
+    tailnet.kill_leader().await?;
+    let flags = "--advertise-connector --advertise-tags=tag:connector";
+    let _connector = tailnet.join("connector", flags).await?;
+    laptop.expect("dns status", "/dns-query").await?;
+    laptop.reach("connector").await?;
+    host.is_hidden_from(&laptop).await?;
+    laptop.resolve("www.shop.test", "198.51.100.7").await?;
     laptop.expect(&host.connect, GREETING).await.map(drop)
 }
 
+pub(crate) async fn requests(context: Context) -> Result<()> {
+    let mut tailnet = Tailnet::start(&context).await?;
+    let laptop = tailnet.join("laptop", "").await?;
+    for _each_replica in 0..3 {
+        tailnet.administer("debug ping laptop").await?;
+    }
+    tailnet.kill_leader().await?;
+    for _each_replica in 0..2 {
+        let prefs = tailnet.administer("debug prefs 1").await?;
+        let prefs: serde_json::Value = prefs["text"].as_str().context("no text")?.parse()?;
+        ensure!(
+            prefs["Hostname"] == "laptop",
+            "unexpected preferences: {prefs}"
+        );
+    }
+    for (level, logged) in [
+        ("debug", "\"magicsock\" enabled"),
+        ("info", "\"magicsock\" disabled"),
+    ] {
+        tailnet
+            .administer(&format!("debug log-level laptop {level}"))
+            .await?;
+        let log = laptop.process().log();
+        log.wait_for(logged, Mark::START, PATIENCE, |line| line.contains(logged))
+            .await?;
+    }
+    let (_, replica) = tailnet
+        .cluster
+        .running()
+        .next()
+        .context("no replica runs")?;
+    let fails = async |line: &str, reason: &str| {
+        let result = replica.command(&Vec::from_iter(line.split(' '))).await;
+        let is_expected = result
+            .as_ref()
+            .is_err_and(|it| it.to_string().contains(reason));
+        ensure!(is_expected, "no {reason:?} from `{line}`: {result:?}");
+        Ok(())
+    };
+    // Clients for Linux collect no socket statistics, and say so.
+    fails("debug sockstats laptop", "no sockstatLogger").await?;
+    fails(
+        "debug log-level laptop debug --component=none",
+        "unknown component",
+    )
+    .await?;
+    laptop.process().signal(Signal::Stop).await?;
+    fails("debug ping laptop", "did not answer within").await
+}
+
+/// Subnet with two routers, of which the first is primary, and a client that uses it.
+struct Site {
+    tailnet: Tailnet,
+    host: Host,
+    laptop: Tailscaled,
+    laptop_user: u32,
+    first: Tailscaled,
+    first_user: u32,
+    second: Tailscaled,
+}
+
+impl Site {
+    async fn start(context: &Context, address: &str) -> Result<Self> {
+        let mut tailnet = Tailnet::start(context).await?;
+        let (laptop, laptop_user) = join(&mut tailnet, "laptop", "--accept-routes").await?;
+        let host = Host::start(address, laptop_user).await?;
+        let flag = format!("--advertise-routes={SUBNET}");
+        let (first, first_user) = join(&mut tailnet, "first", &flag).await?;
+        let second = tailnet.join("second", &flag).await?;
+        host.is_hidden_from(&laptop).await?;
+        approve(&mut tailnet, &first, SUBNET).await?;
+        laptop.expect(&host.connect, GREETING).await?;
+        approve(&mut tailnet, &second, SUBNET).await?;
+        Ok(Self {
+            tailnet,
+            host,
+            laptop,
+            laptop_user,
+            first,
+            first_user,
+            second,
+        })
+    }
+
+    /// Returns the only primary router in the netmap of the laptop.
+    async fn primary(&self) -> Result<String> {
+        let status = self.laptop.status().await?;
+        let peers = status["Peer"].as_object().context("no peers")?.values();
+        let primaries = peers.filter(|peer| peer["PrimaryRoutes"] == json!([SUBNET]));
+        let names: Vec<_> = primaries
+            .filter_map(|peer| peer["HostName"].as_str())
+            .collect();
+        ensure!(names.len() == 1, "the primaries are {names:?}");
+        Ok(names.concat())
+    }
+
+    /// Waits until the second router is primary and forwards connections.
+    async fn fail_over(&self, context: &Context) -> Result<()> {
+        let begin = Instant::now();
+        while self.primary().await? != "second" {
+            ensure!(
+                begin.elapsed() < FAILOVER_MAX,
+                "no failover within {FAILOVER_MAX:?}"
+            );
+            sleep(PAUSE).await;
+        }
+        let took = format!("{:.1?}", begin.elapsed());
+        context.measured("failure of a subnet router to the next primary", took);
+        self.laptop
+            .expect(&self.host.connect, GREETING)
+            .await
+            .map(drop)
+    }
+
+    async fn primary_stays(&self, name: &str, duration: Duration) -> Result<()> {
+        let begin = Instant::now();
+        while begin.elapsed() < duration {
+            let primary = self.primary().await?;
+            ensure!(primary == name, "the route moved from {name} to {primary}");
+            sleep(PAUSE).await;
+        }
+        Ok(())
+    }
+
+    /// Waits until all replicas report this number of failing routers.
+    async fn wait_failing(&self, count: u8) -> Result<()> {
+        for (index, replica) in self.tailnet.cluster.running() {
+            let is_counted = async || {
+                sleep(PAUSE).await;
+                let failing = replica.metric("hydrascale_routers_failing").await.ok();
+                failing.filter(|failing| *failing == f64::from(count))
+            };
+            until(&format!("{count} routers fail"), PATIENCE, is_counted).await?;
+            let status = self.tailnet.cluster.status(index).await?.to_string();
+            ensure!(status.contains("probes: first") == (count > 0), "{status}");
+        }
+        Ok(())
+    }
+}
+
+/// Logs a client in and returns it with its user id.
+async fn join(tailnet: &mut Tailnet, hostname: &str, flags: &str) -> Result<(Tailscaled, u32)> {
+    let options = tailnet.client(hostname);
+    let client = tailnet
+        .join_with(Program::Tailscale, &options, flags)
+        .await?;
+    Ok((client, options.user))
+}
+
 async fn approve(tailnet: &mut Tailnet, router: &Tailscaled, route: &str) -> Result<()> {
-    let status = router.status().await?;
-    let id = status["Self"]["ID"]
-        .as_str()
-        .context("the node has no id")?;
-    let line = format!("nodes approve-routes -i {id} -r {route}");
+    let line = format!("nodes approve-routes -i {} -r {route}", router.id().await?);
     tailnet.administer(&line).await.map(drop)
+}
+
+/// Runs `steps` while one connection from `client` to `address` carries data without a gap.
+async fn with_connection(
+    client: &Tailscaled,
+    address: &str,
+    steps: impl Future<Output = Result<()>>,
+) -> Result<()> {
+    let listener = TcpListener::bind((address, 0)).await?;
+    let mut nc = Command::new(Program::Tailscale.path().join("tailscale"))
+        .args(["--socket=tailscaled.sock", "nc", address])
+        .arg(listener.local_addr()?.port().to_string())
+        .current_dir(client.home())
+        .stdin(Stdio::piped())
+        .kill_on_drop(true)
+        .spawn()?;
+    let mut near = nc.stdin.take().context("no input")?;
+    let (mut far, _) = timeout(PATIENCE, listener.accept()).await??;
+    let traffic = async {
+        loop {
+            near.write_u8(0).await?;
+            timeout(DELAY_MAX, far.read_u8()).await??;
+            sleep(PAUSE).await;
+        }
+    };
+    tokio::select! {
+        done = steps => done,
+        failed = traffic => Result::<()>::context(failed, "the other route was interrupted"),
+    }
+}
+
+/// Starts the name server of the namespace; it answers queries about `shop.test` with `address`.
+async fn name_server(address: [u8; 4]) -> Result<JoinSet<Result<()>>> {
+    /// End of a question: the domain, type A, class IN.
+    const QUESTION: &[u8] = b"\x04shop\x04test\0\0\x01\0\x01";
+    /// Header after the id: a response with one question and one record.
+    const HEADER: &[u8] = &[0x81, 0x80, 0, 1, 0, 1, 0, 0, 0, 0];
+    /// Record before its address: the name of the question, type A, class IN, valid for 60 s.
+    const RECORD: &[u8] = &[0xc0, 12, 0, 1, 0, 1, 0, 0, 0, 60, 0, 4];
+    let socket = UdpSocket::bind("127.0.0.1:53").await?;
+    let mut task = JoinSet::new();
+    task.spawn(async move {
+        let mut query = [0; 512];
+        loop {
+            let (len, from) = socket.recv_from(&mut query).await?;
+            if let Some(end) = (12..=len).find(|end| query[..*end].ends_with(QUESTION)) {
+                let response = [&query[..2], HEADER, &query[12..end], RECORD, &address].concat();
+                socket.send_to(&response, from).await?;
+            }
+        }
+    });
+    Ok(task)
 }
 
 /// Server inside the namespace that sends [`GREETING`] on each connection.
@@ -67,35 +369,31 @@ struct Host {
     _task: JoinSet<()>,
 }
 
-/// Starts a host at `address`, and a client that has no route of its own to that address.
-async fn laptop_and_host(tailnet: &mut Tailnet, address: &str) -> Result<(Tailscaled, Host)> {
-    let options = tailnet.client("laptop");
-    let user = options.user;
-    ip(&format!("route add local {address} dev lo"))?;
-    ip(&format!(
-        "rule add pref 10 uidrange {user}-{user} to {address} unreachable"
-    ))?;
-    let listener = TcpListener::bind((address, 0)).await?;
-    let connect = format!("nc {address} {}", listener.local_addr()?.port());
-    let mut task = JoinSet::new();
-    task.spawn(async move {
-        while let Ok((mut stream, _)) = listener.accept().await {
-            // The client repeats a connection that fails.
-            let _ = stream.write_all(GREETING.as_bytes()).await;
-        }
-    });
-    let laptop = tailnet
-        .join_with(Program::Tailscale, &options, "--accept-routes")
-        .await?;
-    ensure!(
-        laptop.run(&connect).await.is_err(),
-        "{address} is reachable without a router"
-    );
-    Ok((
-        laptop,
-        Host {
+impl Host {
+    /// Starts a host at `address`, to which the client of `user` has no route of its own.
+    async fn start(address: &str, user: u32) -> Result<Self> {
+        ip(&format!("route add local {address} dev lo"))?;
+        ip(&format!(
+            "rule add pref 10 uidrange {user}-{user} to {address} unreachable"
+        ))?;
+        let listener = TcpListener::bind((address, 0)).await?;
+        let connect = format!("nc {address} {}", listener.local_addr()?.port());
+        let mut task = JoinSet::new();
+        task.spawn(async move {
+            while let Ok((mut stream, _)) = listener.accept().await {
+                // The client repeats a connection that fails.
+                let _ = stream.write_all(GREETING.as_bytes()).await;
+            }
+        });
+        Ok(Self {
             connect,
             _task: task,
-        },
-    ))
+        })
+    }
+
+    async fn is_hidden_from(&self, client: &Tailscaled) -> Result<()> {
+        let result = timeout(DELAY_MAX, client.run(&self.connect)).await;
+        ensure!(!matches!(result, Ok(Ok(_))), "`{}` succeeded", self.connect);
+        Ok(())
+    }
 }
