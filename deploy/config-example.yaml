@@ -113,10 +113,18 @@ derp:
     # true: only nodes of the tailnet can use the relay.
     verify_clients: true
     stun_listen_addr: 0.0.0.0:3478
-    # Id, code and name of the DERP region; 0 and "" = derived from the replica's name.
+    # Id, code and name of the DERP region; 0 = the lowest free id from 900, "" = the replica's name.
+    # A replica keeps the id of its first start.
     region_id: 0
     region_code: ""
     region_name: ""
+  # DERP maps with more relays, 12 at most: URLs (JSON), then files (YAML). Use the same on all
+  # replicas; the leader reads them after its election and on SIGHUP.
+  urls: []
+  paths: []
+  # true: the leader also reads them at this interval.
+  auto_update_enabled: false
+  update_frequency: 3h
 
 log:
   level: info # error, warn, info, debug, trace

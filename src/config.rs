@@ -14,6 +14,7 @@ mod cluster;
 mod compat;
 mod data_folder;
 mod derp;
+mod derp_sources;
 mod dns;
 mod dns_provider;
 mod duration;
@@ -44,6 +45,7 @@ pub use self::bootstrap::BootstrapConfig;
 pub use self::client::{ApiSecret, ClientConfig, OutputForm};
 pub use self::cluster::ClusterConfig;
 pub use self::derp::{DerpConfig, RelayCertificate};
+pub use self::derp_sources::{DerpLocation, DerpSource, DerpSourcesConfig};
 pub use self::dns_provider::{BuiltinDnsConfig, DnsProviderConfig, Rfc2136Config};
 pub use self::duration::{DurationError, parse_go_duration, parse_prometheus_duration};
 pub use self::error::{ConfigError, ConfigErrors, Notice, Origin};
@@ -82,6 +84,8 @@ pub struct Config {
     pub extra_records_path: Option<PathBuf>,
     /// Relay and STUN server of this replica.
     pub derp: DerpConfig,
+    /// DERP maps from outside the cluster.
+    pub derp_sources: DerpSourcesConfig,
     /// Settings of this replica as a cluster member.
     pub cluster: ClusterConfig,
     /// Automatic backups by this replica; absent = none.
@@ -153,6 +157,7 @@ impl Config {
             .or(noise_key_import.as_deref());
         let cluster = ClusterConfig::read(&mut reader, headscale_file);
         let derp = DerpConfig::read(&mut reader, &server_url, noise_key_import.as_deref());
+        let derp_sources = DerpSourcesConfig::read(&mut reader);
         let backup = BackupConfig::read(&mut reader);
         let policy = PolicyConfig::read(&mut reader);
         let probes = ProbeConfig::read(&mut reader);
@@ -174,6 +179,7 @@ impl Config {
             dns_provider,
             extra_records_path,
             derp,
+            derp_sources,
             cluster,
             backup,
             policy,

@@ -6,6 +6,7 @@ mod boot;
 mod bootstrap_dns;
 mod client_port;
 mod clock;
+mod derp_sources;
 mod dns_challenges;
 mod error;
 mod extra_records;
@@ -53,7 +54,7 @@ use crate::config::Config;
 use crate::telemetry::set_replica_id;
 
 /// Runs a replica until `stop` is cancelled, then drains it. On `reload` the replica reads its
-/// sealing keys, certificates and policy file again.
+/// sealing keys, certificates, policy file and DERP maps again.
 ///
 /// # Errors
 /// See [`ServeError`].
@@ -102,12 +103,13 @@ pub async fn serve(
     outcome
 }
 
-/// Returns the errors of the policy file and of the file of DNS records.
+/// Returns the errors of the policy file, the file of DNS records and the DERP map files.
 pub(crate) async fn check_files(config: &Config) -> Vec<String> {
     let policy = PolicyFile::open(config).await.err();
     let policy = policy.map(|error| format!("`serve` would fail on this host: {error}"));
     let records = extra_records::check(config).await.err();
-    policy.into_iter().chain(records).collect()
+    let maps = derp_sources::check(config).await;
+    policy.into_iter().chain(records).chain(maps).collect()
 }
 
 /// Makes the replica a member of its cluster and starts it. Returns once the cluster is formed;

@@ -38,7 +38,7 @@ const PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin
 /// Address at which the replica listens for clients.
 const SERVER: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), CLIENT_PORT);
 
-/// Keys and paths of headscale's example configuration.
+/// Keys and paths of headscale's example configuration, with a local URL for the DERP map.
 const CONFIG: &str = "\
 server_url: http://127.0.0.1:8080
 listen_addr: 0.0.0.0:8080
@@ -57,7 +57,7 @@ derp:
     ipv6: 2001:db8::1
     private_key_path: /var/lib/headscale/derp_server_private.key
   urls:
-    - https://controlplane.tailscale.com/derpmap/default
+    - https://127.0.0.1:1/derpmap/default
 database:
   type: sqlite
   sqlite:

@@ -46,7 +46,9 @@ pub(super) fn configtest(
     {
         out.note(&format!("notice: {notice}"));
     }
-    let runtime = tokio::runtime::Builder::new_current_thread().build()?;
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_time()
+        .build()?;
     for error in runtime.block_on(check_files(&config)) {
         out.note(&format!("error: {error}"));
     }

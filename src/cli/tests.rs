@@ -332,13 +332,15 @@ fn configtest_names_unusable_files_and_costly_keys_of_a_replica_with_data() {
         ("HYDRASCALE_DNS_EXTRA_RECORDS_PATH", "/dev/null"),
         ("HYDRASCALE_POLICY_PATH", "/nowhere/policy.hujson"),
         ("HYDRASCALE_DERP_PATHS", "derp.yaml"),
+        ("HYDRASCALE_DERP_URLS", "derp.example"),
     ]);
     let (code, _, errors) = call(&environment(&variables), "h configtest", "");
     assert_eq!(code, 0, "{errors}");
     for part in [
         "not a JSON list",
         "cannot read policy file",
-        "error: derp.paths",
+        "derp.paths: derp.yaml",
+        "error: derp.urls",
     ] {
         assert!(errors.contains(part), "{part}: {errors}");
     }

@@ -45,6 +45,7 @@ fn report(status: Status, state: &State) -> ClusterReport {
     let dead = status.members.iter().filter_map(dead_member);
     let warnings = settings.into_iter().chain(versions).chain(dead);
     let warnings = warnings.chain(failing_routers(state));
+    let warnings = warnings.chain(moved_regions(state));
     let alarms = state
         .alarms()
         .map(|(subject, text)| format!("{subject}: {text}"));
@@ -70,6 +71,18 @@ fn failing_routers(state: &State) -> Option<String> {
             state.failing_routers().count()
         )
     })
+}
+
+/// Returns a warning for each outside region that has the id of a replica's region.
+fn moved_regions(state: &State) -> impl Iterator<Item = String> {
+    let ids = state.outside_region_ids().into_iter();
+    ids.filter(|(written, id)| written != id)
+        .map(|(written, id)| {
+            format!(
+                "region {written} of derp.urls or derp.paths has the id of a replica's region, so \
+                 clients get it as region {id}: write {id} in its source"
+            )
+        })
 }
 
 fn report_member(mut status: MemberStatus, state: &State) -> MemberReport {

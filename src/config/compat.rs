@@ -3,7 +3,7 @@
 //! Configuration files of both generations of headscale are accepted: old keys are translated or
 //! reported, and only values that today's headscale refuses are errors.
 
-use super::reader::{Reader, scalars};
+use super::reader::Reader;
 use super::tree::Value;
 
 /// Current name of a key, and its name in headscale 0.22.
@@ -55,7 +55,7 @@ const REMOVED: [(&str, &str); 8] = [
 ];
 
 /// Keys without effect: a group, its members, and why.
-const IGNORED: [(&str, &[&str], &str); 7] = [
+const IGNORED: [(&str, &[&str], &str); 6] = [
     (
         "database",
         DATABASE_KEYS,
@@ -71,17 +71,6 @@ const IGNORED: [(&str, &[&str], &str); 7] = [
         "tls_letsencrypt",
         ACME_KEYS,
         "certificates are not fetched yet; set tls_cert_path",
-    ),
-    (
-        "derp",
-        &[
-            "derp.urls",
-            "derp.paths",
-            "derp.auto_update_enabled",
-            "derp.update_frequency",
-        ],
-        "only replicas can be in the DERP map yet; clients must reach their relays, by default on port \
-         8443/tcp",
     ),
     (
         "tuning",
@@ -153,12 +142,7 @@ const TUNING_KEYS: &[&str] = &[
 
 /// Keys and groups without effect that cost people access or names, and the next step. They prevent
 /// the creation of a new cluster.
-const COSTLY: [(&str, &str); 5] = [
-    (
-        "derp",
-        "nodes that can reach only your own relays lose their peers; remove these keys once they \
-         reach the relays of the replicas",
-    ),
+const COSTLY: [(&str, &str); 4] = [
     (
         "oidc",
         "remove these keys, and register nodes with `preauthkeys create` or `auth register`",
@@ -226,18 +210,8 @@ pub(super) fn check_ignored(reader: &mut Reader<'_>) {
         }
         set.dedup();
         let text = format!("{}: no effect: {why}", set.join(", "));
-        let is_on = group != "derp" || has_own_relays(reader);
-        report(reader, group, is_on, text);
+        report(reader, group, true, text);
     }
-}
-
-/// Returns true if the configuration names other relays than those of headscale's example.
-fn has_own_relays(reader: &mut Reader<'_>) -> bool {
-    const PUBLIC_RELAYS: &str = "https://controlplane.tailscale.com/derpmap/default";
-    let urls = reader
-        .setting("derp.urls")
-        .and_then(|urls| scalars(&urls.value));
-    is_set(reader, "derp.paths") || urls.iter().flatten().any(|url| url != PUBLIC_RELAYS)
 }
 
 /// Reports a key or group without effect: as a notice, or as unsupported if it is on and listed in

@@ -191,7 +191,8 @@ fn check_switches(reader: &mut Reader<'_>) {
         } else {
             reader.notice(
                 "derp.server.automatically_add_embedded_derp_region: the DERP map always contains \
-                 the replicas; false has no effect",
+                 the replicas; false has no effect: describe their relays under cluster.derp, or remove \
+                 their regions in the policy's derpMap",
             );
         }
     }

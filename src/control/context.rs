@@ -170,14 +170,6 @@ impl Control {
         Duration::from_millis(self.inner.cluster.status().leaderless_ms)
     }
 
-    /// Returns true if a node with this key exists in the current state.
-    ///
-    /// # Errors
-    /// If the key is unknown here and no leader confirms that.
-    pub(super) async fn is_known_node_key(&self, key: &NodeKey) -> Result<bool, ReadError> {
-        Ok(self.find_node(key).await?.is_some())
-    }
-
     /// Returns the node with this key in the current state.
     pub(super) async fn find_node(&self, key: &NodeKey) -> Result<Option<Arc<Node>>, ReadError> {
         let find = |state: &State| state.node_by_node_key(key).cloned();

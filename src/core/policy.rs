@@ -54,7 +54,7 @@ pub use self::check::{Warnings, check};
 pub use self::difference::{Difference, PeerChange};
 pub use self::document::{
     Acl, AutoApprovers, DerpRegions, Document, Grant, IpEntry, Names, NodeAttr, SshRule, SshTest,
-    Test, Text,
+    Test, Text, parse_derp_source,
 };
 pub use self::engine::Engine;
 pub use self::error::{PolicyError, PolicyErrors, Position};

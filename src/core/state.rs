@@ -12,6 +12,7 @@ mod convert;
 mod deadline;
 mod decode;
 mod derp_map;
+mod derp_sources;
 mod dns_challenges;
 mod hostinfo;
 mod index;
@@ -45,6 +46,7 @@ pub use self::apply::{
     Applied, ApplyContext, ApplyError, EXTRA_RECORDS_MAX, POLICY_BYTES_MAX, login_not_found,
 };
 pub use self::change::{Change, NodeChange};
+pub use self::derp_sources::{DERP_SOURCE_BYTES_MAX, DERP_SOURCES_MAX, SourceRegions};
 pub use self::hostinfo::MAX_HOSTINFO_BYTES;
 pub use self::level::required_level;
 pub use self::load::Loader;

@@ -17,6 +17,7 @@ use prometheus_client::metrics::gauge::ConstGauge;
 use prometheus_client::registry::Registry;
 
 use super::backups::BackupMetrics;
+use super::derp_sources::DerpSourceMetrics;
 use crate::cluster::Cluster;
 use crate::control::ControlMetrics;
 use crate::derp::{RelayMetrics, Sample};
@@ -35,6 +36,8 @@ pub(super) struct MetricsSources {
     pub(super) replica: Replica,
     /// Relay traffic.
     pub(super) relay: Arc<RelayMetrics>,
+    /// DERP maps from outside the cluster.
+    pub(super) derp_sources: DerpSourceMetrics,
     /// STUN requests.
     pub(super) stun: Arc<StunMetrics>,
     /// Open map streams.
@@ -53,6 +56,7 @@ pub(super) fn metrics_router(sources: MetricsSources) -> Router {
         cluster,
         replica,
         relay,
+        derp_sources,
         stun,
         streams,
         control,
@@ -67,6 +71,7 @@ pub(super) fn metrics_router(sources: MetricsSources) -> Router {
     cluster.metrics().register(&mut own);
     streams.metrics().register(&mut own);
     streams.c2n().metrics().register(&mut own);
+    derp_sources.register(&mut own);
     register(
         &mut own,
         Box::new(move || cluster_samples(&cluster, &streams)),

@@ -16,6 +16,7 @@ use tokio::time::{Instant, MissedTickBehavior, interval, timeout};
 
 use super::clock::now;
 use super::error::ServeError;
+use super::noise_key;
 use crate::certificate::CertificateFiles;
 use crate::cluster::{AppliedChange, Cluster};
 use crate::config::{Config, DerpConfig, RelayCertificate};
@@ -52,9 +53,7 @@ pub(super) fn start(
     bootstrap: Arc<dyn BootstrapDns>,
 ) -> Result<RelayServer, ServeError> {
     let derp = &config.derp;
-    let key_path = derp.private_key_path.clone();
-    let key_path = key_path.unwrap_or_else(|| config.cluster.data_dir.join("derp_private.key"));
-    let key = RelayPrivateKey::load_or_create(&key_path)?;
+    let key = load_key(config)?;
     let tls = RelayTls::load(certificate_source(config), &key.public_hex(), now())?;
     let admission: Arc<dyn Admission> = if derp.verify_clients {
         Arc::new(NodeAdmission {
@@ -70,6 +69,20 @@ pub(super) fn start(
             source,
         },
     )
+}
+
+/// Loads the relay's key. A copy of the Noise key's file is only reported, because a replica that has
+/// served with it must still start.
+fn load_key(config: &Config) -> Result<RelayPrivateKey, ServeError> {
+    let path = config.derp.private_key_path.clone();
+    let path = path.unwrap_or_else(|| config.cluster.data_dir.join("derp_private.key"));
+    let key = RelayPrivateKey::load_or_create(&path)?;
+    if let Some(Ok(Some(noise))) = config.noise_key_import.as_deref().map(noise_key::read)
+        && let Err(error) = key.ensure_differs(&noise)
+    {
+        tracing::error!(path = %path.display(), %error, "relay key must be replaced");
+    }
+    Ok(key)
 }
 
 fn certificate_source(config: &Config) -> CertificateSource {
@@ -293,6 +306,22 @@ mod tests {
         assert_eq!(host(example), "hs.example.org");
         let replica = "cluster: {data_dir: data, peer_advertise_addr: 'r1.example.org:7443'}";
         assert_eq!(host(replica), "r1.example.org");
+    }
+
+    #[test]
+    fn a_copy_of_the_noise_key_is_reported_and_does_not_stop_the_replica() {
+        let folder = tempfile::tempdir().unwrap();
+        let file = |name| folder.path().join(name);
+        let text = "server_url: https://hs.example.org\nprefixes: {v4: 100.64.0.0/10}\n\
+            dns: {magic_dns: false, override_local_dns: false}\n\
+            noise: {private_key_path: noise}\nderp: {server: {private_key_path: relay}}";
+        let environment = Environment::new([], Some("one".to_owned()));
+        let config = Config::from_text(&environment, &file("config.yaml"), text).unwrap();
+        let lines = crate::telemetry::LogLines::collect();
+        load_key(&config).unwrap();
+        std::fs::copy(file("relay"), file("noise")).unwrap();
+        load_key(&config).unwrap();
+        assert_eq!(lines.text().matches("equals the noise key").count(), 1);
     }
 
     #[test]

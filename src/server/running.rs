@@ -19,8 +19,8 @@ use super::policy_file::{self, PolicyFile, PolicyFileError};
 use super::tls::{self, ClientTls};
 use super::version::version;
 use super::{
-    backups, boot, bootstrap_dns, dns_challenges, extra_records, http, mesh, noise_key, relay,
-    reserved_labels, sealing,
+    backups, boot, bootstrap_dns, derp_sources, dns_challenges, extra_records, http, mesh,
+    noise_key, relay, reserved_labels, sealing,
 };
 use crate::api::{self, ApiState};
 use crate::c2n::Prober;
@@ -103,8 +103,10 @@ impl RunningReplica {
         let announcement_refused =
             spawn_cluster_tasks(config, &cluster, &relay.handle(), &keys, &mut tasks)?;
         let tls = reload.client_tls.as_ref().map(ClientTls::acceptor);
+        let (reload_maps, derp_sources) = derp_sources::spawn(config, &cluster, &mut tasks);
+        let then = vec![relay.handle().reload_certificate(), reload_maps];
         let (unseal_failed, policy_refused) =
-            spawn_reload_tasks(config, reload, &keyring, &cluster, &relay, &mut tasks);
+            spawn_reload_tasks(config, reload, &keyring, &cluster, then, &mut tasks);
         let backups = backups::spawn(config, &cluster, &mut tasks);
         let sources = (names, keyring);
         let clients = serve_clients(
@@ -121,6 +123,7 @@ impl RunningReplica {
                 cluster: cluster.clone(),
                 replica: replica.clone(),
                 relay: relay.handle().metrics(),
+                derp_sources,
                 stun: stun.metrics(),
                 streams: clients.streams.clone(),
                 control: clients.metrics.clone(),
@@ -263,21 +266,21 @@ async fn first_ended_task(tasks: &Tasks, cluster: &Cluster, clients: &ClientServ
 }
 
 /// Starts the tasks that read files again: the additional DNS records and the certificates at an
-/// interval, and on request the sealing keys, then the certificates and the policy file. The
-/// returned channels report the errors that end the replica.
+/// interval, and on request the sealing keys, then the certificates, the policy file and the parts
+/// in `then`. The returned channels report the errors that end the replica.
 fn spawn_reload_tasks(
     config: &Config,
     reload: Reload,
     keyring: &Keyring,
     cluster: &Cluster,
-    relay: &RelayServer,
+    mut then: Vec<Arc<Notify>>,
     tasks: &mut JoinSet<()>,
 ) -> (
     oneshot::Receiver<UnsealError>,
     oneshot::Receiver<PolicyFileError>,
 ) {
     let reload_policy = Arc::new(Notify::new());
-    let mut then = vec![reload_policy.clone(), relay.handle().reload_certificate()];
+    then.push(reload_policy.clone());
     then.extend(reload.client_tls.map(|tls| tls::spawn(tls, tasks)));
     let unseal_failed = sealing::spawn(
         config.cluster.sealing_key_file.clone(),

@@ -10,6 +10,7 @@ mod lifecycle;
 mod logins;
 mod outages;
 mod pebble;
+mod relays;
 mod routes;
 mod services;
 mod ssh;
@@ -30,6 +31,7 @@ const NEEDS: &[Program] = &[
     Program::Kdig,
     Program::Knot,
     Program::Pebble,
+    Program::Derper,
     Program::Ssh,
     Program::Tailscale,
     Program::TailscaleOldest,
@@ -60,6 +62,11 @@ fn main() -> ExitCode {
         "a host is reached by its 4via6 address" => routes::via6,
         "an app connector learns routes from DNS queries" => routes::app_connector,
         "a client answers requests from every replica" => routes::requests,
+        "outside relays verify clients and outlast their failing sources" => relays::outside_maps,
+        "a DERP map is read again on SIGHUP and by a new leader" => relays::reloaded_map,
+        "a client without direct paths uses a peer relay" => relays::peer_relay,
+        "a restarted client needs only the relay of one replica" => relays::restart_with_own_relays,
+        "a restarted client needs only an outside relay" => relays::restart_with_outside_relay,
         "an exit node forwards connections" => routes::exit_node,
         "names from a changed file of DNS records resolve" => services::extra_records,
         "added DNS records and split DNS resolve" => dns::records,

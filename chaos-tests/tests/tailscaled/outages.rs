@@ -2,8 +2,9 @@
 
 use std::time::Duration;
 
-use anyhow::Result;
+use anyhow::{Result, ensure};
 use hydrascale_chaos_tests::address::BALANCER_IP;
+use hydrascale_chaos_tests::clients::Tailscaled;
 use hydrascale_chaos_tests::cluster::{Options, Tls};
 use hydrascale_chaos_tests::log::Mark;
 use hydrascale_chaos_tests::process::Signal;
@@ -36,7 +37,25 @@ pub(crate) async fn restart_without_replicas(context: Context) -> Result<()> {
         cluster.kill(index).await?;
     }
     let laptop = laptop.restart(Program::Tailscale).await?;
-    laptop.expect("status", "server").await.map(drop)
+    laptop.expect("status", "server").await?;
+    let before = unknown_disco_packets(&server).await?;
+    let ping = laptop.run("ping --tsmp --c=3 --timeout=2s server").await;
+    ensure!(
+        ping.is_err(),
+        "this client needs no relay; update FEATURES.md"
+    );
+    let after = unknown_disco_packets(&server).await?;
+    ensure!(after > before, "no packet arrived at the stored endpoint");
+    Ok(())
+}
+
+/// Returns the number of packets that a client has dropped because it does not know their disco key.
+async fn unknown_disco_packets(client: &Tailscaled) -> Result<u64> {
+    let metrics = client.run("debug metrics").await?;
+    let count = metrics
+        .lines()
+        .find_map(|line| line.strip_prefix("magicsock_disco_recv_bad_peer "));
+    Ok(count.unwrap_or("0").parse()?)
 }
 
 pub(crate) async fn renewed_certificate(context: Context) -> Result<()> {

@@ -50,12 +50,39 @@ fn a_key_without_effect_that_costs_access_or_names_is_more_than_a_notice() {
     };
     assert!(names(true).contains("do not resolve"));
     assert_eq!(names(false), "");
-    for relays in ["paths: [derp.yaml]", "urls: ['https://derp.example/map']"] {
-        assert!(unsupported(&format!("derp: {{{relays}}}")).contains("lose their peers"));
-    }
+    let invalid = unsupported("derp: {urls: ['ftp://hush@derp.example']}");
+    assert!(
+        invalid.contains("entry 1") && !invalid.contains("hush"),
+        "{invalid}"
+    );
+    let many = format!("derp: {{paths: [{}]}}", ["derp.yaml"; 13].join(", "));
+    assert!(unsupported(&many).contains("only the first 12"));
     let public = "derp: {paths: [], urls: ['https://controlplane.tailscale.com/derpmap/default']}";
     assert_eq!(unsupported(public), "");
     assert_eq!(unsupported("tuning: {batcher_workers: 3}"), "");
+}
+
+#[test]
+fn derp_maps_are_read_and_updated_only_if_configured() {
+    let read = |keys: &str| {
+        check(&format!("{MINIMAL}derp: {{{keys}}}"))
+            .unwrap()
+            .derp_sources
+    };
+    assert!(read("").sources.is_empty());
+    let sources = read("paths: [a.yaml], urls: ['https://x/1', 'https://x/2']").sources;
+    assert_eq!(format!("{sources:?}"), "[https://x, https://x (2), a.yaml]");
+    let seconds = |keys| {
+        read(keys)
+            .update_interval
+            .map(|interval| interval.as_secs())
+    };
+    assert_eq!(seconds("update_frequency: 1h"), None);
+    assert_eq!(seconds("auto_update_enabled: true"), Some(10_800));
+    assert_eq!(
+        seconds("auto_update_enabled: true, update_frequency: 0"),
+        None
+    );
 }
 
 #[test]

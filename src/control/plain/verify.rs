@@ -9,9 +9,12 @@ use axum::response::{IntoResponse, Response};
 use hydrascale_core::tailcfg;
 use hydrascale_core::types::NodeKey;
 use serde::{Deserialize, Serialize};
+use tokio::time::timeout;
 
 use super::response::text;
+use crate::cluster::ReadError;
 use crate::control::context::Control;
+use crate::control::limits::BARRIER_TIMEOUT;
 use crate::control::metrics::Limit;
 
 #[derive(Default, Deserialize)]
@@ -45,9 +48,25 @@ pub(super) async fn verify(
         Ok(request) => request,
         Err(error) => return text(StatusCode::BAD_REQUEST, error.to_string()),
     };
-    match control.is_known_node_key(&request.node_public).await {
-        Ok(allow) => Json(AdmitResponse { allow }).into_response(),
-        // The relay treats any status other than 200 as a refusal, which it may retry.
-        Err(error) => text(StatusCode::SERVICE_UNAVAILABLE, error.to_string()),
+    // `derper` treats any status other than 200 as a refusal, but by default admits the client if it
+    // gets no answer within 5 s.
+    match timeout(BARRIER_TIMEOUT, is_admitted(&control, &request.node_public)).await {
+        Ok(Ok(allow)) => Json(AdmitResponse { allow }).into_response(),
+        Ok(Err(error)) => text(StatusCode::SERVICE_UNAVAILABLE, error.to_string()),
+        Err(_) => text(
+            StatusCode::SERVICE_UNAVAILABLE,
+            "no leader answered in time".to_owned(),
+        ),
     }
+}
+
+/// Returns true if the key belongs to a node and has not expired. A refusal needs the current state,
+/// because the node may have logged in through another replica just before.
+async fn is_admitted(control: &Control, key: &NodeKey) -> Result<bool, ReadError> {
+    let admits = |state: &hydrascale_core::state::State| {
+        let node = state.node_by_node_key(key);
+        node.is_some_and(|node| !node.is_expired(state.effective_now(control.now())))
+    };
+    let cluster = control.cluster();
+    Ok(admits(&cluster.state()) || admits(&*cluster.linearizable().await?))
 }

@@ -155,7 +155,13 @@ async fn verify_knows_node_keys_and_bounds_its_body() {
     client.dial(&server).await.register(&request).await;
     let verify = |body: String| server.plain(Request::post("/verify").body(body.into()).unwrap());
     let known = json!({ "NodePublic": client.node_key, "Source": "192.0.2.1" }).to_string();
-    assert_eq!(json(&verify(known).await.2), json!({ "Allow": true }));
+    assert_eq!(
+        json(&verify(known.clone()).await.2),
+        json!({ "Allow": true })
+    );
+    let logout = client.register_request(json!({ "Expiry": "1970-01-01T00:02:03Z" }));
+    client.dial(&server).await.register(&logout).await;
+    assert_eq!(json(&verify(known).await.2), json!({ "Allow": false }));
     let unknown = json!({ "NodePublic": TestClient::node_key(9) }).to_string();
     assert_eq!(json(&verify(unknown).await.2), json!({ "Allow": false }));
     assert_eq!(verify("{".to_owned()).await.0, StatusCode::BAD_REQUEST);

@@ -65,7 +65,7 @@ impl Basis {
         (next, change)
     }
 
-    /// Returns the DERP map: the regions of the replicas, with the additions and omissions of the
+    /// Returns the DERP map: the regions of the state, with the additions and omissions of the
     /// policy.
     pub fn derp_map(&self) -> DerpMap {
         let mut map = self.state.derp_map();

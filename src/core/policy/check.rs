@@ -71,7 +71,25 @@ pub fn check(text: &str, state: &State) -> Result<Warnings, PolicyErrors> {
         let message = format!("the policy is longer than {POLICY_BYTES_MAX} bytes");
         return Err(general_error(message).into());
     }
-    check_for(text, NodeTable::of(state, true)).map(|(_, warnings)| warnings)
+    let (engine, mut warnings) = check_for(text, NodeTable::of(state, true))?;
+    warnings
+        .0
+        .extend(replaced_regions(engine.document(), state));
+    Ok(warnings)
+}
+
+/// Returns a warning for each region of `derpMap` that hides the relay of a replica. Both usually
+/// count from 900.
+fn replaced_regions(document: &Document, state: &State) -> Vec<PolicyError> {
+    let map = document.derp_map.as_ref().filter(|map| !map.omit_default);
+    let replaced = state.replicas().filter_map(|replica| {
+        let id = map?.regions.get(&replica.region_id?)?.as_ref()?.region_id;
+        Some(general_error(format!(
+            "derpMap: region {id} replaces the relay of replica {}; to use both, choose another id",
+            replica.id
+        )))
+    });
+    replaced.collect()
 }
 
 /// Returns the warning about a policy that this version cannot parse.

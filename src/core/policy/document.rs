@@ -6,6 +6,7 @@ mod attrs;
 mod decode;
 mod derp;
 mod derp_regions;
+mod derp_source;
 mod names;
 mod parse;
 mod period;
@@ -20,6 +21,7 @@ use std::time::Duration;
 use ipnet::IpNet;
 
 pub use self::derp_regions::DerpRegions;
+pub use self::derp_source::parse_derp_source;
 pub(super) use self::ssh::localpart_domain;
 use super::address_set::AddressSet;
 use super::error::Position;

@@ -12,6 +12,7 @@ mod addresses;
 mod admit;
 mod alarms;
 mod deadlines;
+mod derp_sources;
 mod dns_challenges;
 mod extra_records;
 mod keys;
@@ -160,6 +161,7 @@ impl Txn<'_> {
             )),
             Op::Tick(_) => Ok(Done::default()),
             Op::ReplicaUp(op) => self.replica_up(op),
+            Op::SetDerpSources(op) => self.set_derp_sources(op),
             Op::ReplicaDown(op) => self.replica_down(op),
             Op::RemoveReplica(op) => self.remove_replica(op),
             Op::DrainReplica(op) => self.drain_replica(op),

@@ -32,6 +32,8 @@ pub struct Change {
     pub replicas: BTreeSet<ReplicaId>,
     /// True if [`super::State::derp_map`] changed.
     pub derp_map: bool,
+    /// True if [`super::State::derp_sources`] changed.
+    pub derp_sources: bool,
     /// True if the settings changed.
     pub settings: bool,
     /// True if there is a new policy version.
@@ -63,6 +65,7 @@ impl Change {
         self.keys |= later.keys;
         self.replicas.extend(later.replicas);
         self.derp_map |= later.derp_map;
+        self.derp_sources |= later.derp_sources;
         self.settings |= later.settings;
         self.policy |= later.policy;
         self.extra_records |= later.extra_records;

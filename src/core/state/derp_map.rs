@@ -1,7 +1,9 @@
-//! DERP map of the replicas' relays. It is a pure function of the replicas' rows and the nodes'
-//! home regions, so every replica sends the same bytes.
+//! DERP map of the replicas' relays and of those outside the cluster. It is a pure function of the
+//! state, so every replica sends the same bytes.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+
+use hydrascale_proto::state::v1::DerpSource;
 
 use super::{Relay, Replica, State};
 use crate::tailcfg::{DerpHomeParams, DerpMap, DerpNode, DerpRegion};
@@ -16,12 +18,16 @@ const SCORE_DOWN: f64 = 10_000.0;
 /// of a region that is missing in the map.
 const SCORE_UP: f64 = 1.0;
 
+/// Distance by which an outside region is moved if a replica has its id: 900 becomes 10900.
+const MOVED_REGION_OFFSET: u16 = 10_000;
+
 impl State {
     /// Returns the DERP map: one region per replica with a relay. The region of a relay that no
     /// longer runs stays in the map while it is the home region of a node, because peers could
     /// otherwise not reach that node. Clients neither measure nor choose such a region.
+    /// The regions of [`Self::derp_sources`] are added.
     pub fn derp_map(&self) -> DerpMap {
-        let regions: BTreeMap<RegionId, DerpRegion> = self
+        let mut regions: BTreeMap<RegionId, DerpRegion> = self
             .replicas
             .values()
             .filter_map(|replica| self.region(replica))
@@ -34,12 +40,64 @@ impl State {
             let region = replica.region_id.filter(|id| regions.contains_key(id))?;
             Some((region, score(replica)))
         });
+        // These scores have no effect. Dropping them later makes clients measure again.
+        let removed = self.derp_sources.row.removed_regions.iter();
+        let removed = removed.filter_map(|id| Some((RegionId(u16::try_from(*id).ok()?), SCORE_UP)));
+        let scores = removed.chain(scores).collect();
+        self.add_outside_regions(&mut regions);
         DerpMap {
             home_params: Some(DerpHomeParams {
-                region_score: Some(scores.collect()),
+                region_score: Some(scores),
             }),
             regions: Some(regions),
             omit_default_regions: true,
+        }
+    }
+
+    /// Returns the DERP maps from outside the cluster, in the order in which they are merged.
+    pub fn derp_sources(&self) -> &[DerpSource] {
+        &self.derp_sources.row.sources
+    }
+
+    /// Returns true if the last change of [`Self::derp_sources`] removed a region. Setting the same
+    /// sources again then changes the DERP map once more.
+    pub fn has_removed_derp_regions(&self) -> bool {
+        !self.derp_sources.row.removed_regions.is_empty()
+    }
+
+    /// Returns for each outside region its id in the source and its id in the DERP map. They differ
+    /// if a replica has or had the first one.
+    pub fn outside_region_ids(&self) -> Vec<(RegionId, RegionId)> {
+        let mut taken = BTreeSet::new();
+        let place = |written: &RegionId| {
+            if !self.index.replica_by_region.contains_key(written) {
+                return Some((*written, *written));
+            }
+            let later = (MOVED_REGION_OFFSET..=u16::MAX).map(|step| written.0.wrapping_add(step));
+            let mut ids = later.filter(|id| *id != 0).map(RegionId);
+            let free = ids.find(|id| self.is_free_region(*id) && taken.insert(*id))?;
+            Some((*written, free))
+        };
+        self.derp_sources.regions.keys().filter_map(place).collect()
+    }
+
+    /// Returns true if neither a replica nor a source uses the id.
+    pub(super) fn is_free_region(&self, id: RegionId) -> bool {
+        !self.index.replica_by_region.contains_key(&id)
+            && !self.derp_sources.regions.contains_key(&id)
+    }
+
+    fn add_outside_regions(&self, regions: &mut BTreeMap<RegionId, DerpRegion>) {
+        let of_replicas = self.index.replica_by_region.keys();
+        let mut names = of_replicas.copied().map(relay_name).collect();
+        for (written, id) in self.outside_region_ids() {
+            let mut region = self.derp_sources.regions[&written].clone();
+            region.region_id = id;
+            for relay in &mut region.nodes {
+                relay.region_id = id;
+            }
+            region.make_names_unique(&mut names);
+            regions.insert(id, region);
         }
     }
 
@@ -86,9 +144,13 @@ fn is_avoided(replica: &Replica) -> bool {
     replica.down_since.is_some() || replica.drained_since.is_some() || replica.stopping
 }
 
+fn relay_name(id: RegionId) -> String {
+    format!("{id}a")
+}
+
 fn relay_node(id: RegionId, relay: &Relay) -> DerpNode {
     DerpNode {
-        name: format!("{id}a"),
+        name: relay_name(id),
         region_id: id,
         host_name: relay.hostname.clone(),
         cert_name: relay.cert_name.clone(),

@@ -6,6 +6,7 @@
 //! `HYDRASCALE_UPDATE_GOLDEN=1 cargo test -p hydrascale-core --lib state::golden`. The logs of
 //! released levels never change.
 
+mod derp;
 mod dns;
 mod level_3;
 mod routers;
@@ -26,8 +27,9 @@ type Scenario = fn() -> World;
 
 /// Files of the recorded logs, and the scenarios that they contain: up to feature level 2, and the
 /// commands of level 3.
-const LOGS: [(&str, Scenario); 4] = [
+const LOGS: [(&str, Scenario); 5] = [
     ("commands.log", scenario),
+    ("commands_derp.log", derp::scenario),
     ("commands_level_3.log", level_3::scenario),
     ("commands_dns.log", dns::scenario),
     ("commands_routers.log", routers::scenario),

@@ -13,6 +13,7 @@ pub fn required_level(op: &Op) -> u32 {
         }
         Op::SetRouterHealth(_) => 3,
         Op::ResealNoiseKey(_) => 2,
+        Op::SetDerpSources(_) => 3,
         Op::SetExtraRecords(_) | Op::ReserveLabels(_) | Op::SetAlarm(_) | Op::MoveNode(_) => 3,
         Op::AddDnsRecord(_) | Op::DeleteDnsRecords(_) => 3,
         Op::AddDnsChallenge(_) | Op::DeleteDnsChallenge(_) => 3,

@@ -8,6 +8,7 @@ use hydrascale_machine::Row;
 use hydrascale_proto::state::v1::{PrimaryRow, RouterRow};
 use prost::Message;
 
+use super::derp_sources::DerpSources;
 use super::load_error::{LoadError, RowError, hex};
 use super::rows::Table;
 use super::{State, decode};
@@ -46,6 +47,7 @@ impl Loader {
             Table::Tailnet => self.tailnet(row),
             Table::Users => self.user(row),
             Table::Replicas => self.replica(row),
+            Table::DerpSources => self.derp_sources(row),
             Table::Nodes => self.node(row),
             Table::PreAuthKeys => self.pre_auth_key(row),
             Table::ApiKeys => self.api_key(row),
@@ -91,6 +93,13 @@ impl Loader {
             return Err(RowError::Conflict("region_id"));
         }
         self.state.set_replica(Arc::new(replica));
+        Ok(())
+    }
+
+    fn derp_sources(&mut self, row: &Row) -> Result<(), RowError> {
+        let sources = DerpSources::merge(message(row)?).ok_or(RowError::Field("sources"))?;
+        check_key(row, &Table::DerpSources.name_key(""))?;
+        self.state.derp_sources = Arc::new(sources);
         Ok(())
     }
 

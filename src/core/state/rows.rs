@@ -37,6 +37,7 @@ pub(super) enum Table {
     DnsChallenges = 0xc8,
     Routers = 0xd0,
     Primaries = 0xd1,
+    DerpSources = 0xe0,
 }
 
 impl Table {
@@ -57,6 +58,7 @@ impl Table {
         Self::DnsChallenges,
         Self::Routers,
         Self::Primaries,
+        Self::DerpSources,
     ];
 
     pub(super) fn from_tag(tag: u8) -> Option<Self> {
@@ -81,6 +83,7 @@ impl Table {
             Self::DnsChallenges => "dns_challenges",
             Self::Routers => "routers",
             Self::Primaries => "primaries",
+            Self::DerpSources => "derp_sources",
         }
     }
 
@@ -147,6 +150,7 @@ impl State {
             .chain(self.dns_challenges.iter().map(dns_challenges))
             .chain(self.routers.values().map(router))
             .chain(self.primaries.iter().map(|(net, id)| primary(*net, *id)))
+            .chain(derp_sources(&self.derp_sources.row))
     }
 
     /// Returns a hash over all rows; it is equal on replicas that applied the same commands.
@@ -336,6 +340,11 @@ pub(super) fn ssh_check(check: &SshCheck) -> Row {
         approved: check.approved,
     };
     row(Table::SshChecks.name_key(&check.auth_id), &message)
+}
+
+/// Returns `None` for an empty message, which is not stored.
+pub(super) fn derp_sources(message: &v1::DerpSourcesRow) -> Option<Row> {
+    (message.encoded_len() > 0).then(|| row(Table::DerpSources.name_key(""), message))
 }
 
 pub(super) fn ssh_approval(approval: &SshApproval) -> Row {

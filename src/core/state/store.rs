@@ -6,6 +6,7 @@ use hydrascale_proto::state::v1::{DnsChallenge, RouterRow};
 use imbl::OrdMap;
 use ipnet::IpNet;
 
+use super::derp_sources::DerpSources;
 use super::index::Index;
 use super::{
     ApiKey, ExtraRecords, MapStream, Node, PendingLogin, PolicyVersion, PreAuthKey, Replica,
@@ -20,6 +21,7 @@ pub struct State {
     pub(super) tailnet: Option<Arc<Tailnet>>,
     pub(super) users: OrdMap<UserId, Arc<User>>,
     pub(super) replicas: OrdMap<ReplicaId, Arc<Replica>>,
+    pub(super) derp_sources: Arc<DerpSources>,
     pub(super) nodes: OrdMap<NodeId, Arc<Node>>,
     pub(super) pre_auth_keys: OrdMap<u64, Arc<PreAuthKey>>,
     pub(super) api_keys: OrdMap<u64, Arc<ApiKey>>,

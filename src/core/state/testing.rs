@@ -111,6 +111,12 @@ impl World {
             secret_hash: vec![3; 32].into(),
             expires_at_ms: None,
         });
+        world.ok(v1::SetDerpSources {
+            sources: vec![v1::DerpSource {
+                name: "derp.yaml".into(),
+                regions_json: "{}".into(),
+            }],
+        });
         world.ok(v1::SetExtraRecords::default());
         world.ok(v1::SetAlarm {
             subject: "DNS provider".into(),
@@ -438,6 +444,7 @@ macro_rules! operations {
 }
 
 operations! {
+    SetDerpSources
     InitTailnet Batch Tick UpdateSettings ResealNoiseKey BackfillAddresses
     SetExtraRecords ReserveLabels SetAlarm MoveNode
     CreateUser RenameUser DestroyUser SetUserRole

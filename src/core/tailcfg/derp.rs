@@ -1,6 +1,6 @@
 //! Map of the DERP regions and relays: `tailcfg.DERPMap`.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
@@ -53,6 +53,20 @@ pub struct DerpRegion {
     pub no_measure_no_home: bool,
     /// Relays in the order in which clients try them.
     pub nodes: Vec<DerpNode>,
+}
+
+impl DerpRegion {
+    /// Renames the relays whose names are empty or in `used`, and adds all names to `used`. Clients
+    /// look up the relay that they measure by its name, in all regions.
+    pub(crate) fn make_names_unique(&mut self, used: &mut BTreeSet<String>) {
+        let mut number = 0;
+        for relay in &mut self.nodes {
+            while relay.name.is_empty() || !used.insert(relay.name.clone()) {
+                number += 1;
+                relay.name = format!("{}-{number}", self.region_id);
+            }
+        }
+    }
 }
 
 /// `tailcfg.DERPNode`.

@@ -18,6 +18,8 @@ pub(super) struct Decoder<'a> {
     pub(super) bare_users: BTreeSet<String>,
     /// True if the file is in YAML, as in headscale 0.22 and earlier.
     pub(super) is_legacy: bool,
+    /// True for a DERP map from a URL or file, which may have unknown fields and any relay names.
+    pub(super) is_derp_source: bool,
     /// Number of address ranges in all ipsets so far.
     pub(super) ipset_ranges: usize,
     /// Number of address ranges in all targets of ipsets so far.
@@ -63,6 +65,7 @@ impl<'a> Decoder<'a> {
             default_posture: Vec::new(),
             bare_users: BTreeSet::new(),
             is_legacy: false,
+            is_derp_source: false,
             ipset_ranges: 0,
             ipset_ranges_named: 0,
             errors: PolicyErrors::default(),
@@ -144,10 +147,12 @@ impl<'a> Decoder<'a> {
 
     /// Reports a value of the wrong type.
     pub(super) fn mismatch(&mut self, value: &Value, wanted: &str) {
-        let message = format!(
-            "parsing policy from bytes: expected {wanted}, got {}",
-            value.noun()
-        );
+        let subject = if self.is_derp_source {
+            "DERP map"
+        } else {
+            "policy from bytes"
+        };
+        let message = format!("parsing {subject}: expected {wanted}, got {}", value.noun());
         self.error(value.at, message);
     }
 
@@ -171,7 +176,9 @@ impl<'a> Decoder<'a> {
                 .iter()
                 .find(|name| name.eq_ignore_ascii_case(&member.key));
             let Some(name) = name else {
-                self.unknown(member);
+                if !self.is_derp_source {
+                    self.unknown(member);
+                }
                 continue;
             };
             if member.value.kind == Kind::Null {

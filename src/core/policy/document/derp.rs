@@ -69,7 +69,8 @@ impl Decoder<'_> {
             self.error(value.at, format!("derpMap: region {id} has no nodes"));
         }
         for node in &nodes {
-            if node.name.is_empty() || !names.insert(node.name.clone()) {
+            let is_unique = !node.name.is_empty() && names.insert(node.name.clone());
+            if !is_unique && !self.is_derp_source {
                 let message = format!(
                     "derpMap: region {id}: each node needs a unique name, got: {:?}",
                     node.name
@@ -245,6 +246,26 @@ mod tests {
             map.regions.unwrap().into_keys().collect::<Vec<_>>(),
             [RegionId(5)]
         );
+    }
+
+    #[test]
+    fn a_relay_with_the_name_of_one_of_the_policy_is_renamed() {
+        let mut map = DerpMap::default();
+        for id in [5, 6] {
+            let text =
+                format!(r#""Regions":{{"{id}":{{"Nodes":[{{"Name":"a","HostName":"b"}}]}}}}"#);
+            read(&text).unwrap().merge_into(&mut map);
+        }
+        assert_eq!(map.regions.unwrap()[&RegionId(5)].nodes[0].name, "5-1");
+    }
+
+    #[test]
+    fn a_region_that_hides_a_replica_causes_a_warning() {
+        let mut world = crate::netmap::testing::World::new();
+        world.replica_up(1);
+        let text = r#"{"derpMap":{"Regions":{"900":{"Nodes":[{"Name":"a","HostName":"b"}]}}}}"#;
+        let warnings = crate::policy::check(text, &world.state).unwrap();
+        assert!(warnings.to_string().contains("relay of replica 1"));
     }
 
     #[test]

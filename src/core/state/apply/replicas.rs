@@ -84,7 +84,7 @@ impl Txn<'_> {
     fn free_region(&self, wanted: u32) -> Result<RegionId, Refusal> {
         let wanted = u16::try_from(wanted)
             .map_err(|_| invalid(format!("wanted_region_id {wanted} is above 65535")))?;
-        let is_free = |id: &RegionId| !self.state.index.replica_by_region.contains_key(id);
+        let is_free = |id: &RegionId| self.state.is_free_region(*id);
         let wanted = Some(RegionId(wanted)).filter(|id| id.0 != 0 && is_free(id));
         let lowest = || (FIRST_REGION..=u16::MAX).map(RegionId).find(is_free);
         let used_up = || refuse(RefusalCode::Precondition, "DERP region ids are used up");

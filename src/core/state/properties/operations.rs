@@ -314,9 +314,25 @@ pub(super) fn any_op() -> impl Strategy<Value = Op> {
         2 => ssh_op(),
         1 => super::dns::dns_op(),
         4 => node_op(),
+        1 => derp_op(),
         5 => presence_op(),
         1 => tailnet_op(),
     ]
+}
+
+fn derp_op() -> impl Strategy<Value = Op> {
+    let maps = vec![
+        r#"{"1":{},"900":{}}"#,
+        r#"{"1":null}"#,
+        r#"{"901":{}}"#,
+        "[",
+    ];
+    let source = prop::sample::select(maps).prop_map(|json| v1::DerpSource {
+        name: "derp.yaml".into(),
+        regions_json: json.into(),
+    });
+    prop::collection::vec(source, 0..3)
+        .prop_map(|sources| Op::SetDerpSources(v1::SetDerpSources { sources }))
 }
 
 /// Generates operations, each with the time that passes before it.

@@ -1,0 +1,104 @@
+//! DERP maps from outside the cluster: `derp.urls`, `derp.paths` and the interval of their updates.
+//!
+//! Earlier versions ignored these keys, so an unusable source or interval does not stop a replica
+//! with data.
+
+use std::fmt;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use hydrascale_core::state::DERP_SOURCES_MAX;
+use reqwest::Url;
+
+use super::duration::parse_go_duration;
+use super::reader::Reader;
+
+/// Default of `derp.update_frequency`, as in headscale.
+const UPDATE_INTERVAL: Duration = Duration::from_hours(3);
+
+/// Sources of additional DERP regions.
+#[derive(Clone, Debug)]
+pub struct DerpSourcesConfig {
+    /// URLs (`derp.urls`), then files (`derp.paths`).
+    pub sources: Vec<DerpSource>,
+    /// Interval at which they are read again (`derp.update_frequency`); absent unless
+    /// `derp.auto_update_enabled` is true.
+    pub update_interval: Option<Duration>,
+}
+
+/// URL or file with a DERP map.
+#[derive(Clone)]
+pub struct DerpSource {
+    /// Unique name for logs and the state: the path as written, or the origin of the URL, because
+    /// all other parts of a URL can contain credentials.
+    pub name: String,
+    /// Location of the map.
+    pub location: DerpLocation,
+}
+
+/// Location of a DERP map.
+#[derive(Clone)]
+pub enum DerpLocation {
+    /// HTTP or HTTPS URL.
+    Url(Url),
+    /// File on the host of the replica.
+    File(PathBuf),
+}
+
+impl fmt::Debug for DerpSource {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.name)
+    }
+}
+
+impl DerpSourcesConfig {
+    pub(super) fn read(reader: &mut Reader<'_>) -> Self {
+        let mut config = Self {
+            sources: Vec::new(),
+            update_interval: read_interval(reader),
+        };
+        for (number, text) in (1..).zip(reader.list("derp.urls")) {
+            match Url::parse(&text) {
+                Ok(url) if matches!(url.scheme(), "http" | "https") => {
+                    config.add(&url.origin().ascii_serialization(), DerpLocation::Url(url));
+                }
+                Ok(_) | Err(_) => reader.unsupported(format!(
+                    "derp.urls: entry {number} has no effect; write an http or https URL"
+                )),
+            }
+        }
+        for text in reader.list("derp.paths") {
+            config.add(&text, DerpLocation::File(reader.resolve(Path::new(&text))));
+        }
+        if config.sources.len() > DERP_SOURCES_MAX {
+            config.sources.truncate(DERP_SOURCES_MAX);
+            reader.unsupported(format!(
+                "derp.urls, derp.paths: only the first {DERP_SOURCES_MAX} entries have an effect; \
+                 combine some of the maps"
+            ));
+        }
+        config
+    }
+
+    fn add(&mut self, base: &str, location: DerpLocation) {
+        let (mut name, mut number) = (base.to_owned(), 1);
+        while self.sources.iter().any(|source| source.name == name) {
+            number += 1;
+            name = format!("{base} ({number})");
+        }
+        self.sources.push(DerpSource { name, location });
+    }
+}
+
+fn read_interval(reader: &mut Reader<'_>) -> Option<Duration> {
+    let text = reader.string("derp.update_frequency");
+    let interval = text.map_or(Ok(UPDATE_INTERVAL), |text| parse_go_duration(&text));
+    let interval = interval.unwrap_or_else(|error| {
+        reader.notice(format!(
+            "derp.update_frequency: {error}; the default is used"
+        ));
+        UPDATE_INTERVAL
+    });
+    let is_enabled = reader.bool("derp.auto_update_enabled") == Some(true);
+    (is_enabled && !interval.is_zero()).then_some(interval)
+}

@@ -1,0 +1,108 @@
+//! DERP maps from URLs and files. They have the form of a policy's `derpMap`.
+
+use super::decode::Decoder;
+use crate::policy::error::{PolicyError, PolicyErrors, Position};
+use crate::policy::policy_users::PolicyUsers;
+use crate::policy::{hujson, yaml};
+use crate::state::{DERP_SOURCE_BYTES_MAX, SourceRegions};
+
+/// Parses a DERP map in JSON or in headscale's YAML. Only its regions are used.
+///
+/// # Errors
+/// All invalid values. A text without the key `regions`, such as an empty file or the error message
+/// of a server, is an error and not an empty map.
+pub fn parse_derp_source(text: &str) -> Result<SourceRegions, PolicyErrors> {
+    let text = text.strip_prefix('\u{feff}').unwrap_or(text);
+    let value = if hujson::begins(text) {
+        hujson::parse(text)?
+    } else {
+        yaml::parse(text)?
+    };
+    let users = PolicyUsers::default();
+    let mut decoder = Decoder {
+        is_derp_source: true,
+        ..Decoder::legacy(&users)
+    };
+    let value = value.filter(|value| !decoder.fields(value, &["Regions"]).is_empty());
+    let value = value.ok_or_else(|| PolicyError {
+        at: Position::default(),
+        message: "not a DERP map: the key \"regions\" is missing or has no value".to_owned(),
+    })?;
+    let regions = decoder.derp_map(&value).regions;
+    let json = serde_json::to_string(&regions).unwrap_or_default();
+    if json.len() > DERP_SOURCE_BYTES_MAX {
+        let message = format!("the regions take more than {DERP_SOURCE_BYTES_MAX} bytes");
+        decoder.error(Position::default(), message);
+    }
+    // Netmaps contain no escapes; see `netmap/text.rs`.
+    if json.contains('\\') {
+        let message = "names must not contain quotes, backslashes or control characters";
+        decoder.error(Position::default(), message);
+    }
+    decoder.errors.or(regions)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::tailcfg::DerpMap;
+    use crate::types::RegionId;
+
+    const FILE: &str = "\
+# Relays of the office
+regions:
+  1: null
+  910:
+    regionid: 910
+    regioncode: office
+    nodes:
+      - name: 1
+        hostname: derp.example.org
+        ipv6: 2001:db8::7
+        stunport: 0
+        canport80: true
+";
+
+    #[test]
+    fn yaml_and_json_with_unknown_fields_give_the_same_regions() {
+        let json = r#"{"HomeParams": {}, "Regions": {"1": null, "910": {"RegionCode": "office",
+            "Nodes": [{"Name": "1", "HostName": "derp.example.org", "IPv6": "2001:db8::7",
+            "CanPort80": true, "FutureField": [1]}]}}}"#;
+        let regions = parse_derp_source(FILE).unwrap();
+        assert_eq!(regions, parse_derp_source(json).unwrap());
+        assert_eq!(regions[&RegionId(1)], None);
+        assert!(regions[&RegionId(910)].as_ref().unwrap().nodes[0].can_port_80);
+        assert!(parse_derp_source("regions: {}").unwrap().is_empty());
+    }
+
+    #[test]
+    fn other_texts_are_not_an_empty_map() {
+        let keep = serde_json::to_string(&DerpMap::default()).unwrap();
+        for text in [
+            "",
+            "regions:",
+            "<html>",
+            "[]",
+            "{",
+            r#"{"error": "busy"}"#,
+            &keep,
+        ] {
+            assert!(parse_derp_source(text).is_err(), "{text}");
+        }
+    }
+
+    #[test]
+    fn an_error_names_the_invalid_value() {
+        let long = "a".repeat(DERP_SOURCE_BYTES_MAX);
+        for (from, to, expected) in [
+            ("2001:db8::7", "7", "line 10"),
+            ("hostname", "host", "needs a HostName"),
+            ("910:", "70000:", "from 1 to 65535"),
+            ("office", "a\"b", "must not contain quotes"),
+            ("office", &long, "more than 65536 bytes"),
+        ] {
+            let error = parse_derp_source(&FILE.replace(from, to)).unwrap_err();
+            assert!(error.to_string().contains(expected), "{error}");
+        }
+    }
+}

@@ -1,0 +1,122 @@
+//! DERP maps from outside the cluster.
+
+use std::sync::Arc;
+
+use hydrascale_proto::state::v1::{DerpSourcesRow, SetDerpSources};
+
+use super::result::{OpResult, done, invalid};
+use super::txn::Txn;
+use crate::state::derp_sources::DerpSources;
+use crate::state::rows::{self, Table};
+
+impl Txn<'_> {
+    pub(super) fn set_derp_sources(&mut self, op: &SetDerpSources) -> OpResult {
+        let row = DerpSourcesRow {
+            sources: op.sources.clone(),
+            removed_regions: Vec::new(),
+        };
+        if row == self.state.derp_sources.row {
+            return Ok(done(0));
+        }
+        let mut new = DerpSources::merge(row)
+            .ok_or_else(|| invalid("the DERP sources are invalid or too large"))?;
+        let served = self.state.outside_region_ids().into_iter();
+        let removed = served.filter(|(written, _)| !new.regions.contains_key(written));
+        new.row.removed_regions = removed.map(|(_, id)| id.0.into()).collect();
+        match rows::derp_sources(&new.row) {
+            Some(row) => self.put(row),
+            None => self.delete(Table::DerpSources.name_key("")),
+        }
+        let old_map = self.state.derp_map();
+        self.state.derp_sources = Arc::new(new);
+        self.change.derp_sources = true;
+        self.change.derp_map |= self.state.derp_map() != old_map;
+        Ok(done(0))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use hydrascale_proto::state::v1::{DerpSource, RefusalCode};
+
+    use super::*;
+    use crate::state::testing::{World, done_id, refusal};
+    use crate::state::{DERP_SOURCE_BYTES_MAX, DERP_SOURCES_MAX};
+
+    #[test]
+    fn a_later_source_replaces_and_removes_regions_but_not_those_of_replicas() {
+        let mut world = World::new();
+        world.replica_up(1, 1);
+        let first = [relay(1, "a"), relay(2, "b"), relay(3, "c")].join(",");
+        world.ok(sources(&[&first, &relay(2, "d"), r#""3":null,"900":null"#]));
+        assert_eq!(relays(&world), ["1 a", "2 d", "900 900a"]);
+    }
+
+    #[test]
+    fn an_unchanged_map_is_not_sent_again() {
+        let mut world = World::new();
+        let one = relay(1, "a");
+        assert!(world.ok(sources(&[&one])).change.derp_map);
+        assert!(world.ok(sources(&[&one])).writes.is_empty());
+        assert!(!world.ok(sources(&[&one, &one])).change.derp_map);
+    }
+
+    #[test]
+    fn a_region_with_the_id_of_a_replica_gets_another_id_and_keeps_it() {
+        let mut world = World::new();
+        world.replica_up(1, 1);
+        world.ok(sources(&[
+            &relay(900, "900a"),
+            &relay(901, "b"),
+            &relay(10_900, "b"),
+        ]));
+        let expected = ["900 900a", "901 b", "10900 10900-1", "10901 10901-1"];
+        assert_eq!(relays(&world), expected);
+        assert_eq!(done_id(&world.replica_up(2, 1)), 902);
+        let ids = world.state.outside_region_ids();
+        world.remove_replica(1);
+        assert_eq!(world.state.outside_region_ids(), ids);
+    }
+
+    #[test]
+    fn the_map_changes_a_second_time_after_a_region_was_removed() {
+        let mut world = World::new();
+        world.ok(sources(&[&relay(1, "a")]));
+        let changes = [(); 3].map(|()| world.ok(sources(&[])).change.derp_map);
+        assert_eq!(changes, [true, true, false]);
+    }
+
+    #[test]
+    fn invalid_and_oversized_sources_are_refused() {
+        let long = relay(1, &"a".repeat(DERP_SOURCE_BYTES_MAX));
+        for op in [
+            sources(&["1"]),
+            sources(&[&long]),
+            sources(&[""; DERP_SOURCES_MAX + 1]),
+        ] {
+            assert_eq!(refusal(&World::new().apply(op)).0, RefusalCode::Invalid);
+        }
+    }
+
+    fn relay(region: u16, name: &str) -> String {
+        format!(r#""{region}":{{"Nodes":[{{"Name":"{name}"}}]}}"#)
+    }
+
+    fn sources(members: &[&str]) -> SetDerpSources {
+        let source = |members| DerpSource {
+            name: "derp.yaml".into(),
+            regions_json: format!("{{{members}}}"),
+        };
+        SetDerpSources {
+            sources: members.iter().map(source).collect(),
+        }
+    }
+
+    fn relays(world: &World) -> Vec<String> {
+        let regions = world.state.derp_map().regions.unwrap().into_values();
+        let relays = regions.flat_map(|region| region.nodes);
+        relays
+            .map(|relay| format!("{} {}", relay.region_id, relay.name))
+            .collect()
+    }
+}

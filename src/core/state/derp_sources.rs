@@ -1,0 +1,45 @@
+//! Regions of relays outside the cluster, by the URL or file that describes them.
+
+use std::collections::BTreeMap;
+
+use hydrascale_proto::state::v1::{DerpSource, DerpSourcesRow};
+
+use crate::tailcfg::DerpRegion;
+use crate::types::RegionId;
+
+/// Maximum number of sources: all of them must fit into one command.
+pub const DERP_SOURCES_MAX: usize = 12;
+/// Maximum size of the regions of one source as compact JSON, in bytes: some hundred relays. Every
+/// full map contains them.
+pub const DERP_SOURCE_BYTES_MAX: usize = 64 * 1024;
+
+/// Regions of one source; `None` removes the region of an earlier source.
+pub type SourceRegions = BTreeMap<RegionId, Option<DerpRegion>>;
+
+/// Stored sources, and the result of merging them.
+#[derive(Debug, Default, PartialEq)]
+pub(super) struct DerpSources {
+    pub(super) row: DerpSourcesRow,
+    pub(super) regions: BTreeMap<RegionId, DerpRegion>,
+}
+
+impl DerpSources {
+    /// Merges the sources; returns `None` if one is invalid or a limit is exceeded.
+    pub(super) fn merge(row: DerpSourcesRow) -> Option<Self> {
+        let is_long = |source: &DerpSource| source.regions_json.len() > DERP_SOURCE_BYTES_MAX;
+        if row.sources.len() > DERP_SOURCES_MAX || row.sources.iter().any(is_long) {
+            return None;
+        }
+        let mut all = SourceRegions::new();
+        for source in &row.sources {
+            all.append(&mut serde_json::from_str(&source.regions_json).ok()?);
+        }
+        let regions = all
+            .into_iter()
+            .filter_map(|(id, region)| Some((id, region?)));
+        Some(Self {
+            row,
+            regions: regions.collect(),
+        })
+    }
+}

@@ -1,0 +1,26 @@
+//! Scenario of the recorded log of DERP maps from outside the cluster.
+
+use hydrascale_proto::state::v1;
+
+use crate::state::testing::World;
+
+/// Adds, replaces and removes regions, while new replicas get their region ids.
+pub(super) fn scenario() -> World {
+    let mut world = World::new();
+    world.level = 3;
+    world.add_node(1);
+    for (replica, json) in (1..).zip([r#"{"900":{},"901":{}}"#, "[", r#"{"1":{},"2":null}"#]) {
+        world.replica_up(replica, 1);
+        let source = v1::DerpSource {
+            name: "derp.yaml".into(),
+            regions_json: json.into(),
+        };
+        world.apply(v1::SetDerpSources {
+            sources: vec![source],
+        });
+    }
+    for _ in 0..2 {
+        world.ok(v1::SetDerpSources::default());
+    }
+    world
+}

@@ -1,0 +1,271 @@
+//! DERP maps from URLs and files. The leader reads them and stores the regions of each source, so
+//! that all replicas send the same map and a source that fails keeps its regions.
+
+mod fetch;
+#[cfg(test)]
+mod tests;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::future::join_all;
+use hydrascale_core::state::{SourceRegions, State, required_level};
+use hydrascale_core::tailcfg::DerpRegion;
+use hydrascale_proto::state::v1 as pb;
+use hydrascale_proto::state::v1::command::Op;
+use hydrascale_raft::Role;
+use prometheus_client::metrics::counter::Counter;
+use prometheus_client::registry::Registry;
+use tokio::sync::Notify;
+use tokio::task::JoinSet;
+use tokio::time::{Instant, timeout};
+
+use self::fetch::fetch;
+use crate::cluster::Cluster;
+use crate::config::{Config, DerpLocation, DerpSource, DerpSourcesConfig};
+
+/// Interval at which a replica checks if it is the leader and a source is due.
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+/// Delay after the first failure of a source; it doubles with each further one.
+const RETRY_DELAY_MIN: Duration = Duration::from_secs(5);
+/// Maximum delay after a failure.
+const RETRY_DELAY_MAX: Duration = Duration::from_secs(300);
+/// Delay of the second change of the map after a region was removed. For 8 s after its last packet
+/// a client keeps even a removed home region, and an idle client measures only when the map changes.
+const REMEASURE_DELAY: Duration = Duration::from_secs(12);
+/// Start of the subjects of alarms; the name of the source follows.
+const ALARM_PREFIX: &str = "DERP map ";
+
+/// Reads of sources by this replica.
+#[derive(Clone, Default)]
+pub(super) struct DerpSourceMetrics {
+    reads: Counter,
+    failures: Counter,
+}
+
+impl DerpSourceMetrics {
+    pub(super) fn register(self, registry: &mut Registry) {
+        registry.register(
+            "derp_source_reads",
+            "Reads of derp.urls and derp.paths",
+            self.reads,
+        );
+        registry.register(
+            "derp_source_failures",
+            "Reads of derp.urls and derp.paths that failed or exceeded a limit",
+            self.failures,
+        );
+    }
+}
+
+/// Starts the task that follows the sources while this replica is the leader. Returns the request to
+/// read them again, and the metrics.
+pub(super) fn spawn(
+    config: &Config,
+    cluster: &Cluster,
+    tasks: &mut JoinSet<()>,
+) -> (Arc<Notify>, DerpSourceMetrics) {
+    let handles = (Arc::new(Notify::new()), DerpSourceMetrics::default());
+    let (reload, metrics) = handles.clone();
+    let (config, cluster) = (config.derp_sources.clone(), cluster.clone());
+    tasks.spawn(async move {
+        let mut updater = None;
+        loop {
+            if is_responsible(&cluster) {
+                let updater = updater.get_or_insert_with(|| Updater::new(&config, metrics.clone()));
+                updater.step(&cluster, Instant::now()).await;
+            } else {
+                updater = None;
+            }
+            if timeout(CHECK_INTERVAL, reload.notified()).await.is_ok() {
+                if updater.is_none() && !config.sources.is_empty() {
+                    tracing::info!(
+                        "DERP maps not read: only the leader of an upgraded cluster reads them"
+                    );
+                }
+                updater = None;
+            }
+        }
+    });
+    handles
+}
+
+/// Returns the errors of the files. URLs are not requested.
+pub(super) async fn check(config: &Config) -> Vec<String> {
+    let mut errors = Vec::new();
+    for source in &config.derp_sources.sources {
+        if let DerpLocation::File(path) = &source.location
+            && let Err(reason) = fetch(&source.location).await
+        {
+            errors.push(format!("derp.paths: {}: {reason}", path.display()));
+        }
+    }
+    errors
+}
+
+/// Returns true if this replica leads a cluster that can store sources.
+fn is_responsible(cluster: &Cluster) -> bool {
+    let status = cluster.status();
+    let required = required_level(&Op::SetDerpSources(pb::SetDerpSources::default()));
+    status.role == Role::Leader
+        && status.feature_level >= Some(required)
+        && cluster.state().tailnet().is_some()
+}
+
+/// Sources since this replica became the leader or was told to read them again.
+struct Updater {
+    sources: Vec<Followed>,
+    interval: Option<Duration>,
+    /// Time of the last change of the stored sources, or a later one.
+    stored_at: Instant,
+    metrics: DerpSourceMetrics,
+}
+
+/// Source with the results of reading it.
+struct Followed {
+    source: DerpSource,
+    /// Last valid regions as JSON; `None` leaves the stored ones in use.
+    regions_json: Option<String>,
+    /// Time of the next read; `None` if there is none.
+    due: Option<Instant>,
+    retry_delay: Duration,
+}
+
+impl Updater {
+    fn new(config: &DerpSourcesConfig, metrics: DerpSourceMetrics) -> Self {
+        let now = Instant::now();
+        let follow = |source: &DerpSource| Followed {
+            source: source.clone(),
+            regions_json: None,
+            due: Some(now),
+            retry_delay: RETRY_DELAY_MIN,
+        };
+        Self {
+            sources: config.sources.iter().map(follow).collect(),
+            interval: config.update_interval,
+            stored_at: now,
+            metrics,
+        }
+    }
+
+    /// Reads the sources that are due, and brings the stored sources and alarms up to date.
+    async fn step(&mut self, cluster: &Cluster, now: Instant) {
+        let sources = self.sources.iter_mut();
+        let due = sources.filter(|source| source.due.is_some_and(|due| due <= now));
+        join_all(due.map(|source| source.read(cluster, now, self.interval, &self.metrics))).await;
+        self.store(cluster, now).await;
+        let state = cluster.state();
+        let subjects = state.alarms().map(|(subject, _)| subject);
+        let outdated: Vec<_> = subjects
+            .filter(|subject| self.is_outdated_alarm(subject))
+            .collect();
+        for subject in outdated {
+            cluster.clear_alarm(subject).await;
+        }
+    }
+
+    /// Returns true for the alarm of a source that works or is no longer configured.
+    fn is_outdated_alarm(&self, subject: &str) -> bool {
+        let mut failing = self.sources.iter().filter(|followed| followed.is_failing());
+        let name = subject.strip_prefix(ALARM_PREFIX);
+        name.is_some_and(|name| failing.all(|followed| followed.source.name != name))
+    }
+
+    async fn store(&mut self, cluster: &Cluster, now: Instant) {
+        let state = cluster.state();
+        let remeasure = state.has_removed_derp_regions() && now >= self.stored_at + REMEASURE_DELAY;
+        if self.wanted(&state) == state.derp_sources() && !remeasure {
+            return;
+        }
+        // A new leader may not have applied the last regions of a source that fails now.
+        let Ok(state) = cluster.linearizable().await else {
+            return;
+        };
+        let sources = self.wanted(&state);
+        match cluster
+            .propose(Op::SetDerpSources(pb::SetDerpSources { sources }))
+            .await
+        {
+            Ok(_) => tracing::info!("DERP maps applied"),
+            Err(error) => tracing::debug!(%error, "cannot store DERP maps, retrying"),
+        }
+        self.stored_at = Instant::now();
+    }
+
+    fn wanted(&self, state: &State) -> Vec<pb::DerpSource> {
+        let wanted = |followed: &Followed| {
+            let json = followed
+                .regions_json
+                .as_deref()
+                .or_else(|| followed.stored(state))?;
+            Some(pb::DerpSource {
+                name: followed.source.name.clone(),
+                regions_json: json.to_owned(),
+            })
+        };
+        self.sources.iter().filter_map(wanted).collect()
+    }
+}
+
+impl Followed {
+    async fn read(
+        &mut self,
+        cluster: &Cluster,
+        now: Instant,
+        interval: Option<Duration>,
+        metrics: &DerpSourceMetrics,
+    ) {
+        metrics.reads.inc();
+        match fetch(&self.source.location).await {
+            Ok(mut regions) => {
+                if let DerpLocation::Url(_) = self.source.location {
+                    keep_order(&mut regions, self.stored(&cluster.state()));
+                }
+                self.regions_json = serde_json::to_string(&regions).ok();
+                self.due = interval.and_then(|interval| now.checked_add(interval));
+                self.retry_delay = RETRY_DELAY_MIN;
+            }
+            Err(reason) => {
+                metrics.failures.inc();
+                self.due = Some(now + self.retry_delay);
+                self.retry_delay = RETRY_DELAY_MAX.min(self.retry_delay * 2);
+                let subject = format!("{ALARM_PREFIX}{}", self.source.name);
+                let text = format!(
+                    "replica {} cannot read it: {reason}; regions read earlier stay in use; repair \
+                     the source, or remove it from derp.urls or derp.paths",
+                    cluster.replica_id()
+                );
+                cluster.raise_alarm(&subject, &text).await;
+            }
+        }
+    }
+
+    fn is_failing(&self) -> bool {
+        self.retry_delay > RETRY_DELAY_MIN
+    }
+
+    fn stored<'a>(&self, state: &'a State) -> Option<&'a str> {
+        let mut stored = state.derp_sources().iter();
+        let own = stored.find(|stored| stored.name == self.source.name)?;
+        Some(&own.regions_json)
+    }
+}
+
+/// Restores the stored order of relays that a server has only shuffled: clients reconnect to a
+/// region at any difference.
+fn keep_order(regions: &mut SourceRegions, stored_json: Option<&str>) {
+    let stored: Option<SourceRegions> =
+        stored_json.and_then(|json| serde_json::from_str(json).ok());
+    let includes = |one: &DerpRegion, other: &DerpRegion| {
+        other.nodes.iter().all(|relay| one.nodes.contains(relay))
+    };
+    for (id, old) in stored.unwrap_or_default() {
+        if let (Some(old), Some(Some(new))) = (old, regions.get_mut(&id))
+            && old.nodes.len() == new.nodes.len()
+            && includes(&old, new)
+            && includes(new, &old)
+        {
+            new.nodes = old.nodes;
+        }
+    }
+}

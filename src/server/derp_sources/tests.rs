@@ -1,0 +1,178 @@
+//! Tests of the leader's updates, with a file and a web server as sources.
+
+use std::fs;
+
+use axum::Router;
+use axum::http::StatusCode;
+use hydrascale_core::types::{ReplicaId, Timestamp};
+use parking_lot::Mutex;
+use serde_json::json;
+use tempfile::TempDir;
+use tokio::net::TcpListener;
+
+use super::*;
+use crate::cluster::plain_tailnet;
+use crate::config::Environment;
+use crate::telemetry::LogLines;
+
+const HOUR: Duration = Duration::from_hours(1);
+
+#[tokio::test]
+async fn a_failing_source_keeps_its_regions_under_a_new_leader_while_others_change() {
+    let mut site = Site::new().await;
+    assert_eq!(site.step(HOUR).await, ["a", "b", "file"]);
+    site.write("changed");
+    for (status, body, reason) in [
+        (StatusCode::BAD_GATEWAY, map(1, &["x"]), "502"),
+        (StatusCode::OK, "{}".to_owned(), "not a DERP map"),
+        (
+            StatusCode::OK,
+            " ".repeat(fetch::TEXT_BYTES_MAX + 1),
+            "longer than",
+        ),
+    ] {
+        *site.answer.lock() = (status, body);
+        site.elect();
+        assert_eq!(site.step(HOUR).await, ["a", "b", "changed"]);
+        assert!(site.warnings().contains(reason), "{}", site.warnings());
+    }
+    *site.answer.lock() = (StatusCode::OK, map(1, &["c"]));
+    assert_eq!(site.step(RETRY_DELAY_MIN).await, ["c", "changed"]);
+    assert_eq!(site.warnings(), "");
+}
+
+#[tokio::test]
+async fn unchanged_and_shuffled_maps_write_nothing() {
+    let mut site = Site::new().await;
+    site.step(HOUR).await;
+    let index = site.cluster.applied_index();
+    site.answer.lock().1 = map(1, &["b", "a"]);
+    site.step(HOUR / 2).await;
+    assert_eq!(site.updater.metrics.reads.get(), 2);
+    site.step(HOUR / 2).await;
+    assert_eq!(site.updater.metrics.reads.get(), 4);
+    assert_eq!(site.cluster.applied_index(), index);
+}
+
+#[tokio::test]
+async fn retries_slow_down_and_end_with_the_configuration_of_the_source() {
+    let mut site = Site::new().await;
+    site.step(HOUR).await;
+    site.write("");
+    site.elect();
+    for _ in 0..180 {
+        site.step(RETRY_DELAY_MIN).await;
+    }
+    // After 0, 5, 15, 35, 75, 155, 315 and 615 seconds.
+    assert_eq!(site.updater.metrics.failures.get(), 8);
+    site.config.derp_sources.sources.clear();
+    site.elect();
+    assert!(site.step(HOUR).await.is_empty());
+    assert_eq!(site.warnings(), "");
+    assert!(site.cluster.state().has_removed_derp_regions());
+    site.step(REMEASURE_DELAY).await;
+    assert!(!site.cluster.state().has_removed_derp_regions());
+}
+
+#[tokio::test]
+async fn credentials_of_a_url_reach_neither_logs_nor_the_state() {
+    let lines = LogLines::collect();
+    let mut site = Site::new().await;
+    site.step(HOUR).await;
+    site.server.shutdown().await;
+    site.step(HOUR).await;
+    assert!(site.warnings().starts_with("DERP map http://127.0.0.1:"));
+    let all = format!(
+        "{} {:?} {:?}",
+        lines.text(),
+        site.cluster.state(),
+        site.config
+    );
+    assert!(!all.contains("hush"), "{all}");
+}
+
+#[tokio::test]
+async fn sources_are_not_read_before_the_end_of_an_upgrade() {
+    let (cluster, control) = Cluster::local(plain_tailnet(), Timestamp::default())
+        .await
+        .unwrap();
+    control.join(ReplicaId(2)).await.unwrap();
+    assert!(!is_responsible(&cluster));
+    cluster.finalize_upgrade().await.unwrap();
+    assert!(is_responsible(&cluster));
+}
+
+/// Leader with a URL for region 1 and a file for region 2.
+struct Site {
+    cluster: Cluster,
+    config: Config,
+    updater: Updater,
+    now: Instant,
+    answer: Arc<Mutex<(StatusCode, String)>>,
+    server: JoinSet<std::io::Result<()>>,
+    folder: TempDir,
+}
+
+impl Site {
+    async fn new() -> Self {
+        let (cluster, _) = Cluster::local(plain_tailnet(), Timestamp::default())
+            .await
+            .unwrap();
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let text = format!(
+            "server_url: https://hs.example.org\nprefixes: {{v4: 100.64.0.0/10}}\n\
+             dns: {{magic_dns: false, override_local_dns: false}}\n\
+             derp: {{urls: ['http://hush:hush@{}/hush?hush'], paths: [derp.yaml], \
+             auto_update_enabled: true, update_frequency: 1h}}",
+            listener.local_addr().unwrap()
+        );
+        let folder = tempfile::tempdir().unwrap();
+        let environment = Environment::new([], Some("one".to_owned()));
+        let config =
+            Config::from_text(&environment, &folder.path().join("config.yaml"), &text).unwrap();
+        let answer = Arc::new(Mutex::new((StatusCode::OK, map(1, &["a", "b"]))));
+        let served = Arc::clone(&answer);
+        let router = Router::new().fallback(move || std::future::ready(served.lock().clone()));
+        let mut server = JoinSet::new();
+        server.spawn(axum::serve(listener, router).into_future());
+        let updater = Updater::new(&config.derp_sources, DerpSourceMetrics::default());
+        let site = Self {
+            cluster,
+            config,
+            updater,
+            now: Instant::now(),
+            answer,
+            server,
+            folder,
+        };
+        site.write("file");
+        site
+    }
+
+    fn write(&self, host: &str) {
+        fs::write(self.folder.path().join("derp.yaml"), map(2, &[host])).unwrap();
+    }
+
+    /// Forgets everything but the replicated state, like a new leader.
+    fn elect(&mut self) {
+        self.updater = Updater::new(&self.config.derp_sources, DerpSourceMetrics::default());
+    }
+
+    /// Runs a step after a pause, and returns the hosts of the DERP map.
+    async fn step(&mut self, pause: Duration) -> Vec<String> {
+        self.now += pause;
+        self.updater.step(&self.cluster, self.now).await;
+        let regions = self.cluster.state().derp_map().regions.unwrap();
+        let relays = regions.into_values().flat_map(|region| region.nodes);
+        relays.map(|relay| relay.host_name).collect()
+    }
+
+    fn warnings(&self) -> String {
+        self.cluster.report().warnings.join("\n")
+    }
+}
+
+fn map(region: u16, hosts: &[&str]) -> String {
+    let relays: Vec<_> = hosts.iter().map(|host| json!({"HostName": host})).collect();
+    json!({"Regions": {region.to_string(): {"Nodes": relays}}}).to_string()
+}
