@@ -4,10 +4,11 @@
 //! No code here is asynchronous, does IO, reads a clock or generates randomness: time and
 //! randomness are arguments. `make check` verifies that no dependency breaks this rule.
 //!
-//! Module dependencies: `types` <- `tailcfg` <- `state` <- `policy`, `dns` <- `netmap`; `yaml` has
-//! none. Invariants and design decisions: `DESIGN.md`.
+//! Module dependencies: `types` <- `tailcfg`, `lock` <- `state` <- `policy`, `dns` <- `netmap`;
+//! `yaml` has none. Invariants and design decisions: `DESIGN.md`.
 
 pub mod dns;
+pub mod lock;
 pub mod netmap;
 pub mod policy;
 pub mod state;

@@ -6,4 +6,4 @@ mod keys;
 pub use hydrascale_machine::{ReplicaId, Timestamp, TimestampParseError};
 
 pub use self::ids::{NodeId, RegionId, UserId};
-pub use self::keys::{DiscoKey, KeyParseError, MachineKey, MachinePrivateKey, NodeKey};
+pub use self::keys::{DiscoKey, KeyParseError, LockKey, MachineKey, MachinePrivateKey, NodeKey};

@@ -103,6 +103,10 @@ public_key! {
     /// Public key that a node uses for path discovery; new at every client start.
     DiscoKey, "discokey:"
 }
+public_key! {
+    /// Ed25519 public key of Tailnet Lock; clients show it with the prefix `tlpub:`.
+    LockKey, "nlpub:"
+}
 
 /// Noise private key of the control plane: one for the whole cluster, never rotated.
 #[derive(Clone, PartialEq, Eq)]
