@@ -165,6 +165,7 @@ impl Registration {
             auth_key: key.and_then(|key| self.key_proof(key)),
             entropy: rand::random(),
             tag_grant,
+            lock: None,
         })
     }
 

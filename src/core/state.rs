@@ -19,6 +19,7 @@ mod index;
 mod level;
 mod load;
 mod load_error;
+mod lock;
 mod model;
 mod names;
 mod planted;
@@ -51,6 +52,7 @@ pub use self::hostinfo::MAX_HOSTINFO_BYTES;
 pub use self::level::required_level;
 pub use self::load::Loader;
 pub use self::load_error::LoadError;
+pub use self::lock::Lock;
 pub use self::model::{
     ApiKey, Endpoint, ExtraRecords, MapStream, MapStreamNo, Node, PendingLogin, PolicyVersion,
     PreAuthKey, RegisterMethod, Relay, Replica, Settings, SshApproval, SshCheck, SshLogin, User,

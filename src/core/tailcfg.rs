@@ -23,10 +23,11 @@ mod node;
 mod notice;
 mod register;
 mod ssh;
+mod tka;
 mod user;
 
 pub use base64::Base64;
-pub use decode::{DecodeError, MAX_REQUEST_BYTES, decode};
+pub use decode::{DecodeError, MAX_REQUEST_BYTES, decode, decode_up_to};
 pub use derp::{DerpHomeParams, DerpMap, DerpNode, DerpRegion};
 pub use dns::{DnsConfig, DnsRecord, Resolver};
 pub use filter::{CapGrant, FilterRule, NetPortRange, PortRange};
@@ -40,6 +41,7 @@ pub use notice::{
 };
 pub use register::{AuthSecret, RegisterAuth, RegisterRequest, RegisterResponse};
 pub use ssh::{SshAction, SshPolicy, SshPrincipal, SshRecorderFailureAction, SshRule};
+pub use tka::{TkaRequest, TkaResponse, TkaSignInfo};
 pub use user::{Login, User, UserProfile};
 
 /// Newest capability version that these types support.

@@ -17,6 +17,7 @@ mod dns_challenges;
 mod extra_records;
 mod keys;
 mod labels;
+mod lock;
 mod login;
 mod map_streams;
 mod nodes;
@@ -195,6 +196,12 @@ impl Txn<'_> {
             Op::ApproveLogin(op) => self.approve_login(op),
             Op::RejectLogin(op) => self.reject_login(op),
             Op::LogoutNode(op) => self.logout_node(op),
+            Op::BeginLock(op) => self.begin_lock(op),
+            Op::SignNodes(op) => self.sign_nodes(op),
+            Op::EnableLock(op) => self.enable_lock(op),
+            Op::UpdateLock(op) => self.update_lock(op),
+            Op::DisableLock(op) => self.disable_lock(op),
+            Op::SetNodeLock(op) => self.set_node_lock(op.node_id, op.lock.as_ref()),
             Op::StartSshCheck(op) => self.start_ssh_check(op),
             Op::DecideSshCheck(op) => self.decide_ssh_check(op),
             Op::DeleteNode(op) => self.delete_node(op),

@@ -38,6 +38,10 @@ pub struct Change {
     pub settings: bool,
     /// True if there is a new policy version.
     pub policy: bool,
+    /// True if [`super::State::lock`] changed.
+    pub lock: bool,
+    /// True if signatures of nodes that are not listed may have become valid or invalid.
+    pub signatures: bool,
     /// True if [`super::State::extra_records`] or [`super::State::added_dns_records`] changed.
     pub extra_records: bool,
     /// True if [`super::State::dns_challenges`] changed.
@@ -68,6 +72,8 @@ impl Change {
         self.derp_sources |= later.derp_sources;
         self.settings |= later.settings;
         self.policy |= later.policy;
+        self.lock |= later.lock;
+        self.signatures |= later.signatures;
         self.extra_records |= later.extra_records;
         self.dns_challenges |= later.dns_challenges;
         self.alarms |= later.alarms;
@@ -88,7 +94,7 @@ pub struct NodeChange {
     pub added: bool,
     /// True if the node was deleted; then no other flag is set.
     pub removed: bool,
-    /// True if the owner, DNS label, addresses or tags changed: peers need the full node again.
+    /// True if the owner, DNS label, addresses, tags or signature changed: peers need the full node.
     pub full: bool,
     /// True if the advertised or approved routes changed, the primary ones, or the router's health.
     pub routes: bool,

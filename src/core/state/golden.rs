@@ -9,6 +9,7 @@
 mod derp;
 mod dns;
 mod level_3;
+mod lock;
 mod routers;
 
 use std::fmt::Write as _;
@@ -31,6 +32,7 @@ const LOGS: [(&str, Scenario); 5] = [
     ("commands.log", scenario),
     ("commands_derp.log", derp::scenario),
     ("commands_level_3.log", level_3::scenario),
+    ("commands_lock.log", lock::scenario),
     ("commands_dns.log", dns::scenario),
     ("commands_routers.log", routers::scenario),
 ];

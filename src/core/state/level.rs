@@ -11,6 +11,13 @@ pub fn required_level(op: &Op) -> u32 {
             let inner = batch.commands.iter().filter_map(|one| one.op.as_ref());
             inner.map(required_level).max().unwrap_or(1)
         }
+        Op::RegisterNode(op) if op.lock.is_some() => 3,
+        Op::BeginLock(_)
+        | Op::SignNodes(_)
+        | Op::EnableLock(_)
+        | Op::UpdateLock(_)
+        | Op::DisableLock(_)
+        | Op::SetNodeLock(_) => 3,
         Op::SetRouterHealth(_) => 3,
         Op::ResealNoiseKey(_) => 2,
         Op::SetDerpSources(_) => 3,

@@ -2,6 +2,8 @@
 //! were written by apply, so an invalid row means damage or a program that is too old: the replica
 //! stops.
 
+mod lock;
+
 use std::sync::Arc;
 
 use hydrascale_machine::Row;
@@ -60,6 +62,10 @@ impl Loader {
             Table::SshApprovals => self.ssh_approval(row),
             Table::ExtraRecords => self.extra_records(row),
             Table::Alarms => self.alarm(row),
+            Table::LockUpdates => self.lock_update(row),
+            Table::PendingLock => self.pending_lock(row),
+            Table::NodeLocks => self.node_lock(row),
+            Table::DisabledLocks => self.disabled_lock(row),
             Table::DnsChallenges => self.dns_challenges(row),
         }
         .map_err(|error| error.at(table, row))

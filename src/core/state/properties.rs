@@ -1,6 +1,7 @@
 //! Property tests of the invariants that hold after any sequence of commands.
 
 mod dns;
+mod lock;
 mod operations;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -109,6 +110,7 @@ fn assert_change_is_complete(before: &State, after: &State, applied: &Applied, t
         }
     }
     assert!(change.derp_map || before.derp_map() == after.derp_map());
+    lock::assert_change_is_complete(before, after, change);
     let users = |state: &State| state.users().cloned().collect::<Vec<_>>();
     assert!(!change.users.is_empty() || users(before) == users(after));
     let logins = |state: &State| state.pending_logins().cloned().collect::<Vec<_>>();

@@ -25,6 +25,11 @@ pub(super) const MAX_SSH_CHECKS: usize = 1024;
 pub(super) const SSH_APPROVAL_LIFE: Duration = Duration::from_hours(168);
 
 impl State {
+    /// Returns the state of Tailnet Lock.
+    pub const fn lock(&self) -> &super::Lock {
+        &self.lock
+    }
+
     /// Returns the subjects and texts of the raised alarms, sorted by subject.
     pub fn alarms(&self) -> impl Iterator<Item = (&str, &str)> {
         self.alarms

@@ -2,6 +2,8 @@
 //! primary key. Tags and messages are the storage format: new ones are added, but existing ones
 //! never change.
 
+pub(super) mod lock;
+
 use bytes::{BufMut, Bytes, BytesMut};
 use hydrascale_machine::Row;
 use hydrascale_proto::state::v1;
@@ -34,6 +36,10 @@ pub(super) enum Table {
     SshApprovals = 0xa0,
     ExtraRecords = 0xb0,
     Alarms = 0xb4,
+    LockUpdates = 0xc0,
+    PendingLock = 0xc1,
+    NodeLocks = 0xc2,
+    DisabledLocks = 0xc3,
     DnsChallenges = 0xc8,
     Routers = 0xd0,
     Primaries = 0xd1,
@@ -55,6 +61,10 @@ impl Table {
         Self::SshApprovals,
         Self::ExtraRecords,
         Self::Alarms,
+        Self::LockUpdates,
+        Self::PendingLock,
+        Self::NodeLocks,
+        Self::DisabledLocks,
         Self::DnsChallenges,
         Self::Routers,
         Self::Primaries,
@@ -80,6 +90,10 @@ impl Table {
             Self::SshApprovals => "ssh_approvals",
             Self::ExtraRecords => "extra_records",
             Self::Alarms => "alarms",
+            Self::LockUpdates => "lock_updates",
+            Self::PendingLock => "pending_lock",
+            Self::NodeLocks => "node_locks",
+            Self::DisabledLocks => "disabled_locks",
             Self::DnsChallenges => "dns_challenges",
             Self::Routers => "routers",
             Self::Primaries => "primaries",
@@ -147,6 +161,7 @@ impl State {
             .chain(self.ssh_approvals.values().map(ssh_approval))
             .chain(self.extra_records.iter().map(|row| extra_records(row)))
             .chain(self.alarms().map(|(subject, text)| alarm(subject, text)))
+            .chain(lock::all(&self.lock))
             .chain(self.dns_challenges.iter().map(dns_challenges))
             .chain(self.routers.values().map(router))
             .chain(self.primaries.iter().map(|(net, id)| primary(*net, *id)))

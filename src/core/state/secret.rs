@@ -86,8 +86,11 @@ impl SecretText {
     /// Fails if the text is not a key of this kind.
     pub fn parse(kind: SecretKind, text: &str) -> Result<Self, SecretParseError> {
         let form = SecretParseError::Form(kind.prefix());
+        // `tailscale lock sign` recognises an auth key only by this prefix.
+        let signable = text.strip_prefix("tskey-auth-");
         let rest = text
             .strip_prefix(kind.prefix())
+            .or_else(|| signable.filter(|_| kind == SecretKind::PreAuthKey))
             .ok_or_else(|| SecretParseError::Prefix(kind.prefix()))?;
         let (prefix, secret) = rest.split_once('-').ok_or(form)?;
         if !is_hex(prefix, PREFIX_DIGITS) || !is_hex(secret, SECRET_DIGITS) {

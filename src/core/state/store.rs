@@ -8,6 +8,7 @@ use ipnet::IpNet;
 
 use super::derp_sources::DerpSources;
 use super::index::Index;
+use super::lock::Lock;
 use super::{
     ApiKey, ExtraRecords, MapStream, Node, PendingLogin, PolicyVersion, PreAuthKey, Replica,
     SshApproval, SshCheck, SshLogin, Tailnet, User,
@@ -35,6 +36,7 @@ pub struct State {
     /// Approvals by source, destination and local user.
     pub(super) ssh_approvals: OrdMap<SshLogin, SshApproval>,
     pub(super) extra_records: Option<Arc<ExtraRecords>>,
+    pub(super) lock: Lock,
     /// Challenges by node; no list is empty.
     pub(super) dns_challenges: OrdMap<NodeId, Vec<DnsChallenge>>,
     /// Texts of alarms by their subject.

@@ -373,6 +373,7 @@ pub(super) fn registration(device: u8, node_key: u8, key: &Key) -> v1::RegisterN
         auth_key: Some(key.proof.clone()),
         entropy: u64::from(device),
         tag_grant: None,
+        lock: None,
     }
 }
 
@@ -453,6 +454,7 @@ operations! {
     SetRouterHealth
     DeleteNode RenameNode SetNodeExpiry SetNodeTags SetApprovedRoutes UpdateNode
     ApproveRoutes StartSshCheck DecideSshCheck
+    BeginLock SignNodes EnableLock UpdateLock DisableLock SetNodeLock
     AddDnsRecord DeleteDnsRecords AddDnsChallenge DeleteDnsChallenge
     OpenMapStream CloseMapStream
     ReplicaUp ReplicaDown RemoveReplica DrainReplica ReplicaStopping SetPolicy

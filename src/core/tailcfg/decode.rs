@@ -31,7 +31,15 @@ pub enum DecodeError {
 /// Fails if the message is too long, is not JSON, or a field has the wrong type; the error text
 /// names the field.
 pub fn decode<T: DeserializeOwned>(json: &[u8]) -> Result<T, DecodeError> {
-    if json.len() > MAX_REQUEST_BYTES {
+    decode_up_to(json, MAX_REQUEST_BYTES)
+}
+
+/// Decodes a message of a sender that may exceed the usual limit.
+///
+/// # Errors
+/// As [`decode`].
+pub fn decode_up_to<T: DeserializeOwned>(json: &[u8], bytes_max: usize) -> Result<T, DecodeError> {
+    if json.len() > bytes_max {
         return Err(DecodeError::TooLong(json.len()));
     }
     let tree: Tree = serde_json::from_slice(json)?;

@@ -111,6 +111,14 @@ pub struct TkaInfo {
     pub disabled: bool,
 }
 
+impl TkaInfo {
+    /// Value after which a client requests the disablement secret of its lock.
+    pub const DISABLED: Self = Self {
+        head: String::new(),
+        disabled: true,
+    };
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -35,11 +35,12 @@ impl Txn<'_> {
                 "requested expiry is in the past: log the node out instead",
             ));
         }
-        match op.auth_key.as_ref().map(|proof| self.proven_key(proof)) {
+        let node = match op.auth_key.as_ref().map(|proof| self.proven_key(proof)) {
             Some(Ok(key)) => self.register_with_key(&registration, &key),
             Some(Err(refusal)) if !self.is_known(&registration) => Err(refusal),
             Some(Err(_)) | None => self.refresh(&registration),
-        }
+        }?;
+        self.set_node_lock(node.id, op.lock.as_ref())
     }
 
     /// Returns the pre-auth key whose secret the client proved.

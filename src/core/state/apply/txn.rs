@@ -184,6 +184,9 @@ impl<'a> Txn<'a> {
         let id = node.id;
         self.delete_ssh_logins_from(id);
         self.delete_ssh_checks(|check| check.dst == id);
+        if self.state.lock.nodes.remove(&id).is_some() {
+            self.delete(Table::NodeLocks.id_key(id.0));
+        }
         if self.state.map_streams.contains_key(&id) {
             self.delete(Table::MapStreams.id_key(id.0));
             self.state.set_map_stream(id, None);

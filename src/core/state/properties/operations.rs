@@ -311,6 +311,7 @@ pub(super) fn any_op() -> impl Strategy<Value = Op> {
         3 => key_op(),
         6 => register_op(),
         4 => login_op(),
+        3 => super::lock::lock_op(),
         2 => ssh_op(),
         1 => super::dns::dns_op(),
         4 => node_op(),

@@ -1,0 +1,195 @@
+//! Tailnet Lock: its start, its updates, the signatures of nodes, and its end.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use hydrascale_proto::state::v1::{self, Refusal, RefusalCode};
+
+use super::result::{OpResult, done, invalid, refuse};
+use super::txn::Txn;
+use crate::lock::{Authority, KeySignature, LockError, Update};
+use crate::state::NodeChange;
+use crate::state::lock::NodeLock;
+use crate::state::rows::{self, Table};
+use crate::types::{LockKey, NodeId};
+
+/// Number of disabled locks whose secrets are kept for offline clients, at up to 64 KiB each.
+const DISABLED_LOCKS_MAX: u64 = 16;
+
+impl From<LockError> for Refusal {
+    fn from(error: LockError) -> Self {
+        precondition(&error.to_string())
+    }
+}
+
+impl Txn<'_> {
+    pub(super) fn begin_lock(&mut self, op: &v1::BeginLock) -> OpResult {
+        if self.state.lock.enabled().is_some() {
+            return Err(precondition("Tailnet Lock is already enabled"));
+        }
+        let chain = Authority::new(Update::decode(&op.genesis)?)?;
+        let earlier = &self.state.lock.disabled;
+        if earlier.values().any(|it| chain.is_disabled_by(&it.value)) {
+            return Err(invalid(
+                "a disablement secret was used before and is public: generate new ones",
+            ));
+        }
+        self.delete_chain_and_signatures();
+        self.put(rows::lock::update(0, chain.genesis()));
+        self.put(rows::lock::pending(NodeId(op.node_id)));
+        self.state.lock.chain = Some(Arc::new(chain));
+        self.state.lock.pending_by = Some(NodeId(op.node_id));
+        Ok(done(0))
+    }
+
+    pub(super) fn sign_nodes(&mut self, op: &v1::SignNodes) -> OpResult {
+        let chain = self.state.lock.chain.clone().ok_or_else(not_enabled)?;
+        for bytes in &op.signatures {
+            let signature = KeySignature::decode(bytes)?;
+            if !chain.trusts(signature.signer()) {
+                return Err(LockError::Untrusted.into());
+            }
+            if let Some(node) = self.state.node_by_node_key(&signature.node_key()) {
+                self.put_signature(node.id, Some(signature));
+            }
+        }
+        Ok(done(0))
+    }
+
+    pub(super) fn enable_lock(&mut self, op: &v1::EnableLock) -> OpResult {
+        let pending = self.state.lock.pending();
+        let Some((_, by)) = pending.filter(|(chain, _)| *op.genesis_hash == chain.head().0) else {
+            return Err(precondition(
+                "another `tailscale lock init` ran in the meantime: see `tailscale lock status`",
+            ));
+        };
+        self.delete(Table::PendingLock.name_key(""));
+        self.state.lock.pending_by = None;
+        let node = self.state.node(by);
+        if node.is_none_or(|node| self.state.lock.locks_out(node)) {
+            return Err(precondition(
+                "the lock would lock out this node: run `tailscale lock init` again",
+            ));
+        }
+        self.change.lock = true;
+        self.change.signatures = true;
+        Ok(done(0))
+    }
+
+    pub(super) fn update_lock(&mut self, op: &v1::UpdateLock) -> OpResult {
+        let old = self.state.lock.enabled().ok_or_else(not_enabled)?.clone();
+        let mut new = old.clone();
+        for bytes in &op.updates {
+            let update = Update::decode(bytes)?;
+            if new.contains(update.hash()) {
+                continue;
+            }
+            if !op.may_fork && update.parent() != Some(new.head()) {
+                return Err(LockError::Outdated.into());
+            }
+            let end = new.updates().len();
+            let position = new.push(update.clone())?;
+            for replaced in position..end {
+                self.delete(Table::LockUpdates.id_key(replaced as u64));
+            }
+            self.put(rows::lock::update(position as u64, &update));
+            self.change.lock = true;
+        }
+        let nodes = self.state.lock.nodes.values();
+        self.change.signatures |= nodes
+            .filter_map(|node| Some(node.signature.as_ref()?.signer()))
+            .any(|signer| old.trusts(signer) != new.trusts(signer));
+        self.state.lock.chain = Some(Arc::new(new));
+        Ok(done(0))
+    }
+
+    pub(super) fn disable_lock(&mut self, op: &v1::DisableLock) -> OpResult {
+        let chain = self.state.lock.enabled().ok_or_else(not_enabled)?;
+        if !chain.is_disabled_by(&op.value) {
+            return Err(invalid("the disablement secret is not one of this lock"));
+        }
+        let last = self.state.lock.disabled.get_max();
+        let number = last.map_or(0, |(number, _)| number + 1);
+        let hash = |update: &Update| Bytes::copy_from_slice(&update.hash().0);
+        let row = v1::DisabledLockRow {
+            number,
+            secret: op.secret.clone(),
+            value: op.value.clone(),
+            update_hashes: chain.updates().map(hash).collect(),
+        };
+        self.put(rows::lock::disabled(&row));
+        self.state.lock.disabled.insert(number, Arc::new(row));
+        if let Some(oldest) = number.checked_sub(DISABLED_LOCKS_MAX) {
+            self.delete(Table::DisabledLocks.id_key(oldest));
+            self.state.lock.disabled.remove(&oldest);
+        }
+        self.delete_chain_and_signatures();
+        self.change.signatures = true;
+        Ok(done(0))
+    }
+
+    /// Stores the lock key and the signature with which a node registered.
+    pub(super) fn set_node_lock(
+        &mut self,
+        node_id: u64,
+        values: Option<&v1::NodeLock>,
+    ) -> OpResult {
+        let (Some(node), Some(values)) = (self.state.node(NodeId(node_id)), values) else {
+            return Ok(done(node_id));
+        };
+        let id = node.id;
+        if let Ok(signature) = KeySignature::decode(&values.signature)
+            && self.state.lock.is_admitted_by(node, &signature)
+        {
+            self.put_signature(id, Some(signature));
+        }
+        if let Some(key) = LockKey::from_slice(&values.key) {
+            self.alter_node_lock(id, |values| values.key = Some(key));
+        }
+        Ok(done(node_id))
+    }
+
+    fn delete_chain_and_signatures(&mut self) {
+        let chain = self.state.lock.chain.take();
+        for position in 0..chain.map_or(0, |chain| chain.updates().len()) {
+            self.delete(Table::LockUpdates.id_key(position as u64));
+        }
+        for (id, _) in self.state.lock.nodes.clone() {
+            self.put_signature(id, None);
+        }
+        self.change.lock = true;
+    }
+
+    fn put_signature(&mut self, id: NodeId, signature: Option<KeySignature>) {
+        let differs = self.alter_node_lock(id, |values| values.signature = signature.map(Arc::new));
+        if differs && self.state.lock.enabled().is_some() {
+            let change = NodeChange {
+                full: true,
+                ..NodeChange::default()
+            };
+            self.change.node(id, change);
+        }
+    }
+
+    /// Changes the values of a node; returns true if they differ.
+    fn alter_node_lock(&mut self, id: NodeId, alter: impl FnOnce(&mut NodeLock)) -> bool {
+        let old = self.state.lock.nodes.get(&id).cloned().unwrap_or_default();
+        let mut new = old.clone();
+        alter(&mut new);
+        if new == old {
+            return false;
+        }
+        self.put(rows::lock::node(id, &new));
+        self.state.lock.nodes.insert(id, new);
+        self.change.lock = true;
+        true
+    }
+}
+
+fn precondition(message: &str) -> Refusal {
+    refuse(RefusalCode::Precondition, message)
+}
+
+fn not_enabled() -> Refusal {
+    precondition("Tailnet Lock is not enabled: run `tailscale lock init`")
+}
