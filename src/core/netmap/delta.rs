@@ -73,6 +73,9 @@ impl Delta {
 
     /// Returns true if any client may need a message.
     pub fn concerns_clients(&self) -> bool {
+        if self.change.signatures || self.has_new_lock_head() {
+            return true;
+        }
         let Change {
             nodes,
             users,
@@ -215,7 +218,7 @@ impl Delta {
     }
 
     /// Returns the changes that must not wait for a full map: the viewer's packet filter and SSH
-    /// policy, and the removed peers.
+    /// policy, the removed peers, and the trusted keys.
     fn urgent_message(
         &self,
         config: &NetmapConfig,
@@ -225,6 +228,9 @@ impl Delta {
         let mut builder = MessageBuilder::default();
         self.add_policy(&mut builder, config, viewer);
         builder.message.peers_removed = outline.removed.iter().copied().collect();
+        if self.has_new_lock_head() {
+            builder.message.tka_info = self.after.state.lock().info();
+        }
         builder.finish(&self.after.state)
     }
 
@@ -234,7 +240,30 @@ impl Delta {
             builder.message.derp_map = Some(self.after.derp_map());
             builder.message.control_dial_plan = dial_plan(&self.after.state, config);
         }
+        let announces_head = self.has_new_lock_head() && !outline.is_continuation;
+        if announces_head || self.has_locked_out_peer(outline) {
+            builder.message.tka_info = self.after.state.lock().info();
+        }
         builder
+    }
+
+    /// Returns true if Tailnet Lock stays enabled and has other updates.
+    fn has_new_lock_head(&self) -> bool {
+        let [old, new] = [&self.before, &self.after].map(|basis| basis.state.lock().enabled());
+        old.zip(new)
+            .is_some_and(|(old, new)| old.head() != new.head())
+    }
+
+    /// Returns true if the outline has a node that clients do not count as a peer. They would discard
+    /// the other patches of its message, unless `TKAInfo` makes them rebuild their netmap.
+    fn has_locked_out_peer(&self, outline: &Outline) -> bool {
+        let state = &self.before.state;
+        if state.lock().enabled().is_none() {
+            return false;
+        }
+        let ids = outline.full.keys().chain(&outline.patched);
+        let mut nodes = ids.chain(&outline.removed).filter_map(|id| state.node(*id));
+        nodes.any(|node| state.lock().locks_out(node))
     }
 
     /// Adds the viewer's packet filter, SSH policy, attributes and DNS configuration if they

@@ -43,6 +43,7 @@ pub(super) fn encode_in_steps(mut message: MapResponse, encoding: Encoding) -> B
     }
     let second = MapResponse {
         peers_changed_patch: later,
+        tka_info: message.tka_info,
         ..MapResponse::default()
     };
     [first, encode(&second, encoding)].concat().into()

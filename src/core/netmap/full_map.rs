@@ -166,6 +166,7 @@ fn viewer_fields(
             .collect(),
         ssh_policy: Some(basis.engine.ssh_policy(viewer.id)),
         control_time: Some(clock),
+        tka_info: state.lock().info(),
         debug: Some(Debug {
             disable_log_tail: !config.features.logtail,
             ..Debug::default()

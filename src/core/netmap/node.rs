@@ -12,6 +12,7 @@ use super::routes::exit_routes;
 use super::text::plain;
 use super::{Basis, NetmapConfig};
 use crate::dns::node_name;
+use crate::lock::LOCK_ATTRIBUTE;
 use crate::state::{Node, State};
 use crate::tailcfg::{self, CapMap, Hostinfo, Location, MapResponse, Service};
 use crate::types::{RegionId, Timestamp};
@@ -47,6 +48,9 @@ impl NodeContext<'_> {
         cap_map.extend(self.basis.engine.attributes(node.id));
         if cap_map.contains_key(STORE_NO_NETMAP) {
             cap_map.remove(STORE_NETMAP);
+        }
+        if self.basis.state.lock().enabled().is_some() {
+            cap_map.entry(LOCK_ATTRIBUTE.to_owned()).or_default();
         }
         if cap_map.contains_key(APP_CONNECTORS) {
             cap_map.entry(STORE_ROUTES.to_owned()).or_default();
@@ -96,6 +100,7 @@ fn describe(
     let expired = node.is_expired(now);
     let online = state.is_online(node.id);
     let addresses = addresses(node);
+    let signature = state.lock().signature(node);
     tailcfg::Node {
         id: node.id,
         stable_id: node.id.to_string(),
@@ -103,6 +108,7 @@ fn describe(
         user: owner(node),
         key: node.node_key,
         key_expiry: node.expires_at,
+        key_signature: signature.map(|it| tailcfg::Base64(it.bytes().to_vec())),
         disco_key: node.disco_key,
         allowed_ips: Some(addresses.iter().copied().chain(routes).collect()),
         addresses,

@@ -49,7 +49,8 @@ impl Outline {
         let visible =
             difference.map(|difference| VisiblePeersDiff::of(before, after, difference, viewer));
         let visible = visible.unwrap_or_default();
-        if visible.added.len().saturating_add(visible.changed.len()) > POLICY_CHANGES_MAX {
+        let by_policy = visible.added.len().saturating_add(visible.changed.len());
+        if by_policy > POLICY_CHANGES_MAX || change.signatures {
             return Self {
                 is_too_long: true,
                 removed: visible.removed,
@@ -148,5 +149,7 @@ fn needs_full_node(state: &State, node: &Node, change: &NodeChange) -> bool {
     // Clients discard a patch with a disco key if it also marks the node offline since a time that
     // they already know, to protect disco keys that they learned from the peer itself.
     let went_offline = (change.online || change.last_seen) && !state.is_online(node.id);
-    change.needs_full_node() || change.expiry || change.disco_key && went_offline
+    // A patch cannot remove the signature of the previous node key.
+    let is_signed_anew = change.node_key && state.lock().enabled().is_some();
+    change.needs_full_node() || change.expiry || is_signed_anew || change.disco_key && went_offline
 }

@@ -5,6 +5,7 @@ use super::node_table::NodeTable;
 use super::resolved_terms::ResolvedTerms;
 use super::selector::Role;
 use super::term::TermNo;
+use crate::lock::LOCK_ATTRIBUTE;
 use crate::tailcfg::CapMap;
 
 /// Attribute of an administrator's node: its client may show settings that only administrators can
@@ -93,16 +94,16 @@ pub(super) fn hides_ipv4(grants: &[AttributeGrant], terms: &ResolvedTerms, index
 }
 
 /// Returns the attributes that depend on the owner's role. If no user is an administrator, every
-/// node gets the attribute of administrators, as in headscale.
+/// node gets the attribute of administrators, as in headscale, but none may lock the tailnet.
 fn by_role(table: &NodeTable, index: usize) -> CapMap {
     let owner = table.node(index).and_then(|node| node.owner);
     let user = owner.and_then(|owner| table.users.user(owner));
     let names: &[&str] = if !table.has_admin {
         &[IS_ADMIN]
     } else if user.is_some_and(|user| Role::Owner.is_of(user)) {
-        &[IS_OWNER, IS_ADMIN]
+        &[IS_OWNER, IS_ADMIN, LOCK_ATTRIBUTE]
     } else if user.is_some_and(|user| Role::Admin.is_of(user)) {
-        &[IS_ADMIN]
+        &[IS_ADMIN, LOCK_ATTRIBUTE]
     } else {
         &[]
     };
