@@ -17,6 +17,8 @@ mod https;
 mod keep_alive;
 pub mod limits;
 mod listener;
+mod lock;
+mod lock_limits;
 mod login_watch;
 mod map;
 mod metrics;

@@ -113,7 +113,7 @@ impl MapStreams {
             reason: StreamEnd::Closed,
         };
         let reason = match kind {
-            MapKind::Once => {
+            MapKind::Once | MapKind::Unlock => {
                 let registration = self.inner.one_shots.enter(node);
                 tokio::select! {
                     biased;

@@ -12,6 +12,7 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use super::limits;
+use super::lock_limits::LockLimiter;
 use super::login_watch::LoginWatch;
 use super::metrics::{ControlMetrics, Limit};
 use super::options::{ControlOptions, NoiseKeyError};
@@ -31,6 +32,7 @@ struct Inner {
     options: ControlOptions,
     metrics: ControlMetrics,
     logins: LoginWatch,
+    lock_limiter: LockLimiter,
     login_limiter: LoginLimiter,
     ssh_check_limiter: LoginLimiter,
     source_limiter: SourceLimiter,
@@ -52,6 +54,7 @@ impl Control {
         streams.c2n().set_server_url(&options.server_url);
         let inner = Inner {
             logins: LoginWatch::spawn(&cluster),
+            lock_limiter: LockLimiter::new(metrics.clone()),
             login_limiter: LoginLimiter::new(),
             ssh_check_limiter: LoginLimiter::new(),
             source_limiter: SourceLimiter::new(metrics.clone()),
@@ -111,6 +114,10 @@ impl Control {
 
     pub(super) fn logins(&self) -> &LoginWatch {
         &self.inner.logins
+    }
+
+    pub(super) fn lock_limiter(&self) -> &LockLimiter {
+        &self.inner.lock_limiter
     }
 
     pub(super) fn login_limiter(&self) -> &LoginLimiter {

@@ -23,6 +23,7 @@ use super::limits::{
     DRAIN_GRACE, DRAIN_SPREAD, HANDSHAKE_TIMEOUT, IDLE_TIMEOUT, INNER_HEAD_BYTES_MAX,
     REQUESTS_PER_SESSION_MAX,
 };
+use super::lock::{self, LockRoute};
 use super::metrics::{Handshake, Limit, SessionEnd};
 use super::reply::Reply;
 use super::session::{Peer, Session};
@@ -253,6 +254,7 @@ async fn answer(
             .unwrap_or_else(|refusal| refusal),
         Route::C2n => c2n::handle(session, head.uri.path(), body).await,
         Route::UpdateHealth => diagnostics::update_health(session, body).await,
+        Route::Lock(route) => lock::handle(session, route, body).await,
         Route::AuditLog => diagnostics::audit_log(session, body).await,
         Route::SshAction => ssh::handle(session, &head.uri).await,
         Route::Whoami => diagnostics::whoami(session),
@@ -289,6 +291,8 @@ enum Route {
     C2n,
     /// `tailcfg.HealthChangeRequest`
     UpdateHealth,
+    /// `tailcfg.TKA…Request`
+    Lock(LockRoute),
     /// `tailcfg.AuditLogRequest`
     AuditLog,
     /// `tailcfg.SSHAction`
@@ -329,14 +333,13 @@ impl Route {
                 Method::POST,
                 Self::Unsupported("this server does not sign in to web clients"),
             ),
-            _ if path.starts_with("tka/") => (
-                Method::GET,
-                Self::Unsupported("this server does not support tailnet lock"),
-            ),
             _ if path.starts_with("ssh/action/") => (Method::GET, Self::SshAction),
             _ if path == "c2n" || path.starts_with("c2n/") => (Method::POST, Self::C2n),
             // Any method, and any path of a future client.
-            _ => return Self::Unsupported("this server does not support this request"),
+            _ => match LockRoute::find(path) {
+                Some(route) => (Method::GET, Self::Lock(route)),
+                None => return Self::Unsupported("this server does not support this request"),
+            },
         };
         if *method == wanted {
             route
@@ -354,6 +357,7 @@ impl Route {
             Self::SetDns => "set-dns",
             Self::C2n => "c2n",
             Self::UpdateHealth => "update-health",
+            Self::Lock(_) => "tka",
             Self::AuditLog => "audit-log",
             Self::SshAction => "ssh-action",
             Self::Whoami => "whoami",
@@ -381,7 +385,7 @@ mod tests {
             ("POST", "/machine/id-token"),
             ("PATCH", "/machine/set-device-attr"),
             ("POST", "/machine/webclient/init/1/to/2"),
-            ("GET", "/machine/tka/sync/offer"),
+            ("GET", "/machine/tka/nothing"),
         ] {
             assert!(
                 matches!(find(method, path), Route::Unsupported(_)),

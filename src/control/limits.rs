@@ -72,6 +72,26 @@ pub const STALL_TIMEOUT: Duration = Duration::from_secs(30);
 /// state would miss too many changes by administrators.
 pub const STALE_SERVICE_MAX: Duration = Duration::from_secs(15 * 60);
 
+/// Requests of Tailnet Lock per minute and node: a client sends two for each change of the trusted
+/// keys, and does not repeat a refused one.
+pub const LOCK_REQUESTS_PER_MINUTE: u32 = 300;
+/// Disablement secrets checked per minute and node: Argon2 is slow, and clients check a secret
+/// before they send it.
+pub const LOCK_SECRETS_PER_MINUTE: u32 = 3;
+/// Maximum size of a disablement secret, in bytes: generated ones have 32.
+pub const LOCK_SECRET_BYTES_MAX: usize = 1024;
+/// Maximum number of threads that verify requests of Tailnet Lock, at up to 16 MiB each.
+pub const LOCK_COMPUTATIONS_MAX: usize = 2;
+/// Maximum size of the signatures of a new lock, in bytes: enough for 60,000 nodes.
+pub const LOCK_INIT_BYTES_MAX: usize = 16 << 20;
+/// Maximum size of a list of signatures, in bytes: clients read 1 MiB of the response.
+pub const AFFECTED_BYTES_MAX: usize = (1 << 20) - 64;
+/// Time that a known node waits for its lock key to be stored: it must not wait for an election.
+pub const LOCK_KEY_WAIT: Duration = Duration::from_millis(250);
+/// Time that a client gets to disable an outdated lock before its map stream ends: it would
+/// otherwise return at once with the same lock.
+pub const UNLOCK_PAUSE: Duration = Duration::from_secs(1);
+
 /// Maximum number of committed entries that a ready replica has yet to apply. A replica that keeps
 /// up has some tens under the heaviest load; a thousand take a fraction of a second.
 pub const LAG_READY_MAX: u64 = 1000;

@@ -8,6 +8,7 @@
 //!
 //! `map_stream` builds the maps; this module authorizes the request and sends the frames.
 
+mod lock;
 mod sink;
 
 use std::net::SocketAddr;
@@ -20,11 +21,11 @@ use h2::server::SendResponse;
 use hydrascale_core::state::{MAX_HOSTINFO_BYTES, Node, State};
 use hydrascale_core::tailcfg::MapRequest;
 use hydrascale_proto::state::v1 as pb;
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 use tracing::Instrument;
 
 use self::sink::H2Sink;
-use super::limits::BARRIER_TIMEOUT;
+use super::limits::{BARRIER_TIMEOUT, UNLOCK_PAUSE};
 use super::metrics::Limit;
 use super::reply::Reply;
 use super::session::{Session, decode, raw_hostinfo};
@@ -58,10 +59,14 @@ impl Stream {
             map.kind = ?self.request.kind,
         );
         let streams = self.session.control.streams();
+        let kind = self.request.kind;
         let end = streams
             .serve(self.request, self.found, &mut sink)
             .instrument(span)
             .await;
+        if kind == MapKind::Unlock {
+            sleep(UNLOCK_PAUSE).await;
+        }
         if end == StreamEnd::HandedOff {
             // On the same session the client would only return to this replica.
             self.session.hand_off();
@@ -106,11 +111,7 @@ pub(super) async fn handle(
     }
     let request = StreamRequest {
         node_id: node.id,
-        kind: if request.stream {
-            MapKind::Stream
-        } else {
-            MapKind::Once
-        },
+        kind: lock::map_kind(session, found.lock(), &request, stale)?,
         zstd: request.compress == "zstd",
         capver: session.peer.capver,
         stale,

@@ -47,6 +47,20 @@ pub enum Limit {
     Barrier,
     /// `STALE_SERVICE_MAX`
     StaleService,
+    /// Map requests with a newer Tailnet Lock than that of this replica
+    StaleLock,
+    /// `LOCK_REQUESTS_PER_MINUTE`
+    LockRequests,
+    /// `LOCK_SECRETS_PER_MINUTE` and `LOCK_SECRET_BYTES_MAX`
+    LockSecrets,
+    /// `LOCK_COMPUTATIONS_MAX`
+    LockComputations,
+    /// Limits of `lock::Authority`
+    LockUpdates,
+    /// `LOCK_KEY_WAIT`
+    LockKeyWait,
+    /// `AFFECTED_BYTES_MAX`
+    AffectedBytes,
     /// `SHUT_DOWN_MAX`
     ShutDown,
     /// Limits of the HTTP/1 parser: head size, number of headers, head timeout.

@@ -4,6 +4,7 @@
 //! after any other status clients retry.
 
 mod answer;
+mod lock;
 mod step;
 mod tags;
 
@@ -68,6 +69,11 @@ struct Registration {
 
 impl Registration {
     async fn run(&self) -> Result<RegisterResponse, Reply> {
+        let response = self.take_step().await?;
+        self.complete_lock(response).await
+    }
+
+    async fn take_step(&self) -> Result<RegisterResponse, Reply> {
         let cluster = self.session.control.cluster();
         let mut state = cluster.state();
         let mut step = self.decide(&state);
@@ -123,6 +129,11 @@ impl Registration {
         key: SecretText,
         known: Option<Arc<Node>>,
     ) -> Result<RegisterResponse, Reply> {
+        if known.is_none()
+            && let Some(response) = self.resign_before_admission().await?
+        {
+            return Ok(response);
+        }
         let mut tags = self.requested_tags(state, &key).await;
         if !tags.refused.is_empty() {
             let newest = match (self.session.control.cluster().linearizable().await, &known) {
@@ -165,7 +176,7 @@ impl Registration {
             auth_key: key.and_then(|key| self.key_proof(key)),
             entropy: rand::random(),
             tag_grant,
-            lock: None,
+            lock: self.node_lock(),
         })
     }
 

@@ -198,13 +198,25 @@ impl Session {
     /// # Errors
     /// Returns the response to send instead if the body is too long, too slow, or incomplete.
     pub(super) async fn read_body(&self, body: RecvStream) -> Result<Bytes, Reply> {
-        let read = timeout(BODY_TIMEOUT, self.read_within_limits(body)).await;
+        self.read_body_up_to(body, BODY_BYTES_MAX).await
+    }
+
+    /// Reads a complete body with another limit on its size.
+    ///
+    /// # Errors
+    /// As [`Self::read_body`].
+    pub(super) async fn read_body_up_to(
+        &self,
+        body: RecvStream,
+        bytes_max: usize,
+    ) -> Result<Bytes, Reply> {
+        let read = timeout(BODY_TIMEOUT, self.read_within_limits(body, bytes_max)).await;
         let error = match read.unwrap_or(Err(BodyError::TooSlow)) {
             Ok(body) => return Ok(body),
             Err(error) => error,
         };
         let (status, limit) = match &error {
-            BodyError::TooLong => (StatusCode::PAYLOAD_TOO_LARGE, Some(Limit::BodyBytes)),
+            BodyError::TooLong(_) => (StatusCode::PAYLOAD_TOO_LARGE, Some(Limit::BodyBytes)),
             BodyError::TooSlow => (StatusCode::REQUEST_TIMEOUT, Some(Limit::BodyTime)),
             BodyError::Busy => (StatusCode::SERVICE_UNAVAILABLE, Some(Limit::LargeBodies)),
             BodyError::Broken(_) => (StatusCode::BAD_REQUEST, None),
@@ -215,14 +227,18 @@ impl Session {
         Err(Reply::text(status, error.to_string()))
     }
 
-    async fn read_within_limits(&self, mut body: RecvStream) -> Result<Bytes, BodyError> {
+    async fn read_within_limits(
+        &self,
+        mut body: RecvStream,
+        bytes_max: usize,
+    ) -> Result<Bytes, BodyError> {
         let _slot = self.acquire_body_slot().await;
         let mut large_body_slot = None;
         let mut read = BytesMut::new();
         while let Some(chunk) = poll_fn(|cx| body.poll_data(cx)).await {
             let chunk = chunk.map_err(BodyError::Broken)?;
-            if read.len() + chunk.len() > BODY_BYTES_MAX {
-                return Err(BodyError::TooLong);
+            if read.len() + chunk.len() > bytes_max {
+                return Err(BodyError::TooLong(bytes_max));
             }
             if read.len() + chunk.len() > LARGE_BODY_BYTES && large_body_slot.is_none() {
                 let slot = self.control.large_bodies().try_acquire();
@@ -249,8 +265,8 @@ impl Session {
 #[derive(Debug, thiserror::Error)]
 enum BodyError {
     /// It is longer than allowed.
-    #[error("request body is longer than {BODY_BYTES_MAX} bytes")]
-    TooLong,
+    #[error("request body is longer than {0} bytes")]
+    TooLong(usize),
     /// It did not arrive in time.
     #[error("request body did not arrive within {} s", BODY_TIMEOUT.as_secs())]
     TooSlow,

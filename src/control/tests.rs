@@ -3,6 +3,7 @@
 mod c2n;
 mod hostile;
 mod https;
+mod lock;
 mod logins;
 mod logs;
 mod map;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use hydrascale_core::netmap::{Basis, DeltaFrames, Encoding, NetmapConfig, encode, logout_message};
 use hydrascale_core::state::{Node, State};
-use hydrascale_core::tailcfg::{MapResponse, PingRequest};
+use hydrascale_core::tailcfg::{MapResponse, PingRequest, TkaInfo};
 use hydrascale_core::types::{NodeId, NodeKey, Timestamp};
 
 use super::full_maps::SharedFullMap;
@@ -34,6 +34,9 @@ pub enum MapKind {
     Once,
     /// A full map and all later changes of it.
     Stream,
+    /// One full map without peers, after which the client disables its outdated Tailnet Lock. It
+    /// joins the current lock with its next request.
+    Unlock,
 }
 
 /// State of a stream: its log index, and the service state last reported to the client.
@@ -112,7 +115,11 @@ impl MapStream {
         let Some(viewer) = self.viewer(&basis.state) else {
             return self.end(config, &basis.state, builder.now);
         };
-        let (mut message, peers) = builder.message(config, viewer);
+        let (mut message, mut peers) = builder.message(config, viewer);
+        if self.request.kind == MapKind::Unlock {
+            message.tka_info = Some(TkaInfo::DISABLED);
+            peers.clear();
+        }
         if peers.is_empty() {
             // An empty peer list removes no peers: removed peers must be listed.
             message.peers_removed = self.sent_peers();

@@ -68,13 +68,13 @@ async fn unsupported_paths_say_so_also_to_get_with_a_body() {
     let server = TestServer::start().await;
     let session = TestClient::new(1).dial(&server).await;
     let get = session
-        .exchange(Method::GET, "/machine/tka/sync/offer", "{}")
+        .exchange(Method::GET, "/machine/tka/nothing", "{}")
         .await;
     assert_eq!(
         get,
         (
             StatusCode::NOT_IMPLEMENTED,
-            "this server does not support tailnet lock".into()
+            "this server does not support this request".into()
         )
     );
     let (status, _) = session.exchange(Method::GET, "/machine/nothing", "").await;

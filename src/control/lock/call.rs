@@ -1,0 +1,87 @@
+//! Context of an authenticated request, and its refusals.
+
+use std::fmt::Display;
+use std::sync::Arc;
+
+use axum::http::StatusCode;
+use hydrascale_core::lock::{Authority, LOCK_ATTRIBUTE};
+use hydrascale_core::policy::Engine;
+use hydrascale_core::state::{Node, State};
+use hydrascale_proto::state::v1::command::Op;
+
+use crate::cluster::ProposeError;
+use crate::control::context::Control;
+use crate::control::reply::Reply;
+
+/// Request of a node, with a linearizable state.
+pub(super) struct Call<'a> {
+    pub(super) control: &'a Control,
+    pub(super) state: Arc<State>,
+    pub(super) node: Arc<Node>,
+}
+
+impl Call<'_> {
+    pub(super) fn authority(&self) -> Result<&Authority, Reply> {
+        self.state.lock().enabled().ok_or_else(not_enabled)
+    }
+
+    /// Returns the policy engine for the state of the request, or a later one.
+    pub(super) async fn engine(&self) -> Result<Arc<Engine>, Reply> {
+        let (index, _) = self.control.cluster().changed();
+        let basis = self.control.streams().basis_at(index).await;
+        let basis = basis.ok_or_else(|| unavailable("this replica is shutting down"))?;
+        Ok(Arc::clone(&basis.engine))
+    }
+
+    /// Checks that the node has the lock attribute by its owner's role or by the policy.
+    pub(super) async fn require_administrator(&self) -> Result<(), Reply> {
+        let attributes = self.engine().await?.attributes(self.node.id);
+        if attributes.contains_key(LOCK_ATTRIBUTE) {
+            return Ok(());
+        }
+        Err(forbidden(format!(
+            "this node may not administer Tailnet Lock: run `hydrascale users role set USER \
+             admin`, or give the node the attribute {LOCK_ATTRIBUTE} in the policy"
+        )))
+    }
+
+    /// Proposes a command, unless it would be refused: invalid requests must cost no log entry.
+    pub(super) async fn propose(&self, op: Op) -> Result<(), Reply> {
+        let (state, now) = (self.control.cluster().state(), self.control.now());
+        let check = move || match state.would_refuse(&op, now) {
+            Some(refusal) => Err(conflict(refusal.message)),
+            None => Ok(op),
+        };
+        let op = self.control.lock_limiter().compute(check).await?;
+        match self.control.cluster().propose(op).await {
+            Ok(_) => Ok(()),
+            Err(ProposeError::Refused(refusal)) => Err(conflict(refusal.message)),
+            Err(error) => Err(unavailable(error)),
+        }
+    }
+}
+
+pub(super) async fn current_state(control: &Control) -> Result<Arc<State>, Reply> {
+    control.cluster().linearizable().await.map_err(unavailable)
+}
+
+pub(super) fn bad_field(field: &str, problem: impl Display) -> Reply {
+    Reply::text(StatusCode::BAD_REQUEST, format!("{field}: {problem}"))
+}
+
+pub(super) fn forbidden(text: impl Display) -> Reply {
+    Reply::text(StatusCode::FORBIDDEN, text.to_string())
+}
+
+/// Returns the response to a request that does not fit the state of the lock.
+pub(super) fn conflict(text: impl Into<String>) -> Reply {
+    Reply::text(StatusCode::CONFLICT, text)
+}
+
+pub(super) fn not_enabled() -> Reply {
+    conflict("Tailnet Lock is not enabled")
+}
+
+fn unavailable(reason: impl Display) -> Reply {
+    Reply::text(StatusCode::SERVICE_UNAVAILABLE, reason.to_string())
+}

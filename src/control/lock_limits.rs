@@ -1,0 +1,84 @@
+//! Limits on the work that requests of Tailnet Lock cause.
+
+use std::num::NonZeroU32;
+use std::sync::Arc;
+
+use axum::http::StatusCode;
+use governor::clock::{Clock, DefaultClock};
+use governor::{DefaultKeyedRateLimiter, Quota, RateLimiter};
+use hydrascale_core::types::NodeId;
+use tokio::sync::Semaphore;
+
+use super::limits::{LOCK_COMPUTATIONS_MAX, LOCK_REQUESTS_PER_MINUTE, LOCK_SECRETS_PER_MINUTE};
+use super::metrics::{ControlMetrics, Limit};
+use super::reply::Reply;
+
+/// Number of tracked nodes above which those without recent requests are forgotten.
+const TRACKED_NODES: usize = 16_384;
+
+/// Rate limiters per node, and the slots for cryptography.
+pub(super) struct LockLimiter {
+    requests: DefaultKeyedRateLimiter<NodeId>,
+    secrets: DefaultKeyedRateLimiter<NodeId>,
+    computations: Arc<Semaphore>,
+    metrics: ControlMetrics,
+}
+
+impl LockLimiter {
+    pub(super) fn new(metrics: ControlMetrics) -> Self {
+        let per_minute = |rate| {
+            let rate = NonZeroU32::new(rate).expect("the rate is not zero");
+            RateLimiter::keyed(Quota::per_minute(rate))
+        };
+        Self {
+            requests: per_minute(LOCK_REQUESTS_PER_MINUTE),
+            secrets: per_minute(LOCK_SECRETS_PER_MINUTE),
+            computations: Arc::new(Semaphore::new(LOCK_COMPUTATIONS_MAX)),
+            metrics,
+        }
+    }
+
+    /// Takes one request from the limit of a node; the error is the response to send instead.
+    pub(super) fn take_request(&self, node: NodeId) -> Result<(), Reply> {
+        self.take(&self.requests, node, Limit::LockRequests)
+    }
+
+    /// Takes one check of a disablement secret from the limit of a node.
+    pub(super) fn take_secret(&self, node: NodeId) -> Result<(), Reply> {
+        self.take(&self.secrets, node, Limit::LockSecrets)
+    }
+
+    /// Runs `work` on a blocking thread. It keeps its slot if the client cancels the request.
+    pub(super) async fn compute<T: Send + 'static>(
+        &self,
+        work: impl FnOnce() -> Result<T, Reply> + Send + 'static,
+    ) -> Result<T, Reply> {
+        if self.computations.available_permits() == 0 {
+            self.metrics.limit_hit(Limit::LockComputations);
+        }
+        let slot = Arc::clone(&self.computations).acquire_owned().await;
+        let task = tokio::task::spawn_blocking(move || {
+            let _slot = slot;
+            work()
+        });
+        let failed = |_| Reply::empty(StatusCode::INTERNAL_SERVER_ERROR);
+        task.await.map_err(failed)?
+    }
+
+    fn take(
+        &self,
+        limiter: &DefaultKeyedRateLimiter<NodeId>,
+        node: NodeId,
+        limit: Limit,
+    ) -> Result<(), Reply> {
+        if limiter.len() > TRACKED_NODES {
+            limiter.retain_recent();
+        }
+        limiter.check_key(&node).map_err(|not_until| {
+            self.metrics.limit_hit(limit);
+            let wait = not_until.wait_time_from(DefaultClock::default().now());
+            let wait_s = u32::try_from(wait.as_secs() + 1).unwrap_or(u32::MAX);
+            Reply::too_many("too many lock requests of this node: try later", wait_s)
+        })
+    }
+}

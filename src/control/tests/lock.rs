@@ -1,0 +1,207 @@
+//! Tests of Tailnet Lock.
+
+mod tailnet;
+
+use hydrascale_core::lock::testing::{add, by_auth_key, direct, genesis, key, remove, rotated};
+use hydrascale_core::lock::{LOCK_ATTRIBUTE, disablement_value};
+use hydrascale_core::types::NodeId;
+use hydrascale_proto::state::v1::{self as pb, command::Op};
+use serde_json::{Value, json};
+
+use self::tailnet::{Device, Tailnet, hash, next_with, signed, submission, text};
+use crate::control::limits::BODY_BYTES_MAX;
+use crate::control::testing::TestClient;
+
+async fn propose(tailnet: &Tailnet, op: Op) {
+    tailnet.server.cluster.propose(op).await.unwrap();
+}
+
+fn policy(policy: &Value) -> Op {
+    Op::SetPolicy(pb::SetPolicy {
+        text: policy.to_string(),
+        ..Default::default()
+    })
+}
+
+#[tokio::test]
+async fn a_lock_is_started_only_with_a_role_or_the_attribute() {
+    let tailnet = Tailnet::upgraded().await;
+    let begin = || json!({ "GenesisAUM": text(genesis(&[2], [7; 32]).bytes()) });
+    assert_eq!(tailnet.member.ask("init/begin", begin()).await.0, 403);
+    let no_role = pb::SetUserRole {
+        user_id: 1,
+        role: pb::UserRole::Member.into(),
+    };
+    propose(&tailnet, Op::SetUserRole(no_role)).await;
+    assert_eq!(tailnet.admin.ask("init/begin", begin()).await.0, 403);
+    let grant = json!({ "nodeAttrs": [{ "target": ["bob@"], "attr": [LOCK_ATTRIBUTE] }] });
+    propose(&tailnet, policy(&grant)).await;
+    tailnet.member.ok("init/begin", begin()).await;
+    let for_support = json!({ "SupportDisablement": "AA==" });
+    assert_eq!(tailnet.member.ask("init/finish", for_support).await.0, 400);
+    let long = json!({ "Signatures": { "2": signed(2, 2) }, "More": "x".repeat(BODY_BYTES_MAX) });
+    tailnet.member.ok("init/finish", long).await;
+}
+
+#[tokio::test]
+async fn a_node_from_before_the_upgrade_reports_its_lock_key_once_when_it_returns() {
+    let tailnet = Tailnet::upgraded().await;
+    let before = tailnet.server.cluster.applied_index();
+    for _ in 0..2 {
+        tailnet.member.register(json!({})).await;
+    }
+    assert_eq!(tailnet.server.cluster.applied_index(), before + 1);
+    let request = json!({ "GenesisAUM": text(genesis(&[1], [7; 32]).bytes()) });
+    let nodes = &tailnet.admin.ok("init/begin", request).await["NeedSignatures"];
+    assert_eq!(nodes[0]["RotationPubkey"], Value::Null);
+    assert_eq!(nodes[1]["RotationPubkey"], text(key(2).as_bytes()));
+}
+
+#[tokio::test]
+async fn a_stream_has_the_head_and_only_valid_signatures() {
+    let tailnet = Tailnet::upgraded().await;
+    let admin = &tailnet.admin;
+    let mut frames = tailnet.member.map(None).await;
+    assert_eq!(frames.next().await.unwrap()["TKAInfo"], Value::Null);
+    let first = tailnet.lock([7; 32]).await;
+    let map = next_with(&mut frames, "TKAInfo").await;
+    assert_eq!(map["Node"]["CapMap"][LOCK_ATTRIBUTE], json!([]));
+    assert_eq!(map["Node"]["KeySignature"], signed(1, 2));
+    assert_eq!(map["Peers"][0]["KeySignature"], signed(1, 1));
+
+    let added = add(&first, 6, &[1]);
+    admin.ok("sync/send", submission(&added)).await;
+    let delta = next_with(&mut frames, "TKAInfo").await;
+    assert_eq!(delta, json!({ "TKAInfo": { "Head": hash(&added) } }));
+    let offer = admin.ok("sync/offer", json!({ "Head": hash(&first) }));
+    assert_eq!(offer.await["MissingAUMs"], json!([text(added.bytes())]));
+
+    let removed = remove(&added, 1, &[6]);
+    admin.ok("sync/send", submission(&removed)).await;
+    let map = next_with(&mut frames, "Peers").await;
+    assert_eq!(map["Peers"][0]["KeySignature"], Value::Null);
+    let _online = admin.map(None).await;
+    let about_locked_out = next_with(&mut frames, "PeersChangedPatch").await;
+    assert_eq!(about_locked_out["TKAInfo"]["Head"], hash(&removed));
+    admin.ok("sign", json!({ "Signature": signed(6, 1) })).await;
+    let delta = next_with(&mut frames, "PeersChanged").await;
+    assert_eq!(delta["PeersChanged"][0]["KeySignature"], signed(6, 1));
+}
+
+#[tokio::test]
+async fn bad_requests_get_typed_answers_and_write_nothing() {
+    let (tailnet, first) = Tailnet::locked().await;
+    propose(&tailnet, policy(&json!({ "acls": [] }))).await;
+    let before = tailnet.server.cluster.applied_index();
+    let mut forged = add(&first, 2, &[1]).bytes().to_vec();
+    *forged.last_mut().unwrap() ^= 1;
+    let forged = json!({ "Head": "A".repeat(52), "MissingAUMs": [text(&forged)] });
+    let indirect = text(by_auth_key(1, TestClient::node_key(2)).bytes());
+    let of_key = json!({ "KeyID": text(key(1).as_bytes()) });
+    for (path, request, status, part) in [
+        ("init/finish", json!({}), 403, "role"),
+        ("bootstrap", json!({ "Head": "x" }), 400, "Head"),
+        ("bootstrap", json!({ "Head": hash(&first) }), 409, "enabled"),
+        ("sync/offer", forged.clone(), 409, "local-disable"),
+        ("sync/send", forged, 400, "MissingAUMs"),
+        ("sync/send", submission(&add(&first, 2, &[2])), 403, "trust"),
+        ("sign", json!({ "Signature": "AA==" }), 400, "Signature"),
+        ("sign", json!({ "Signature": indirect }), 400, "direct"),
+        ("sign", json!({ "Signature": signed(2, 2) }), 403, "trust"),
+        ("sign", json!({ "Signature": signed(1, 9) }), 404, "no node"),
+        ("sign", json!({ "Signature": signed(1, 2) }), 200, "{}"),
+        ("disable", json!({}), 400, "DisablementSecret"),
+        ("affected-sigs", json!({}), 400, "KeyID"),
+        ("affected-sigs", of_key.clone(), 403, "role"),
+    ] {
+        let (got, body) = tailnet.member.ask(path, request).await;
+        assert!(got == status && body.contains(part), "{path}: {got} {body}");
+    }
+    let stranger = Device::dial(&tailnet.server, 9).await;
+    assert_eq!(stranger.ask("bootstrap", json!({})).await.0, 404);
+    assert_eq!(tailnet.server.cluster.applied_index(), before);
+    let affected = tailnet.admin.ok("affected-sigs", of_key.clone()).await;
+    assert_eq!(affected["Signatures"], json!([signed(1, 1), signed(1, 2)]));
+    let logout = json!({ "Expiry": "1970-01-01T00:02:03Z" });
+    let response = tailnet.admin.register(logout).await;
+    assert_eq!(response["NodeKeySignature"], Value::Null);
+    assert_eq!(tailnet.admin.ask("affected-sigs", of_key).await.0, 403);
+    let expired = tailnet.admin.register(json!({})).await;
+    assert_eq!(expired["NodeKeySignature"], signed(1, 1));
+}
+
+#[tokio::test]
+async fn a_new_node_is_locked_out_unless_a_trusted_key_signed_its_auth_key() {
+    let (tailnet, _) = Tailnet::locked().await;
+    for (seed, signer, of_seed, locked_out) in [(3, 5, 3, false), (4, 6, 4, true), (5, 5, 9, true)]
+    {
+        let device = Device::dial(&tailnet.server, seed).await;
+        let signature = text(by_auth_key(signer, TestClient::node_key(of_seed)).bytes());
+        let request = json!({ "Auth": tailnet.auth_key, "NodeKeySignature": signature });
+        device.register(request).await;
+        assert_eq!(tailnet.locks_out(&device), locked_out, "{seed}");
+    }
+}
+
+#[tokio::test]
+async fn a_node_signs_its_next_key_with_its_own_lock_key() {
+    for (by_web, signer) in [(false, 2), (true, 2), (false, 3), (true, 3)] {
+        let (mut tailnet, _) = Tailnet::locked().await;
+        let (old, new) = (TestClient::node_key(2), TestClient::node_key(20));
+        tailnet.member.client.node_key = new;
+        let mut request = json!({ "OldNodeKey": old });
+        if by_web {
+            let begun = tailnet.member.register(request.clone()).await;
+            let url = begun["AuthURL"].as_str().unwrap();
+            tailnet.server.approve(url, tailnet.user).await;
+            request["Followup"] = json!(url);
+        } else {
+            request["Auth"] = tailnet.auth_key.clone();
+        }
+        let response = tailnet.member.register(request.clone()).await;
+        assert_eq!(response["NodeKeySignature"], signed(1, 2));
+        request["NodeKeySignature"] = json!(text(rotated(&direct(1, old, 2), signer, new).bytes()));
+        let response = tailnet.member.register(request).await;
+        assert_eq!(response["MachineAuthorized"], true);
+        assert_eq!(tailnet.locks_out(&tailnet.member), signer != 2);
+    }
+}
+
+#[tokio::test]
+async fn a_replica_without_a_leader_serves_no_client_whose_lock_is_newer() {
+    let tailnet = Tailnet::upgraded().await;
+    let without_lock = tailnet.server.lagging_sibling().await;
+    without_lock.cluster.linearizable().await.unwrap();
+    let first = tailnet.lock([7; 32]).await;
+    tailnet.server.log.set_available(false);
+    let unknown = add(&first, 6, &[1]);
+    for (server, head) in [(&without_lock, &first), (&tailnet.server, &unknown)] {
+        let device = Device::dial(server, 2).await;
+        let request = device.client.map_request(json!({ "TKAHead": hash(head) }));
+        let (status, body) = device.session.post("/machine/map", &request).await;
+        assert!(status == 503 && body.contains("Tailnet Lock"), "{body}");
+    }
+    let map = tailnet.member.map(Some(&first)).await.next().await.unwrap();
+    assert_eq!(map["TKAInfo"]["Head"], hash(&first));
+}
+
+#[tokio::test]
+async fn the_secret_disables_the_lock_also_at_a_client_that_returns_under_the_next_one() {
+    let tailnet = Tailnet::upgraded().await;
+    let (admin, member) = (&tailnet.admin, &tailnet.member);
+    let first = tailnet.lock(disablement_value(b"right").unwrap()).await;
+    let with = |secret: &[u8]| json!({ "DisablementSecret": text(secret) });
+    assert_eq!(member.ask("disable", with(b"wrong")).await.0, 403);
+    let limiter = tailnet.server.control.lock_limiter();
+    while limiter.take_secret(NodeId(2)).is_ok() {}
+    assert_eq!(member.ask("disable", with(b"right")).await.0, 429);
+    admin.ok("disable", with(b"right")).await;
+
+    tailnet.lock([8; 32]).await;
+    let map = member.map(Some(&first)).await.next().await.unwrap();
+    assert_eq!(map["TKAInfo"], json!({ "Disabled": true }));
+    assert_eq!(map["Peers"], Value::Null);
+    tailnet.server.log.set_available(false);
+    let request = json!({ "Head": hash(&first) });
+    assert_eq!(member.ok("bootstrap", request).await, with(b"right"));
+}

@@ -1,0 +1,142 @@
+//! Tailnet for tests of Tailnet Lock. The client with seed N has lock key N.
+
+use axum::http::{Method, StatusCode};
+use data_encoding::BASE64;
+use hydrascale_core::lock::Update;
+use hydrascale_core::lock::testing::{direct, genesis, key};
+use hydrascale_core::types::UserId;
+use hydrascale_proto::state::v1::{self as pb, command::Op};
+use serde_json::{Value, json};
+
+use crate::control::testing::{TestClient, TestFrames, TestServer, TestSession};
+
+pub(super) struct Tailnet {
+    pub(super) server: TestServer,
+    /// Node 1, of an administrator.
+    pub(super) admin: Device,
+    /// Node 2, of `user`.
+    pub(super) member: Device,
+    pub(super) user: UserId,
+    pub(super) auth_key: Value,
+}
+
+pub(super) struct Device {
+    pub(super) client: TestClient,
+    pub(super) session: TestSession,
+    seed: u8,
+}
+
+impl Tailnet {
+    /// Registers two nodes below the feature level of the lock, and then raises the level.
+    pub(super) async fn upgraded() -> Self {
+        let server = TestServer::start().await;
+        let join = async |seed, name: &str| {
+            let user = server.create_user(name).await;
+            let key = server.create_key(user, |key| key.reusable = true).await;
+            let auth_key = json!({ "AuthKey": key });
+            let device = Device::dial(&server, seed).await;
+            device.register(json!({ "Auth": auth_key })).await;
+            (device, user, auth_key)
+        };
+        let (admin, ann, _) = join(1, "ann").await;
+        let (member, user, auth_key) = join(2, "bob").await;
+        let role = pb::SetUserRole {
+            user_id: ann.0,
+            role: pb::UserRole::Admin.into(),
+        };
+        server.cluster.propose(Op::SetUserRole(role)).await.unwrap();
+        server.cluster.finalize_upgrade().await.unwrap();
+        Self {
+            server,
+            admin,
+            member,
+            user,
+            auth_key,
+        }
+    }
+
+    pub(super) async fn locked() -> (Self, Update) {
+        let tailnet = Self::upgraded().await;
+        let first = tailnet.lock([7; 32]).await;
+        (tailnet, first)
+    }
+
+    /// Enables a lock that trusts the keys 1 and 5; key 1 signs both nodes.
+    pub(super) async fn lock(&self, disablement_value: [u8; 32]) -> Update {
+        let first = genesis(&[1, 5], disablement_value);
+        let request = json!({ "GenesisAUM": text(first.bytes()) });
+        self.admin.ok("init/begin", request).await;
+        let request = json!({ "Signatures": { "1": signed(1, 1), "2": signed(1, 2) } });
+        self.admin.ok("init/finish", request).await;
+        first
+    }
+
+    pub(super) fn locks_out(&self, device: &Device) -> bool {
+        let state = self.server.cluster.state();
+        let node = state.node_by_node_key(&device.client.node_key).unwrap();
+        state.lock().locks_out(node)
+    }
+}
+
+impl Device {
+    pub(super) async fn dial(server: &TestServer, seed: u8) -> Self {
+        let client = TestClient::new(seed);
+        let session = client.dial(server).await;
+        Self {
+            client,
+            session,
+            seed,
+        }
+    }
+
+    pub(super) async fn register(&self, mut edit: Value) -> Value {
+        edit["NLKey"] = json!(key(self.seed));
+        let request = self.client.register_request(edit);
+        self.session.register(&request).await
+    }
+
+    pub(super) async fn map(&self, head: Option<&Update>) -> TestFrames {
+        let edit = json!({ "TKAHead": head.map(hash) });
+        self.session.map(&self.client.map_request(edit)).await
+    }
+
+    pub(super) async fn ask(&self, path: &str, mut request: Value) -> (StatusCode, String) {
+        request["NodeKey"] = json!(self.client.node_key);
+        let (path, body) = (format!("/machine/tka/{path}"), request.to_string());
+        self.session.exchange(Method::GET, &path, body).await
+    }
+
+    pub(super) async fn ok(&self, path: &str, request: Value) -> Value {
+        let (status, body) = self.ask(path, request).await;
+        assert_eq!(status, StatusCode::OK, "{path}: {body}");
+        serde_json::from_str(&body).unwrap()
+    }
+}
+
+/// Returns the next message that has this member.
+pub(super) async fn next_with(frames: &mut TestFrames, member: &str) -> Value {
+    loop {
+        let message = frames.next().await.unwrap();
+        if message.get(member).is_some() {
+            return message;
+        }
+    }
+}
+
+/// Returns a direct signature for the client with this seed.
+pub(super) fn signed(signer: u8, seed: u8) -> String {
+    text(direct(signer, TestClient::node_key(seed), seed).bytes())
+}
+
+/// Returns the request that submits an update.
+pub(super) fn submission(update: &Update) -> Value {
+    json!({ "Head": hash(update), "MissingAUMs": [text(update.bytes())] })
+}
+
+pub(super) fn hash(update: &Update) -> String {
+    update.hash().to_string()
+}
+
+pub(super) fn text(bytes: &[u8]) -> String {
+    BASE64.encode(bytes)
+}
