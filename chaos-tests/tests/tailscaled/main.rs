@@ -7,6 +7,7 @@ mod diagnostics;
 mod dns;
 mod knot;
 mod lifecycle;
+mod lock;
 mod logins;
 mod outages;
 mod pebble;
@@ -53,6 +54,9 @@ fn main() -> ExitCode {
         "a client switches between two profiles" => lifecycle::profiles,
         "ephemeral nodes are deleted after a logout and after a crash" => lifecycle::ephemeral,
         "SSH logins are accepted, checked and recorded" => ssh::logins,
+        "a locked tailnet admits only signed nodes until it is unlocked" => lock::lock_and_unlock,
+        "a locked tailnet recovers from lost keys" => lock::recovery,
+        "a client that was offline joins a new lock" => lock::new_lock,
         "a client keeps its tailnet over a restart without the control server" => outages::restart_without_replicas,
         "a certificate is renewed by SIGHUP" => outages::renewed_certificate,
         "a client without direct paths uses the relays" => outages::relay_only,
