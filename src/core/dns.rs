@@ -66,6 +66,10 @@ pub fn dns_config(
     let magic = config.magic_dns && !config.base_domain.is_empty();
     let base = magic.then(|| config.base_domain.clone());
     let own_name = || format!("{}.{}", viewer.given_name, config.base_domain);
+    // Clients derive the type from the value. Their proxies and `tailscale nc` ignore a record that
+    // names its type.
+    let mut records = extra_records(config, state);
+    records.iter_mut().for_each(|record| record.r#type.clear());
     tailcfg::DnsConfig {
         resolvers,
         routes: Some(routes(config, state.settings(), &nextdns)),
@@ -76,7 +80,7 @@ pub fn dns_config(
             .collect(),
         proxied: config.magic_dns,
         cert_domains: config.certificates.then(own_name).into_iter().collect(),
-        extra_records: extra_records(config, state),
+        extra_records: records,
         ..Default::default()
     }
 }
