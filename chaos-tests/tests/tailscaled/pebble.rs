@@ -50,7 +50,7 @@ pub(crate) async fn start(context: &Context, name_server: &str) -> Result<[Proce
 }
 
 /// Starts a proxy that adds the URL of an order to the response that finalizes it. The client polls
-/// that URL; Let's Encrypt sends it, but RFC 8555 does not require it and Pebble omits it.
+/// that URL, which RFC 8555 does not require there: Pebble 2.4 sends it, but 2.10 does not.
 fn start_proxy(context: &Context) -> Result<Process> {
     let scratch = context.scratch();
     let config = format!(
