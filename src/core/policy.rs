@@ -10,6 +10,7 @@
 mod address_scope;
 mod address_set;
 mod approved_routes;
+mod attribute_update;
 mod attributes;
 mod check;
 mod difference;
@@ -50,6 +51,7 @@ mod follow_tests;
 #[cfg(test)]
 mod tests;
 
+pub use self::attribute_update::{InvalidAttribute, attribute_updates};
 pub use self::check::{Warnings, check};
 pub use self::difference::{Difference, PeerChange};
 pub use self::document::{
@@ -63,5 +65,5 @@ pub use self::owner::Owner;
 pub use self::parsed_policy::ParsedPolicy;
 pub use self::permissions::Permissions;
 pub use self::policy_users::PolicyUsers;
-pub use self::posture::{Comparison, Condition, Literal, Posture};
+pub use self::posture::{Comparison, Condition, Literal, Posture, built_in_attributes};
 pub use self::selector::{Autogroup, LocatedSelector, Role, Selector};

@@ -7,6 +7,7 @@
 
 mod allocate;
 mod apply;
+mod attributes;
 mod change;
 mod convert;
 mod deadline;
@@ -46,6 +47,7 @@ mod unique;
 pub use self::apply::{
     Applied, ApplyContext, ApplyError, EXTRA_RECORDS_MAX, POLICY_BYTES_MAX, login_not_found,
 };
+pub use self::attributes::{AttributeError, AttributeKind, NodeAttributes};
 pub use self::change::{Change, NodeChange};
 pub use self::derp_sources::{DERP_SOURCE_BYTES_MAX, DERP_SOURCES_MAX, SourceRegions};
 pub use self::hostinfo::MAX_HOSTINFO_BYTES;

@@ -1,5 +1,5 @@
 //! JSON messages of the control protocol (`tailcfg` of tailscale/tailscale, capability version
-//! 145), one file per message family. Only serde types: no behaviour besides encoding and decoding.
+//! 152), one file per message family. Only serde types: no behaviour besides encoding and decoding.
 //!
 //! Encoding: field names and their presence are the same as in Go. A field that Go omits when empty
 //! is omitted here, and a field that Go always writes is always written. `Option<Vec<_>>`
@@ -45,7 +45,7 @@ pub use tka::{TkaRequest, TkaResponse, TkaSignInfo};
 pub use user::{Login, User, UserProfile};
 
 /// Newest capability version that these types support.
-pub const CURRENT_CAPVER: u16 = 145;
+pub const CURRENT_CAPVER: u16 = 152;
 
 /// Returns true if Go's `omitempty` and `omitzero` omit the value.
 fn is_default<T: Default + PartialEq>(value: &T) -> bool {

@@ -57,6 +57,7 @@ impl NodeContext<'_> {
         }
         tailcfg::Node {
             machine: Some(node.machine_key),
+            stable_tailnet_id: self.basis.state.stable_tailnet_id(),
             cap_map,
             ..self.node(node, routes)
         }

@@ -79,6 +79,7 @@ pub fn node(number: u8) -> Node {
         tags: vec![],
         approved_routes: vec![],
         routes_set_under: 0,
+        attributes: Default::default(),
         pre_auth_key_id: None,
         ephemeral: false,
         expires_at: None,

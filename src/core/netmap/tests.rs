@@ -1,5 +1,6 @@
 //! Tests of full maps and deltas, merged by a model of the client.
 
+mod attributes;
 mod connectors;
 mod convergence;
 mod messages;

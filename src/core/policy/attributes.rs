@@ -1,11 +1,13 @@
-//! Node attributes: `nodeAttrs` and the settings of the whole tailnet.
+//! Node attributes: `nodeAttrs`, the settings of the whole tailnet, and those of single nodes.
 
+use super::document::{Document, NodeAttr};
 use super::node_set::NodeSet;
 use super::node_table::NodeTable;
 use super::resolved_terms::ResolvedTerms;
-use super::selector::Role;
+use super::selector::{Role, Selector};
 use super::term::TermNo;
 use crate::lock::LOCK_ATTRIBUTE;
+use crate::state::AttributeKind;
 use crate::tailcfg::CapMap;
 
 /// Attribute of an administrator's node: its client may show settings that only administrators can
@@ -18,6 +20,9 @@ const IS_OWNER: &str = "https://tailscale.com/cap/is-owner";
 const SUGGEST_EXIT_NODE: &str = "suggest-exit-node";
 /// Attribute of a node whose IPv4 address is sent to no node.
 pub(super) const DISABLE_IPV4: &str = "disable-ipv4";
+/// Attribute of a peer with which clients use no post-quantum handshake (capver 152).
+pub(super) const DISABLE_HYBRID_HANDSHAKES: &str =
+    "https://tailscale.com/cap/disable-hybrid-handshakes";
 
 /// Attributes and the nodes that get them.
 #[derive(Debug, PartialEq)]
@@ -45,12 +50,16 @@ pub(super) fn of_node(
     table: &NodeTable,
     index: usize,
 ) -> CapMap {
-    if table.node(index).is_none() {
+    let Some(node) = table.node(index) else {
         return CapMap::new();
-    }
+    };
     let mut attributes = by_role(table, index);
     for grant in grants.iter().filter(|grant| grant.applies_to(terms, index)) {
         attributes.extend(grant.attributes.clone());
+    }
+    for (name, values) in node.attributes.of_kind(AttributeKind::Capability) {
+        let values = serde_json::from_value(values).unwrap_or_default();
+        attributes.insert(name.to_owned(), values);
     }
     attributes
 }
@@ -77,7 +86,10 @@ pub(super) fn without_ipv4(
     terms: &ResolvedTerms,
     table: &NodeTable,
 ) -> NodeSet {
-    let mut nodes = NodeSet::default();
+    let own = table
+        .iter()
+        .filter(|(_, node)| node.attributes.has_capability(DISABLE_IPV4));
+    let mut nodes = NodeSet::of(own.map(|(index, _)| index));
     for grant in grants.iter().filter(|grant| grant.hides_ipv4()) {
         match &grant.targets {
             Some(targets) => nodes.add(&terms.matched_nodes(targets)),
@@ -88,9 +100,32 @@ pub(super) fn without_ipv4(
 }
 
 /// Returns true if the IPv4 address of the node at this index is sent to no node.
-pub(super) fn hides_ipv4(grants: &[AttributeGrant], terms: &ResolvedTerms, index: usize) -> bool {
+pub(super) fn hides_ipv4(
+    grants: &[AttributeGrant],
+    terms: &ResolvedTerms,
+    table: &NodeTable,
+    index: usize,
+) -> bool {
+    let node = table.node(index);
     let mut hiding = grants.iter().filter(|grant| grant.hides_ipv4());
     hiding.any(|grant| grant.applies_to(terms, index))
+        || node.is_some_and(|node| node.attributes.has_capability(DISABLE_IPV4))
+}
+
+/// Returns true if all peers get [`DISABLE_HYBRID_HANDSHAKES`]. Clients read it only on peers, so
+/// two nodes would choose different handshakes if just one of them had it.
+pub(super) fn disables_hybrid_handshakes(document: &Document) -> bool {
+    let entries = document.node_attrs.iter();
+    let entries = entries.filter(|attr| names_hybrid_handshakes(attr));
+    let mut targets = entries.flat_map(|attr| &attr.target);
+    targets.any(|target| target.selector == Selector::Any)
+}
+
+/// Returns true if this entry of `nodeAttrs` contains [`DISABLE_HYBRID_HANDSHAKES`].
+pub(super) fn names_hybrid_handshakes(attr: &NodeAttr) -> bool {
+    attr.attr
+        .iter()
+        .any(|name| name == DISABLE_HYBRID_HANDSHAKES)
 }
 
 /// Returns the attributes that depend on the owner's role. If no user is an administrator, every

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::fmt;
 use std::sync::Arc;
 
+use super::attributes::{disables_hybrid_handshakes, names_hybrid_handshakes};
 use super::document::Document;
 use super::engine::Engine;
 use super::error::{PolicyError, PolicyErrors, Position};
@@ -177,6 +178,11 @@ fn effect_warnings(document: &Document) -> Vec<PolicyError> {
         warnings.push(PolicyError { at, message });
     };
     for attr in &document.node_attrs {
+        let is_ignored = names_hybrid_handshakes(attr) && !disables_hybrid_handshakes(document);
+        if let Some(located) = attr.target.first().filter(|_| is_ignored) {
+            let message = "disable-hybrid-handshakes has no effect unless its target is \"*\"";
+            warn(located.at, message);
+        }
         if let Some(located) = attr.target.first().filter(|_| !attr.ip_pool.is_empty()) {
             let message = "ipPool has no effect: addresses are allocated from the configured \
                            prefixes";
@@ -185,9 +191,7 @@ fn effect_warnings(document: &Document) -> Vec<PolicyError> {
     }
     let conditions = document.names.postures.values();
     for condition in conditions.flat_map(|posture| &posture.conditions) {
-        if !condition.is_reported() {
-            let attribute = &condition.attribute;
-            let message = format!("{attribute:?} is not set on any node: no node can match");
+        if let Some(message) = condition.warning() {
             warn(condition.at, &message);
         }
     }

@@ -12,6 +12,7 @@ use std::collections::BTreeSet;
 
 use self::affected::AffectedNodes;
 use self::comparison::{EngineComparison, have_equal_indexes, have_same_routes};
+use super::attributes::disables_hybrid_handshakes;
 use super::engine::Engine;
 use super::node_set::NodeSet;
 use crate::types::NodeId;
@@ -131,5 +132,9 @@ fn changed_for_peers(before: &Engine, after: &Engine) -> BTreeSet<NodeId> {
     let mut changed: BTreeSet<NodeId> = routers.filter(differ).collect();
     let hidden = |engine: &Engine| engine.without_ipv4().collect::<BTreeSet<NodeId>>();
     changed.extend(hidden(before).symmetric_difference(&hidden(after)));
+    if disables_hybrid_handshakes(before.document()) != disables_hybrid_handshakes(after.document())
+    {
+        changed.extend(after.table.iter().map(|(_, node)| node.id));
+    }
     changed
 }

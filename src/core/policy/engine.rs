@@ -244,7 +244,7 @@ impl Engine {
     pub fn hides_ipv4(&self, node: NodeId) -> bool {
         let index = self.table.index(node);
         index.is_some_and(|index| {
-            attributes::hides_ipv4(&self.plan.attribute_grants, &self.terms, index)
+            attributes::hides_ipv4(&self.plan.attribute_grants, &self.terms, &self.table, index)
         })
     }
 
@@ -325,7 +325,12 @@ impl Engine {
     pub fn peer_attributes(&self, node: NodeId) -> CapMap {
         let index = self.table.index(node);
         index.map_or_else(CapMap::new, |index| {
-            attributes::for_peers(&self.plan.attribute_grants, &self.terms, &self.table, index)
+            let grants = &self.plan.attribute_grants;
+            let mut sent = attributes::for_peers(grants, &self.terms, &self.table, index);
+            if attributes::disables_hybrid_handshakes(&self.document) {
+                sent.insert(attributes::DISABLE_HYBRID_HANDSHAKES.to_owned(), Vec::new());
+            }
+            sent
         })
     }
 

@@ -284,10 +284,12 @@ impl NodeTable {
     /// Returns the nodes that meet one of the postures.
     pub(super) fn conforming(&self, postures: &[Posture]) -> NodeSet {
         // Many nodes have equal attributes.
-        let mut known: BTreeMap<&Device, bool> = BTreeMap::new();
+        let mut known: BTreeMap<(&Device, Option<NodeId>), bool> = BTreeMap::new();
         let mut conforming = NodeSet::default();
         for (index, node) in self.iter() {
-            let meets = known.entry(&node.device);
+            // Nodes with attributes of their own share no result.
+            let alone = (!node.attributes.is_empty()).then_some(node.id);
+            let meets = known.entry((&node.device, alone));
             if *meets.or_insert_with(|| node.meets(postures, self.test_attributes.as_deref())) {
                 conforming.insert(index);
             }
@@ -305,7 +307,7 @@ impl NodeTable {
 
 /// Returns true if the change can affect the policy engine.
 const fn concerns(node: &NodeChange) -> bool {
-    node.added || node.removed || node.full || node.routes || node.online
+    node.added || node.removed || node.full || node.routes || node.online || node.attributes
 }
 
 fn has_admin(users: &PolicyUsers) -> bool {

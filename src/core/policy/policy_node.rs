@@ -6,8 +6,8 @@ use std::sync::Arc;
 use ipnet::IpNet;
 
 use super::address_set::Range;
-use super::posture::{Attributes, Device, Posture};
-use crate::state::{Node, RouterRank, State};
+use super::posture::{Attributes, Device, Literal, Posture};
+use crate::state::{Node, NodeAttributes, RouterRank, State};
 use crate::types::{NodeId, UserId};
 
 /// A node as the policy engine sees it.
@@ -28,6 +28,8 @@ pub(super) struct PolicyNode {
     pub(super) rank: RouterRank,
     /// Posture attributes; empty if the policy does not use postures.
     pub(super) device: Device,
+    /// Attributes that were set for this node alone.
+    pub(super) attributes: NodeAttributes,
 }
 
 impl PolicyNode {
@@ -49,6 +51,7 @@ impl PolicyNode {
             subnets,
             exits,
             rank,
+            attributes: node.attributes.clone(),
             device: if needs_hostinfo {
                 Device::of(&node.hostinfo)
             } else {
@@ -76,9 +79,10 @@ impl PolicyNode {
     /// Returns true if the node meets one of the postures; `test_attributes` replace its own
     /// attributes.
     pub(super) fn meets(&self, postures: &[Posture], test_attributes: Option<&Attributes>) -> bool {
+        let stored = |name: &str| Literal::from_json(self.attributes.posture(name)?);
         let attribute = |name: &str| match test_attributes {
             Some(attributes) => attributes.get(name).cloned(),
-            None => self.device.attribute(name),
+            None => self.device.attribute(name).or_else(|| stored(name)),
         };
         postures.iter().any(|posture| posture.holds(attribute))
     }

@@ -1,7 +1,7 @@
 //! Device posture: conditions that a node must meet to match as a source.
 //!
-//! `node:…` attributes come from the node's Hostinfo. Hydrascale does not set other attributes, so
-//! conditions on them are never met.
+//! `node:…` attributes come from the node's Hostinfo. Others are stored with the node; their
+//! namespace determines the [`Setter`].
 
 mod device;
 mod parse;
@@ -10,8 +10,11 @@ mod version;
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
 
+use serde_json::Value;
+
 pub(super) use self::device::Device;
 use super::error::Position;
+use crate::state::Node;
 
 /// Posture attributes of a node by name.
 pub(super) type Attributes = BTreeMap<String, Literal>;
@@ -70,13 +73,66 @@ pub enum Literal {
     Bool(bool),
 }
 
+impl Literal {
+    pub(super) fn from_json(value: Value) -> Option<Self> {
+        match value {
+            Value::String(text) => Some(Self::Text(text)),
+            Value::Number(number) => number.as_f64().map(Self::Number),
+            Value::Bool(flag) => Some(Self::Bool(flag)),
+            Value::Null | Value::Array(_) | Value::Object(_) => None,
+        }
+    }
+}
+
+/// Origin of the attributes of a namespace.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Setter {
+    /// `node:`, derived from the Hostinfo.
+    Hostinfo,
+    /// `ip:`, never set.
+    Unsupported,
+    /// `custom:`, set by the node unless an administrator has set it.
+    Node,
+    /// All other namespaces.
+    Administrator,
+}
+
+impl Setter {
+    pub(super) fn of(attribute: &str) -> Self {
+        match attribute.split(':').next() {
+            Some("node") => Self::Hostinfo,
+            Some("ip") => Self::Unsupported,
+            Some("custom") => Self::Node,
+            _ => Self::Administrator,
+        }
+    }
+}
+
+/// Returns true if the name of an attribute can contain this character.
+pub(super) fn is_name_char(c: char) -> bool {
+    c.is_ascii_alphanumeric() || "_:.-".contains(c)
+}
+
+/// Returns the names and values of the `node:` attributes of a node.
+pub fn built_in_attributes(node: &Node) -> impl Iterator<Item = (&str, Value)> {
+    let device = Device::of(&node.hostinfo);
+    REPORTED.into_iter().filter_map(move |(name, _)| {
+        let value = match device.attribute(name)? {
+            Literal::Text(text) => text.into(),
+            Literal::Number(number) => number.into(),
+            Literal::Bool(flag) => flag.into(),
+        };
+        Some((name, value))
+    })
+}
+
 /// Type of the values of an attribute.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Kind {
     Text,
     Version,
     Bool,
-    /// Unknown: nodes do not report the attribute.
+    /// Unknown: the attribute does not come from the Hostinfo.
     Any,
 }
 
@@ -108,9 +164,19 @@ impl Posture {
 }
 
 impl Condition {
-    /// Returns true if nodes report the attribute.
-    pub(super) fn is_reported(&self) -> bool {
-        kind(&self.attribute).is_some_and(|kind| kind != Kind::Any)
+    /// Returns a warning if the condition may not have the intended effect.
+    pub(super) fn warning(&self) -> Option<String> {
+        let attribute = &self.attribute;
+        match Setter::of(attribute) {
+            Setter::Hostinfo | Setter::Administrator => None,
+            Setter::Unsupported => Some(format!(
+                "{attribute:?} is not set on any node: no node can match"
+            )),
+            Setter::Node => Some(format!(
+                "nodes can set {attribute:?} themselves: for a value that only administrators \
+                 set, use another namespace, such as admin:"
+            )),
+        }
     }
 
     /// Returns true if the condition is met. If the attribute is not set, only `NOT SET` is met.

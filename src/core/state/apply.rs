@@ -15,6 +15,7 @@ mod deadlines;
 mod derp_sources;
 mod dns_challenges;
 mod extra_records;
+mod identity;
 mod keys;
 mod labels;
 mod lock;
@@ -204,6 +205,10 @@ impl Txn<'_> {
             Op::SetNodeLock(op) => self.set_node_lock(op.node_id, op.lock.as_ref()),
             Op::StartSshCheck(op) => self.start_ssh_check(op),
             Op::DecideSshCheck(op) => self.decide_ssh_check(op),
+            Op::StartWebClientCheck(op) => self.start_web_client_check(op),
+            Op::SetNodeAttributes(op) => self.set_node_attributes(op),
+            Op::InitTokenKey(op) => self.init_token_key(op),
+            Op::RetireTokenKey(op) => self.retire_token_key(op),
             Op::DeleteNode(op) => self.delete_node(op),
             Op::RenameNode(op) => self.rename_node(op),
             Op::MoveNode(op) => self.move_node(op),

@@ -26,7 +26,7 @@ pub struct Change {
     pub ssh_checks: BTreeSet<String>,
     /// True if approvals of SSH logins changed.
     pub ssh_approvals: bool,
-    /// True if pre-auth keys or API keys changed.
+    /// True if pre-auth keys, API keys or the keys of identity tokens changed.
     pub keys: bool,
     /// Replicas whose row changed.
     pub replicas: BTreeSet<ReplicaId>,
@@ -100,6 +100,8 @@ pub struct NodeChange {
     pub routes: bool,
     /// True if the Hostinfo changed, apart from NetInfo.
     pub hostinfo: bool,
+    /// True if [`Node::attributes`] changed; the policy engine determines the effect on netmaps.
+    pub attributes: bool,
     /// True if NetInfo changed, which peers do not get; a new home region also sets `home_derp`.
     pub net_info: bool,
     /// True if the node key changed (`tailcfg.PeerChange.Key`).
@@ -148,6 +150,7 @@ impl NodeChange {
         full: false,
         routes: false,
         hostinfo: false,
+        attributes: false,
         net_info: false,
         node_key: false,
         disco_key: false,
@@ -175,6 +178,7 @@ impl NodeChange {
         self.full |= later.full;
         self.routes |= later.routes;
         self.hostinfo |= later.hostinfo;
+        self.attributes |= later.attributes;
         self.net_info |= later.net_info;
         self.node_key |= later.node_key;
         self.disco_key |= later.disco_key;
@@ -198,6 +202,7 @@ impl NodeChange {
             routes: old.approved_routes != new.approved_routes
                 || old.hostinfo.routable_ips != new.hostinfo.routable_ips,
             hostinfo: !same_json && without_net_info(old) != without_net_info(new),
+            attributes: old.attributes != new.attributes,
             net_info: !same_json && old.hostinfo.net_info != new.hostinfo.net_info,
             node_key: old.node_key != new.node_key,
             disco_key: old.disco_key != new.disco_key,

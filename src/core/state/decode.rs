@@ -6,6 +6,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use hydrascale_proto::state::v1;
 
+use super::attributes::NodeAttributes;
 use super::convert::{endpoints_from_proto, relay_from_proto, settings_from_proto, timestamp};
 use super::load_error::RowError;
 use super::{
@@ -73,6 +74,7 @@ pub(super) fn node(row: v1::NodeRow) -> Result<Node, RowError> {
             .collect::<Result<_, _>>()
             .map_err(|_| RowError::Field("routes"))?,
         routes_set_under: row.routes_set_under,
+        attributes: NodeAttributes(row.attributes.into()),
         hostname: row.hostname,
         given_name: row.given_name,
         tags: row.tags,

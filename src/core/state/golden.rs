@@ -8,6 +8,7 @@
 
 mod derp;
 mod dns;
+mod identity;
 mod level_3;
 mod lock;
 mod routers;
@@ -28,13 +29,14 @@ type Scenario = fn() -> World;
 
 /// Files of the recorded logs, and the scenarios that they contain: up to feature level 2, and the
 /// commands of level 3.
-const LOGS: [(&str, Scenario); 5] = [
+const LOGS: [(&str, Scenario); 7] = [
     ("commands.log", scenario),
     ("commands_derp.log", derp::scenario),
     ("commands_level_3.log", level_3::scenario),
     ("commands_lock.log", lock::scenario),
     ("commands_dns.log", dns::scenario),
     ("commands_routers.log", routers::scenario),
+    ("commands_identity.log", identity::scenario),
 ];
 
 fn fixture(name: &str) -> PathBuf {

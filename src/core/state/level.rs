@@ -24,6 +24,10 @@ pub fn required_level(op: &Op) -> u32 {
         Op::SetExtraRecords(_) | Op::ReserveLabels(_) | Op::SetAlarm(_) | Op::MoveNode(_) => 3,
         Op::AddDnsRecord(_) | Op::DeleteDnsRecords(_) => 3,
         Op::AddDnsChallenge(_) | Op::DeleteDnsChallenge(_) => 3,
+        Op::SetNodeAttributes(_)
+        | Op::StartWebClientCheck(_)
+        | Op::InitTokenKey(_)
+        | Op::RetireTokenKey(_) => 3,
         Op::InitTailnet(_)
         | Op::Tick(_)
         | Op::UpdateSettings(_)

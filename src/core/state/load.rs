@@ -67,6 +67,7 @@ impl Loader {
             Table::NodeLocks => self.node_lock(row),
             Table::DisabledLocks => self.disabled_lock(row),
             Table::DnsChallenges => self.dns_challenges(row),
+            Table::TokenKeys => self.token_keys(row),
         }
         .map_err(|error| error.at(table, row))
     }
@@ -147,6 +148,12 @@ impl Loader {
             return Err(RowError::Conflict("prefix"));
         }
         self.state.set_api_key(key.id, Some(Arc::new(key)));
+        Ok(())
+    }
+
+    fn token_keys(&mut self, row: &Row) -> Result<(), RowError> {
+        check_key(row, &Table::TokenKeys.name_key(""))?;
+        self.state.token_keys = Some(Arc::new(message(row)?));
         Ok(())
     }
 

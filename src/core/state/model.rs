@@ -8,6 +8,7 @@ use std::time::Duration;
 pub use hydrascale_proto::state::v1::{RegisterMethod, UserRole};
 use ipnet::{IpNet, Ipv4Net, Ipv6Net};
 
+use super::attributes::NodeAttributes;
 use crate::tailcfg::DnsRecord;
 use crate::types::{DiscoKey, MachineKey, NodeId, NodeKey, RegionId, ReplicaId, Timestamp, UserId};
 
@@ -75,6 +76,8 @@ pub struct Node {
     /// version then approves no routes automatically. 0 if no administrator set the routes since
     /// the owner or the advertised routes last changed.
     pub routes_set_under: u64,
+    /// Posture attributes and capabilities that were set for this node alone.
+    pub attributes: NodeAttributes,
     /// Pre-auth key with which the node registered.
     pub pre_auth_key_id: Option<u64>,
     /// True if the node is deleted some time after it went offline, or at once when it logs out.
@@ -174,7 +177,7 @@ pub struct SshCheck {
     pub src: NodeId,
     /// Node to which the user logs in.
     pub dst: NodeId,
-    /// Local user at the destination.
+    /// Local user at the destination; empty for a sign-in to its web client.
     pub local_user: String,
     /// Time at which the login started; it expires after [`Settings::login_ttl`].
     pub created_at: Timestamp,
@@ -183,6 +186,11 @@ pub struct SshCheck {
 }
 
 impl SshCheck {
+    /// Returns true if this is a sign-in to the web client of the destination.
+    pub fn is_for_web_client(&self) -> bool {
+        self.local_user.is_empty()
+    }
+
     /// Returns the key under which an approval is stored.
     pub fn login(&self) -> SshLogin {
         SshLogin {

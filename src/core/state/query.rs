@@ -4,6 +4,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use hydrascale_proto::state::v1::TokenKeysRow;
 use imbl::OrdMap;
 
 use super::{
@@ -65,6 +66,18 @@ impl State {
     /// Returns the key for [`super::secret::hash_secret`].
     pub fn secret_pepper(&self) -> Option<&[u8; 32]> {
         self.tailnet().map(|tailnet| &tailnet.secret_pepper)
+    }
+
+    /// Returns the public ID of the tailnet. It is a hash of the pepper, the only random value
+    /// that neither a restore nor a sealing key changes.
+    pub fn stable_tailnet_id(&self) -> Option<String> {
+        let hash = blake3::derive_key("hydrascale stable tailnet id", self.secret_pepper()?);
+        Some(format!("T{}", data_encoding::HEXLOWER.encode(&hash[..12])))
+    }
+
+    /// Returns the keys of identity tokens; `None` before their first use.
+    pub fn token_keys(&self) -> Option<&TokenKeysRow> {
+        self.token_keys.as_deref()
     }
 
     /// Returns all users in ID order.

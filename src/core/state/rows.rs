@@ -43,6 +43,7 @@ pub(super) enum Table {
     DnsChallenges = 0xc8,
     Routers = 0xd0,
     Primaries = 0xd1,
+    TokenKeys = 0xd8,
     DerpSources = 0xe0,
 }
 
@@ -68,6 +69,7 @@ impl Table {
         Self::DnsChallenges,
         Self::Routers,
         Self::Primaries,
+        Self::TokenKeys,
         Self::DerpSources,
     ];
 
@@ -97,6 +99,7 @@ impl Table {
             Self::DnsChallenges => "dns_challenges",
             Self::Routers => "routers",
             Self::Primaries => "primaries",
+            Self::TokenKeys => "token_keys",
             Self::DerpSources => "derp_sources",
         }
     }
@@ -165,6 +168,7 @@ impl State {
             .chain(self.dns_challenges.iter().map(dns_challenges))
             .chain(self.routers.values().map(router))
             .chain(self.primaries.iter().map(|(net, id)| primary(*net, *id)))
+            .chain(self.token_keys().map(token_keys))
             .chain(derp_sources(&self.derp_sources.row))
     }
 
@@ -259,6 +263,7 @@ pub(super) fn node(node: &Node) -> Row {
         created_at_ms: node.created_at.unix_ms(),
         last_seen_ms: node.last_seen.map(|at| at.unix_ms()),
         routes_set_under: node.routes_set_under,
+        attributes: node.attributes.0.to_vec(),
     };
     row(Table::Nodes.id_key(node.id.0), &message)
 }
@@ -289,6 +294,10 @@ pub(super) fn api_key(key: &ApiKey) -> Row {
         created_at_ms: key.created_at.unix_ms(),
     };
     row(Table::ApiKeys.id_key(key.id), &message)
+}
+
+pub(super) fn token_keys(keys: &v1::TokenKeysRow) -> Row {
+    row(Table::TokenKeys.name_key(""), keys)
 }
 
 pub(super) fn pending_login(login: &PendingLogin) -> Row {

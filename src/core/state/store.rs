@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use hydrascale_proto::state::v1::{DnsChallenge, RouterRow};
+use hydrascale_proto::state::v1::{DnsChallenge, RouterRow, TokenKeysRow};
 use imbl::OrdMap;
 use ipnet::IpNet;
 
@@ -26,6 +26,7 @@ pub struct State {
     pub(super) nodes: OrdMap<NodeId, Arc<Node>>,
     pub(super) pre_auth_keys: OrdMap<u64, Arc<PreAuthKey>>,
     pub(super) api_keys: OrdMap<u64, Arc<ApiKey>>,
+    pub(super) token_keys: Option<Arc<TokenKeysRow>>,
     pub(super) pending_logins: OrdMap<String, Arc<PendingLogin>>,
     pub(super) map_streams: OrdMap<NodeId, MapStream>,
     pub(super) routers: OrdMap<NodeId, RouterRow>,

@@ -48,6 +48,7 @@ pub(super) fn node() -> Node {
         tags: vec!["tag:a".into()],
         approved_routes: vec![],
         routes_set_under: 0,
+        attributes: Default::default(),
         pre_auth_key_id: None,
         ephemeral: false,
         expires_at: None,
@@ -106,6 +107,7 @@ impl World {
         world.start_login(1, 50);
         let auth_id = world.start_ssh_check(node, node);
         world.decide_ssh_check(&auth_id, true);
+        world.ok(v1::InitTokenKey::default());
         world.ok(v1::CreateApiKey {
             prefix: "0123456789ab".into(),
             secret_hash: vec![3; 32].into(),
@@ -457,5 +459,6 @@ operations! {
     BeginLock SignNodes EnableLock UpdateLock DisableLock SetNodeLock
     AddDnsRecord DeleteDnsRecords AddDnsChallenge DeleteDnsChallenge
     OpenMapStream CloseMapStream
+    SetNodeAttributes StartWebClientCheck InitTokenKey RetireTokenKey
     ReplicaUp ReplicaDown RemoveReplica DrainReplica ReplicaStopping SetPolicy
 }

@@ -23,6 +23,9 @@ pub struct Node {
     /// Opaque, stable ID: the decimal form of `id`.
     #[serde(rename = "StableID")]
     pub stable_id: String,
+    /// ID of the tailnet (capver 148); only the node itself gets it.
+    #[serde(rename = "StableTailnetID", skip_serializing_if = "Option::is_none")]
+    pub stable_tailnet_id: Option<String>,
     /// Fully qualified name with its trailing dot; the part after the first label is the MagicDNS
     /// suffix.
     pub name: String,

@@ -194,6 +194,7 @@ fn node(id: NodeId, captured: &Value, users: &PolicyUsers) -> PolicyNode {
         exits,
         rank: Default::default(),
         device: Device::default(),
+        attributes: Default::default(),
     }
 }
 

@@ -1,6 +1,6 @@
 //! Parser of posture conditions.
 
-use super::{Comparison, Condition, Kind, Literal, Position, kind};
+use super::{Comparison, Condition, Kind, Literal, Position, is_name_char, kind};
 
 impl Condition {
     /// Parses a condition; a condition that can never be evaluated is an error.
@@ -28,7 +28,8 @@ impl Condition {
         };
         if kind == Kind::Any && self.comparison == Comparison::NotSet {
             return Err(format!(
-                "{attribute:?} is not set on any node, so that every node would meet this condition"
+                "NOT SET is supported only for node: attributes, because every node would meet it \
+                 until {attribute:?} is set; compare with a value instead"
             ));
         }
         let (literals, needs_order) = self.comparison.literals();
@@ -85,7 +86,7 @@ impl<'a> Cursor<'a> {
     }
 
     fn attribute(&mut self) -> Result<String, String> {
-        let name = self.run(|c| c.is_ascii_alphanumeric() || "_:.-".contains(c));
+        let name = self.run(is_name_char);
         match name.split_once(':') {
             Some((space, name)) if !space.is_empty() && !name.is_empty() => {}
             _ => return Err("expected an attribute, as in node:os".to_owned()),

@@ -144,10 +144,18 @@ fn invalid_postures_are_refused_with_positions() {
 
 #[test]
 fn a_condition_that_no_node_can_meet_causes_a_warning() {
-    let text = r#"{"postures": {"posture:x": ["custom:tier == 'prod'"]}}"#;
+    let text = r#"{"postures": {"posture:x": ["ip:country == 'CA'"]}}"#;
     assert!(
         tailnet()
             .warnings(text)
-            .contains("\"custom:tier\" is not set on any node")
+            .contains("\"ip:country\" is not set on any node")
     );
+}
+
+#[test]
+fn a_condition_that_nodes_decide_themselves_causes_a_warning() {
+    let text = r#"{"postures": {"posture:x": ["custom:tier == 1", "admin:tier == 1"]}}"#;
+    let warnings = tailnet().warnings(text);
+    assert!(warnings.contains("nodes can set \"custom:tier\" themselves"));
+    assert!(!warnings.contains("admin:tier"));
 }

@@ -61,6 +61,7 @@ impl Tailnet {
             exits: Vec::new(),
             rank: Default::default(),
             device: Device::default(),
+            attributes: Default::default(),
         };
         self.nodes.insert(index, node);
         &mut self.nodes[index]

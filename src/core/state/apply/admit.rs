@@ -198,6 +198,7 @@ impl Txn<'_> {
             tags,
             approved_routes: Vec::new(),
             routes_set_under: 0,
+            attributes: Default::default(),
             pre_auth_key_id: admission.pre_auth_key_id,
             ephemeral: admission.ephemeral,
             expires_at: self.expiry(registration, admission)?,

@@ -2,9 +2,11 @@
 //! any replica, and visible on all.
 //!
 //! The policy determines which logins need a check and how long an approval is valid; it is
-//! evaluated elsewhere.
+//! evaluated elsewhere. A sign-in to a web client is a check without a local user.
 
-use hydrascale_proto::state::v1::{DecideSshCheck, Refusal, RefusalCode, StartSshCheck};
+use hydrascale_proto::state::v1::{
+    DecideSshCheck, Refusal, RefusalCode, StartSshCheck, StartWebClientCheck,
+};
 
 use super::result::{OpResult, done, invalid, login_not_found, refuse};
 use super::txn::Txn;
@@ -21,10 +23,7 @@ const LOCAL_USER_BYTES_MAX: usize = 256;
 
 impl Txn<'_> {
     pub(super) fn start_ssh_check(&mut self, op: &StartSshCheck) -> OpResult {
-        let auth_id: AuthId = op
-            .auth_id
-            .parse()
-            .map_err(|error| invalid(format!("{error}")))?;
+        let auth_id = parse_auth_id(&op.auth_id)?;
         let user = &op.local_user;
         if user.is_empty() || user.len() > LOCAL_USER_BYTES_MAX || user.contains(char::is_control) {
             return Err(invalid(format!(
@@ -32,6 +31,15 @@ impl Txn<'_> {
             )));
         }
         let (src, dst) = (NodeId(op.src_node_id), NodeId(op.dst_node_id));
+        self.start_check(&auth_id, src, dst, user)
+    }
+
+    pub(super) fn start_web_client_check(&mut self, op: &StartWebClientCheck) -> OpResult {
+        let (src, dst) = (NodeId(op.src_node_id), NodeId(op.dst_node_id));
+        self.start_check(&parse_auth_id(&op.auth_id)?, src, dst, "")
+    }
+
+    fn start_check(&mut self, auth_id: &AuthId, src: NodeId, dst: NodeId, user: &str) -> OpResult {
         self.existing_node(src)?;
         self.existing_node(dst)?;
         self.check_auth_id_is_free(auth_id.as_str())?;
@@ -43,7 +51,7 @@ impl Txn<'_> {
             auth_id: auth_id.to_string(),
             src,
             dst,
-            local_user: user.clone(),
+            local_user: user.to_owned(),
             created_at: self.now(),
             approved: None,
         });
@@ -84,11 +92,12 @@ impl Txn<'_> {
             (None, _) => {}
         }
         let login = check.login();
+        let covers_later_logins = op.approved && !check.is_for_web_client();
         self.put_ssh_check(SshCheck {
             approved: Some(op.approved),
             ..check
         });
-        if op.approved {
+        if covers_later_logins {
             self.approve_ssh(login);
         }
         Ok(done(0))
@@ -118,6 +127,10 @@ impl Txn<'_> {
             .map(|check| (**check).clone())
             .ok_or_else(missing)
     }
+}
+
+fn parse_auth_id(text: &str) -> Result<AuthId, Refusal> {
+    text.parse().map_err(|error| invalid(format!("{error}")))
 }
 
 #[cfg(test)]

@@ -165,6 +165,24 @@ fn ssh_op() -> impl Strategy<Value = Op> {
     prop_oneof![start, decide]
 }
 
+fn identity_op() -> impl Strategy<Value = Op> {
+    let set = (1..5_u64, 0..3, "[ab]", "[12]?").prop_map(|(node_id, kind, name, json)| {
+        let updates = vec![v1::Attribute { kind, name, json }];
+        Op::SetNodeAttributes(v1::SetNodeAttributes { node_id, updates })
+    });
+    let start = (0..5_u8, 1..5_u64, 1..5_u64).prop_map(|(number, src_node_id, dst_node_id)| {
+        Op::StartWebClientCheck(v1::StartWebClientCheck {
+            auth_id: auth_id(number),
+            src_node_id,
+            dst_node_id,
+        })
+    });
+    let key = Some(v1::TokenKey::default());
+    let init = Just(Op::InitTokenKey(v1::InitTokenKey { key }));
+    let retire = any::<bool>().prop_map(|revoke| Op::RetireTokenKey(v1::RetireTokenKey { revoke }));
+    prop_oneof![3 => set, 2 => start, 1 => init, 1 => retire]
+}
+
 fn node_op() -> impl Strategy<Value = Op> {
     let id = 0..10_u64;
     let name = prop::sample::select(vec!["web", "mine", "web-1", "a b", "localhost"]);
@@ -314,6 +332,7 @@ pub(super) fn any_op() -> impl Strategy<Value = Op> {
         3 => super::lock::lock_op(),
         2 => ssh_op(),
         1 => super::dns::dns_op(),
+        2 => identity_op(),
         4 => node_op(),
         1 => derp_op(),
         5 => presence_op(),

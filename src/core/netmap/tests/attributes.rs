@@ -1,0 +1,159 @@
+//! Effects of the attributes of single nodes, and of capability versions 146 to 152.
+
+use hydrascale_proto::state::v1::{self as pb, command::Op};
+use serde_json::{Value, json};
+
+use crate::netmap::testing::client::Client;
+use crate::netmap::testing::{World, frames_for, full_map};
+use crate::netmap::{DeltaFrames, Encoding};
+use crate::policy::attribute_updates;
+use crate::state::AttributeKind::{self, Assigned, Capability, Reported};
+use crate::tailcfg::Node;
+use crate::types::NodeId;
+
+const ALICE: NodeId = NodeId(1);
+const BOB: NodeId = NodeId(2);
+
+#[test]
+fn a_posture_attribute_opens_and_closes_access_by_delta() {
+    let mut pair = Pair::new(&json!({
+        "postures": {"posture:ok": ["custom:score > 5"]},
+        "grants": [{"src": ["alice@"], "dst": ["bob@"], "ip": ["22"], "srcPosture": ["posture:ok"]}],
+    }));
+    for (kind, score, peers) in [
+        (Reported, json!(7), 1),
+        (Assigned, json!(2), 0),
+        (Assigned, json!(5.5), 1),
+        (Assigned, json!(null), 0),
+    ] {
+        pair.set(kind, &json!({"custom:score": score}));
+        assert_eq!(pair.bob.peers.len(), peers, "{score}");
+    }
+}
+
+#[test]
+fn a_posture_attribute_does_not_count_for_another_node_with_the_same_hostinfo() {
+    let mut pair = Pair::new(&json!({}));
+    pair.set(Assigned, &json!({"admin:ok": true}));
+    let policy = r#"{"postures": {"posture:ok": ["admin:ok == true"]},
+        "grants": [{"src": ["*"], "dst": ["*"], "ip": ["22"], "srcPosture": ["posture:ok"]}]}"#;
+    pair.world.set_policy(policy);
+    pair.flush();
+    let filter = pair.world.basis().engine.filter(BOB);
+    assert_eq!(filter[0].src_ips, ["100.64.0.1", "fd7a:115c:a1e0::1"]);
+}
+
+#[test]
+fn an_attribute_of_one_node_replaces_that_of_the_policy_and_is_hidden_from_peers() {
+    let policy = json!({"nodeAttrs": [{"target": ["*"], "app": {"example.com/a": [1]}}]});
+    let mut pair = Pair::new(&policy);
+    pair.set(Capability, &json!({"example.com/a": [2]}));
+    assert_eq!(own(&pair.alice).cap_map["example.com/a"], [2]);
+    assert_eq!(own(&pair.bob).cap_map["example.com/a"], [1]);
+    assert!(pair.bob.peers[&ALICE].cap_map.is_empty());
+    pair.set(Capability, &json!({"example.com/a": null}));
+    assert_eq!(own(&pair.alice).cap_map["example.com/a"], [1]);
+}
+
+#[test]
+fn ipv4_is_disabled_for_one_node() {
+    let mut pair = Pair::new(&json!({}));
+    for (value, addresses) in [(json!([]), 1), (json!(null), 2)] {
+        pair.set(Capability, &json!({"disable-ipv4": value}));
+        assert_eq!(pair.bob.peers[&ALICE].addresses.len(), addresses);
+    }
+}
+
+#[test]
+fn both_ends_agree_on_hybrid_handshakes() {
+    let name = "https://tailscale.com/cap/disable-hybrid-handshakes";
+    let mut pair = Pair::new(&json!({}));
+    for (target, is_disabled) in [("*", true), ("alice@", false)] {
+        let policy = json!({"nodeAttrs": [{"target": [target], "attr": [name]}]});
+        pair.world.set_policy(&policy.to_string());
+        pair.flush();
+        for peer in [&pair.bob.peers[&ALICE], &pair.alice.peers[&BOB]] {
+            assert_eq!(peer.cap_map.contains_key(name), is_disabled);
+        }
+    }
+}
+
+#[test]
+fn the_mode_of_an_app_connector_reaches_the_client() {
+    let name = "tailscale.com/app-connectors";
+    let app =
+        json!({"name": "a", "connectors": ["*"], "domains": ["a.example"], "mode": "magicip"});
+    let pair = Pair::new(&json!({"nodeAttrs": [{"target": ["*"], "app": {name: [app]}}]}));
+    assert_eq!(own(&pair.alice).cap_map[name], [app]);
+}
+
+#[test]
+fn the_id_of_the_tailnet_survives_sealing_and_another_domain() {
+    let mut pair = Pair::new(&json!({}));
+    let id = own(&pair.alice).stable_tailnet_id.clone().unwrap();
+    assert_eq!(pair.alice.peers[&BOB].stable_tailnet_id, None);
+    let digest = blake3::hash(pair.world.basis().state.noise_private_key().unwrap());
+    let reseal = pb::ResealNoiseKey {
+        noise_private_key: vec![9; 84].into(),
+        replaces_digest: digest.as_bytes().to_vec().into(),
+    };
+    pair.world.run(Op::ResealNoiseKey(reseal)).unwrap();
+    pair.flush();
+    pair.world.config.dns.base_domain = "renamed.example".into();
+    assert_eq!(own(&connect(&pair.world, BOB)).stable_tailnet_id, Some(id));
+}
+
+/// Tailnet of two nodes with their clients.
+struct Pair {
+    world: World,
+    alice: Client,
+    bob: Client,
+}
+
+impl Pair {
+    fn new(policy: &Value) -> Self {
+        let mut world = World::new();
+        world.register(1, 11, "alice").unwrap();
+        world.register(2, 12, "bob").unwrap();
+        world.set_policy(&policy.to_string());
+        world.take_delta();
+        let (alice, bob) = (connect(&world, ALICE), connect(&world, BOB));
+        Self { world, alice, bob }
+    }
+
+    /// Sets attributes of alice's node and sends the delta.
+    fn set(&mut self, kind: AttributeKind, values: &Value) {
+        let op = pb::SetNodeAttributes {
+            node_id: ALICE.0,
+            updates: attribute_updates(kind, values.as_object().unwrap()).unwrap(),
+        };
+        self.world.run(Op::SetNodeAttributes(op)).unwrap();
+        self.flush();
+    }
+
+    /// Sends the delta and compares the result with a full map.
+    fn flush(&mut self) {
+        let delta = self.world.take_delta();
+        for (id, client) in [(ALICE, &mut self.alice), (BOB, &mut self.bob)] {
+            if let DeltaFrames::Frames(frames) = frames_for(&self.world, &delta, id, Encoding::Raw)
+            {
+                client.take_frames(&frames);
+            }
+            let mut fresh = connect(&self.world, id);
+            // Clients never remove profiles.
+            fresh.profiles.clone_from(&client.profiles);
+            assert_eq!(*client, fresh);
+        }
+    }
+}
+
+fn connect(world: &World, id: NodeId) -> Client {
+    let mut client = Client::default();
+    let map = full_map(&world.basis(), &world.config, id, world.now, Encoding::Raw);
+    client.take(map);
+    client
+}
+
+fn own(client: &Client) -> &Node {
+    client.node.as_ref().unwrap()
+}

@@ -1,0 +1,138 @@
+//! Validation of attributes that are set for one node.
+
+use hydrascale_proto::state::v1::Attribute;
+use serde_json::{Map, Value};
+
+use super::attributes::DISABLE_HYBRID_HANDSHAKES;
+use super::posture::{Setter, is_name_char};
+use crate::state::AttributeKind;
+
+/// Maximum length of a name: that of a capability can be a URL.
+const NAME_BYTES_MAX: usize = 256;
+
+/// Converts names and values to the updates of a command; null deletes an attribute.
+///
+/// # Errors
+/// Fails at the first name or value that is not allowed for this kind.
+pub fn attribute_updates(
+    kind: AttributeKind,
+    values: &Map<String, Value>,
+) -> Result<Vec<Attribute>, InvalidAttribute> {
+    let update = |(name, value): (&String, &Value)| {
+        let invalid = |is_forbidden, reason| InvalidAttribute {
+            is_forbidden,
+            name: name.chars().take(NAME_BYTES_MAX).collect(),
+            reason,
+        };
+        check_form(kind, name, value).map_err(|reason| invalid(false, reason))?;
+        check_setter(kind, name).map_err(|reason| invalid(true, reason))?;
+        let json = (!value.is_null()).then(|| value.to_string());
+        Ok(Attribute {
+            kind: kind.into(),
+            name: name.clone(),
+            json: json.unwrap_or_default(),
+        })
+    };
+    values.iter().map(update).collect()
+}
+
+fn check_form(kind: AttributeKind, name: &str, value: &Value) -> Result<(), &'static str> {
+    let require = |holds: bool, reason| holds.then_some(()).ok_or(reason);
+    require(
+        (1..=NAME_BYTES_MAX).contains(&name.len()),
+        "the name is empty or too long",
+    )?;
+    if kind == AttributeKind::Capability {
+        require(
+            value.is_array() || value.is_null(),
+            "the value must be a JSON list",
+        )?;
+        // Netmaps contain no JSON escapes.
+        let is_plain = |c: char| c.is_ascii_graphic() && !matches!(c, '"' | '\\');
+        require(
+            name.chars().all(is_plain),
+            "the name must be ASCII without spaces, quotes and backslashes",
+        )?;
+        return require(
+            !value.to_string().contains('\\'),
+            "texts must not contain quotes, backslashes or control characters",
+        );
+    }
+    let (namespace, key) = name.split_once(':').unwrap_or_default();
+    require(
+        !namespace.is_empty() && !key.is_empty() && name.chars().all(is_name_char),
+        "the name must have the form custom:tier, with letters, digits and _.-",
+    )?;
+    require(
+        !value.is_array() && !value.is_object(),
+        "the value must be a text, a number, true or false",
+    )?;
+    let text = value.as_str().unwrap_or_default();
+    require(
+        !text.contains(char::is_control),
+        "the value must not contain control characters",
+    )
+}
+
+fn check_setter(kind: AttributeKind, name: &str) -> Result<(), &'static str> {
+    match (kind, Setter::of(name)) {
+        (AttributeKind::Capability, _) if name == DISABLE_HYBRID_HANDSHAKES => {
+            Err("all nodes must agree on it; add it to nodeAttrs with the target \"*\"")
+        }
+        (AttributeKind::Capability, _)
+        | (AttributeKind::Assigned, Setter::Administrator)
+        | (_, Setter::Node) => Ok(()),
+        (_, Setter::Hostinfo | Setter::Unsupported) => {
+            Err("its namespace is built in; use another")
+        }
+        (AttributeKind::Reported, Setter::Administrator) => {
+            Err("a node can only set names that start with custom:")
+        }
+    }
+}
+
+/// Attribute that cannot be set.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("cannot set attribute {name:?}: {reason}")]
+pub struct InvalidAttribute {
+    /// True if the attribute is well-formed, but not allowed for this kind.
+    pub is_forbidden: bool,
+    name: String,
+    reason: &'static str,
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::AttributeKind::{Assigned, Capability, Reported};
+    use super::*;
+
+    #[test]
+    fn each_kind_has_its_names_and_values() {
+        let (valid, malformed, forbidden) = (None, Some(false), Some(true));
+        for (kind, values, expected) in [
+            (Reported, json!({"custom:a": 1.5, "custom:b": null}), valid),
+            (Reported, json!({"admin:a": true}), forbidden),
+            (Reported, json!({"node:os": "macos"}), forbidden),
+            (Reported, json!({"custom:": 1}), malformed),
+            (Reported, json!({"custom:a b": 1}), malformed),
+            (Reported, json!({"custom:a": []}), malformed),
+            (Reported, json!({"custom:a": "\n"}), malformed),
+            (Assigned, json!({"admin:a": "x", "custom:a": 1}), valid),
+            (Assigned, json!({"ip:country": "CA"}), forbidden),
+            (Capability, json!({"a.example/b?c=1": [{"d": 1}]}), valid),
+            (Capability, json!({"": []}), malformed),
+            (Capability, json!({"a": true}), malformed),
+            (Capability, json!({"a": ["\""]}), malformed),
+            (
+                Capability,
+                json!({DISABLE_HYBRID_HANDSHAKES: []}),
+                forbidden,
+            ),
+        ] {
+            let error = attribute_updates(kind, values.as_object().unwrap()).err();
+            assert_eq!(error.map(|it| it.is_forbidden), expected, "{values}");
+        }
+    }
+}

@@ -1,0 +1,122 @@
+//! Attributes of single nodes, and the key that signs identity tokens.
+
+use std::sync::Arc;
+
+use hydrascale_proto::state::v1::{InitTokenKey, RetireTokenKey, SetNodeAttributes, TokenKeysRow};
+
+use super::result::{OpResult, done, invalid};
+use super::txn::Txn;
+use crate::state::rows;
+use crate::types::NodeId;
+
+impl Txn<'_> {
+    pub(super) fn set_node_attributes(&mut self, op: &SetNodeAttributes) -> OpResult {
+        let mut node = self.existing_node(NodeId(op.node_id))?;
+        let updated = node.attributes.updated(&op.updates);
+        node.attributes = updated.map_err(|error| invalid(error.to_string()))?;
+        self.put_node(node);
+        Ok(done(op.node_id))
+    }
+
+    /// Keeps the first key if several replicas create one at the same time.
+    pub(super) fn init_token_key(&mut self, op: &InitTokenKey) -> OpResult {
+        let mut keys = self.state.token_keys().cloned().unwrap_or_default();
+        if keys.current.is_none() {
+            keys.current.clone_from(&op.key);
+            self.put_token_keys(keys);
+        }
+        Ok(done(0))
+    }
+
+    pub(super) fn retire_token_key(&mut self, op: &RetireTokenKey) -> OpResult {
+        let mut keys = self.state.token_keys().cloned().unwrap_or_default();
+        if let Some(current) = keys.current.take() {
+            keys.retired_jwk = Some(current.public_jwk);
+            keys.retired_at_ms = self.now().unix_ms();
+        }
+        if op.revoke {
+            keys.retired_jwk = None;
+        }
+        self.put_token_keys(keys);
+        Ok(done(0))
+    }
+
+    fn put_token_keys(&mut self, keys: TokenKeysRow) {
+        self.put(rows::token_keys(&keys));
+        self.state.token_keys = Some(Arc::new(keys));
+        self.change.keys = true;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use hydrascale_proto::state::v1::{Attribute, TokenKey};
+
+    use super::*;
+    use crate::state::AttributeKind::{self, Assigned, Capability, Reported};
+    use crate::state::testing::{World, refusal};
+
+    #[test]
+    fn a_node_cannot_change_or_delete_a_value_of_an_administrator() {
+        let mut world = World::new();
+        let id = world.add_node(1);
+        assert!(world.ok(set(Reported, "a", "1")).change.nodes[&id].attributes);
+        assert!(world.ok(set(Reported, "a", "1")).writes.is_empty());
+        world.ok(set(Assigned, "a", "2"));
+        world.ok(set(Capability, "a", "[]"));
+        for json in ["3", ""] {
+            assert_eq!(
+                refusal(&world.apply(set(Reported, "a", json))).1,
+                "attribute \"a\" was set by an administrator: ask an administrator to change it"
+            );
+        }
+        let value = |world: &World| world.state.node(id).unwrap().attributes.posture("a");
+        assert_eq!(value(&world), Some(2.into()));
+        world.ok(set(Assigned, "a", ""));
+        assert_eq!(value(&world), None);
+        world.ok(set(Reported, "a", "3"));
+    }
+
+    #[test]
+    fn a_node_at_its_limit_leaves_room_for_administrators() {
+        let mut world = World::new();
+        world.add_node(1);
+        for number in 0..64 {
+            world.ok(set(Reported, &number.to_string(), "1"));
+        }
+        for (name, json) in [("a", "1"), ("0", &"1".repeat(8192))] {
+            assert_eq!(
+                refusal(&world.apply(set(Reported, name, json))).1,
+                "a node can have at most 64 such attributes of 8192 bytes in total: delete some"
+            );
+        }
+        world.ok(set(Assigned, "a", "1"));
+    }
+
+    #[test]
+    fn the_first_token_key_stays_until_it_is_retired() {
+        let mut world = World::new();
+        let init = |jwk: &str| InitTokenKey {
+            key: Some(TokenKey {
+                public_jwk: jwk.into(),
+                ..TokenKey::default()
+            }),
+        };
+        world.ok(init("first"));
+        assert!(world.ok(init("late")).writes.is_empty());
+        world.ok(RetireTokenKey { revoke: false });
+        world.ok(RetireTokenKey { revoke: false });
+        world.ok(init("second"));
+        let keys = world.state.token_keys().unwrap();
+        assert_eq!(keys.current, init("second").key);
+        assert_eq!(keys.retired_jwk(), "first");
+    }
+
+    fn set(kind: AttributeKind, name: &str, json: &str) -> SetNodeAttributes {
+        let (kind, name, json) = (kind.into(), name.into(), json.into());
+        SetNodeAttributes {
+            node_id: 1,
+            updates: vec![Attribute { kind, name, json }],
+        }
+    }
+}

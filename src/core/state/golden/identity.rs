@@ -1,0 +1,43 @@
+//! Scenario of the recorded log about attributes, web clients and the key of identity tokens.
+
+use hydrascale_proto::state::v1;
+
+use crate::state::AttributeKind::{Assigned, Capability, Reported};
+use crate::state::testing::World;
+
+pub(super) fn scenario() -> World {
+    let mut world = World::new();
+    world.level = 3;
+    let node_id = world.add_node(1).0;
+    for (kind, name, json) in [
+        (Reported, "custom:tier", "1"),
+        (Capability, "custom:tier", "[]"),
+        (Reported, "custom:disk", "true"),
+        (Assigned, "custom:tier", "2"),
+        (Reported, "custom:tier", "3"),
+        (Assigned, "custom:disk", ""),
+    ] {
+        let (kind, name, json) = (kind.into(), name.into(), json.into());
+        let updates = vec![v1::Attribute { kind, name, json }];
+        world.apply(v1::SetNodeAttributes { node_id, updates });
+    }
+    let auth_id = format!("hskey-authreq-{:024x}", 1);
+    world.ok(v1::StartWebClientCheck {
+        auth_id: auth_id.clone(),
+        src_node_id: node_id,
+        dst_node_id: node_id,
+    });
+    assert!(!world.decide_ssh_check(&auth_id, true).change.ssh_approvals);
+    for revoke in [false, true] {
+        for id in ["first", "late"] {
+            let key = Some(v1::TokenKey {
+                id: id.into(),
+                public_jwk: "{}".into(),
+                encrypted_private_key: vec![1; 8].into(),
+            });
+            world.ok(v1::InitTokenKey { key });
+        }
+        world.ok(v1::RetireTokenKey { revoke });
+    }
+    world
+}
