@@ -3,7 +3,7 @@
 //!
 //! ```text
 //! listener -> plain (key, health, pages, verify)
-//!          -> ts2021 -> noise -> http2 -> register, map, ssh, diagnostics
+//!          -> ts2021 -> noise -> http2 -> register, map, ssh, identity, diagnostics
 //! ```
 //!
 //! Stateless: reads and writes go through `cluster`, netmaps come from `map_stream`. The
@@ -14,6 +14,7 @@ mod context;
 mod diagnostics;
 mod http2;
 mod https;
+mod identity;
 mod keep_alive;
 pub mod limits;
 mod listener;

@@ -2,9 +2,9 @@
 //! resealed when that key rotates.
 //!
 //! The state contains two secrets: the Noise private key, handled here, and the key of the
-//! cluster's certificate authority, handled by the consensus layer. All others are hashes of
-//! high-entropy secrets, which need no sealing. The proposing replica seals; the log contains the
-//! result.
+//! cluster's certificate authority, handled by the consensus layer. The key of identity tokens is
+//! encrypted under the Noise key. All others are hashes of high-entropy secrets, which need no
+//! sealing. The proposing replica seals; the log contains the result.
 
 use hydrascale_core::state::State;
 use hydrascale_core::types::MachinePrivateKey;

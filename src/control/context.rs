@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use hydrascale_core::state::{Node, State};
 use hydrascale_core::types::{MachinePrivateKey, NodeKey, Timestamp};
-use tokio::sync::Semaphore;
+use tokio::sync::{Mutex, Semaphore};
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
@@ -16,7 +16,7 @@ use super::lock_limits::LockLimiter;
 use super::login_watch::LoginWatch;
 use super::metrics::{ControlMetrics, Limit};
 use super::options::{ControlOptions, NoiseKeyError};
-use super::rate_limits::{LoginLimiter, SourceLimiter};
+use super::rate_limits::{IdentityLimiter, LoginLimiter, SourceLimiter};
 use crate::cluster::{Cluster, ReadError};
 use crate::map_stream::MapStreams;
 
@@ -33,6 +33,8 @@ struct Inner {
     metrics: ControlMetrics,
     logins: LoginWatch,
     lock_limiter: LockLimiter,
+    identity_limiter: IdentityLimiter,
+    token_key_creation: Arc<Mutex<()>>,
     login_limiter: LoginLimiter,
     ssh_check_limiter: LoginLimiter,
     source_limiter: SourceLimiter,
@@ -55,6 +57,8 @@ impl Control {
         let inner = Inner {
             logins: LoginWatch::spawn(&cluster),
             lock_limiter: LockLimiter::new(metrics.clone()),
+            identity_limiter: IdentityLimiter::new(),
+            token_key_creation: Arc::default(),
             login_limiter: LoginLimiter::new(),
             ssh_check_limiter: LoginLimiter::new(),
             source_limiter: SourceLimiter::new(metrics.clone()),
@@ -118,6 +122,15 @@ impl Control {
 
     pub(super) fn lock_limiter(&self) -> &LockLimiter {
         &self.inner.lock_limiter
+    }
+
+    pub(super) fn identity_limiter(&self) -> &IdentityLimiter {
+        &self.inner.identity_limiter
+    }
+
+    /// Returns the lock that is held while this replica creates the key of identity tokens.
+    pub(super) fn token_key_creation(&self) -> Arc<Mutex<()>> {
+        Arc::clone(&self.inner.token_key_creation)
     }
 
     pub(super) fn login_limiter(&self) -> &LoginLimiter {

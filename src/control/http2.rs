@@ -19,6 +19,7 @@ use tokio::time::{Instant, sleep, sleep_until, timeout};
 use tracing::Instrument;
 
 use super::context::Control;
+use super::identity::{device_attributes, token, web_client};
 use super::limits::{
     DRAIN_GRACE, DRAIN_SPREAD, HANDSHAKE_TIMEOUT, IDLE_TIMEOUT, INNER_HEAD_BYTES_MAX,
     REQUESTS_PER_SESSION_MAX,
@@ -253,6 +254,15 @@ async fn answer(
             .await
             .unwrap_or_else(|refusal| refusal),
         Route::C2n => c2n::handle(session, head.uri.path(), body).await,
+        Route::IdToken => Box::pin(token::handle(session, body))
+            .await
+            .unwrap_or_else(|refusal| refusal),
+        Route::SetDeviceAttr => Box::pin(device_attributes::handle(session, body))
+            .await
+            .unwrap_or_else(|refusal| refusal),
+        Route::WebClient => Box::pin(web_client::handle(session, head.uri.path()))
+            .await
+            .unwrap_or_else(|refusal| refusal),
         Route::UpdateHealth => diagnostics::update_health(session, body).await,
         Route::Lock(route) => lock::handle(session, route, body).await,
         Route::AuditLog => diagnostics::audit_log(session, body).await,
@@ -289,6 +299,12 @@ enum Route {
     SetDns,
     /// Answer to a `tailcfg.PingRequest`
     C2n,
+    /// `tailcfg.TokenRequest`
+    IdToken,
+    /// `tailcfg.SetDeviceAttributesRequest`
+    SetDeviceAttr,
+    /// `tailcfg.WebClientAuthResponse`
+    WebClient,
     /// `tailcfg.HealthChangeRequest`
     UpdateHealth,
     /// `tailcfg.TKA…Request`
@@ -320,19 +336,10 @@ impl Route {
             "audit-log" => (Method::POST, Self::AuditLog),
             "whoami" => (Method::GET, Self::Whoami),
             "set-dns" => (Method::POST, Self::SetDns),
-            "id-token" => (
-                Method::POST,
-                Self::Unsupported("this server issues no identity tokens"),
-            ),
             "feature/query" => (Method::POST, Self::QueryFeature),
-            "set-device-attr" => (
-                Method::PATCH,
-                Self::Unsupported("this server stores no device attributes"),
-            ),
-            _ if path.starts_with("webclient/") => (
-                Method::POST,
-                Self::Unsupported("this server does not sign in to web clients"),
-            ),
+            "id-token" => (Method::POST, Self::IdToken),
+            "set-device-attr" => (Method::PATCH, Self::SetDeviceAttr),
+            _ if path.starts_with("webclient/") => (Method::POST, Self::WebClient),
             _ if path.starts_with("ssh/action/") => (Method::GET, Self::SshAction),
             _ if path == "c2n" || path.starts_with("c2n/") => (Method::POST, Self::C2n),
             // Any method, and any path of a future client.
@@ -356,6 +363,9 @@ impl Route {
             Self::QueryFeature => "feature-query",
             Self::SetDns => "set-dns",
             Self::C2n => "c2n",
+            Self::IdToken => "id-token",
+            Self::SetDeviceAttr => "set-device-attr",
+            Self::WebClient => "webclient",
             Self::UpdateHealth => "update-health",
             Self::Lock(_) => "tka",
             Self::AuditLog => "audit-log",
@@ -381,18 +391,7 @@ mod tests {
         let action = "/machine/ssh/action/1/to/2";
         assert_eq!(find("GET", action), Route::SshAction);
         assert_eq!(find("POST", action), Route::WrongMethod);
-        for (method, path) in [
-            ("POST", "/machine/id-token"),
-            ("PATCH", "/machine/set-device-attr"),
-            ("POST", "/machine/webclient/init/1/to/2"),
-            ("GET", "/machine/tka/nothing"),
-        ] {
-            assert!(
-                matches!(find(method, path), Route::Unsupported(_)),
-                "{path}"
-            );
-        }
-        for path in ["/machine/nothing", "/machine/"] {
+        for path in ["/machine/nothing", "/machine/tka/nothing", "/machine/"] {
             assert!(
                 matches!(find("POST", path), Route::Unsupported(_)),
                 "{path}"

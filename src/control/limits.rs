@@ -58,6 +58,13 @@ pub const SSH_ASKS_PER_SECOND: u32 = 5;
 /// Burst of requests about SSH logins from one session after an idle time: a script, or all logins
 /// that waited at a replica that has failed.
 pub const SSH_ASKS_BURST: u32 = 100;
+/// Identity tokens, updates of device attributes and sign-ins to the web client per second and
+/// node: each costs an RSA signature or a write.
+pub const IDENTITY_REQUESTS_PER_SECOND: u32 = 2;
+/// Burst of these requests, such as parallel jobs on one build host.
+pub const IDENTITY_REQUESTS_BURST: u32 = 60;
+/// Maximum length of the audience of an identity token in bytes; real ones are short URLs.
+pub const AUDIENCE_BYTES_MAX: usize = 1024;
 /// Interval at which a request that waits for a login checks the state, even without a
 /// notification.
 pub const LOGIN_RECHECK: Duration = Duration::from_secs(30);

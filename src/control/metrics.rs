@@ -39,6 +39,12 @@ pub enum Limit {
     SshChecks,
     /// `SOURCE_LOGINS_PER_SECOND`
     SourceLogins,
+    /// `IDENTITY_REQUESTS_PER_SECOND`
+    IdentityRequests,
+    /// `AUDIENCE_BYTES_MAX`
+    AudienceBytes,
+    /// Limits of `NodeAttributes::updated`
+    DeviceAttributes,
     /// `LOGIN_SOURCES_MAX`
     LoginSources,
     /// `SSH_ASKS_PER_SECOND`

@@ -37,6 +37,8 @@ pub enum NoiseKeyError {
 pub struct ControlOptions {
     /// URL that clients are configured with, without a trailing slash.
     pub server_url: String,
+    /// Name of the tailnet and suffix of its node names, for identity tokens.
+    pub base_domain: String,
     /// Version of this program; `/version` contains it as a headscale version.
     pub version: VersionInfo,
     /// Clock that decides if keys and nodes are expired before the state machine does.
@@ -57,6 +59,7 @@ impl ControlOptions {
     pub fn new(server_url: &str, version: VersionInfo) -> Self {
         Self {
             server_url: server_url.trim_end_matches('/').to_owned(),
+            base_domain: String::new(),
             version,
             clock: Arc::new(system_clock),
             noise_key: Arc::new(raw_noise_key),

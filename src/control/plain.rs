@@ -18,6 +18,7 @@ use tokio::time::timeout;
 
 use self::response::text;
 use super::context::Control;
+use super::identity::issuer;
 use super::limits::{BODY_BYTES_MAX, BODY_TIMEOUT, VERIFY_BODY_BYTES_MAX};
 use super::metrics::Limit;
 use super::ts2021;
@@ -45,6 +46,8 @@ pub fn router(control: Control) -> Router {
         .route("/apple", get(pages::apple))
         .route("/apple/{platform}", get(pages::apple_profile))
         .route("/windows", get(pages::windows))
+        .route(issuer::DISCOVERY_PATH, get(issuer::discovery))
+        .route(issuer::KEYS_PATH, get(issuer::keys))
         .layer(DefaultBodyLimit::max(BODY_BYTES_MAX))
         .with_state(control)
 }

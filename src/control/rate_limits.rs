@@ -5,10 +5,12 @@ use std::num::NonZeroU32;
 
 use governor::clock::{Clock, DefaultClock};
 use governor::{DefaultDirectRateLimiter, DefaultKeyedRateLimiter, Quota, RateLimiter};
+use hydrascale_core::types::NodeId;
 
 use super::limits::{
-    LOGIN_SOURCES_MAX, LOGINS_BURST, LOGINS_PER_SECOND, SOURCE_LOGINS_BURST,
-    SOURCE_LOGINS_PER_SECOND, SSH_ASKS_BURST, SSH_ASKS_PER_SECOND,
+    IDENTITY_REQUESTS_BURST, IDENTITY_REQUESTS_PER_SECOND, LOGIN_SOURCES_MAX, LOGINS_BURST,
+    LOGINS_PER_SECOND, SOURCE_LOGINS_BURST, SOURCE_LOGINS_PER_SECOND, SSH_ASKS_BURST,
+    SSH_ASKS_PER_SECOND,
 };
 use super::metrics::{ControlMetrics, Limit};
 use super::source::Source;
@@ -47,6 +49,30 @@ impl LoginLimiter {
             let wait = not_until.wait_time_from(DefaultClock::default().now());
             u32::try_from(wait.as_secs().saturating_add(1)).unwrap_or(u32::MAX)
         })
+    }
+}
+
+/// Rate limiter for the requests of each node about its identity. A node can open many sessions.
+#[derive(Debug)]
+pub(super) struct IdentityLimiter(DefaultKeyedRateLimiter<NodeId>);
+
+impl IdentityLimiter {
+    pub(super) fn new() -> Self {
+        const RATE: NonZeroU32 =
+            NonZeroU32::new(IDENTITY_REQUESTS_PER_SECOND).expect("the rate is not zero");
+        const BURST: NonZeroU32 =
+            NonZeroU32::new(IDENTITY_REQUESTS_BURST).expect("the burst is not zero");
+        Self(RateLimiter::keyed(
+            Quota::per_second(RATE).allow_burst(BURST),
+        ))
+    }
+
+    /// Takes one request; returns the seconds until one is available as the error.
+    pub(super) fn check(&self, node: NodeId) -> Result<(), u32> {
+        if self.0.len() >= LOGIN_SOURCES_MAX {
+            self.0.retain_recent();
+        }
+        self.0.check_key(&node).map_err(|_| 1)
     }
 }
 

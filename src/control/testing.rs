@@ -91,6 +91,7 @@ impl TestServer {
             ..VersionInfo::default()
         };
         let options = ControlOptions {
+            base_domain: "tail.example".to_owned(),
             clock: Arc::new(move || clock.now()),
             ..ControlOptions::new(SERVER_URL, version)
         };

@@ -3,6 +3,7 @@
 mod c2n;
 mod hostile;
 mod https;
+mod identity;
 mod lock;
 mod logins;
 mod logs;

@@ -219,6 +219,7 @@ fn serve_clients(
     let challenges = dns_challenges::spawn(config, listeners.name_server, cluster, tasks);
     let dns_metrics = challenges.as_ref().map(|it| it.metrics().clone());
     let options = ControlOptions {
+        base_domain: config.netmap().dns.base_domain,
         noise_key: sealing::noise_key_source(keyring),
         bootstrap_names: Arc::new(move || names.addresses()),
         challenges,

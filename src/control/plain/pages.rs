@@ -36,8 +36,8 @@ pub(super) async fn register(Path(auth_id): Path<String>) -> Response {
     )
 }
 
-/// Serves the page that a client opens for the check of an SSH login: the command for an
-/// administrator.
+/// Serves the page that a client opens for the check of an SSH login or of a sign-in to a web
+/// client: the command for an administrator.
 pub(super) async fn ssh_check(
     State(control): State<Control>,
     Path(auth_id): Path<String>,
@@ -49,7 +49,12 @@ pub(super) async fn ssh_check(
         );
     };
     let state = control.cluster().state();
-    let login = state.ssh_check(auth_id.as_str()).and_then(|check| {
+    let check = state.ssh_check(auth_id.as_str());
+    if let Some(check) = check.filter(|check| check.is_for_web_client()) {
+        let name = |id| state.node(id).map_or("", |node| &node.given_name);
+        return web_client_check(name(check.src), name(check.dst), &auth_id);
+    }
+    let login = check.and_then(|check| {
         let (src, dst) = (state.node(check.src)?, state.node(check.dst)?);
         Some(format!(
             "<p>A user of <b>{}</b> logs in at <b>{}</b> as <b>{}</b>.</p>",
@@ -68,6 +73,20 @@ pub(super) async fn ssh_check(
              you, ask for:</p>\
              <pre>headscale auth reject --auth-id {auth_id}</pre>",
             login.unwrap_or_default(),
+        ),
+    )
+}
+
+fn web_client_check(src: &str, dst: &str, auth_id: &AuthId) -> Response {
+    let (src, dst) = (escape(src), escape(dst));
+    page(
+        "Web client sign-in",
+        &format!(
+            "<p>A user of <b>{src}</b> signs in to change the settings of <b>{dst}</b>.</p>\
+             <p>If this is you, ask an administrator of this network to run:</p>\
+             <pre>headscale auth approve --auth-id {auth_id}</pre>\
+             <p>If this is not you, ask for:</p>\
+             <pre>headscale auth reject --auth-id {auth_id}</pre>"
         ),
     )
 }

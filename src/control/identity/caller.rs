@@ -1,0 +1,76 @@
+//! Checks that all requests about identity pass. Their results grant access, so they read only a
+//! linearizable state.
+
+use std::fmt::Display;
+use std::sync::Arc;
+
+use axum::http::StatusCode;
+use hydrascale_core::state::{Node, State};
+use hydrascale_core::types::{NodeId, NodeKey};
+
+use crate::cluster::ProposeError;
+use crate::control::context::Control;
+use crate::control::metrics::Limit;
+use crate::control::reply::Reply;
+use crate::control::session::Session;
+
+/// Feature level of the commands behind these requests.
+const FEATURE_LEVEL: u32 = 3;
+
+/// Returns the current state and the session's node with this key, unless the key has expired.
+pub(super) async fn authenticate(
+    session: &Session,
+    key: &NodeKey,
+) -> Result<(Arc<State>, Arc<Node>), Reply> {
+    let control = &session.control;
+    limit_rate(control, session.authenticate(key).await?.id)?;
+    let state = current_state(control).await?;
+    let node = state.node_by_node_key(key).cloned();
+    let node = node.filter(|node| node.machine_key == session.peer.machine_key);
+    let node = node.ok_or_else(|| Reply::text(StatusCode::NOT_FOUND, "node not found"))?;
+    if node.is_expired(state.effective_now(control.now())) {
+        return Err(forbidden("the node key has expired: log in again"));
+    }
+    Ok((state, node))
+}
+
+/// Takes one request from the rate limit of an authenticated node.
+pub(super) fn limit_rate(control: &Control, node: NodeId) -> Result<(), Reply> {
+    control.identity_limiter().check(node).map_err(|wait| {
+        control.metrics().limit_hit(Limit::IdentityRequests);
+        Reply::too_many("too many requests of this node", wait)
+    })
+}
+
+/// Returns a linearizable state, unless the cluster does not support these requests yet.
+pub(super) async fn current_state(control: &Control) -> Result<Arc<State>, Reply> {
+    let cluster = control.cluster();
+    let state = cluster.linearizable().await.map_err(unavailable)?;
+    if cluster.status().feature_level < Some(FEATURE_LEVEL) {
+        let reason = format!(
+            "this request needs feature level {FEATURE_LEVEL}: finish the upgrade of the cluster"
+        );
+        return Err(Reply::text(StatusCode::NOT_IMPLEMENTED, reason));
+    }
+    Ok(state)
+}
+
+/// Returns the response to a failed proposal. It was valid in the state that the request read.
+pub(super) fn not_stored(error: ProposeError) -> Reply {
+    match error {
+        ProposeError::Refused(refusal) => Reply::text(StatusCode::CONFLICT, refusal.message),
+        ProposeError::Unavailable { .. } | ProposeError::Unknown { .. } => unavailable(error),
+    }
+}
+
+pub(super) fn bad_request(field: &str, reason: impl Display) -> Reply {
+    Reply::text(StatusCode::BAD_REQUEST, format!("{field}: {reason}"))
+}
+
+pub(super) fn forbidden(reason: impl Display) -> Reply {
+    Reply::text(StatusCode::FORBIDDEN, reason.to_string())
+}
+
+pub(super) fn unavailable(reason: impl Display) -> Reply {
+    Reply::text(StatusCode::SERVICE_UNAVAILABLE, reason.to_string())
+}

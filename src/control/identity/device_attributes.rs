@@ -1,0 +1,58 @@
+//! `/machine/set-device-attr`: a node sets its own posture attributes.
+
+use axum::http::StatusCode;
+use h2::RecvStream;
+use hydrascale_core::policy::attribute_updates;
+use hydrascale_core::state::{AttributeError, AttributeKind, NodeAttributes};
+use hydrascale_core::types::NodeKey;
+use hydrascale_proto::state::v1::SetNodeAttributes;
+use hydrascale_proto::state::v1::command::Op;
+use serde::Deserialize;
+use serde_json::{Map, Value};
+
+use super::caller::{authenticate, bad_request, forbidden, not_stored};
+use crate::control::metrics::Limit;
+use crate::control::reply::Reply;
+use crate::control::session::Session;
+
+/// `tailcfg.SetDeviceAttributesRequest`.
+#[derive(Default, Deserialize)]
+#[serde(rename_all = "PascalCase", default)]
+struct Request {
+    node_key: NodeKey,
+    update: Map<String, Value>,
+}
+
+/// Stores all attributes of the request or none. Refused and unchanged values cost no log entry.
+pub(in crate::control) async fn handle(
+    session: &Session,
+    body: RecvStream,
+) -> Result<Reply, Reply> {
+    let control = &session.control;
+    let request: Request = session.read_message(body).await?;
+    let key = request.node_key;
+    let updates = attribute_updates(AttributeKind::Reported, &request.update);
+    drop(request);
+    let updates = updates.map_err(|error| match error.is_forbidden {
+        true => forbidden(error),
+        false => bad_request("Update", error),
+    })?;
+    let refusal = |error| match error {
+        AttributeError::Assigned(_) => forbidden(error),
+        AttributeError::Limit => {
+            control.metrics().limit_hit(Limit::DeviceAttributes);
+            bad_request("Update", error)
+        }
+    };
+    // A large request must not occupy memory while it waits for the cluster.
+    NodeAttributes::default()
+        .updated(&updates)
+        .map_err(refusal)?;
+    let (_, node) = authenticate(session, &key).await?;
+    if node.attributes.updated(&updates).map_err(refusal)? != node.attributes {
+        let node_id = node.id.0;
+        let op = Op::SetNodeAttributes(SetNodeAttributes { node_id, updates });
+        control.cluster().propose(op).await.map_err(not_stored)?;
+    }
+    Ok(Reply::empty(StatusCode::OK))
+}

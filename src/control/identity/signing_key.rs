@@ -1,0 +1,104 @@
+//! Key that signs identity tokens, and its encryption in the replicated state.
+//!
+//! Stored form: `nonce | AES-256-GCM(PKCS #1 key)`, with the key's id as associated data.
+
+use aws_lc_rs::aead::{AES_256_GCM, Aad, NONCE_LEN, Nonce, RandomizedNonceKey};
+use aws_lc_rs::encoding::AsDer;
+use aws_lc_rs::error::Unspecified;
+use aws_lc_rs::rsa::{KeyPair, KeySize};
+use hydrascale_core::types::MachinePrivateKey;
+use hydrascale_proto::state::v1::TokenKey;
+use jsonwebtoken::jwk::{Jwk, PublicKeyUse, ThumbprintHash};
+use jsonwebtoken::{Algorithm, EncodingKey, Header};
+use serde_json::{Value, json};
+use x509_parser::der_parser::parse_der;
+use zeroize::Zeroizing;
+
+/// The only algorithm that OpenID Connect requires, and so all cloud providers accept.
+pub(super) const ALGORITHM: Algorithm = Algorithm::RS256;
+
+/// Generates a key, which can take a second.
+pub(super) fn generate(noise_key: &MachinePrivateKey) -> Result<TokenKey, KeyError> {
+    let pair = KeyPair::generate(KeySize::Rsa2048);
+    let pkcs8 = pair.and_then(|pair| pair.as_der());
+    let pkcs8 = pkcs8.map_err(|_| KeyError::Generate)?;
+    let private = pkcs1(pkcs8.as_ref()).ok_or(KeyError::Generate)?;
+    let mut jwk = Jwk::from_encoding_key(&EncodingKey::from_rsa_der(private), ALGORITHM)?;
+    let id = jwk.thumbprint(ThumbprintHash::SHA256)?;
+    jwk.common.key_id = Some(id.clone());
+    jwk.common.public_key_use = Some(PublicKeyUse::Signature);
+    let encrypted = encrypt(noise_key, &id, private).map_err(|_| KeyError::Generate)?;
+    Ok(TokenKey {
+        id,
+        public_jwk: json!(jwk).to_string(),
+        encrypted_private_key: encrypted.into(),
+    })
+}
+
+/// Returns a signed JWT with these claims.
+pub(super) fn sign(
+    noise_key: &MachinePrivateKey,
+    key: &TokenKey,
+    claims: &Value,
+) -> Result<String, KeyError> {
+    let private = decrypt(noise_key, key).map_err(|_| KeyError::Decrypt)?;
+    let mut header = Header::new(ALGORITHM);
+    header.kid = Some(key.id.clone());
+    Ok(jsonwebtoken::encode(&header, claims, &private)?)
+}
+
+/// Returns the field `privateKey` of a PKCS #8 document (RFC 5208 §5).
+fn pkcs1(pkcs8: &[u8]) -> Option<&[u8]> {
+    let (_, document) = parse_der(pkcs8).ok()?;
+    document.as_sequence().ok()?.get(2)?.as_slice().ok()
+}
+
+fn encrypt(
+    noise_key: &MachinePrivateKey,
+    id: &str,
+    private: &[u8],
+) -> Result<Vec<u8>, Unspecified> {
+    let mut buffer = private.to_vec();
+    let nonce = cipher(noise_key)?.seal_in_place_append_tag(Aad::from(id), &mut buffer)?;
+    Ok([nonce.as_ref().as_slice(), &buffer].concat())
+}
+
+fn decrypt(noise_key: &MachinePrivateKey, key: &TokenKey) -> Result<EncodingKey, Unspecified> {
+    let parts = key.encrypted_private_key.split_first_chunk::<NONCE_LEN>();
+    let (nonce, encrypted) = parts.ok_or(Unspecified)?;
+    let mut buffer = Zeroizing::new(encrypted.to_vec());
+    let private =
+        cipher(noise_key)?.open_in_place(Nonce::from(nonce), Aad::from(&key.id), &mut buffer)?;
+    Ok(EncodingKey::from_rsa_der(private))
+}
+
+fn cipher(noise_key: &MachinePrivateKey) -> Result<RandomizedNonceKey, Unspecified> {
+    let context = "hydrascale encryption of the identity token key";
+    let key = Zeroizing::new(blake3::derive_key(context, noise_key.expose_bytes()));
+    RandomizedNonceKey::new(&AES_256_GCM, key.as_slice())
+}
+
+/// Reason why there is no key or no signature.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum KeyError {
+    #[error("cannot generate the key of identity tokens")]
+    Generate,
+    #[error("cannot decrypt the key of identity tokens: run `cluster rotate-token-key`")]
+    Decrypt,
+    #[error("cannot use the key of identity tokens: {0}")]
+    Use(#[from] jsonwebtoken::errors::Error),
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_stored_key_is_useless_without_the_noise_key() {
+        let [noise_key, other] = [[1; 32], [2; 32]].map(MachinePrivateKey::from_bytes);
+        let key = generate(&noise_key).unwrap();
+        assert!(sign(&noise_key, &key, &json!({})).is_ok());
+        let refused = sign(&other, &key, &json!({}));
+        assert!(matches!(refused, Err(KeyError::Decrypt)));
+    }
+}
