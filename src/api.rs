@@ -10,6 +10,7 @@
 //! on any replica.
 
 mod apikeys;
+mod attributes;
 mod blocking;
 mod body;
 mod c2n;
@@ -81,6 +82,7 @@ pub fn router(api: ApiState) -> Router {
         .merge(dns::routes())
         .merge(c2n::routes())
         .merge(nodes::routes())
+        .merge(attributes::routes())
         .merge(logins::routes())
         .merge(policy::routes())
         .merge(cluster::routes())

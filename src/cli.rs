@@ -10,6 +10,7 @@
 mod apikeys;
 mod args;
 mod argv;
+mod attributes;
 mod auth;
 mod backup;
 mod client;

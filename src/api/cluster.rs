@@ -35,6 +35,7 @@ pub(super) fn routes() -> Router<ApiState> {
         .route("/cluster/join-token", tokens)
         .route("/cluster/join-token/{id}", delete(revoke_join_token))
         .route("/cluster/sealing-key", post(keys::reseal))
+        .route("/cluster/token-key", post(keys::rotate_token_key))
         .route("/cluster/certificates", post(keys::renew_certificates))
         .route("/cluster/authority", post(keys::rotate_authority))
         .route("/cluster/leader", post(members::lead))

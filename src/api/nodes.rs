@@ -296,7 +296,7 @@ fn addresses(node: &Node) -> Vec<String> {
         .collect()
 }
 
-fn find<'a>(state: &'a State, id: &str) -> Result<&'a Arc<Node>, ApiError> {
+pub(super) fn find<'a>(state: &'a State, id: &str) -> Result<&'a Arc<Node>, ApiError> {
     let id = NodeId(parse_id(id, "path.nodeId")?);
     state
         .node(id)

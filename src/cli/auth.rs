@@ -15,9 +15,9 @@ pub(super) enum AuthCommand {
         #[command(flatten)]
         login: LoginArgs,
     },
-    /// Approve a pending SSH login
+    /// Approve a pending SSH login or web client sign-in
     Approve(LoginArgs),
-    /// Reject a pending SSH login or node registration
+    /// Reject a pending SSH login, web client sign-in or node registration
     Reject(LoginArgs),
 }
 

@@ -60,6 +60,12 @@ pub(super) enum ClusterCommand {
         #[arg(long)]
         unseal: bool,
     },
+    /// Replace the key that signs the identity tokens of nodes
+    RotateTokenKey {
+        /// Stop publishing the old key now instead of in an hour
+        #[arg(long)]
+        revoke: bool,
+    },
     /// Renew the certificates of replicas now; they are also renewed automatically before they
     /// expire
     RotateCertificates(RotateCertificatesArgs),
@@ -109,6 +115,7 @@ pub(super) async fn run(
         ClusterCommand::RotateSealingKey { unseal } => {
             keys::rotate_sealing_key(unseal, context).await
         }
+        ClusterCommand::RotateTokenKey { revoke } => keys::rotate_token_key(revoke, context).await,
         ClusterCommand::RotateCertificates(args) => keys::rotate_certificates(args, context).await,
         ClusterCommand::RotateCa(args) => keys::rotate_authority(args, context).await,
         ClusterCommand::Recover(args) => recover::recover(args, context).await,

@@ -4,6 +4,7 @@ use clap::{Args, Subcommand};
 use hydrascale_core::types::{MachineKey, NodeKey, Timestamp};
 use serde_json::json;
 
+use super::attributes::{self, AttributesCommand, Group};
 use super::client::escape;
 use super::context::Context;
 use super::table::{Cell, Table};
@@ -63,6 +64,12 @@ pub(super) enum NodesCommand {
         #[arg(short, long, value_delimiter = ',', required = true)]
         routes: Vec<String>,
     },
+    /// Manage the attributes that a node gets in addition to the policy's nodeAttrs
+    #[command(subcommand)]
+    Attributes(AttributesCommand),
+    /// Manage the attributes of a node that the policy's postures test
+    #[command(subcommand)]
+    Posture(AttributesCommand),
     /// Update the IP addresses of all nodes to the configured prefixes
     Backfillips,
 }
@@ -139,6 +146,8 @@ pub(super) async fn run(
             let path = format!("/node/{}/approve_routes", node.identifier);
             update(context, &path, json!({ "routes": routes }), "Node updated").await
         }
+        NodesCommand::Attributes(command) => attributes::run(Group::Node, command, context).await,
+        NodesCommand::Posture(command) => attributes::run(Group::Posture, command, context).await,
         NodesCommand::Backfillips => backfill(context).await,
     }
 }

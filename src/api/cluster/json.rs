@@ -106,3 +106,11 @@ pub(crate) struct UpgradeFinalized {
     /// Level of the cluster.
     pub(crate) feature_level: u32,
 }
+
+/// Request to replace the key of identity tokens.
+#[derive(Serialize, Deserialize)]
+pub(crate) struct RotateTokenKey {
+    /// True if the old key is no longer published.
+    #[serde(default)]
+    pub(crate) revoke: bool,
+}

@@ -1,15 +1,19 @@
-//! Routes for the cluster's keys: sealing of its secrets, certificates, and the certificate
-//! authority.
+//! Routes for the cluster's keys: sealing of its secrets, certificates, the certificate
+//! authority, and the key of identity tokens.
 
 use axum::Json;
 use axum::extract::State as AxumState;
 use data_encoding::HEXLOWER_PERMISSIVE;
+use hydrascale_proto::state::v1::RetireTokenKey;
+use hydrascale_proto::state::v1::command::Op;
 
 use super::super::body::JsonBody;
 use super::super::error::ApiError;
 use super::super::json::Empty;
 use super::super::state::ApiState;
-use super::json::{ActiveSealingKey, RenewCertificates, RotateAuthority, RotateSealingKey};
+use super::json::{
+    ActiveSealingKey, RenewCertificates, RotateAuthority, RotateSealingKey, RotateTokenKey,
+};
 
 /// Seals the secrets with the first key of this replica's key file.
 pub(super) async fn reseal(
@@ -40,5 +44,16 @@ pub(super) async fn rotate_authority(
         return Err(ApiError::bad_request(detail).at("body.replaces"));
     };
     api.cluster.rotate_authority(id).await?;
+    Ok(Json(Empty {}))
+}
+
+/// Retires the key of identity tokens; the next request that needs a key creates one.
+pub(super) async fn rotate_token_key(
+    AxumState(api): AxumState<ApiState>,
+    JsonBody(RotateTokenKey { revoke }): JsonBody<RotateTokenKey>,
+) -> Result<Json<Empty>, ApiError> {
+    let op = Op::RetireTokenKey(RetireTokenKey { revoke });
+    api.cluster.propose(op).await?;
+    tracing::info!(revoke, "key of identity tokens retired");
     Ok(Json(Empty {}))
 }

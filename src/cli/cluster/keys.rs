@@ -9,7 +9,7 @@ use hydrascale_raft::{KeyId, MemberStatus};
 use super::super::context::Context;
 use super::follow::{FollowArgs, change, find, follow, print_result, status};
 use crate::api::cluster::json::{
-    ActiveSealingKey, RenewCertificates, RotateAuthority, RotateSealingKey,
+    ActiveSealingKey, RenewCertificates, RotateAuthority, RotateSealingKey, RotateTokenKey,
 };
 use crate::cluster::ClusterReport;
 
@@ -216,6 +216,15 @@ fn names(report: &ClusterReport, selected: impl Fn(&MemberStatus) -> bool) -> St
         .map(|member| member.name.as_str())
         .collect();
     names.join(", ")
+}
+
+pub(super) async fn rotate_token_key(
+    revoke: bool,
+    context: &mut Context<'_, '_>,
+) -> anyhow::Result<()> {
+    let body = serde_json::to_value(RotateTokenKey { revoke })?;
+    let answer = context.api()?.post("/cluster/token-key", body).await?;
+    context.out.result("Token key rotated", &answer)
 }
 
 #[cfg(test)]
