@@ -85,6 +85,7 @@ pub struct Registered {
 pub struct Connection {
     requests: SendRequest<Bytes>,
     identity: Identity,
+    capver: u16,
     // Dropping the tasks closes the connection.
     _tasks: Arc<JoinSet<()>>,
 }
@@ -129,6 +130,7 @@ impl Connection {
         Ok(Self {
             requests,
             identity: identity.clone(),
+            capver,
             _tasks: Arc::new(tasks),
         })
     }
@@ -140,7 +142,7 @@ impl Connection {
     /// [`Registered::error`].
     pub async fn register(&mut self, registration: &Registration) -> Result<Registered> {
         let mut body = json!({
-            "Version": CAPVER,
+            "Version": self.capver,
             "NodeKey": self.identity.node_key(),
             "OldNodeKey": format!("nodekey:{}", "0".repeat(64)),
             "Followup": registration.followup,
@@ -178,7 +180,7 @@ impl Connection {
         let mut hostinfo = hostinfo(hostname);
         hostinfo["NetInfo"] = json!({ "PreferredDERP": home_derp });
         let body = json!({
-            "Version": CAPVER,
+            "Version": self.capver,
             "NodeKey": self.identity.node_key(),
             "DiscoKey": self.identity.disco_key(),
             "OmitPeers": true,
@@ -206,7 +208,7 @@ impl Connection {
         routes: &[String],
     ) -> Result<MapStream> {
         let body = json!({
-            "Version": CAPVER,
+            "Version": self.capver,
             "NodeKey": self.identity.node_key(),
             "DiscoKey": self.identity.disco_key(),
             "Stream": true,
@@ -273,7 +275,7 @@ async fn upgrade(wire: &mut TcpStream, server: SocketAddr, initiation: &[u8]) ->
 }
 
 fn hostinfo(hostname: &str) -> Value {
-    json!({ "OS": "linux", "Hostname": hostname, "GoArch": "amd64", "IPNVersion": "1.103.0" })
+    json!({ "OS": "linux", "Hostname": hostname, "GoArch": "amd64", "IPNVersion": "1.106.4" })
 }
 
 fn offering(hostname: &str, routes: &[String]) -> Value {

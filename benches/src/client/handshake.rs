@@ -11,7 +11,7 @@ use anyhow::{Context as _, Result, ensure};
 use snow::{Builder, HandshakeState, StatelessTransportState};
 
 /// Capability version that this client sends: the newest one today.
-pub const CAPVER: u16 = 145;
+pub const CAPVER: u16 = 152;
 /// Length of the server's response in bytes.
 pub(crate) const RESPONSE_BYTES: usize = 51;
 
