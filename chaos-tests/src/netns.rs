@@ -29,6 +29,7 @@ const INSIDE: &str = "HYDRASCALE_CHAOS_INSIDE";
 /// read, and clients run as separate users.
 pub const CLIENTS: &str = "/mnt";
 const PASSWD: &str = "/etc/passwd";
+const HOSTS: &str = "/etc/hosts";
 const RESOLV_CONF: &str = "/etc/resolv.conf";
 /// Preference of the local routing table. The rules of a test must come before it, because it
 /// answers for all addresses of the namespace.
@@ -127,6 +128,9 @@ pub fn set_up(scratch: &Path, clients: &Path) -> Result<()> {
     if clients.is_dir() {
         bind(clients, Path::new(CLIENTS))?;
     }
+    let hosts = scratch.join("hosts");
+    fs::copy(HOSTS, &hosts)?;
+    bind(&hosts, Path::new(HOSTS))?;
     let resolv_conf = scratch.join("resolv.conf");
     fs::write(&resolv_conf, "nameserver 127.0.0.1\n")?;
     bind(&resolv_conf, Path::new(RESOLV_CONF))
@@ -141,6 +145,16 @@ pub fn add_account(name: &str, user: u32, home: &Path) -> Result<()> {
     let account = format!("{name}:x:{user}:{user}::{}:/bin/sh", home.display());
     fs::write(&file, format!("{account}\n{}", fs::read_to_string(PASSWD)?))?;
     bind(&file, Path::new(PASSWD))
+}
+
+/// Makes `name` resolve to `address` inside the namespace.
+///
+/// # Errors
+/// Returns an error outside the namespace, or if the hosts file cannot be written.
+pub fn add_host(name: &str, address: &str) -> Result<()> {
+    ensure!(is_inside(), "this process is outside the namespace");
+    let known = fs::read_to_string(HOSTS)?;
+    Ok(fs::write(HOSTS, format!("{known}\n{address} {name}\n"))?)
 }
 
 fn bind(what: &Path, here: &Path) -> Result<()> {

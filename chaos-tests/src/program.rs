@@ -29,6 +29,8 @@ pub enum Program {
     Kdig,
     /// ACME server for tests.
     Pebble,
+    /// Python library that verifies identity tokens.
+    PyJwt,
     /// OpenSSH client.
     Ssh,
     /// Folder with `tailscaled` and `tailscale` of the version under test.
@@ -66,6 +68,7 @@ impl Program {
             Self::Pebble => in_path("pebble").unwrap_or_else(|| PathBuf::from("pebble")),
             Self::Haproxy => in_path("haproxy").unwrap_or_else(|| PathBuf::from("haproxy")),
             Self::Ssh => in_path("ssh").unwrap_or_else(|| PathBuf::from("ssh")),
+            Self::PyJwt => PathBuf::from("/usr/lib/python3/dist-packages/jwt"),
             Self::Tailscale => clients.join(format!("tailscale-{}", tailscale_version())),
             Self::TailscaleOldest => {
                 let oldest = tailscale_versions().next().unwrap_or_default();
@@ -91,7 +94,7 @@ impl Program {
         }
         let remedy = match self {
             Self::Server => "cargo build --bin hydrascale",
-            Self::Haproxy | Self::Ssh => ".ci/packages test",
+            Self::Haproxy | Self::Ssh | Self::PyJwt => ".ci/packages test",
             Self::Curl | Self::Knot | Self::Kdig | Self::Pebble => ".ci/packages test",
             Self::Tailscale | Self::TailscaleOldest | Self::Derper => ".ci/tailscale",
             Self::Etcd => ".ci/packages bench",

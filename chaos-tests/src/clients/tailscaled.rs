@@ -120,6 +120,8 @@ impl Tailscaled {
             .options
             .command(&program, &self.home)
             .arg(SOCKET)
+            // For `tailscale id-token`.
+            .env("TAILSCALE_USE_WIP_CODE", "1")
             .args(line.split_whitespace())
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())

@@ -3,10 +3,14 @@
 
 #![allow(missing_docs, reason = "a test")]
 
+mod attributes;
+mod capver;
 mod diagnostics;
 mod dns;
+mod identity;
 mod knot;
 mod lifecycle;
+mod local_api;
 mod lock;
 mod logins;
 mod outages;
@@ -33,6 +37,7 @@ const NEEDS: &[Program] = &[
     Program::Knot,
     Program::Pebble,
     Program::Derper,
+    Program::PyJwt,
     Program::Ssh,
     Program::Tailscale,
     Program::TailscaleOldest,
@@ -78,6 +83,11 @@ fn main() -> ExitCode {
         "serve gets a certificate through dynamic DNS updates" => dns::dynamic_updates,
         "serve and funnel without certificates say what works" => dns::without_provider,
         "a file arrives by Taildrop" => services::taildrop,
+        "an identity token is verified with the keys of another replica" => identity::token,
+        "a sign-in to the web client is approved on another replica" => identity::web_client,
+        "a device attribute opens and closes access" => attributes::posture,
+        "node attributes come from the policy and per node" => attributes::node_attributes,
+        "capability version 152 gets the tailnet id and the versions of peers" => capver::newest,
         "diagnostic commands report no problem" => diagnostics::commands,
         "an idle tailnet makes few requests, and none is refused" => diagnostics::quiet,
     };

@@ -114,6 +114,18 @@ impl Tailnet {
         self.cluster.leader().await.map(drop)
     }
 
+    /// Creates a backup, kills all replicas, and restores the first one from the backup.
+    pub(crate) async fn restore_from_backup(&mut self) -> Result<()> {
+        let file = self.context.scratch().join("tailnet.backup");
+        self.administer(&format!("backup create {}", file.display()))
+            .await?;
+        let running: Vec<_> = self.cluster.running().map(|(index, _)| index).collect();
+        for index in running {
+            self.cluster.kill(index).await?;
+        }
+        self.cluster.restore(0, &file).await
+    }
+
     /// Ends the balancer, so that clients reach only the relays.
     pub(crate) fn without_balancer(self) -> Cluster {
         self.cluster

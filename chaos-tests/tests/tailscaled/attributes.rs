@@ -1,0 +1,76 @@
+//! Posture attributes and node attributes.
+
+use std::time::Duration;
+
+use anyhow::{Result, ensure};
+use hydrascale_chaos_tests::clients::Tailscaled;
+use hydrascale_chaos_tests::{Context, wait};
+use serde_json::json;
+use tokio::time::sleep;
+
+use crate::local_api::set_device_attributes;
+use crate::tailnet::Tailnet;
+
+const LIMIT: Duration = Duration::from_secs(60);
+/// Unlike a TSMP ping, this one passes the packet filter.
+const PING: &str = "ping --icmp --c=1 --timeout=1s 100.64.0.2";
+
+pub(crate) async fn posture(context: Context) -> Result<()> {
+    let mut tailnet = Tailnet::start(&context).await?;
+    let policy = json!({
+        "postures": {"posture:safe": ["custom:encrypted == true"]},
+        "grants": [{"src": ["*"], "dst": ["*"], "ip": ["*"], "srcPosture": ["posture:safe"]}],
+    });
+    tailnet.set_policy(&policy).await?;
+    let laptop = tailnet.join("laptop", "").await?;
+    let server = tailnet.join("server", "").await?;
+    let report =
+        async |value| set_device_attributes(&laptop, &json!({"custom:encrypted": value})).await;
+    expect_no_access(&laptop, &server).await?;
+    report(Some(true)).await?;
+    laptop.expect(PING, "pong").await?;
+    report(None).await?;
+    expect_no_access(&laptop, &server).await?;
+
+    tailnet.kill_leader().await?;
+    wait::until("the attribute is stored", LIMIT, async || {
+        sleep(Duration::from_millis(500)).await;
+        report(Some(true)).await.ok()
+    })
+    .await?;
+    laptop.expect(PING, "pong").await?;
+    tailnet
+        .administer("nodes posture set -i 1 custom:encrypted false")
+        .await?;
+    let refused = format!("{:?}", report(Some(true)).await);
+    ensure!(refused.contains("set by an administrator"), "{refused}");
+    expect_no_access(&laptop, &server).await
+}
+
+async fn expect_no_access(laptop: &Tailscaled, server: &Tailscaled) -> Result<()> {
+    server.expect("status --json", "\"Peer\": null").await?;
+    ensure!(laptop.run(PING).await.is_err(), "the server answers");
+    Ok(())
+}
+
+pub(crate) async fn node_attributes(context: Context) -> Result<()> {
+    let mut tailnet = Tailnet::start(&context).await?;
+    let laptop = tailnet.join("laptop", "").await?;
+    let phone = tailnet.join("phone", "").await?;
+    let policy = json!({"nodeAttrs": [{"target": ["alice@"], "app": {"a.test/b": ["by-policy"]}}]});
+    tailnet.set_policy(&policy).await?;
+    laptop.expect("status --json", "by-policy").await?;
+    tailnet
+        .administer(r#"nodes attributes set -i 1 a.test/b ["per-node"]"#)
+        .await?;
+    let own = laptop.expect("status --json", "per-node").await?;
+    ensure!(!own.contains("by-policy"), "the laptop has both: {own}");
+    let other = phone.expect("status --json", "by-policy").await?;
+    ensure!(!other.contains("per-node"), "the phone has both: {other}");
+
+    tailnet.kill_leader().await?;
+    tailnet
+        .administer("nodes attributes unset -i 1 a.test/b")
+        .await?;
+    laptop.expect("status --json", "by-policy").await.map(drop)
+}
