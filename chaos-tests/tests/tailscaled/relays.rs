@@ -70,7 +70,7 @@ pub(crate) async fn outside_maps(context: Context) -> Result<()> {
     ensure!(failures >= 2.0, "{failures} failures were counted");
 
     context.step("a client that has missed its deletion is refused");
-    tailnet.administer("nodes delete -i 3 --force").await?;
+    tailnet.administer("nodes delete -i 3").await?;
     expect_refusal(&stranger, &derpers[0]).await?;
 
     context.step("the repaired file replaces the home region of a client");
