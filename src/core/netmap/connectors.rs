@@ -56,6 +56,7 @@ impl Connector {
         let announced = state.effective_now(Timestamp::default());
         if node.hostinfo.app_connector != Some(true)
             || node.is_expired(announced)
+            || state.lock().locks_out(node)
             || engine.hides_ipv4(node.id)
             || !App::all(&engine.attributes(node.id)).any(|app| app.is_served_by(&node.tags))
         {
@@ -94,7 +95,7 @@ impl Connectors {
 
     /// Returns the connectors of the state after a change.
     pub(super) fn follow(&self, state: &State, engine: &Engine, change: &Change) -> Self {
-        if change.policy || !change.users.is_empty() {
+        if change.policy || change.signatures || !change.users.is_empty() {
             return Self::of(state, engine);
         }
         let mut next = self.clone();

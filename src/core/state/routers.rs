@@ -18,6 +18,7 @@ pub(super) enum Availability {
     Healthy,
     /// Online, but it did not answer its last probe.
     Failing,
+    /// Offline, or ignored by its peers because of Tailnet Lock.
     Offline,
 }
 
@@ -61,7 +62,7 @@ impl State {
 
     pub(crate) fn router_rank(&self, id: NodeId) -> RouterRank {
         let row = self.router_row(id);
-        let availability = match (self.is_online(id), row.failing) {
+        let availability = match (self.is_online(id) && !self.is_locked_out(id), row.failing) {
             (true, false) => Availability::Healthy,
             (true, true) => Availability::Failing,
             (false, _) => Availability::Offline,
@@ -70,6 +71,10 @@ impl State {
             availability,
             returned_at_ms: row.returned_at_ms,
         }
+    }
+
+    pub(super) fn is_locked_out(&self, id: NodeId) -> bool {
+        self.node(id).is_some_and(|node| self.lock.locks_out(node))
     }
 
     pub(super) fn router_row(&self, id: NodeId) -> RouterRow {

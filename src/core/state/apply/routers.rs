@@ -33,6 +33,7 @@ impl Txn<'_> {
         if self.ctx.level < STORED_PRIMARIES_LEVEL {
             return;
         }
+        self.announce_locked_out(before);
         let changed = self.change.nodes.iter();
         let changed =
             changed.filter(|(_, it)| it.added || it.removed || it.routes || it.online || it.expiry);
@@ -49,6 +50,20 @@ impl Txn<'_> {
         }
         for prefix in subnets {
             self.elect(prefix, before.primary_router(prefix));
+        }
+    }
+
+    /// Marks the routers that Tailnet Lock has locked out or admitted as changed.
+    fn announce_locked_out(&mut self, before: &State) {
+        let mut ids: Vec<NodeId> = match self.change.signatures {
+            true => self.state.nodes.keys().copied().collect(),
+            false => self.change.nodes.keys().copied().collect(),
+        };
+        ids.retain(|id| {
+            before.is_locked_out(*id) != self.state.is_locked_out(*id) && self.is_online_router(*id)
+        });
+        for id in ids {
+            self.announce_routes(id);
         }
     }
 

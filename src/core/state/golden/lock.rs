@@ -88,14 +88,14 @@ fn fork(world: &mut World, first: &Update) {
     refused(world, update(&[&added], true), text);
 }
 
-fn begin(genesis: &Update) -> v1::BeginLock {
+pub(super) fn begin(genesis: &Update) -> v1::BeginLock {
     v1::BeginLock {
         node_id: 1,
         genesis: genesis.bytes().clone(),
     }
 }
 
-fn sign(signer: u8, node_key: u8) -> v1::SignNodes {
+pub(super) fn sign(signer: u8, node_key: u8) -> v1::SignNodes {
     let signature = direct(signer, NodeKey::from_bytes([node_key; 32]), 9);
     v1::SignNodes {
         signatures: vec![signature.bytes().clone()],

@@ -3,6 +3,8 @@
 use hydrascale_proto::state::v1;
 use proptest::prelude::*;
 
+use super::lock::{begin, sign};
+use crate::lock::testing::genesis;
 use crate::state::testing::World;
 use crate::types::NodeId;
 
@@ -102,6 +104,20 @@ fn the_primary_stays_while_it_moves_from_a_dead_replica_to_another() {
         world.open(NodeId(id), 2, 1);
         assert_eq!(primary(&world), Some(1));
     }
+}
+
+#[test]
+fn a_router_without_a_signature_loses_its_route_when_the_lock_is_enabled() {
+    let mut world = three_routers(3);
+    probed(&mut world, &[1], &[]);
+    probed(&mut world, &[], &[1]);
+    let first = genesis(&[1], [7; 32]);
+    world.ok(begin(&first));
+    world.ok(sign(1, 1));
+    assert_eq!(primary(&world), Some(2));
+    let genesis_hash = first.hash().0.to_vec().into();
+    world.ok(v1::EnableLock { genesis_hash });
+    assert_eq!(primary(&world), Some(1));
 }
 
 proptest! {
