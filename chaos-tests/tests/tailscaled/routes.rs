@@ -116,13 +116,16 @@ pub(crate) async fn via6(context: Context) -> Result<()> {
     let (laptop, user) = join(&mut tailnet, "laptop", "--accept-routes").await?;
     let host = Host::start("10.79.0.7", user).await?;
     let policy = json!({
-        "grants": [{"src": ["alice@"], "dst": [ROUTE], "ip": ["*"]}],
+        "grants": [{"src": ["alice@"], "dst": ["alice@", ROUTE], "ip": ["*"]}],
         "autoApprovers": {"routes": {ROUTE: ["alice@"]}},
     });
     tailnet.set_policy(&policy).await?;
     tailnet.kill_leader().await?;
-    let _router = tailnet
-        .join("router", &format!("--advertise-routes={ROUTE}"))
+    // Client 1.94 sometimes fails to configure a peer that has routes when it first appears.
+    let router = tailnet.join("router", "").await?;
+    laptop.expect("status", "router").await?;
+    router
+        .run(&format!("set --advertise-routes={ROUTE}"))
         .await?;
     laptop.resolve("10-79-0-7-via-7", ADDRESS).await?;
     laptop.resolve("printer.tail.test", ADDRESS).await?;
