@@ -30,7 +30,7 @@ pub(crate) async fn lock_and_unlock(context: Context) -> Result<()> {
         .up(&format!("--force-reauth --auth-key={auth_key}"))
         .await?;
     server.expect("lock status", "SigKind: rotation").await?;
-    log_in_by_web(&mut tailnet, &laptop).await?;
+    let laptop = expire_and_log_in(&mut tailnet, laptop).await?;
     laptop.expect("lock status", "SigKind: rotation").await?;
     laptop.reach("server").await?;
 
@@ -129,16 +129,17 @@ async fn sign(signer: &Tailscaled, node: &Tailscaled) -> Result<()> {
     node.expect("lock status", SIGNED).await.map(drop)
 }
 
-async fn log_in_by_web(tailnet: &mut Tailnet, client: &Tailscaled) -> Result<()> {
-    let approve = async {
-        client.expect("status --json", "/register/").await?;
-        let status = client.status().await?;
-        let url = status["AuthURL"].as_str().unwrap_or_default();
-        let (_, id) = url.rsplit_once('/').context("there is no login page")?;
-        let line = format!("auth register --auth-id {id} --user alice");
-        tailnet.administer(&line).await
-    };
-    tokio::try_join!(client.up("--force-reauth"), approve).map(drop)
+/// Expires the node key, and approves the web login that the client begins at its next start.
+async fn expire_and_log_in(tailnet: &mut Tailnet, client: Tailscaled) -> Result<Tailscaled> {
+    let line = format!("nodes expire -i {}", client.id().await?);
+    tailnet.administer(&line).await?;
+    client.expect("status --json", "NeedsLogin").await?;
+    let client = client.restart(Program::Tailscale).await?;
+    let status = client.expect("status --json", "/register/").await?;
+    let id = word(&status.replace(['/', '"'], " "), "hskey-authreq-")?;
+    let line = format!("auth register --auth-id {id} --user alice");
+    tailnet.administer(&line).await?;
+    Ok(client)
 }
 
 async fn lock_key(client: &Tailscaled) -> Result<String> {
