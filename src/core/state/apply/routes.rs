@@ -10,6 +10,8 @@ use crate::types::NodeId;
 
 /// Maximum number of approved routes per node: each is an entry in the netmap of every peer.
 const MAX_ROUTES: usize = 1024;
+/// Feature level from which approvals of withdrawn routes make room for new ones.
+const REPLACE_WITHDRAWN_LEVEL: u32 = 3;
 
 impl Txn<'_> {
     pub(super) fn set_approved_routes(&mut self, op: &SetApprovedRoutes) -> OpResult {
@@ -27,9 +29,10 @@ impl Txn<'_> {
         Ok(done(op.node_id))
     }
 
-    /// Adds routes approved by the policy; never removes any. If the policy, the owner or the
-    /// administrator's choice changed since the proposer read the state, the command is refused,
-    /// and the proposer must read the state again.
+    /// Adds routes approved by the policy. If the policy, the owner or the administrator's choice
+    /// changed since the proposer read the state, the command is refused, and the proposer must read
+    /// the state again. Routes are removed only at the limit: those that the node no longer
+    /// advertises, which an app connector accumulates.
     pub(super) fn approve_routes(&mut self, op: &ApproveRoutes) -> OpResult {
         let node = self.existing_node(NodeId(op.node_id))?;
         let outdated = |what: &str| {
@@ -49,7 +52,13 @@ impl Txn<'_> {
         }
         let mut routes = parse_routes(&op.routes)?;
         routes.retain(|route| node.hostinfo.routable_ips.contains(route));
-        routes.extend(&node.approved_routes);
+        routes.retain(|route| !node.approved_routes.contains(route));
+        let is_full = routes.len() + node.approved_routes.len() > MAX_ROUTES;
+        if is_full && self.ctx.level >= REPLACE_WITHDRAWN_LEVEL {
+            routes.extend(node.active_routes());
+        } else {
+            routes.extend(&node.approved_routes);
+        }
         self.put_node(Node {
             approved_routes: normal(routes)?,
             ..node
@@ -215,6 +224,24 @@ mod tests {
         let (_, message) = refusal(&world.apply(op));
         assert!(message.contains("owner was changed"), "{message}");
         assert!(approved(&world, id).is_empty());
+    }
+
+    #[test]
+    fn withdrawn_routes_do_not_block_new_approvals_forever() {
+        let (mut world, id) = router();
+        let withdrawn = (1..MAX_ROUTES).map(|host| format!("fd00::{host}/128"));
+        let routes = withdrawn.chain(["192.168.0.0/24".to_owned()]).collect();
+        world.ok(SetApprovedRoutes {
+            node_id: id.0,
+            routes,
+        });
+        set_policy(&mut world, "{ }");
+        let op = by_policy(&world, id, &["10.0.0.0/8"]);
+        world.level = 2;
+        assert_eq!(refusal(&world.apply(op.clone())).0, RefusalCode::Invalid);
+        world.level = 3;
+        world.ok(op);
+        assert_eq!(approved(&world, id), ["10.0.0.0/8", "192.168.0.0/24"]);
     }
 
     #[test]
