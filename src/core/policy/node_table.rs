@@ -307,7 +307,13 @@ impl NodeTable {
 
 /// Returns true if the change can affect the policy engine.
 const fn concerns(node: &NodeChange) -> bool {
-    node.added || node.removed || node.full || node.routes || node.online || node.attributes
+    node.added
+        || node.removed
+        || node.full
+        || node.routes
+        || node.online
+        || node.expiry
+        || node.attributes
 }
 
 fn has_admin(users: &PolicyUsers) -> bool {

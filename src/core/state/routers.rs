@@ -9,7 +9,7 @@ use hydrascale_proto::state::v1::RouterRow;
 use ipnet::IpNet;
 
 use super::{Node, State};
-use crate::types::NodeId;
+use crate::types::{NodeId, Timestamp};
 
 /// Availability of a router; the best one first.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -20,6 +20,8 @@ pub(super) enum Availability {
     Failing,
     /// Offline, or ignored by its peers because of Tailnet Lock.
     Offline,
+    /// Its key has expired; it may still have a map stream and answer probes.
+    Expired,
 }
 
 /// Order in which routers are chosen: by availability, then the one that has worked the longest.
@@ -62,7 +64,10 @@ impl State {
 
     pub(crate) fn router_rank(&self, id: NodeId) -> RouterRank {
         let row = self.router_row(id);
+        let announced = self.effective_now(Timestamp::default());
+        let is_expired = self.node(id).is_some_and(|node| node.is_expired(announced));
         let availability = match (self.is_online(id) && !self.is_locked_out(id), row.failing) {
+            _ if is_expired => Availability::Expired,
             (true, false) => Availability::Healthy,
             (true, true) => Availability::Failing,
             (false, _) => Availability::Offline,
@@ -71,6 +76,16 @@ impl State {
             availability,
             returned_at_ms: row.returned_at_ms,
         }
+    }
+
+    /// Returns true if the node has active routes that its peers can use, whatever its probes show.
+    pub(super) fn is_usable_router(&self, id: NodeId) -> bool {
+        self.is_online_router(id) && self.router_rank(id).availability < Availability::Offline
+    }
+
+    pub(super) fn is_online_router(&self, id: NodeId) -> bool {
+        let node = self.node(id).filter(|_| self.is_online(id));
+        node.is_some_and(|node| node.active_routes().next().is_some())
     }
 
     pub(super) fn is_locked_out(&self, id: NodeId) -> bool {

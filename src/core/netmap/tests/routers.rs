@@ -1,4 +1,4 @@
-//! Routes in netmaps after probes.
+//! Routes in netmaps after a router fails and returns.
 
 use hydrascale_proto::state::v1 as pb;
 use hydrascale_proto::state::v1::command::Op;
@@ -6,6 +6,7 @@ use hydrascale_proto::state::v1::command::Op;
 use crate::netmap::testing::client::Client;
 use crate::netmap::testing::{World, frames_for, full_map};
 use crate::netmap::{DeltaFrames, Encoding};
+use crate::types::NodeId;
 
 const SUBNET: &str = "10.1.0.0/16";
 const VIA: &str = r#"{"tagOwners": {"tag:router": []},
@@ -13,6 +14,27 @@ const VIA: &str = r#"{"tagOwners": {"tag:router": []},
 
 #[test]
 fn a_route_leaves_a_failing_router_and_does_not_return_with_or_without_via() {
+    route_moves_once(|world, id, works| {
+        let (healthy, failing) = [id.0].into_iter().partition(|_| works);
+        world.run(Op::SetRouterHealth(pb::SetRouterHealth {
+            failing,
+            healthy,
+        }));
+    });
+}
+
+#[test]
+fn an_expired_router_with_an_open_stream_does_not_keep_its_route() {
+    route_moves_once(|world, id, works| world.expire(id, (!works).then_some(0)));
+}
+
+#[test]
+fn a_router_whose_route_is_approved_again_takes_nothing_back() {
+    route_moves_once(|world, id, works| world.approve(id, works.then_some(SUBNET).as_slice()));
+}
+
+/// Checks that a route moves to the second router when the first stops working, and stays there.
+fn route_moves_once(set_working: fn(&mut World, NodeId, bool)) {
     for policy in ["", VIA] {
         let mut world = World::new();
         world.replica_up(1);
@@ -41,17 +63,16 @@ fn a_route_leaves_a_failing_router_and_does_not_return_with_or_without_via() {
             world.now,
             Encoding::Raw,
         ));
-        for (failing, healthy) in [(vec![first.0], vec![]), (vec![], vec![first.0])] {
-            world.run(Op::SetRouterHealth(pb::SetRouterHealth {
-                failing,
-                healthy,
-            }));
+        for works in [false, true] {
+            world.pass(1000);
+            set_working(&mut world, first, works);
             let delta = world.take_delta();
             if let DeltaFrames::Frames(frames) = frames_for(&world, &delta, viewer, Encoding::Raw) {
                 client.take_frames(&frames);
             }
             let has_route = |id| {
-                let mut allowed = client.peers[&id].allowed_ips.iter().flatten();
+                let peer = client.peers.get(&id).into_iter();
+                let mut allowed = peer.flat_map(|peer| peer.allowed_ips.iter().flatten());
                 allowed.any(|route| route.to_string() == SUBNET)
             };
             assert_eq!([first, second].map(has_route), [false, true], "{policy}");

@@ -18,7 +18,7 @@ impl Txn<'_> {
     pub(super) fn set_router_health(&mut self, op: &SetRouterHealth) -> OpResult {
         for (ids, failing) in [(&op.failing, true), (&op.healthy, false)] {
             for id in ids.iter().copied().map(NodeId) {
-                if self.is_online_router(id) && self.state.router_row(id).failing != failing {
+                if self.state.is_online_router(id) && self.state.router_row(id).failing != failing {
                     self.put_router(id, failing);
                     self.announce_routes(id);
                 }
@@ -42,9 +42,9 @@ impl Txn<'_> {
         for id in changed {
             let versions = before.node(id).into_iter().chain(self.state.node(id));
             subnets.extend(versions.flat_map(|node| node.subnets()));
-            if !self.is_online_router(id) {
+            if !self.state.is_online_router(id) {
                 self.delete_router(id);
-            } else if !before.is_online(id) {
+            } else if !before.is_usable_router(id) && self.state.is_usable_router(id) {
                 self.put_router(id, false);
             }
         }
@@ -60,7 +60,8 @@ impl Txn<'_> {
             false => self.change.nodes.keys().copied().collect(),
         };
         ids.retain(|id| {
-            before.is_locked_out(*id) != self.state.is_locked_out(*id) && self.is_online_router(*id)
+            before.is_locked_out(*id) != self.state.is_locked_out(*id)
+                && self.state.is_online_router(*id)
         });
         for id in ids {
             self.announce_routes(id);
@@ -71,17 +72,8 @@ impl Txn<'_> {
     fn elect(&mut self, prefix: IpNet, current: Option<NodeId>) {
         let state = &self.state;
         let elected = state.routers_of(prefix).min_by_key(|id| {
-            let is_expired = state
-                .node(*id)
-                .is_some_and(|node| node.is_expired(self.now()));
             let rank = state.router_rank(*id);
-            (
-                is_expired,
-                rank.availability,
-                Some(*id) != current,
-                rank,
-                *id,
-            )
+            (rank.availability, Some(*id) != current, rank, *id)
         });
         let is_shared = state.routers_of(prefix).nth(1).is_some();
         if let Some(id) = elected.filter(|_| is_shared) {
@@ -96,11 +88,6 @@ impl Txn<'_> {
                 self.announce_routes(id);
             }
         }
-    }
-
-    fn is_online_router(&self, id: NodeId) -> bool {
-        let node = self.state.node(id).filter(|_| self.state.is_online(id));
-        node.is_some_and(|node| node.active_routes().next().is_some())
     }
 
     fn put_router(&mut self, id: NodeId, failing: bool) {
