@@ -50,9 +50,6 @@ pub enum AnswerError {
     /// The request has ended, was for another machine, or never existed.
     #[error("no request waits for this answer")]
     NotRequested,
-    /// The answer is longer than allowed.
-    #[error("the answer is longer than {ANSWER_BYTES_MAX} bytes")]
-    TooLong,
     /// The machine sends too many answers at once.
     #[error("{FORWARDED_ANSWERS_MAX} answers of this machine are already being forwarded")]
     TooMany,
@@ -152,7 +149,8 @@ impl C2n {
         open.map_or_else(|| self.cluster.replica_id(), |stream| stream.replica)
     }
 
-    /// Passes the answer of an authenticated machine to the replica that its URL names.
+    /// Passes the answer of an authenticated machine to the replica that its URL names. The caller
+    /// reads at most [`ANSWER_BYTES_MAX`].
     ///
     /// # Errors
     /// See [`AnswerError`].
@@ -165,10 +163,6 @@ impl C2n {
         let state = self.cluster.state();
         if state.nodes_by_machine(machine).next().is_none() || state.replica(replica).is_none() {
             return Err(AnswerError::NotRequested);
-        }
-        if http.len() > ANSWER_BYTES_MAX {
-            self.metrics.limit_hit("AnswerBytes");
-            return Err(AnswerError::TooLong);
         }
         let _slot = self.forwarding_slot(machine)?;
         let machine_key = Bytes::copy_from_slice(machine.as_bytes());

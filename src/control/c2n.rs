@@ -6,14 +6,14 @@ use hydrascale_core::types::ReplicaId;
 
 use super::reply::Reply;
 use super::session::Session;
-use crate::c2n::AnswerError;
+use crate::c2n::{ANSWER_BYTES_MAX, AnswerError};
 
 pub(super) async fn handle(session: &Session, path: &str, body: RecvStream) -> Reply {
     let Some(request) = parse(path) else {
         let reason = "the path must be that of PingRequest.URL: /machine/c2n/REPLICA/TOKEN";
         return Reply::text(StatusCode::BAD_REQUEST, reason);
     };
-    let http = match session.read_body(body).await {
+    let http = match session.read_body_up_to(body, ANSWER_BYTES_MAX).await {
         Ok(http) => http,
         Err(reply) => return reply,
     };
@@ -21,13 +21,14 @@ pub(super) async fn handle(session: &Session, path: &str, body: RecvStream) -> R
     let Err(error) = c2n.answer(request, session.peer.machine_key, http).await else {
         return Reply::empty(StatusCode::NO_CONTENT);
     };
-    let status = match error {
-        AnswerError::NotRequested => StatusCode::NOT_FOUND,
-        AnswerError::TooLong => StatusCode::PAYLOAD_TOO_LARGE,
-        AnswerError::Replica => StatusCode::SERVICE_UNAVAILABLE,
-        AnswerError::TooMany => return Reply::too_many(&error.to_string(), 1),
-    };
-    Reply::text(status, error.to_string())
+    let reason = error.to_string();
+    match error {
+        AnswerError::NotRequested => Reply::text(StatusCode::NOT_FOUND, reason),
+        AnswerError::Replica => {
+            Reply::text(StatusCode::SERVICE_UNAVAILABLE, reason).with_retry_after(1)
+        }
+        AnswerError::TooMany => Reply::too_many(&reason, 1),
+    }
 }
 
 fn parse(path: &str) -> Option<(ReplicaId, u64)> {
