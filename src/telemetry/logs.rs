@@ -105,10 +105,11 @@ where
 }
 
 /// Returns the filter directives: the configured level for Hydrascale's own crates, whose targets
-/// start with `hydrascale`, and at most WARN for libraries.
+/// start with `hydrascale`, and at most WARN for libraries. The DNS library is silent: it warns of
+/// each malformed query, which any host can send.
 fn directives(level: LevelFilter) -> String {
     let libraries = level.min(LevelFilter::WARN);
-    format!("{libraries},hydrascale={level}")
+    format!("{libraries},hickory_proto=off,hydrascale={level}")
 }
 
 impl Drop for Telemetry {
@@ -169,6 +170,15 @@ mod tests {
         assert!(!first.contains("replica.id"), "{first}");
         assert_eq!(second.split(' ').nth(1), Some("replica.id=7"), "{second}");
         assert!(second.ends_with("second path=\"a\""), "{second}");
+    }
+
+    #[test]
+    fn malformed_dns_queries_do_not_fill_the_log() {
+        let filter = EnvFilter::new(directives(LevelFilter::INFO));
+        tracing::subscriber::with_default(tracing_subscriber::registry().with(filter), || {
+            assert!(!tracing::enabled!(target: "hickory_proto::rr", tracing::Level::WARN));
+            assert!(tracing::enabled!(target: "h2", tracing::Level::WARN));
+        });
     }
 
     #[test]
