@@ -13,8 +13,8 @@ use crate::dns_challenge::PublishError;
 
 /// Length of the SHA-256 digest in a challenge (RFC 8555, section 8.4).
 const DIGEST_BYTES: usize = 32;
-/// Delay that a node is told after a failure of the DNS provider.
-const PROVIDER_WAIT_S: u32 = 30;
+/// Delay that a node is told after a failure of the cluster or of the DNS provider.
+const FAILURE_WAIT_S: u32 = 30;
 
 const NO_CERTIFICATES: &str = "\
 Nothing was configured: HTTPS needs a certificate, and this tailnet has no DNS provider for them.
@@ -76,6 +76,11 @@ pub(super) async fn set_dns(session: &Session, body: RecvStream) -> Result<Reply
     let state = control.cluster().linearizable().await;
     let state = state.map_err(|error| unavailable(&error))?;
     let node = session.authenticate(&request.node_key).await?;
+    if state.lock().locks_out(&node) {
+        return Err(forbidden(
+            "Tailnet Lock locks this node out; see `tailscale lock status`",
+        ));
+    }
     let Some(publisher) = &control.options().challenges else {
         return Err(forbidden(
             "certificates are off; an administrator can set dns.certificates.provider",
@@ -91,8 +96,7 @@ pub(super) async fn set_dns(session: &Session, body: RecvStream) -> Result<Reply
             let wait_s = u32::try_from(wait.as_secs() + 1).unwrap_or(u32::MAX);
             Reply::too_many(&error.to_string(), wait_s)
         }
-        PublishError::Cluster(_) => unavailable(&error),
-        PublishError::Provider => unavailable(&error).with_retry_after(PROVIDER_WAIT_S),
+        PublishError::Cluster(_) | PublishError::Provider => unavailable(&error),
     })?;
     Ok(Reply::json(&json!({})))
 }
@@ -121,5 +125,5 @@ fn forbidden(text: &str) -> Reply {
 }
 
 fn unavailable(error: &impl ToString) -> Reply {
-    Reply::text(StatusCode::SERVICE_UNAVAILABLE, error.to_string())
+    Reply::text(StatusCode::SERVICE_UNAVAILABLE, error.to_string()).with_retry_after(FAILURE_WAIT_S)
 }

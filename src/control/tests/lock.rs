@@ -131,6 +131,18 @@ async fn bad_requests_get_typed_answers_and_write_nothing() {
 }
 
 #[tokio::test]
+async fn a_node_that_is_locked_out_gets_no_certificate() {
+    let (tailnet, _) = Tailnet::locked().await;
+    let unsigned = Device::dial(&tailnet.server, 3).await;
+    unsigned.register(json!({ "Auth": tailnet.auth_key })).await;
+    for (device, is_locked_out) in [(&unsigned, true), (&tailnet.member, false)] {
+        let request = json!({ "NodeKey": device.client.node_key });
+        let (_, body) = device.session.post("/machine/set-dns", &request).await;
+        assert_eq!(body.contains("Tailnet Lock"), is_locked_out, "{body}");
+    }
+}
+
+#[tokio::test]
 async fn a_new_node_is_locked_out_unless_a_trusted_key_signed_its_auth_key() {
     let (tailnet, _) = Tailnet::locked().await;
     for (seed, signer, of_seed, locked_out) in [(3, 5, 3, false), (4, 6, 4, true), (5, 5, 9, true)]
