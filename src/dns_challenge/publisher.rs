@@ -137,8 +137,8 @@ impl Publisher {
         }
     }
 
-    /// Deletes the challenges that have expired or whose node no longer has their name. Stops at
-    /// the first failure.
+    /// Deletes the challenges that have expired or whose node no longer has their name. A provider
+    /// may refuse single names, so its failure does not stop the others.
     pub(super) async fn clean_up(&self, now: Timestamp) -> Result<(), PublishError> {
         if self.provider.is_none() {
             self.cluster.clear_alarm(UPDATE_ALARM).await;
@@ -146,6 +146,7 @@ impl Publisher {
         }
         let state = self.cluster.state();
         let challenges: Vec<_> = state.dns_challenges().collect();
+        let (mut has_deleted, mut has_failed) = (false, false);
         for (id, challenge) in challenges {
             // Nodes may extend their challenges while earlier ones are deleted.
             let current = self.cluster.state();
@@ -155,36 +156,50 @@ impl Publisher {
             if is_needed || !current.dns_challenges_of(id).contains(challenge) {
                 continue;
             }
-            self.delete_record(challenge, now).await?;
+            if self.delete_record(challenge).await.is_ok() {
+                has_deleted = true;
+            } else {
+                has_failed = true;
+                if self.cluster.status().role != Role::Leader {
+                    break;
+                }
+                if self.is_worth_retrying(challenge, now) {
+                    continue;
+                }
+                self.metrics.limit_hit(Limit::Cleanup);
+                let value = &challenge.value;
+                tracing::warn!(value, "TXT record of a challenge left at the DNS provider");
+            }
             let op = Op::DeleteDnsChallenge(DeleteDnsChallenge {
                 node_id: id.0,
                 challenge: Some(challenge.clone()),
             });
             self.cluster.propose(op).await?;
         }
+        if has_failed {
+            return Err(PublishError::Provider);
+        }
+        if has_deleted {
+            self.cluster.clear_alarm(UPDATE_ALARM).await;
+        }
         Ok(())
     }
 
-    async fn delete_record(
-        &self,
-        challenge: &DnsChallenge,
-        now: Timestamp,
-    ) -> Result<(), PublishError> {
-        let Some(provider) = &self.provider else {
-            return Ok(());
-        };
+    async fn delete_record(&self, challenge: &DnsChallenge) -> Result<(), PublishError> {
         let DnsChallenge { name, value, .. } = challenge;
-        let deleted = provider.delete(TxtRecord { name, value }).await;
-        let deleted = self.report(UPDATE_ALARM, deleted).await;
+        if let Some(provider) = &self.provider
+            && let Err(error) = provider.delete(TxtRecord { name, value }).await
+        {
+            return self.report(UPDATE_ALARM, Err(error)).await;
+        }
+        Ok(())
+    }
+
+    fn is_worth_retrying(&self, challenge: &DnsChallenge, now: Timestamp) -> bool {
         let overdue = now.saturating_since(Timestamp::from_unix_ms(challenge.expires_at_ms));
         // The record of an earlier base domain may be outside the zone.
-        let is_foreign = name.splitn(3, '.').nth(2) != Some(self.base_domain.as_str());
-        if deleted.is_err() && (overdue > CLEANUP_PATIENCE || is_foreign) {
-            self.metrics.limit_hit(Limit::Cleanup);
-            tracing::warn!(value, "TXT record of a challenge left at the DNS provider");
-            return Ok(());
-        }
-        deleted
+        let domain = challenge.name.splitn(3, '.').nth(2);
+        overdue <= CLEANUP_PATIENCE && domain == Some(self.base_domain.as_str())
     }
 
     /// Raises or clears an alarm by the result of the provider.

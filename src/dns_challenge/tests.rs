@@ -144,6 +144,20 @@ async fn a_failing_provider_is_an_alarm_and_is_retried_for_a_day() {
 }
 
 #[tokio::test]
+async fn a_record_that_cannot_be_deleted_keeps_its_alarm_but_no_other_record() {
+    let site = Site::new().await;
+    let alarms = || site.tailnet.cluster.state().alarms().count();
+    for value in ["refused", "other"] {
+        site.publish(value).await.unwrap();
+    }
+    // This provider fails to delete a record that it lacks.
+    site.provider.lock().values.remove("refused");
+    assert_eq!((site.clean_up_after(11).await, alarms()), ((1, 0), 1));
+    site.provider.lock().values.insert("refused".into());
+    assert_eq!((site.clean_up_after(12).await, alarms()), ((0, 0), 0));
+}
+
+#[tokio::test]
 async fn an_unsigned_confirmation_of_an_update_is_a_failure() {
     let (listener, client) = rfc2136().await;
     let server = async {
