@@ -210,6 +210,8 @@ impl Publisher {
     ) -> Result<(), PublishError> {
         if let Err(ProviderError(text)) = result {
             self.metrics.provider_failures.inc();
+            // Each replica has its own key file, clock and route to the provider.
+            let text = format!("on replica {}: {text}", self.cluster.replica_id());
             self.cluster.raise_alarm(alarm, &text).await;
             return Err(PublishError::Provider);
         }

@@ -134,7 +134,7 @@ async fn a_failing_provider_is_an_alarm_and_is_retried_for_a_day() {
         site.publish("two").await,
         Err(PublishError::Provider)
     ));
-    assert!(warnings().contains("DNS provider: down"));
+    assert!(warnings().contains("DNS provider: on replica 1: down"));
     assert_eq!(site.publisher.metrics().provider_failures.get(), 1);
     assert_eq!(site.clean_up_after(11).await, (2, 1));
     assert_eq!(site.clean_up_after(25 * 60).await, (0, 1));
