@@ -60,7 +60,14 @@ impl fmt::Debug for Rfc2136Config {
 impl DnsProviderConfig {
     /// Returns `None` if no provider is configured.
     pub(super) fn read(reader: &mut Reader<'_>, base_domain: &str) -> Option<Self> {
-        let provider = reader.string(PROVIDER)?;
+        let provider = reader.string(PROVIDER);
+        for name in ["builtin", "rfc2136"] {
+            let block = format!("dns.certificates.{name}");
+            if provider.as_deref() != Some(name) && reader.setting(&block).is_some() {
+                reader.notice(format!("{block}: no effect unless {PROVIDER} is {name}"));
+            }
+        }
+        let provider = provider?;
         let problem = match (provider.as_str(), parse_name(base_domain)) {
             ("builtin", Ok(base)) => return read_builtin(reader, base).map(Self::Builtin),
             ("rfc2136", Ok(base)) => return read_rfc2136(reader, base).map(Self::Rfc2136),
@@ -93,8 +100,8 @@ fn read_rfc2136(reader: &mut Reader<'_>, base: Name) -> Option<Rfc2136Config> {
     require(reader, &key("server"), "host:port of the primary server");
     require(reader, &key("key_name"), "the name of the TSIG key");
     require(reader, &key("key_file"), "a file with the TSIG secret");
-    let server = reader.parse(&key("server"), HostPort::parse);
-    let check_servers = reader.parse_list(&key("check_servers"), HostPort::parse);
+    let server = reader.parse(&key("server"), parse_server);
+    let check_servers = reader.parse_list(&key("check_servers"), parse_server);
     let zone = reader.parse(&key("zone"), |text| {
         let zone = Some(parse_name(text)?).filter(|zone| zone.zone_of(&base));
         zone.ok_or("must be dns.base_domain or a domain above it")
@@ -128,6 +135,10 @@ fn read_key(path: &Path, name: Name, algorithm: TsigAlgorithm) -> Result<TSigner
         return Err("must contain only the secret of the key, in base64".to_owned());
     }
     TSigner::new(secret, algorithm, name, FUDGE_S).map_err(|error| error.to_string())
+}
+
+fn parse_server(text: &str) -> Result<HostPort, &'static str> {
+    HostPort::parse(text).map_err(|_| "must be host:port, such as ns1.example.com:53")
 }
 
 fn parse_algorithm(text: &str) -> Result<TsigAlgorithm, &'static str> {

@@ -31,10 +31,19 @@ fn a_provider_that_cannot_work_is_an_error() {
         ("builtin", "nameservers: [ns.example.com]", "listen_addr"),
         ("builtin", "nameservers: [ns.net.example.com]", "outside"),
         ("rfc2136", "", "TSIG secret"),
+        ("rfc2136", "server: ns", ":53"),
         ("rfc2136", "zone: example.org", "a domain above it"),
         ("rfc2136", "key_algorithm: hmac-md5", "hmac-sha256"),
     ] {
         let errors = errors(&with(provider, keys));
         assert!(errors.contains(expected), "{errors}");
     }
+}
+
+#[test]
+fn the_keys_of_a_provider_that_is_not_selected_are_not_called_unknown() {
+    let text = with("builtin", "listen_addr: ':53'").replace("provider: builtin, ", "");
+    let notices = notices(&check(&text).unwrap());
+    assert!(notices.contains("unless dns.certificates.provider is builtin"));
+    assert!(!notices.contains("unknown"), "{notices}");
 }
