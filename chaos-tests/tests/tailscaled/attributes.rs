@@ -18,14 +18,24 @@ const PING: &str = "ping --icmp --c=1 --timeout=1s 100.64.0.2";
 pub(crate) async fn posture(context: Context) -> Result<()> {
     let mut tailnet = Tailnet::start(&context).await?;
     let policy = json!({
-        "postures": {"posture:safe": ["custom:encrypted == true"]},
-        "grants": [{"src": ["*"], "dst": ["*"], "ip": ["*"], "srcPosture": ["posture:safe"]}],
+        "postures": {
+            "posture:safe": ["self:encrypted == true"],
+            "posture:prod": ["custom:prod == true"],
+        },
+        "grants": [
+            {"src": ["*"], "dst": ["*"], "ip": ["*"], "srcPosture": ["posture:safe", "posture:prod"]},
+        ],
     });
     tailnet.set_policy(&policy).await?;
     let laptop = tailnet.join("laptop", "").await?;
     let server = tailnet.join("server", "").await?;
     let report =
-        async |value| set_device_attributes(&laptop, &json!({"custom:encrypted": value})).await;
+        async |value| set_device_attributes(&laptop, &json!({"self:encrypted": value})).await;
+    let claim = set_device_attributes(&laptop, &json!({"custom:prod": true})).await;
+    ensure!(
+        format!("{claim:?}").contains("start with self:"),
+        "{claim:?}"
+    );
     expect_no_access(&laptop, &server).await?;
     report(Some(true)).await?;
     laptop.expect(PING, "pong").await?;
@@ -40,11 +50,15 @@ pub(crate) async fn posture(context: Context) -> Result<()> {
     .await?;
     laptop.expect(PING, "pong").await?;
     tailnet
-        .administer("nodes posture set -i 1 custom:encrypted false")
+        .administer("nodes posture set -i 1 self:encrypted false")
         .await?;
     let refused = format!("{:?}", report(Some(true)).await);
     ensure!(refused.contains("set by an administrator"), "{refused}");
-    expect_no_access(&laptop, &server).await
+    expect_no_access(&laptop, &server).await?;
+    tailnet
+        .administer("nodes posture set -i 1 custom:prod")
+        .await?;
+    laptop.expect(PING, "pong").await.map(drop)
 }
 
 async fn expect_no_access(laptop: &Tailscaled, server: &Tailscaled) -> Result<()> {

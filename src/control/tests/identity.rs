@@ -59,7 +59,7 @@ async fn other_machines_and_expired_and_deleted_nodes_are_refused() {
     let statuses = async |session: &TestSession| {
         [
             ask_token(session, "cloud").await.0,
-            set(session, json!({"custom:a": 1})).await,
+            set(session, json!({"self:a": 1})).await,
             web(session, "init/2/to/1").await.0,
         ]
     };
@@ -93,7 +93,7 @@ async fn only_allowed_changes_of_device_attributes_are_written() {
     let (server, session) = tailnet().await;
     let assigned = pb::Attribute {
         kind: pb::AttributeKind::Assigned.into(),
-        name: "custom:fixed".into(),
+        name: "self:fixed".into(),
         json: "1".into(),
     };
     let op = pb::SetNodeAttributes {
@@ -103,29 +103,34 @@ async fn only_allowed_changes_of_device_attributes_are_written() {
     propose(&server, Op::SetNodeAttributes(op)).await;
     let stored = || {
         let state = server.cluster.state();
-        state
-            .node(NodeId(1))
-            .unwrap()
-            .attributes
-            .posture("custom:A")
+        state.node(NodeId(1)).unwrap().attributes.posture("self:A")
     };
-    assert_eq!(set(&session, json!({"custom:A": 1.5})).await, 200);
+    assert_eq!(set(&session, json!({"self:A": 1.5})).await, 200);
     let index = server.cluster.applied_index();
     for (update, status) in [
-        (json!({"custom:A": 1.5}), 200),
+        (json!({"self:A": 1.5}), 200),
         (json!(null), 200),
-        (json!({"custom:A": 2, "custom:fixed": null}), 403),
+        (json!({"self:A": 2, "self:fixed": null}), 403),
         (json!({"node:os": "macos"}), 403),
         (json!({"admin:tier": 1}), 403),
-        (json!({"custom:A": {}}), 400),
-        (json!({"custom:A": "a".repeat(9000)}), 400),
+        (json!({"self:A": {}}), 400),
+        (json!({"self:A": "a".repeat(9000)}), 400),
     ] {
         assert_eq!(set(&session, update.clone()).await, status, "{update}");
     }
     assert_eq!(server.cluster.applied_index(), index);
     assert_eq!(stored(), Some(json!(1.5)));
-    assert_eq!(set(&session, json!({"custom:A": null})).await, 200);
+    assert_eq!(set(&session, json!({"self:A": null})).await, 200);
     assert_eq!(stored(), None);
+}
+
+#[tokio::test]
+async fn a_node_cannot_give_itself_a_custom_attribute() {
+    let (server, session) = tailnet().await;
+    let update = json!({"custom:tier": "prod", "self:tier": "prod"});
+    assert_eq!(set(&session, update).await, 403);
+    let state = server.cluster.state();
+    assert!(state.node(NodeId(1)).unwrap().attributes.is_empty());
 }
 
 #[tokio::test]

@@ -61,7 +61,7 @@ fn check_form(kind: AttributeKind, name: &str, value: &Value) -> Result<(), &'st
     let (namespace, key) = name.split_once(':').unwrap_or_default();
     require(
         !namespace.is_empty() && !key.is_empty() && name.chars().all(is_name_char),
-        "the name must have the form custom:tier, with letters, digits and _.-",
+        "the name must have the form namespace:key, with letters, digits and _.-",
     )?;
     require(
         !value.is_array() && !value.is_object(),
@@ -86,7 +86,7 @@ fn check_setter(kind: AttributeKind, name: &str) -> Result<(), &'static str> {
             Err("its namespace is built in; use another")
         }
         (AttributeKind::Reported, Setter::Administrator) => {
-            Err("a node can only set names that start with custom:")
+            Err("a node can only set names that start with self:; administrators set the others")
         }
     }
 }
@@ -112,14 +112,14 @@ mod tests {
     fn each_kind_has_its_names_and_values() {
         let (valid, malformed, forbidden) = (None, Some(false), Some(true));
         for (kind, values, expected) in [
-            (Reported, json!({"custom:a": 1.5, "custom:b": null}), valid),
-            (Reported, json!({"admin:a": true}), forbidden),
+            (Reported, json!({"self:a": 1.5, "self:b": null}), valid),
+            (Reported, json!({"custom:a": true}), forbidden),
             (Reported, json!({"node:os": "macos"}), forbidden),
-            (Reported, json!({"custom:": 1}), malformed),
-            (Reported, json!({"custom:a b": 1}), malformed),
-            (Reported, json!({"custom:a": []}), malformed),
-            (Reported, json!({"custom:a": "\n"}), malformed),
-            (Assigned, json!({"admin:a": "x", "custom:a": 1}), valid),
+            (Reported, json!({"self:": 1}), malformed),
+            (Reported, json!({"self:a b": 1}), malformed),
+            (Reported, json!({"self:a": []}), malformed),
+            (Reported, json!({"self:a": "\n"}), malformed),
+            (Assigned, json!({"custom:a": "x", "self:a": 1}), valid),
             (Assigned, json!({"ip:country": "CA"}), forbidden),
             (Capability, json!({"a.example/b?c=1": [{"d": 1}]}), valid),
             (Capability, json!({"": []}), malformed),

@@ -91,9 +91,9 @@ pub(super) enum Setter {
     Hostinfo,
     /// `ip:`, never set.
     Unsupported,
-    /// `custom:`, set by the node unless an administrator has set it.
+    /// `self:`, set by the node unless an administrator has set it.
     Node,
-    /// All other namespaces.
+    /// All other namespaces, including `custom:`.
     Administrator,
 }
 
@@ -102,7 +102,7 @@ impl Setter {
         match attribute.split(':').next() {
             Some("node") => Self::Hostinfo,
             Some("ip") => Self::Unsupported,
-            Some("custom") => Self::Node,
+            Some("self") => Self::Node,
             _ => Self::Administrator,
         }
     }
@@ -174,7 +174,7 @@ impl Condition {
             )),
             Setter::Node => Some(format!(
                 "nodes can set {attribute:?} themselves: for a value that only administrators \
-                 set, use another namespace, such as admin:"
+                 set, use another namespace, such as custom:"
             )),
         }
     }

@@ -17,7 +17,7 @@ const BOB: NodeId = NodeId(2);
 #[test]
 fn a_posture_attribute_opens_and_closes_access_by_delta() {
     let mut pair = Pair::new(&json!({
-        "postures": {"posture:ok": ["custom:score > 5"]},
+        "postures": {"posture:ok": ["self:score > 5"]},
         "grants": [{"src": ["alice@"], "dst": ["bob@"], "ip": ["22"], "srcPosture": ["posture:ok"]}],
     }));
     for (kind, score, peers) in [
@@ -26,7 +26,7 @@ fn a_posture_attribute_opens_and_closes_access_by_delta() {
         (Assigned, json!(5.5), 1),
         (Assigned, json!(null), 0),
     ] {
-        pair.set(kind, &json!({"custom:score": score}));
+        pair.set(kind, &json!({"self:score": score}));
         assert_eq!(pair.bob.peers.len(), peers, "{score}");
     }
 }

@@ -154,8 +154,8 @@ fn a_condition_that_no_node_can_meet_causes_a_warning() {
 
 #[test]
 fn a_condition_that_nodes_decide_themselves_causes_a_warning() {
-    let text = r#"{"postures": {"posture:x": ["custom:tier == 1", "admin:tier == 1"]}}"#;
+    let text = r#"{"postures": {"posture:x": ["self:tier == 1", "custom:tier == 1"]}}"#;
     let warnings = tailnet().warnings(text);
-    assert!(warnings.contains("nodes can set \"custom:tier\" themselves"));
-    assert!(!warnings.contains("admin:tier"));
+    assert!(warnings.contains("nodes can set \"self:tier\" themselves"));
+    assert!(!warnings.contains("custom:tier"));
 }
