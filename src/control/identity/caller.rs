@@ -17,7 +17,8 @@ use crate::control::session::Session;
 /// Feature level of the commands behind these requests.
 const FEATURE_LEVEL: u32 = 3;
 
-/// Returns the current state and the session's node with this key, unless the key has expired.
+/// Returns the current state and the session's node with this key, unless the key has expired or
+/// lacks the signature that Tailnet Lock requires.
 pub(super) async fn authenticate(
     session: &Session,
     key: &NodeKey,
@@ -30,6 +31,11 @@ pub(super) async fn authenticate(
     let node = node.ok_or_else(|| Reply::text(StatusCode::NOT_FOUND, "node not found"))?;
     if node.is_expired(state.effective_now(control.now())) {
         return Err(forbidden("the node key has expired: log in again"));
+    }
+    if state.lock().locks_out(&node) {
+        return Err(forbidden(
+            "Tailnet Lock locks this node out; see `tailscale lock status`",
+        ));
     }
     Ok((state, node))
 }

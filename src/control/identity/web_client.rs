@@ -108,7 +108,10 @@ impl SignIn<'_> {
         let basis = control.streams().basis_at(index).await;
         let basis = basis.ok_or_else(|| unavailable("this replica is stopping"))?;
         let now = basis.state.effective_now(control.now());
-        let node = |id| basis.state.node(id).filter(|node| !node.is_expired(now));
+        let node = |id| {
+            let node = basis.state.node(id);
+            node.filter(|node| !node.is_expired(now) && !basis.state.lock().locks_out(node))
+        };
         let nodes = node(self.src).zip(node(self.dst));
         let is_allowed = nodes.is_some_and(|(src, dst)| {
             dst.machine_key == self.session.peer.machine_key

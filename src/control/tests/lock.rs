@@ -156,6 +156,23 @@ async fn a_new_node_is_locked_out_unless_a_trusted_key_signed_its_auth_key() {
 }
 
 #[tokio::test]
+async fn a_node_that_is_locked_out_gets_no_identity_token_and_no_sign_in() {
+    let (tailnet, _) = Tailnet::locked().await;
+    let unsigned = Device::dial(&tailnet.server, 3).await;
+    unsigned.register(json!({ "Auth": tailnet.auth_key })).await;
+    for (device, path, expected) in [
+        (&unsigned, "/machine/id-token", 403),
+        (&unsigned, "/machine/webclient/init/2/to/3", 403),
+        (&tailnet.member, "/machine/webclient/init/3/to/2", 403),
+        (&tailnet.member, "/machine/id-token", 200),
+    ] {
+        let request = json!({ "NodeKey": device.client.node_key, "Audience": "cloud" });
+        let (status, body) = device.session.post(path, &request).await;
+        assert_eq!(status, expected, "{path}: {body}");
+    }
+}
+
+#[tokio::test]
 async fn a_node_signs_its_next_key_with_its_own_lock_key() {
     for (by_web, signer) in [(false, 2), (true, 2), (false, 3), (true, 3)] {
         let (mut tailnet, _) = Tailnet::locked().await;
