@@ -58,7 +58,7 @@ impl SignIn<'_> {
         let control = &self.session.control;
         let basis = self.authorize().await?;
         limit_rate(control, self.dst)?;
-        if basis.state.ssh_login_limit(self.src, self.dst).is_some() {
+        if basis.state.web_client_limit(self.src, self.dst).is_some() {
             control.metrics().limit_hit(Limit::PendingSshChecks);
             let reason = "too many sign-ins and SSH logins wait for approval";
             return Err(Reply::too_many(reason, PENDING_RETRY_S));

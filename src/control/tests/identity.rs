@@ -202,7 +202,7 @@ async fn foreign_tagged_and_hidden_sources_are_refused_like_unknown_ones() {
 #[tokio::test]
 async fn pending_sign_ins_are_limited() {
     let (_server, session) = tailnet().await;
-    for _ in 0..16 {
+    for _ in 0..8 {
         assert_eq!(web(&session, "init/1/to/1").await.0, 200);
     }
     assert_eq!(web(&session, "init/1/to/1").await.0, 429);

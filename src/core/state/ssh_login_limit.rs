@@ -40,6 +40,16 @@ enum LoginOwner {
 impl State {
     /// Returns the limit that prevents a new SSH login from `src` to `dst`, if any.
     pub fn ssh_login_limit(&self, src: NodeId, dst: NodeId) -> Option<SshLoginLimit> {
+        self.reached_limit(src, dst, 1)
+    }
+
+    /// Returns the limit that prevents a new sign-in to a web client, if any. Sign-ins need no SSH
+    /// rule, so they stop at half of each limit and cannot block SSH logins.
+    pub fn web_client_limit(&self, src: NodeId, dst: NodeId) -> Option<SshLoginLimit> {
+        self.reached_limit(src, dst, 2)
+    }
+
+    fn reached_limit(&self, src: NodeId, dst: NodeId, divisor: usize) -> Option<SshLoginLimit> {
         let (from, at) = (self.login_owner(src), self.login_owner(dst));
         let (mut all, mut same_source, mut same_destination, mut same_pair) = (0, 0, 0, 0);
         for check in self.ssh_checks().filter(|check| check.approved.is_none()) {
@@ -50,14 +60,14 @@ impl State {
             same_destination += usize::from(is_at);
             same_pair += usize::from(is_from && is_at);
         }
-        if same_pair >= CHECKS_PER_PAIR_MAX {
+        if same_pair >= CHECKS_PER_PAIR_MAX / divisor {
             Some(SshLoginLimit::Pair)
-        } else if same_source >= CHECKS_PER_OWNER_MAX {
+        } else if same_source >= CHECKS_PER_OWNER_MAX / divisor {
             Some(SshLoginLimit::Source)
-        } else if same_destination >= CHECKS_PER_OWNER_MAX {
+        } else if same_destination >= CHECKS_PER_OWNER_MAX / divisor {
             Some(SshLoginLimit::Destination)
         } else {
-            (all >= MAX_SSH_CHECKS).then_some(SshLoginLimit::Tailnet)
+            (all >= MAX_SSH_CHECKS / divisor).then_some(SshLoginLimit::Tailnet)
         }
     }
 

@@ -36,6 +36,9 @@ impl Txn<'_> {
 
     pub(super) fn start_web_client_check(&mut self, op: &StartWebClientCheck) -> OpResult {
         let (src, dst) = (NodeId(op.src_node_id), NodeId(op.dst_node_id));
+        if let Some(limit) = self.state.web_client_limit(src, dst) {
+            return Err(refuse(RefusalCode::Precondition, limit.to_string()));
+        }
         self.start_check(&parse_auth_id(&op.auth_id)?, src, dst, "")
     }
 

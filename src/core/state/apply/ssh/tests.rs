@@ -1,6 +1,7 @@
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{
     Batch, Command, DecideSshCheck, DeleteNode, RefusalCode, SetNodeTags, SetPolicy, StartSshCheck,
+    StartWebClientCheck,
 };
 
 use super::MAX_SSH_CHECKS;
@@ -311,4 +312,19 @@ fn decided_logins_make_room_for_those_that_wait() {
     assert!(world.state.ssh_check(&decided[0].auth_id).is_none());
     assert!(world.state.ssh_check(&decided[1].auth_id).is_some());
     assert_eq!(world.state.ssh_checks().count(), MAX_SSH_CHECKS);
+}
+
+#[test]
+fn invented_web_client_sign_ins_do_not_block_the_ssh_logins_of_a_user() {
+    let (mut world, nodes) = world(6);
+    let hostile = nodes[1..].iter().cycle().take(2 * CHECKS_PER_OWNER_MAX);
+    for (number, dst) in hostile.enumerate() {
+        world.apply(StartWebClientCheck {
+            auth_id: format!("hskey-authreq-f{number:023x}"),
+            src_node_id: nodes[0].0,
+            dst_node_id: dst.0,
+        });
+    }
+    assert_eq!(world.state.ssh_checks().count(), CHECKS_PER_OWNER_MAX / 2);
+    world.start_ssh_check(nodes[0], nodes[1]);
 }
