@@ -16,7 +16,7 @@ use tokio::time::timeout;
 use super::caller::{current_state, not_stored, unavailable};
 use super::signing_key::{self, ALGORITHM};
 use crate::control::context::Control;
-use crate::control::limits::BARRIER_TIMEOUT;
+use crate::control::limits::{BARRIER_TIMEOUT, STALE_SERVICE_MAX};
 use crate::control::reply::Reply;
 
 /// Path of the discovery document.
@@ -44,7 +44,7 @@ pub(in crate::control) async fn discovery(State(control): State<Control>) -> Jso
 }
 
 /// Serves the public keys. Without a leader they come from the local state, so that issued tokens
-/// can still be verified.
+/// can still be verified, but not indefinitely: a key may have been revoked.
 pub(in crate::control) async fn keys(
     State(control): State<Control>,
 ) -> Result<Json<Value>, (StatusCode, String)> {
@@ -55,7 +55,7 @@ pub(in crate::control) async fn keys(
     };
     let keys = published(&control);
     match ready {
-        Err(reply) if keys.is_empty() => {
+        Err(reply) if keys.is_empty() || control.leaderless() > STALE_SERVICE_MAX => {
             let reason = reply.refusal().unwrap_or_default();
             Err((reply.status(), reason.to_owned()))
         }

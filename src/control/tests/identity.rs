@@ -9,7 +9,7 @@ use jsonwebtoken::jwk::JwkSet;
 use jsonwebtoken::{Algorithm, DecodingKey, Validation};
 use serde_json::{Value, json};
 
-use super::super::limits::IDENTITY_REQUESTS_BURST;
+use super::super::limits::{IDENTITY_REQUESTS_BURST, STALE_SERVICE_MAX};
 use super::super::testing::{SERVER_URL, TestClient, TestServer, TestSession};
 
 #[tokio::test]
@@ -44,6 +44,19 @@ async fn a_retired_key_is_published_for_an_hour_unless_it_is_revoked() {
         assert_eq!(verify(&server, &old).await, None);
         assert!(verify(&server, &token(&session).await).await.is_some());
     }
+}
+
+#[tokio::test]
+async fn a_replica_that_is_cut_off_does_not_publish_its_keys_forever() {
+    let (server, session) = tailnet().await;
+    let issued = token(&session).await;
+    server.log.set_available(false);
+    assert_eq!(ask_token(&session, "cloud").await.0, 503);
+    assert!(verify(&server, &issued).await.is_some());
+    server
+        .log
+        .advance(STALE_SERVICE_MAX + Duration::from_secs(1));
+    assert_eq!(server.get("/.well-known/jwks.json").await.0, 503);
 }
 
 #[tokio::test]
