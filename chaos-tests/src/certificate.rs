@@ -9,6 +9,8 @@ use anyhow::{Context as _, Result};
 
 use crate::address::{REPLICAS_MAX, replica_ip};
 
+/// Second name of the certificate. Clients use some features only with a server in this domain.
+pub const HOSTED_NAME: &str = "scenario.tailscale.com";
 /// Certificate file, which clients trust in addition to the system's authorities.
 const CERTIFICATE: &str = "tls.crt";
 const KEY: &str = "tls.key";
@@ -20,7 +22,7 @@ const BOTH: &str = "tls.pem";
 /// # Errors
 /// Returns an error if a file cannot be written.
 pub fn make(scratch: &Path, name: &str) -> Result<()> {
-    write(scratch, vec![name.to_owned()])
+    write(scratch, vec![name.to_owned(), HOSTED_NAME.to_owned()])
 }
 
 /// Creates a certificate for the addresses of all replicas in [`relay_folder`].

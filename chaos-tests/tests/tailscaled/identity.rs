@@ -1,5 +1,6 @@
 //! Identity tokens, and the sign-in to the web client.
 
+use std::pin::pin;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
@@ -7,9 +8,10 @@ use hydrascale_chaos_tests::clients::Tailscaled;
 use hydrascale_chaos_tests::cluster::{Options, Tls};
 use hydrascale_chaos_tests::program::Program;
 use hydrascale_chaos_tests::proxy::Proxy;
-use hydrascale_chaos_tests::{Context, netns, wait};
+use hydrascale_chaos_tests::{Context, certificate, netns, wait};
 use serde_json::Value;
 use tokio::process::Command;
+use tokio::time::timeout;
 
 use crate::local_api::browse;
 use crate::tailnet::Tailnet;
@@ -82,16 +84,21 @@ async fn output(command: &mut Command) -> Result<Vec<u8>> {
 }
 
 pub(crate) async fn web_client(context: Context) -> Result<()> {
-    let mut tailnet = Tailnet::start(&context).await?;
+    // Newer clients open a second connection for the sign-in, and only with TLS.
+    let options = Options {
+        tls: Tls::Replicas,
+        ..Options::default()
+    };
+    let mut tailnet = Tailnet::start_with(&context, options).await?;
     let leader = tailnet.cluster.leader().await?;
     let (serving, approving) = ((leader + 1) % 3, (leader + 2) % 3);
     // Clients request an approval only from a server in this domain, on the default port.
-    let (name, address) = ("scenario.tailscale.com", "127.0.0.52");
+    let (name, address) = (certificate::HOSTED_NAME, "127.0.0.52");
     netns::add_host(name, address)?;
     let replica = tailnet.cluster.replica(serving)?.client_address();
-    let _proxy = Proxy::start(format!("{address}:80").parse()?, replica).await?;
+    let _proxy = Proxy::start(format!("{address}:443").parse()?, replica).await?;
     let mut options = tailnet.client("nas");
-    options.control_url = format!("http://{name}");
+    options.control_url = format!("https://{name}");
     let nas = tailnet.join_with(Program::Tailscale, &options, "").await?;
     nas.run("set --webclient").await?;
     let laptop = tailnet.join("laptop", "").await?;
@@ -111,15 +118,13 @@ pub(crate) async fn web_client(context: Context) -> Result<()> {
         "--auth-id",
         between(&started, "/auth/", '"')?,
     ];
-    let before = get("/api/auth", cookie).await?;
-    ensure!(before.contains(r#""authorized":false"#), "{before}");
+    let mut waiting = pin!(get("/api/auth/session/wait", cookie));
+    let early = timeout(Duration::from_secs(2), &mut waiting).await;
+    ensure!(early.is_err(), "answered before the approval: {early:?}");
 
     tailnet.cluster.kill(leader).await?;
     tailnet.cluster.leader().await?;
-    tokio::try_join!(
-        get("/api/auth/session/wait", cookie),
-        tailnet.cluster.retry_command(approving, &approve)
-    )?;
+    tokio::try_join!(waiting, tailnet.cluster.retry_command(approving, &approve))?;
     let after = get("/api/auth", cookie).await?;
     ensure!(after.contains(r#""authorized":true"#), "{after}");
     Ok(())
