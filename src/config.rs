@@ -157,7 +157,7 @@ impl Config {
             .or(noise_key_import.as_deref());
         let cluster = ClusterConfig::read(&mut reader, headscale_file);
         let derp = DerpConfig::read(&mut reader, &server_url, noise_key_import.as_deref());
-        let derp_sources = DerpSourcesConfig::read(&mut reader);
+        let derp_sources = DerpSourcesConfig::read(&mut reader, &server_url);
         let backup = BackupConfig::read(&mut reader);
         let policy = PolicyConfig::read(&mut reader);
         let probes = ProbeConfig::read(&mut reader);

@@ -10,6 +10,7 @@ use std::time::Duration;
 use hydrascale_core::state::DERP_SOURCES_MAX;
 use reqwest::Url;
 
+use super::address::ServerUrl;
 use super::duration::parse_go_duration;
 use super::reader::Reader;
 
@@ -24,6 +25,8 @@ pub struct DerpSourcesConfig {
     /// Interval at which they are read again (`derp.update_frequency`); absent unless
     /// `derp.auto_update_enabled` is true.
     pub update_interval: Option<Duration>,
+    /// Address of the control plane, at which no source may place a relay.
+    pub server_url: ServerUrl,
 }
 
 /// URL or file with a DERP map.
@@ -52,10 +55,11 @@ impl fmt::Debug for DerpSource {
 }
 
 impl DerpSourcesConfig {
-    pub(super) fn read(reader: &mut Reader<'_>) -> Self {
+    pub(super) fn read(reader: &mut Reader<'_>, server_url: &ServerUrl) -> Self {
         let mut config = Self {
             sources: Vec::new(),
             update_interval: read_interval(reader),
+            server_url: server_url.clone(),
         };
         for (number, text) in (1..).zip(reader.list("derp.urls")) {
             match Url::parse(&text) {

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use hydrascale_core::state::{SourceRegions, State, required_level};
-use hydrascale_core::tailcfg::DerpRegion;
+use hydrascale_core::tailcfg::{DerpNode, DerpRegion};
 use hydrascale_proto::state::v1 as pb;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_raft::Role;
@@ -22,7 +22,7 @@ use tokio::time::{Instant, timeout};
 
 use self::fetch::fetch;
 use crate::cluster::Cluster;
-use crate::config::{Config, DerpLocation, DerpSource, DerpSourcesConfig};
+use crate::config::{Config, DerpLocation, DerpSource, DerpSourcesConfig, ServerUrl};
 
 /// Interval at which a replica checks if it is the leader and a source is due.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
@@ -33,6 +33,8 @@ const RETRY_DELAY_MAX: Duration = Duration::from_secs(300);
 /// Delay of the second change of the map after a region was removed. For 8 s after its last packet
 /// a client keeps even a removed home region, and an idle client measures only when the map changes.
 const REMEASURE_DELAY: Duration = Duration::from_secs(12);
+/// Port of a relay whose `DERPPort` is 0.
+const DEFAULT_DERP_PORT: u16 = 443;
 /// Start of the subjects of alarms; the name of the source follows.
 const ALARM_PREFIX: &str = "DERP map ";
 
@@ -115,7 +117,7 @@ fn is_responsible(cluster: &Cluster) -> bool {
 /// Sources since this replica became the leader or was told to read them again.
 struct Updater {
     sources: Vec<Followed>,
-    interval: Option<Duration>,
+    config: DerpSourcesConfig,
     /// Time of the last change of the stored sources, or a later one.
     stored_at: Instant,
     metrics: DerpSourceMetrics,
@@ -142,7 +144,7 @@ impl Updater {
         };
         Self {
             sources: config.sources.iter().map(follow).collect(),
-            interval: config.update_interval,
+            config: config.clone(),
             stored_at: now,
             metrics,
         }
@@ -152,7 +154,7 @@ impl Updater {
     async fn step(&mut self, cluster: &Cluster, now: Instant) {
         let sources = self.sources.iter_mut();
         let due = sources.filter(|source| source.due.is_some_and(|due| due <= now));
-        join_all(due.map(|source| source.read(cluster, now, self.interval, &self.metrics))).await;
+        join_all(due.map(|source| source.read(cluster, now, &self.config, &self.metrics))).await;
         self.store(cluster, now).await;
         let state = cluster.state();
         let subjects = state.alarms().map(|(subject, _)| subject);
@@ -212,17 +214,20 @@ impl Followed {
         &mut self,
         cluster: &Cluster,
         now: Instant,
-        interval: Option<Duration>,
+        config: &DerpSourcesConfig,
         metrics: &DerpSourceMetrics,
     ) {
         metrics.reads.inc();
         match fetch(&self.source.location).await {
             Ok(mut regions) => {
+                self.omit_client_port(&mut regions, &config.server_url);
                 if let DerpLocation::Url(_) = self.source.location {
                     keep_order(&mut regions, self.stored(&cluster.state()));
                 }
                 self.regions_json = serde_json::to_string(&regions).ok();
-                self.due = interval.and_then(|interval| now.checked_add(interval));
+                self.due = config
+                    .update_interval
+                    .and_then(|interval| now.checked_add(interval));
                 self.retry_delay = RETRY_DELAY_MIN;
             }
             Err(reason) => {
@@ -236,6 +241,30 @@ impl Followed {
                     cluster.replica_id()
                 );
                 cluster.raise_alarm(&subject, &text).await;
+            }
+        }
+    }
+
+    /// Omits regions that describe headscale's relay at `server_url`. A replica answers their STUN
+    /// requests, so clients would choose a home region without a relay.
+    fn omit_client_port(&self, regions: &mut SourceRegions, server_url: &ServerUrl) {
+        let is_client_port = |relay: &DerpNode| {
+            let port = match relay.derp_port {
+                0 => DEFAULT_DERP_PORT,
+                port => port,
+            };
+            !relay.stun_only
+                && port == server_url.port()
+                && relay.host_name.eq_ignore_ascii_case(server_url.host())
+        };
+        for (id, region) in regions {
+            let omitted = region.take_if(|region| region.nodes.iter().any(is_client_port));
+            if omitted.is_some() {
+                tracing::warn!(
+                    source = self.source.name,
+                    region = id.0,
+                    "DERP region ignored: server_url has no relay; remove the region from its source"
+                );
             }
         }
     }

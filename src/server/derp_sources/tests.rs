@@ -42,6 +42,15 @@ async fn a_failing_source_keeps_its_regions_under_a_new_leader_while_others_chan
 }
 
 #[tokio::test]
+async fn clients_get_no_region_for_the_former_relay_of_headscale() {
+    let mut site = Site::new().await;
+    let other_port = json!({"HostName": "hs.example.org", "DERPPort": 444});
+    site.answer.lock().1 = json!({"Regions": {"1": {"Nodes": [other_port]}}}).to_string();
+    site.write("HS.example.org");
+    assert_eq!(site.step(HOUR).await, ["hs.example.org"]);
+}
+
+#[tokio::test]
 async fn unchanged_and_shuffled_maps_write_nothing() {
     let mut site = Site::new().await;
     site.step(HOUR).await;
