@@ -1,5 +1,5 @@
 //! Names and addresses for `/bootstrap-dns`, on the client port and on the relay: those of the
-//! control plane and of every relay in the DERP map.
+//! control plane and of the replicas' relays.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -52,7 +52,12 @@ fn changes_derp_map(applied: &Applied) -> bool {
 /// has the same name.
 fn names(state: &State, server_host: &str) -> Names {
     let mut names = Names::new();
-    let regions = state.derp_map().regions.unwrap_or_default();
+    let mut regions = state.derp_map().regions.unwrap_or_default();
+    // An outside map could add addresses to the control plane's name, or have internal names resolved
+    // and published.
+    for (_, id) in state.outside_region_ids() {
+        regions.remove(&id);
+    }
     for relay in regions.values().flat_map(|region| &region.nodes) {
         let source = names.entry(lower(&relay.host_name)).or_default();
         // The map has "none" as address of a disabled family.
@@ -78,6 +83,8 @@ fn lower(name: &str) -> String {
 #[cfg(test)]
 mod tests {
     use hydrascale_core::netmap::testing::World;
+    use hydrascale_proto::state::v1::command::Op;
+    use hydrascale_proto::state::v1::{DerpSource, SetDerpSources};
 
     use super::*;
 
@@ -103,6 +110,22 @@ mod tests {
         let found = names(&world.state, "r1.example.com");
         let expected: Names = [("r1.example.com".to_owned(), source(&["192.0.2.1"], true))].into();
         assert_eq!(found, expected);
+    }
+
+    #[test]
+    fn an_outside_map_neither_redirects_the_control_plane_nor_has_names_resolved() {
+        let relays =
+            r#"{"HostName":"hydra.example","IPv4":"192.0.2.9"},{"HostName":"db.internal"}"#;
+        let sources = vec![DerpSource {
+            name: "https://maps.example".to_owned(),
+            regions_json: format!(r#"{{"1":{{"Nodes":[{relays}]}}}}"#),
+        }];
+        let mut world = World::new();
+        world
+            .run(Op::SetDerpSources(SetDerpSources { sources }))
+            .unwrap();
+        let expected: Names = [("hydra.example".to_owned(), source(&[], true))].into();
+        assert_eq!(names(&world.state, "hydra.example"), expected);
     }
 
     fn source(given: &[&str], resolve: bool) -> NameSource {
