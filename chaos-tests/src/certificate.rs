@@ -1,4 +1,4 @@
-//! Self-signed certificate of a scenario that uses TLS. The clients of the scenario trust it.
+//! Self-signed certificate of a scenario that uses TLS. Its clients and replicas trust it.
 
 use std::{
     fs,
@@ -64,6 +64,6 @@ pub(crate) fn key(scratch: &Path) -> PathBuf {
 }
 
 /// Returns the path of the file with certificate and key.
-pub(crate) fn both(scratch: &Path) -> PathBuf {
+pub fn both(scratch: &Path) -> PathBuf {
     scratch.join(BOTH)
 }

@@ -14,7 +14,7 @@ use tokio::process::Command;
 use super::config::{self, Options};
 use crate::{
     address::{CLIENT_PORT, METRICS_PORT, replica_ip},
-    http, links,
+    certificate, http, links,
     log::{Log, Mark},
     netns,
     process::{Process, Signal},
@@ -261,6 +261,10 @@ impl Replica {
             .arg("serve")
             .arg("--config")
             .arg(self.folder.join("config.yaml"));
+        let trusted = self.folder.parent().map(certificate::certificate);
+        if let Some(file) = trusted.filter(|file| file.exists()) {
+            command.env("SSL_CERT_FILE", file);
+        }
         let log = self.folder.join(format!("log.{}", self.starts));
         self.process = Some(Process::start(
             &format!("replica {}", self.name),

@@ -1,6 +1,7 @@
 //! Relays outside the cluster: the official `derper`, and nodes that relay for their peers.
 
 use std::fs;
+use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
@@ -10,12 +11,16 @@ use hydrascale_chaos_tests::cluster::{Options, Tls};
 use hydrascale_chaos_tests::log::Mark;
 use hydrascale_chaos_tests::process::{Process, Signal};
 use hydrascale_chaos_tests::program::{Program, is_tailscale_at_least};
-use hydrascale_chaos_tests::{Context, homes, netns, wait};
+use hydrascale_chaos_tests::{Context, certificate, homes, netns, wait};
 use serde_json::json;
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::net::TcpListener;
 use tokio::process::Command;
 use tokio::task::JoinSet;
+use tokio_rustls::TlsAcceptor;
+use tokio_rustls::rustls::ServerConfig;
+use tokio_rustls::rustls::pki_types::pem::PemObject;
+use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer};
 
 use crate::tailnet::Tailnet;
 
@@ -32,11 +37,12 @@ const PLAIN_PING: &str = "ping --c=1 --timeout=1s --icmp";
 pub(crate) async fn outside_maps(context: Context) -> Result<()> {
     let derpers = [start_derper(&context, WEB)?, start_derper(&context, FILE)?];
     let mut web = JoinSet::new();
-    web.spawn(serve_map(TcpListener::bind("127.0.0.1:8099").await?));
+    let listener = TcpListener::bind("127.0.0.1:8099").await?;
+    web.spawn(serve_map(listener, trusted_tls(&context)?));
     // The first replica has the same id.
     write_map(&context, 900)?;
     let options = Options {
-        derp_lines: "\n  urls: [http://127.0.0.1:8099/map]\n  paths: [../derp.yaml]",
+        derp_lines: "\n  urls: [https://127.0.0.1:8099/map]\n  paths: [../derp.yaml]",
         ..Options::default()
     };
     let mut tailnet = Tailnet::start_with(&context, options).await?;
@@ -58,7 +64,7 @@ pub(crate) async fn outside_maps(context: Context) -> Result<()> {
     web.shutdown().await;
     fs::write(context.scratch().join("derp.yaml"), "regions: [")?;
     tailnet.kill_leader().await?;
-    expect_warning(&tailnet, "DERP map http://127.0.0.1:8099: ").await?;
+    expect_warning(&tailnet, "DERP map https://127.0.0.1:8099: ").await?;
     expect_warning(&tailnet, "DERP map ../derp.yaml: ").await?;
     let phone = join_relayed(&mut tailnet, "phone", WEB).await?;
     phone.reach("server").await?;
@@ -173,11 +179,7 @@ pub(crate) async fn peer_relay(context: Context) -> Result<()> {
             {"src": ["alice@"], "dst": ["tag:relay"], "app": {"tailscale.com/cap/relay": []}},
         ],
     });
-    let file = context.scratch().join("policy.json");
-    fs::write(&file, policy.to_string())?;
-    tailnet
-        .administer(&format!("policy set -f {}", file.display()))
-        .await?;
+    tailnet.set_policy(&policy).await?;
     let relay = join_at(&mut tailnet, "relay", 1).await?;
     tailnet.administer("nodes tag -i 1 -t tag:relay").await?;
     relay
@@ -290,7 +292,17 @@ fn write_map(context: &Context, region: u16) -> Result<()> {
     Ok(fs::write(context.scratch().join("derp.yaml"), text)?)
 }
 
-async fn serve_map(listener: TcpListener) -> Result<()> {
+fn trusted_tls(context: &Context) -> Result<TlsAcceptor> {
+    certificate::make(context.scratch(), "127.0.0.1")?;
+    let pem = fs::read(certificate::both(context.scratch()))?;
+    let chain = vec![CertificateDer::from_pem_slice(&pem)?];
+    let config = ServerConfig::builder()
+        .with_no_client_auth()
+        .with_single_cert(chain, PrivateKeyDer::from_pem_slice(&pem)?)?;
+    Ok(Arc::new(config).into())
+}
+
+async fn serve_map(listener: TcpListener, tls: TlsAcceptor) -> Result<()> {
     let address = replica_ip(WEB);
     let relay = json!({
         "Name": "1a", "HostName": address, "IPv4": address, "IPv6": "none", "InsecureForTests": true,
@@ -301,9 +313,10 @@ async fn serve_map(listener: TcpListener) -> Result<()> {
     }});
     let answer = format!("HTTP/1.0 200 OK\r\n\r\n{map}");
     loop {
-        let (mut stream, _) = listener.accept().await?;
+        let mut stream = tls.accept(listener.accept().await?.0).await?;
         let mut head = BufReader::new(&mut stream).lines();
         while head.next_line().await?.is_some_and(|line| !line.is_empty()) {}
         stream.write_all(answer.as_bytes()).await?;
+        stream.shutdown().await?;
     }
 }
