@@ -105,6 +105,7 @@ pub(crate) async fn restart_with_outside_relay(context: Context) -> Result<()> {
     let laptop = join_at(&mut tailnet, "laptop", FILE).await?;
     laptop.expect("ping server", "via 10.").await?;
     server.reach("laptop").await?;
+    expect_known_homes([&laptop, &server]).await?;
 
     let mut cluster = tailnet.without_balancer();
     for index in 0..cluster.size() {
@@ -128,6 +129,7 @@ pub(crate) async fn restart_with_own_relays(context: Context) -> Result<()> {
     let server = join_relayed(&mut tailnet, "server", 2).await?;
     let laptop = join_relayed(&mut tailnet, "laptop", 2).await?;
     laptop.reach("server").await?;
+    expect_known_homes([&laptop, &server]).await?;
 
     // The remaining replica has no quorum, and clients reach only its relay.
     let mut cluster = tailnet.without_balancer();
@@ -235,6 +237,19 @@ async fn expect_refusal(client: &Tailscaled, derper: &Process) -> Result<()> {
     wait::until("the relay refuses the key", STEP_LIMIT, refused)
         .await
         .map(drop)
+}
+
+/// Waits until each client has the home region of its peer. Pings can succeed before that.
+async fn expect_known_homes(clients: [&Tailscaled; 2]) -> Result<()> {
+    for client in clients {
+        let known = async || {
+            let status = client.status().await.ok()?;
+            let peer = status["Peer"].as_object()?.values().next()?;
+            (!peer["Relay"].as_str()?.is_empty()).then_some(())
+        };
+        wait::until("the home region of the peer is known", STEP_LIMIT, known).await?;
+    }
+    Ok(())
 }
 
 async fn expect_path(client: &Tailscaled, peer: &str, path: &str) -> Result<()> {
