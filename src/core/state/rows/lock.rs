@@ -3,7 +3,7 @@
 use hydrascale_machine::Row;
 use hydrascale_proto::state::v1;
 
-use super::{Table, row};
+use super::table::{Table, row};
 use crate::lock::Update;
 use crate::state::lock::{Lock, NodeLock};
 use crate::types::NodeId;
