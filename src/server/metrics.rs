@@ -8,7 +8,7 @@ use axum::extract::State as AxumState;
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
-use hydrascale_raft::{Replica, Role};
+use hydrascale_raft::{Replica, Role, Status};
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::{DescriptorEncoder, EncodeMetric};
 use prometheus_client::metrics::MetricType;
@@ -74,7 +74,11 @@ pub(super) fn metrics_router(sources: MetricsSources) -> Router {
     derp_sources.register(&mut own);
     register(
         &mut own,
-        Box::new(move || cluster_samples(&cluster, &streams)),
+        Box::new(move || {
+            let mut samples = cluster_samples(&cluster, &streams);
+            samples.extend(status_samples(&cluster.status()));
+            samples
+        }),
     );
     register(&mut own, Box::new(move || backups.samples()));
     let raft = own.sub_registry_with_prefix("raft");
@@ -119,19 +123,11 @@ fn raft_samples(replica: &Replica) -> Vec<Sample> {
 }
 
 fn cluster_samples(cluster: &Cluster, streams: &MapStreams) -> Vec<Sample> {
-    let status = cluster.status();
     let state = cluster.state();
     let online = state
         .map_streams()
         .filter(|stream| state.is_online(stream.node_id))
         .count();
-    let gauge = |name, help, value| Sample {
-        name,
-        help,
-        labels: &[],
-        is_gauge: true,
-        value,
-    };
     vec![
         gauge(
             "alarms",
@@ -150,6 +146,11 @@ fn cluster_samples(cluster: &Cluster, streams: &MapStreams) -> Vec<Sample> {
             "Nodes with a map stream on a live replica",
             count(online),
         ),
+    ]
+}
+
+fn status_samples(status: &Status) -> Vec<Sample> {
+    vec![
         gauge(
             "raft_applied_index",
             "Last applied log entry",
@@ -187,6 +188,16 @@ fn cluster_samples(cluster: &Cluster, streams: &MapStreams) -> Vec<Sample> {
             count(status.tolerated_failures),
         ),
     ]
+}
+
+const fn gauge(name: &'static str, help: &'static str, value: u64) -> Sample {
+    Sample {
+        name,
+        help,
+        labels: &[],
+        is_gauge: true,
+        value,
+    }
 }
 
 fn count(number: usize) -> u64 {
