@@ -45,37 +45,39 @@ const NEEDS: &[Program] = &[
 
 macro_rules! scenarios {
     ($($claim:literal => $run:path,)*) => {
-        [$(Scenario::new($claim, LIMIT, NEEDS, |context| $run(context).boxed_local())),*]
+        vec![$(Scenario::new($claim, LIMIT, NEEDS, |context| $run(context).boxed_local())),*]
     };
 }
 
 fn main() -> ExitCode {
-    let scenarios = scenarios! {
+    let mut scenarios = short_table();
+    let is_selection = |word: String| word == "--list" || !word.starts_with('-');
+    if std::env::args().skip(1).any(is_selection) {
+        scenarios.extend(further_scenarios());
+    }
+    runner::main("tailscaled", &scenarios)
+}
+
+/// Returns one scenario of each kind.
+fn short_table() -> Vec<Scenario> {
+    scenarios! {
         "clients join by key, by web login and by tag" => logins::join,
         "a client logs out and in as another user" => logins::another_user,
         "the oldest client fails over and is upgraded in place" => logins::upgrade,
         "a node key expires, is extended, and is renewed by a login" => lifecycle::expiry,
         "a node is renamed and moved to another user" => lifecycle::rename_and_move,
-        "a client switches between two profiles" => lifecycle::profiles,
-        "ephemeral nodes are deleted after a logout and after a crash" => lifecycle::ephemeral,
         "SSH logins are accepted, checked and recorded" => ssh::logins,
         "a locked tailnet admits only signed nodes until it is unlocked" => lock::lock_and_unlock,
-        "a locked tailnet recovers from lost keys" => lock::recovery,
-        "a client that was offline joins a new lock" => lock::new_lock,
         "a client keeps its tailnet over a restart without the control server" => outages::restart_without_replicas,
         "a certificate is renewed by SIGHUP" => outages::renewed_certificate,
         "a client without direct paths uses the relays" => outages::relay_only,
-        "a killed subnet router is replaced" => routes::killed_router,
         "a frozen subnet router is replaced and takes nothing back" => routes::frozen_router,
-        "an unreachable subnet router is replaced" => routes::unreachable_router,
         "a host is reached by its 4via6 address" => routes::via6,
         "an app connector learns routes from DNS queries" => routes::app_connector,
         "a client answers requests from every replica" => routes::requests,
         "outside relays verify clients and outlast their failing sources" => relays::outside_maps,
-        "a DERP map is read again on SIGHUP and by a new leader" => relays::reloaded_map,
         "a client without direct paths uses a peer relay" => relays::peer_relay,
         "a restarted client needs only the relay of one replica" => relays::restart_with_own_relays,
-        "a restarted client needs only an outside relay" => relays::restart_with_outside_relay,
         "an exit node forwards connections" => routes::exit_node,
         "names from a changed file of DNS records resolve" => services::extra_records,
         "added DNS records and split DNS resolve" => dns::records,
@@ -89,7 +91,20 @@ fn main() -> ExitCode {
         "node attributes come from the policy and per node" => attributes::node_attributes,
         "capability version 152 gets the tailnet id and the versions of peers" => capver::newest,
         "diagnostic commands report no problem" => diagnostics::commands,
+    }
+}
+
+/// Returns variants and slow scenarios. They run only when selected, as by `make scenarios`.
+fn further_scenarios() -> Vec<Scenario> {
+    scenarios! {
+        "ephemeral nodes are deleted after a logout and after a crash" => lifecycle::ephemeral,
+        "a client switches between two profiles" => lifecycle::profiles,
+        "a locked tailnet recovers from lost keys" => lock::recovery,
+        "a client that was offline joins a new lock" => lock::new_lock,
+        "a killed subnet router is replaced" => routes::killed_router,
+        "an unreachable subnet router is replaced" => routes::unreachable_router,
+        "a DERP map is read again on SIGHUP and by a new leader" => relays::reloaded_map,
+        "a restarted client needs only an outside relay" => relays::restart_with_outside_relay,
         "an idle tailnet makes few requests, and none is refused" => diagnostics::quiet,
-    };
-    runner::main("tailscaled", &scenarios)
+    }
 }
