@@ -72,9 +72,16 @@ async fn answer(
     {
         return Ok(secret);
     }
-    let state = call::current_state(control).await?;
-    let node = session.authenticate(&request.node_key).await?;
     let only_reads = matches!(route, LockRoute::Bootstrap | LockRoute::Offer);
+    let state = match call::current_state(control).await {
+        Ok(state) => state,
+        Err(_) if only_reads && sync::can_catch_up(&control.cluster().state(), &request) => {
+            session.refuse_if_too_stale()?;
+            control.cluster().state()
+        }
+        Err(reply) => return Err(reply),
+    };
+    let node = session.authenticate(&request.node_key).await?;
     if node.is_expired(control.now()) && !only_reads {
         return Err(forbidden("the key of this node has expired: log in again"));
     }

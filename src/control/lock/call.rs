@@ -13,7 +13,7 @@ use crate::cluster::ProposeError;
 use crate::control::context::Control;
 use crate::control::reply::Reply;
 
-/// Request of a node, with a linearizable state.
+/// Request of a node. Its state is linearizable unless the client only fetches updates.
 pub(super) struct Call<'a> {
     pub(super) control: &'a Control,
     pub(super) state: Arc<State>,

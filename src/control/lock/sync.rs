@@ -19,6 +19,12 @@ pub(super) fn known_secret(state: &State, request: &TkaRequest) -> Option<TkaRes
     state.lock().secret_for(head).map(secret)
 }
 
+/// Returns true if the lock is enabled in this state, and the client has no update that it lacks.
+pub(super) fn can_catch_up(state: &State, request: &TkaRequest) -> bool {
+    let (chain, head) = (state.lock().enabled(), UpdateHash::parse(&request.head));
+    chain.is_some_and(|chain| head.is_none_or(|head| chain.contains(head)))
+}
+
 pub(super) fn bootstrap(call: &Call<'_>, request: &TkaRequest) -> Result<TkaResponse, Reply> {
     if request.head.is_empty() {
         let genesis_aum = encoded(call.authority()?.genesis());

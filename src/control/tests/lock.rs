@@ -234,3 +234,17 @@ async fn the_secret_disables_the_lock_also_at_a_client_that_returns_under_the_ne
     let request = json!({ "Head": hash(&first) });
     assert_eq!(member.ok("bootstrap", request).await, with(b"right"));
 }
+
+#[tokio::test]
+async fn a_client_that_returns_without_a_leader_does_not_stay_unlocked() {
+    let (tailnet, first) = Tailnet::locked().await;
+    let (member, removed) = (&tailnet.member, remove(&first, 5, &[1]));
+    tailnet.admin.ok("sync/send", submission(&removed)).await;
+    tailnet.server.log.set_available(false);
+    let response = member.ok("bootstrap", json!({})).await;
+    assert_eq!(response["GenesisAUM"], text(first.bytes()));
+    let offer = member.ok("sync/offer", json!({ "Head": hash(&first) }));
+    assert_eq!(offer.await["MissingAUMs"], json!([text(removed.bytes())]));
+    let newer = submission(&add(&removed, 6, &[1]));
+    assert_eq!(member.ask("sync/offer", newer).await.0, 503);
+}
