@@ -33,7 +33,12 @@ pub(super) async fn sign(call: &Call<'_>, request: &TkaRequest) -> Result<TkaRes
         let text = format!("no node has {key}: see `tailscale lock status` on the node to sign");
         return Err(Reply::text(StatusCode::NOT_FOUND, text));
     };
-    if call.state.lock().signature(node) != Some(&signature) {
+    let current = call.state.lock().signature(node);
+    if current != Some(&signature) {
+        if current.is_some() {
+            // Every peer has seen the earlier signatures of the node, and could send them again.
+            call.require_administrator().await?;
+        }
         let op = pb::SignNodes {
             signatures: vec![signature.bytes().clone()],
         };

@@ -248,3 +248,17 @@ async fn a_client_that_returns_without_a_leader_does_not_stay_unlocked() {
     let newer = submission(&add(&removed, 6, &[1]));
     assert_eq!(member.ask("sync/offer", newer).await.0, 503);
 }
+
+#[tokio::test]
+async fn a_peer_cannot_bring_back_the_signature_of_a_key_that_is_being_removed() {
+    let (tailnet, first) = Tailnet::locked().await;
+    let (admin, member) = (&tailnet.admin, &tailnet.member);
+    let by = |signer, seed| json!({ "Signature": signed(signer, seed) });
+    admin.ok("sign", by(5, 1)).await;
+    assert_eq!(member.ask("sign", by(1, 1)).await.0, 403);
+    let removed = remove(&first, 1, &[5]);
+    admin.ok("sync/send", submission(&removed)).await;
+    assert!(!tailnet.locks_out(admin) && tailnet.locks_out(member));
+    member.ok("sign", by(5, 2)).await;
+    assert!(!tailnet.locks_out(member));
+}
