@@ -103,14 +103,23 @@ impl Registration {
         (values != pb::NodeLock::default() && has_level()).then_some(values)
     }
 
-    /// Returns the signature of the request if it is authentic and names no node of another machine.
+    /// Returns the signature of the request if it is authentic and adds no node key of another
+    /// machine: clients drop the peers whose keys a signature replaces.
     fn verified_signature(&self) -> Option<KeySignature> {
         let signature = KeySignature::decode(&self.request.node_key_signature.as_ref()?.0).ok()?;
         let state = self.session.control.cluster().state();
+        let machine = self.session.peer.machine_key;
+        // Any machine can register with a public key that this one has replaced.
+        let earlier: Vec<_> = state
+            .nodes_by_machine(machine)
+            .filter_map(|node| state.lock().last_signature(node.id))
+            .flat_map(KeySignature::node_keys)
+            .collect();
         let is_own = signature
             .node_keys()
+            .filter(|key| !earlier.contains(key))
             .filter_map(|key| state.node_by_node_key(&key))
-            .all(|node| node.machine_key == self.session.peer.machine_key);
+            .all(|node| node.machine_key == machine);
         (is_own && signature.verify().is_ok()).then_some(signature)
     }
 

@@ -262,3 +262,18 @@ async fn a_peer_cannot_bring_back_the_signature_of_a_key_that_is_being_removed()
     member.ok("sign", by(5, 2)).await;
     assert!(!tailnet.locks_out(member));
 }
+
+#[tokio::test]
+async fn no_node_locks_out_another_by_using_its_node_keys() {
+    let (mut tailnet, _) = Tailnet::locked().await;
+    let node_key = TestClient::node_key;
+    let second = rotated(&direct(1, node_key(2), 2), 2, node_key(20));
+    assert!(tailnet.rotate(&second).await);
+    let mut other = Device::dial(&tailnet.server, 3).await;
+    other.client.node_key = node_key(2);
+    other.register(json!({ "Auth": tailnet.auth_key })).await;
+    assert!(tailnet.locks_out(&other));
+    assert!(tailnet.rotate(&rotated(&second, 2, node_key(21))).await);
+    let of_admin = rotated(&second, 2, node_key(1));
+    assert!(!tailnet.rotate(&rotated(&of_admin, 2, node_key(22))).await);
+}

@@ -2,8 +2,8 @@
 
 use axum::http::{Method, StatusCode};
 use data_encoding::BASE64;
-use hydrascale_core::lock::Update;
 use hydrascale_core::lock::testing::{direct, genesis, key};
+use hydrascale_core::lock::{KeySignature, Update};
 use hydrascale_core::types::UserId;
 use hydrascale_proto::state::v1::{self as pb, command::Op};
 use serde_json::{Value, json};
@@ -69,6 +69,14 @@ impl Tailnet {
         let request = json!({ "Signatures": { "1": signed(1, 1), "2": signed(1, 2) } });
         self.admin.ok("init/finish", request).await;
         first
+    }
+
+    /// Logs the member in with the node key of this signature; returns true if it stays signed.
+    pub(super) async fn rotate(&mut self, signature: &KeySignature) -> bool {
+        self.member.client.node_key = signature.node_key();
+        let request = json!({ "Auth": self.auth_key, "NodeKeySignature": text(signature.bytes()) });
+        self.member.register(request).await;
+        !self.locks_out(&self.member)
     }
 
     pub(super) fn locks_out(&self, device: &Device) -> bool {
