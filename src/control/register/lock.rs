@@ -4,6 +4,7 @@
 //! once. It generates another node key for it, unless it waits for a web login. The signature is
 //! therefore sent before an admission by auth key, but after the approval of a web login.
 
+use aws_lc_rs::signature::{ED25519, UnparsedPublicKey};
 use hydrascale_core::lock::KeySignature;
 use hydrascale_core::state::{State, required_level};
 use hydrascale_core::tailcfg::{Base64, RegisterResponse};
@@ -120,7 +121,7 @@ impl Registration {
             .filter(|key| !earlier.contains(key))
             .filter_map(|key| state.node_by_node_key(&key))
             .all(|node| node.machine_key == machine);
-        (is_own && signature.verify().is_ok()).then_some(signature)
+        (is_own && is_authentic(&signature)).then_some(signature)
     }
 
     /// Returns true if the client replaces a node key and has not sent a signature yet.
@@ -145,4 +146,14 @@ impl Registration {
             ..RegisterResponse::default()
         })
     }
+}
+
+/// Verifies a signature as clients do: their check of rotations has no cofactor, and is stricter than
+/// that of the core (ZIP 215). One signature that they refuse would make `lock remove` fail.
+fn is_authentic(signature: &KeySignature) -> bool {
+    signature.verify().is_ok()
+        && signature.rotations().all(|(key, digest, signature)| {
+            let key = UnparsedPublicKey::new(&ED25519, key.as_bytes());
+            key.verify(&digest, &signature).is_ok()
+        })
 }

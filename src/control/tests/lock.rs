@@ -2,7 +2,9 @@
 
 mod tailnet;
 
-use hydrascale_core::lock::testing::{add, by_auth_key, direct, genesis, key, remove, rotated};
+use hydrascale_core::lock::testing::{
+    add, by_auth_key, direct, genesis, key, loosely_rotated, remove, rotated,
+};
 use hydrascale_core::lock::{LOCK_ATTRIBUTE, disablement_value};
 use hydrascale_core::types::NodeId;
 use hydrascale_proto::state::v1::{self as pb, command::Op};
@@ -276,4 +278,13 @@ async fn no_node_locks_out_another_by_using_its_node_keys() {
     assert!(tailnet.rotate(&rotated(&second, 2, node_key(21))).await);
     let of_admin = rotated(&second, 2, node_key(1));
     assert!(!tailnet.rotate(&rotated(&of_admin, 2, node_key(22))).await);
+}
+
+#[tokio::test]
+async fn a_rotation_that_clients_refuse_is_not_stored() {
+    let (mut tailnet, _) = Tailnet::locked().await;
+    let (old, new) = (TestClient::node_key(2), TestClient::node_key(20));
+    let signature = loosely_rotated(&direct(1, old, 2), 2, new);
+    assert_eq!(signature.verify(), Ok(()));
+    assert!(!tailnet.rotate(&signature).await);
 }

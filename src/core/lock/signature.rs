@@ -76,6 +76,12 @@ impl KeySignature {
         })
     }
 
+    /// Returns the key, the signed hash and the signature of each layer that a rotation key signed.
+    pub fn rotations(&self) -> impl Iterator<Item = (LockKey, [u8; 32], [u8; 64])> {
+        let pairs = self.outer.layers().zip(self.outer.layers().skip(1));
+        pairs.filter_map(|(it, inner)| Some((inner.next_key()?, it.digest(), it.signature)))
+    }
+
     /// Returns the encoded form.
     pub const fn bytes(&self) -> &Bytes {
         &self.bytes

@@ -39,6 +39,18 @@ pub fn rotated(inner: &KeySignature, signer: u8, node_key: NodeKey) -> KeySignat
     signature(&layer(signer, Some(node_key), origin, None))
 }
 
+/// Extends a signature with a rotation that is valid only if the check multiplies by the cofactor.
+pub fn loosely_rotated(inner: &KeySignature, signer: u8, node_key: NodeKey) -> KeySignature {
+    let mut neutral_point = [0; 32];
+    neutral_point[0] = 1;
+    let mut middle = rotated(inner, signer, node_key).outer;
+    middle.rotation_key = Some(LockKey::from_bytes(neutral_point));
+    middle.signature = sign(signer, &middle.digest());
+    let mut outer = rotated(&signature(&middle), signer, node_key).outer;
+    outer.signature = [0; 64];
+    signature(&outer)
+}
+
 /// Creates the signature of a node that registers with a signed auth key.
 pub fn by_auth_key(signer: u8, node_key: NodeKey) -> KeySignature {
     let delegate = u8::MAX;
