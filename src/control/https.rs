@@ -74,20 +74,20 @@ pub(super) async fn set_dns(session: &Session, body: RecvStream) -> Result<Reply
     let request: SetDnsRequest = session.read_message(body).await?;
     // The node may just have lost its name on another replica.
     let state = control.cluster().linearizable().await;
-    let state = state.map_err(|error| unavailable(&error))?;
+    let state = state.map_err(|error| retry_later(&error))?;
     let node = session.authenticate(&request.node_key).await?;
     if state.lock().locks_out(&node) {
-        return Err(forbidden(
+        return Err(Reply::forbidden(
             "Tailnet Lock locks this node out; see `tailscale lock status`",
         ));
     }
     let Some(publisher) = &control.options().challenges else {
-        return Err(forbidden(
+        return Err(Reply::forbidden(
             "certificates are off; an administrator can set dns.certificates.provider",
         ));
     };
     if node.is_expired(state.effective_now(control.now())) {
-        return Err(forbidden("the node key has expired; log in again"));
+        return Err(Reply::forbidden("the node key has expired; log in again"));
     }
     check_record(&request, &publisher.name_for(&node))?;
     let published = publisher.publish(&node, &request.value).await;
@@ -96,7 +96,7 @@ pub(super) async fn set_dns(session: &Session, body: RecvStream) -> Result<Reply
             let wait_s = u32::try_from(wait.as_secs() + 1).unwrap_or(u32::MAX);
             Reply::too_many(&error.to_string(), wait_s)
         }
-        PublishError::Cluster(_) | PublishError::Provider => unavailable(&error),
+        PublishError::Cluster(_) | PublishError::Provider => retry_later(&error),
     })?;
     Ok(Reply::json(&json!({})))
 }
@@ -111,7 +111,7 @@ fn check_record(request: &SetDnsRequest, own_name: &str) -> Result<(), Reply> {
     }
     let name = request.name.strip_suffix('.').unwrap_or(&request.name);
     if !name.eq_ignore_ascii_case(own_name) {
-        return Err(forbidden(&format!("Name must be {own_name}")));
+        return Err(Reply::forbidden(format!("Name must be {own_name}")));
     }
     Ok(())
 }
@@ -120,10 +120,6 @@ fn bad_request(text: &str) -> Reply {
     Reply::text(StatusCode::BAD_REQUEST, text)
 }
 
-fn forbidden(text: &str) -> Reply {
-    Reply::text(StatusCode::FORBIDDEN, text)
-}
-
-fn unavailable(error: &impl ToString) -> Reply {
+fn retry_later(error: &impl ToString) -> Reply {
     Reply::text(StatusCode::SERVICE_UNAVAILABLE, error.to_string()).with_retry_after(FAILURE_WAIT_S)
 }

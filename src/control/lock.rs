@@ -12,7 +12,7 @@ mod sync;
 use h2::RecvStream;
 use hydrascale_core::tailcfg::{TkaRequest, TkaResponse};
 
-use self::call::{Call, bad_field, forbidden};
+use self::call::Call;
 use super::limits::LOCK_INIT_BYTES_MAX;
 use super::reply::Reply;
 use super::session::Session;
@@ -83,7 +83,9 @@ async fn answer(
     };
     let node = session.authenticate(&request.node_key).await?;
     if node.is_expired(control.now()) && !only_reads {
-        return Err(forbidden("the key of this node has expired: log in again"));
+        return Err(Reply::forbidden(
+            "the key of this node has expired: log in again",
+        ));
     }
     let call = Call {
         control,
@@ -111,7 +113,7 @@ async fn read(session: &Session, route: LockRoute, body: RecvStream) -> Result<T
             let body = session.read_body_up_to(body, LOCK_INIT_BYTES_MAX).await?;
             let decode = move || {
                 hydrascale_core::tailcfg::decode_up_to(&body, LOCK_INIT_BYTES_MAX)
-                    .map_err(|error| bad_field("request", error))
+                    .map_err(|error| Reply::bad_field("request", error))
             };
             return session.control.lock_limiter().compute(decode).await;
         }

@@ -81,7 +81,7 @@ impl Registration {
             state = cluster
                 .linearizable()
                 .await
-                .map_err(|error| unavailable(error.to_string()))?;
+                .map_err(|error| Reply::unavailable(error.to_string()))?;
             step = self.decide(&state);
         }
         match step {
@@ -139,7 +139,7 @@ impl Registration {
             let newest = match (self.session.control.cluster().linearizable().await, &known) {
                 (Ok(newest), _) => newest,
                 (Err(_), Some(node)) => return Ok(answer::authorized(state, node)),
-                (Err(error), None) => return Err(unavailable(error.to_string())),
+                (Err(error), None) => return Err(Reply::unavailable(error.to_string())),
             };
             tags = self.requested_tags(&newest, &key).await;
             if !tags.refused.is_empty() {
@@ -200,7 +200,7 @@ impl Registration {
     fn answer_for(&self, state: &State, node_id: u64) -> Result<RegisterResponse, Reply> {
         let node = state.node(hydrascale_core::types::NodeId(node_id));
         // Deleted concurrently: the client retries.
-        let node = node.ok_or_else(|| unavailable("the node was deleted meanwhile"))?;
+        let node = node.ok_or_else(|| Reply::unavailable("the node was deleted meanwhile"))?;
         Ok(answer::authorized(state, node))
     }
 
@@ -255,7 +255,7 @@ impl Registration {
             if !self.is_open(&state, &auth_id) {
                 // Decided, expired, or started on another replica a moment ago.
                 let newest = control.cluster().linearizable().await;
-                state = newest.map_err(|error| unavailable(error.to_string()))?;
+                state = newest.map_err(|error| Reply::unavailable(error.to_string()))?;
             }
             if !self.is_open(&state, &auth_id) {
                 return match state.node_by_node_key(&self.request.node_key) {
@@ -314,13 +314,7 @@ fn answer_error(error: ProposeError) -> Result<RegisterResponse, Reply> {
     match error {
         ProposeError::Refused(refusal) => Ok(answer::from_refusal(&refusal)),
         ProposeError::Unavailable { .. } | ProposeError::Unknown { .. } => {
-            Err(unavailable(error.to_string()))
+            Err(Reply::unavailable(error.to_string()))
         }
     }
-}
-
-/// Returns the response while the cluster accepts no writes, without `Retry-After`: an election is
-/// short.
-fn unavailable(reason: impl Into<String>) -> Reply {
-    Reply::text(StatusCode::SERVICE_UNAVAILABLE, reason)
 }

@@ -1,5 +1,6 @@
 //! Complete responses to requests inside a session.
 
+use std::fmt::Display;
 use std::time::Duration;
 
 use axum::http::{HeaderValue, Response, StatusCode, header};
@@ -51,6 +52,22 @@ impl Reply {
                 Self::empty(StatusCode::INTERNAL_SERVER_ERROR)
             }
         }
+    }
+
+    /// Creates the response to a request with an invalid field.
+    pub(super) fn bad_field(field: &str, problem: impl Display) -> Self {
+        Self::text(StatusCode::BAD_REQUEST, format!("{field}: {problem}"))
+    }
+
+    /// Creates the response to a request that the node may not make.
+    pub(super) fn forbidden(reason: impl Display) -> Self {
+        Self::text(StatusCode::FORBIDDEN, reason.to_string())
+    }
+
+    /// Creates the response while the cluster accepts no writes, without `Retry-After`: an election
+    /// is short.
+    pub(super) fn unavailable(reason: impl Display) -> Self {
+        Self::text(StatusCode::SERVICE_UNAVAILABLE, reason.to_string())
     }
 
     /// Creates the response to a request above a rate limit; the next one is allowed after

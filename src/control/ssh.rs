@@ -78,7 +78,7 @@ impl Handler<'_> {
             ) {
                 Step::Answer(action) => return Ok(action),
                 Step::NeedsNewerState => {
-                    return Err(unavailable("this replica has no such node yet"));
+                    return Err(Reply::unavailable("this replica has no such node yet"));
                 }
                 Step::Refuse => return Err(not_destination()),
                 Step::Begin => return self.begin().await,
@@ -114,12 +114,12 @@ impl Handler<'_> {
         if !is_fresh {
             control.metrics().limit_hit(Limit::Barrier);
             if control.others_serve_better(BARRIER_TIMEOUT) {
-                return Err(unavailable("this replica did not catch up in time"));
+                return Err(Reply::unavailable("this replica did not catch up in time"));
             }
         }
         let (index, _) = control.cluster().changed();
         let basis = control.streams().basis_at(index).await;
-        let basis = basis.ok_or_else(|| unavailable("this replica is stopping"))?;
+        let basis = basis.ok_or_else(|| Reply::unavailable("this replica is stopping"))?;
         Ok(LocalState { basis, is_fresh })
     }
 
@@ -153,7 +153,7 @@ impl Handler<'_> {
             }
             // A retry would be refused again.
             Err(ProposeError::Refused(refusal)) => Ok(step::rejection(&refusal.message)),
-            Err(error) => Err(unavailable(error.to_string())),
+            Err(error) => Err(Reply::unavailable(error.to_string())),
         }
     }
 }
@@ -178,10 +178,4 @@ fn not_destination() -> Reply {
 
 fn too_many(wait: u32) -> Reply {
     Reply::too_many("too many SSH logins at once", wait)
-}
-
-/// Returns the response while the cluster accepts no writes, without `Retry-After`: an election is
-/// short.
-fn unavailable(reason: impl Into<String>) -> Reply {
-    Reply::text(StatusCode::SERVICE_UNAVAILABLE, reason)
 }

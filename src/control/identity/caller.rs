@@ -1,7 +1,6 @@
 //! Checks that all requests about identity pass. Their results grant access, so they read only a
 //! linearizable state.
 
-use std::fmt::Display;
 use std::sync::Arc;
 
 use axum::http::StatusCode;
@@ -30,10 +29,10 @@ pub(super) async fn authenticate(
     let node = node.filter(|node| node.machine_key == session.peer.machine_key);
     let node = node.ok_or_else(|| Reply::text(StatusCode::NOT_FOUND, "node not found"))?;
     if node.is_expired(state.effective_now(control.now())) {
-        return Err(forbidden("the node key has expired: log in again"));
+        return Err(Reply::forbidden("the node key has expired: log in again"));
     }
     if state.lock().locks_out(&node) {
-        return Err(forbidden(
+        return Err(Reply::forbidden(
             "Tailnet Lock locks this node out; see `tailscale lock status`",
         ));
     }
@@ -51,7 +50,7 @@ pub(super) fn limit_rate(control: &Control, node: NodeId) -> Result<(), Reply> {
 /// Returns a linearizable state, unless the cluster does not support these requests yet.
 pub(super) async fn current_state(control: &Control) -> Result<Arc<State>, Reply> {
     let cluster = control.cluster();
-    let state = cluster.linearizable().await.map_err(unavailable)?;
+    let state = cluster.linearizable().await.map_err(Reply::unavailable)?;
     if cluster.status().feature_level < Some(FEATURE_LEVEL) {
         let reason = format!(
             "this request needs feature level {FEATURE_LEVEL}: finish the upgrade of the cluster"
@@ -65,18 +64,8 @@ pub(super) async fn current_state(control: &Control) -> Result<Arc<State>, Reply
 pub(super) fn not_stored(error: ProposeError) -> Reply {
     match error {
         ProposeError::Refused(refusal) => Reply::text(StatusCode::CONFLICT, refusal.message),
-        ProposeError::Unavailable { .. } | ProposeError::Unknown { .. } => unavailable(error),
+        ProposeError::Unavailable { .. } | ProposeError::Unknown { .. } => {
+            Reply::unavailable(error)
+        }
     }
-}
-
-pub(super) fn bad_request(field: &str, reason: impl Display) -> Reply {
-    Reply::text(StatusCode::BAD_REQUEST, format!("{field}: {reason}"))
-}
-
-pub(super) fn forbidden(reason: impl Display) -> Reply {
-    Reply::text(StatusCode::FORBIDDEN, reason.to_string())
-}
-
-pub(super) fn unavailable(reason: impl Display) -> Reply {
-    Reply::text(StatusCode::SERVICE_UNAVAILABLE, reason.to_string())
 }

@@ -10,7 +10,7 @@ use hydrascale_proto::state::v1::command::Op;
 use serde::Deserialize;
 use serde_json::{Map, Value};
 
-use super::caller::{authenticate, bad_request, forbidden, not_stored};
+use super::caller::{authenticate, not_stored};
 use crate::control::metrics::Limit;
 use crate::control::reply::Reply;
 use crate::control::session::Session;
@@ -34,14 +34,14 @@ pub(in crate::control) async fn handle(
     let updates = attribute_updates(AttributeKind::Reported, &request.update);
     drop(request);
     let updates = updates.map_err(|error| match error.is_forbidden {
-        true => forbidden(error),
-        false => bad_request("Update", error),
+        true => Reply::forbidden(error),
+        false => Reply::bad_field("Update", error),
     })?;
     let refusal = |error| match error {
-        AttributeError::Assigned(_) => forbidden(error),
+        AttributeError::Assigned(_) => Reply::forbidden(error),
         AttributeError::Limit => {
             control.metrics().limit_hit(Limit::DeviceAttributes);
-            bad_request("Update", error)
+            Reply::bad_field("Update", error)
         }
     };
     // A large request must not occupy memory while it waits for the cluster.

@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 use tokio::task::spawn_blocking;
 use tokio::time::timeout;
 
-use super::caller::{current_state, not_stored, unavailable};
+use super::caller::{current_state, not_stored};
 use super::signing_key::{self, ALGORITHM};
 use crate::control::context::Control;
 use crate::control::limits::{BARRIER_TIMEOUT, STALE_SERVICE_MAX};
@@ -51,7 +51,7 @@ pub(in crate::control) async fn keys(
     let ready = match timeout(BARRIER_TIMEOUT, current_state(&control)).await {
         Ok(Ok(_)) => current_key(&control).await,
         Ok(Err(reply)) => Err(reply),
-        Err(_) => Err(unavailable("this replica did not catch up in time")),
+        Err(_) => Err(Reply::unavailable("this replica did not catch up in time")),
     };
     let keys = published(&control);
     match ready {
@@ -87,15 +87,19 @@ pub(super) async fn current_key(control: &Control) -> Result<TokenKey, Reply> {
             let _guard = guard;
             create_key(&owned).await
         });
-        creation.await.map_err(unavailable)??;
+        creation.await.map_err(Reply::unavailable)??;
     }
-    stored().ok_or_else(|| unavailable("the key of identity tokens is being rotated; try again"))
+    stored()
+        .ok_or_else(|| Reply::unavailable("the key of identity tokens is being rotated; try again"))
 }
 
 async fn create_key(control: &Control) -> Result<(), Reply> {
-    let noise_key = control.noise_key().map_err(unavailable)?;
+    let noise_key = control.noise_key().map_err(Reply::unavailable)?;
     let key = spawn_blocking(move || signing_key::generate(&noise_key)).await;
-    let key = Some(key.map_err(unavailable)?.map_err(unavailable)?);
+    let key = Some(
+        key.map_err(Reply::unavailable)?
+            .map_err(Reply::unavailable)?,
+    );
     let op = Op::InitTokenKey(InitTokenKey { key });
     control.cluster().propose(op).await.map_err(not_stored)?;
     tracing::info!("key of identity tokens created");

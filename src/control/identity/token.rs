@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 use tokio::task::spawn_blocking;
 use uuid::Uuid;
 
-use super::caller::{authenticate, bad_request, unavailable};
+use super::caller::authenticate;
 use super::{issuer, signing_key};
 use crate::control::context::Control;
 use crate::control::limits::AUDIENCE_BYTES_MAX;
@@ -43,15 +43,17 @@ pub(in crate::control) async fn handle(
     if !(1..=AUDIENCE_BYTES_MAX).contains(&audience.len()) {
         control.metrics().limit_hit(Limit::AudienceBytes);
         let reason = format!("must have 1 to {AUDIENCE_BYTES_MAX} bytes");
-        return Err(bad_request("Audience", reason));
+        return Err(Reply::bad_field("Audience", reason));
     }
     let (state, node) = authenticate(session, &node_key).await?;
     let key = issuer::current_key(control).await?;
-    let noise_key = control.noise_key().map_err(unavailable)?;
+    let noise_key = control.noise_key().map_err(Reply::unavailable)?;
     let jti = Uuid::new_v4().to_string();
     let claims = claims(control, &state, &node, &audience, &jti);
     let token = spawn_blocking(move || signing_key::sign(&noise_key, &key, &claims)).await;
-    let token = token.map_err(unavailable)?.map_err(unavailable)?;
+    let token = token
+        .map_err(Reply::unavailable)?
+        .map_err(Reply::unavailable)?;
     tracing::info!(?audience, jti, "identity token issued");
     Ok(Reply::json(&json!({ "id_token": token })))
 }

@@ -12,7 +12,7 @@ use hydrascale_proto::state::v1::StartWebClientCheck;
 use hydrascale_proto::state::v1::command::Op;
 use serde_json::json;
 
-use super::caller::{bad_request, current_state, forbidden, limit_rate, not_stored, unavailable};
+use super::caller::{current_state, limit_rate, not_stored};
 use crate::control::metrics::Limit;
 use crate::control::reply::Reply;
 use crate::control::session::Session;
@@ -23,7 +23,7 @@ const PENDING_RETRY_S: u32 = 30;
 /// Returns a `tailcfg.WebClientAuthResponse`.
 pub(in crate::control) async fn handle(session: &Session, path: &str) -> Result<Reply, Reply> {
     let expected = "must end with init/SRC/to/DST or wait/SRC/to/DST/ID, with two node ids";
-    let (src, dst, auth_id) = parse(path).ok_or_else(|| bad_request("path", expected))?;
+    let (src, dst, auth_id) = parse(path).ok_or_else(|| Reply::bad_field("path", expected))?;
     if let Err(wait) = session.take_ssh_request() {
         session.control.metrics().limit_hit(Limit::SshAsks);
         return Err(Reply::too_many("too many sign-ins at once", wait));
@@ -84,7 +84,9 @@ impl SignIn<'_> {
             decided.as_mut().enable();
             match self.decision(auth_id).await? {
                 Some(true) => return Ok(Reply::json(&json!({ "Complete": true }))),
-                Some(false) => return Err(forbidden("an administrator rejected this sign-in")),
+                Some(false) => {
+                    return Err(Reply::forbidden("an administrator rejected this sign-in"));
+                }
                 None => self.session.wait_for_login(decided).await?,
             }
         }
@@ -106,7 +108,7 @@ impl SignIn<'_> {
         let control = &self.session.control;
         let (index, _) = control.cluster().changed();
         let basis = control.streams().basis_at(index).await;
-        let basis = basis.ok_or_else(|| unavailable("this replica is stopping"))?;
+        let basis = basis.ok_or_else(|| Reply::unavailable("this replica is stopping"))?;
         let now = basis.state.effective_now(control.now());
         let node = |id| {
             let node = basis.state.node(id);
@@ -120,7 +122,9 @@ impl SignIn<'_> {
                 && (src.id == dst.id || basis.engine.sees(dst.id, src.id))
         });
         if !is_allowed {
-            return Err(forbidden("this source cannot sign in to this web client"));
+            return Err(Reply::forbidden(
+                "this source cannot sign in to this web client",
+            ));
         }
         tracing::Span::current().record("node.id", self.dst.0);
         Ok(basis)

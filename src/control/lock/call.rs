@@ -1,6 +1,5 @@
 //! Context of an authenticated request, and its refusals.
 
-use std::fmt::Display;
 use std::sync::Arc;
 
 use axum::http::StatusCode;
@@ -29,7 +28,7 @@ impl Call<'_> {
     pub(super) async fn engine(&self) -> Result<Arc<Engine>, Reply> {
         let (index, _) = self.control.cluster().changed();
         let basis = self.control.streams().basis_at(index).await;
-        let basis = basis.ok_or_else(|| unavailable("this replica is shutting down"))?;
+        let basis = basis.ok_or_else(|| Reply::unavailable("this replica is shutting down"))?;
         Ok(Arc::clone(&basis.engine))
     }
 
@@ -39,7 +38,7 @@ impl Call<'_> {
         if attributes.contains_key(LOCK_ATTRIBUTE) {
             return Ok(());
         }
-        Err(forbidden(format!(
+        Err(Reply::forbidden(format!(
             "this node may not administer Tailnet Lock: run `hydrascale users role set USER \
              admin`, or give the node the attribute {LOCK_ATTRIBUTE} in the policy"
         )))
@@ -56,21 +55,17 @@ impl Call<'_> {
         match self.control.cluster().propose(op).await {
             Ok(_) => Ok(()),
             Err(ProposeError::Refused(refusal)) => Err(conflict(refusal.message)),
-            Err(error) => Err(unavailable(error)),
+            Err(error) => Err(Reply::unavailable(error)),
         }
     }
 }
 
 pub(super) async fn current_state(control: &Control) -> Result<Arc<State>, Reply> {
-    control.cluster().linearizable().await.map_err(unavailable)
-}
-
-pub(super) fn bad_field(field: &str, problem: impl Display) -> Reply {
-    Reply::text(StatusCode::BAD_REQUEST, format!("{field}: {problem}"))
-}
-
-pub(super) fn forbidden(text: impl Display) -> Reply {
-    Reply::text(StatusCode::FORBIDDEN, text.to_string())
+    control
+        .cluster()
+        .linearizable()
+        .await
+        .map_err(Reply::unavailable)
 }
 
 /// Returns the response to a request that does not fit the state of the lock.
@@ -80,8 +75,4 @@ pub(super) fn conflict(text: impl Into<String>) -> Reply {
 
 pub(super) fn not_enabled() -> Reply {
     conflict("Tailnet Lock is not enabled")
-}
-
-fn unavailable(reason: impl Display) -> Reply {
-    Reply::text(StatusCode::SERVICE_UNAVAILABLE, reason.to_string())
 }

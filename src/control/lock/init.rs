@@ -5,7 +5,7 @@ use hydrascale_core::lock::{Update, disablement_value};
 use hydrascale_core::tailcfg::{Base64, TkaRequest, TkaResponse, TkaSignInfo};
 use hydrascale_proto::state::v1::{self as pb, command::Op};
 
-use super::call::{Call, bad_field, conflict, forbidden};
+use super::call::{Call, conflict};
 use super::signatures::verified_direct;
 use crate::control::limits::LOCK_SECRET_BYTES_MAX;
 use crate::control::metrics::Limit;
@@ -19,7 +19,7 @@ pub(super) async fn begin(call: &Call<'_>, request: TkaRequest) -> Result<TkaRes
     let verify = move || {
         Update::decode(&request.genesis_aum.0)
             .and_then(|update| update.verify().map(|()| update.bytes().clone()))
-            .map_err(|error| bad_field("GenesisAUM", error))
+            .map_err(|error| Reply::bad_field("GenesisAUM", error))
     };
     let op = pb::BeginLock {
         node_id: call.node.id.0,
@@ -49,7 +49,7 @@ pub(super) async fn finish(call: &Call<'_>, request: TkaRequest) -> Result<TkaRe
     };
     if !request.support_disablement.is_empty() {
         let problem = "this server stores no such secret: omit --gen-disablement-for-support";
-        return Err(bad_field("SupportDisablement", problem));
+        return Err(Reply::bad_field("SupportDisablement", problem));
     }
     let verify = move || {
         let one = |bytes| Ok(verified_direct("Signatures", bytes)?.bytes().clone());
@@ -84,14 +84,14 @@ pub(super) async fn disable(call: &Call<'_>, request: TkaRequest) -> Result<TkaR
     if secret.is_empty() || secret.len() > LOCK_SECRET_BYTES_MAX {
         call.control.metrics().limit_hit(Limit::LockSecrets);
         let problem = format!("must have 1 to {LOCK_SECRET_BYTES_MAX} bytes");
-        return Err(bad_field("DisablementSecret", problem));
+        return Err(Reply::bad_field("DisablementSecret", problem));
     }
     let limiter = call.control.lock_limiter();
     limiter.take_secret(call.node.id)?;
     let derive = move || Ok((disablement_value(&secret), secret));
     let (value, secret) = limiter.compute(derive).await?;
     let Some(value) = value.filter(|value| authority.is_disabled_by(value)) else {
-        return Err(forbidden(
+        return Err(Reply::forbidden(
             "incorrect disablement secret: use one that `tailscale lock init` printed",
         ));
     };

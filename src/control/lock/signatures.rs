@@ -6,17 +6,17 @@ use hydrascale_core::tailcfg::{Base64, TkaRequest, TkaResponse};
 use hydrascale_core::types::LockKey;
 use hydrascale_proto::state::v1::{self as pb, command::Op};
 
-use super::call::{Call, bad_field, conflict, forbidden};
+use super::call::{Call, conflict};
 use crate::control::limits::AFFECTED_BYTES_MAX;
 use crate::control::metrics::Limit;
 use crate::control::reply::Reply;
 
 /// Decodes and verifies a signature that one node made for another.
 pub(super) fn verified_direct(field: &str, bytes: &Base64) -> Result<KeySignature, Reply> {
-    let invalid = |error: LockError| bad_field(field, error);
+    let invalid = |error: LockError| Reply::bad_field(field, error);
     let signature = KeySignature::decode(&bytes.0).map_err(invalid)?;
     if !signature.is_direct() {
-        return Err(bad_field(field, "must be a direct signature"));
+        return Err(Reply::bad_field(field, "must be a direct signature"));
     }
     signature.verify().map_err(invalid)?;
     Ok(signature)
@@ -26,7 +26,7 @@ pub(super) async fn sign(call: &Call<'_>, request: &TkaRequest) -> Result<TkaRes
     let authority = call.authority()?;
     let signature = verified_direct("Signature", &request.signature)?;
     if !authority.trusts(signature.signer()) {
-        return Err(forbidden(LockError::Untrusted));
+        return Err(Reply::forbidden(LockError::Untrusted));
     }
     let key = signature.node_key();
     let Some(node) = call.state.node_by_node_key(&key) else {
@@ -52,7 +52,7 @@ pub(super) async fn sign(call: &Call<'_>, request: &TkaRequest) -> Result<TkaRes
 pub(super) async fn affected(call: &Call<'_>, request: &TkaRequest) -> Result<TkaResponse, Reply> {
     call.authority()?;
     let key = LockKey::from_slice(&request.key_id.0);
-    let key = key.ok_or_else(|| bad_field("KeyID", "must have 32 bytes"))?;
+    let key = key.ok_or_else(|| Reply::bad_field("KeyID", "must have 32 bytes"))?;
     let engine = call.engine().await?;
     let (mut signatures, mut json_bytes, mut sees_all) = (Vec::new(), 0, true);
     for node in call.state.nodes() {

@@ -9,7 +9,7 @@ use hydrascale_core::state::State;
 use hydrascale_core::tailcfg::{Base64, TkaRequest, TkaResponse};
 use hydrascale_proto::state::v1::{self as pb, command::Op};
 
-use super::call::{Call, bad_field, conflict, forbidden, not_enabled};
+use super::call::{Call, conflict, not_enabled};
 use crate::control::metrics::Limit;
 use crate::control::reply::Reply;
 
@@ -93,9 +93,9 @@ fn new_updates(state: &State, sent: &[Base64]) -> Result<Vec<Bytes>, LockError> 
 fn refusal(call: &Call<'_>, error: LockError) -> Reply {
     match error {
         LockError::Malformed | LockError::Invalid(_) | LockError::Forged => {
-            bad_field("MissingAUMs", error)
+            Reply::bad_field("MissingAUMs", error)
         }
-        LockError::Untrusted => forbidden(error),
+        LockError::Untrusted => Reply::forbidden(error),
         LockError::Outdated | LockError::Outvoted => conflict(error.to_string()),
         LockError::Full => {
             call.control.metrics().limit_hit(Limit::LockUpdates);
@@ -105,7 +105,8 @@ fn refusal(call: &Call<'_>, error: LockError) -> Reply {
 }
 
 fn hash(field: &str, text: &str) -> Result<UpdateHash, Reply> {
-    UpdateHash::parse(text).ok_or_else(|| bad_field(field, "must be 52 characters of base32"))
+    UpdateHash::parse(text)
+        .ok_or_else(|| Reply::bad_field(field, "must be 52 characters of base32"))
 }
 
 fn encoded(update: &Update) -> Base64 {

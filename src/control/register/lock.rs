@@ -12,7 +12,7 @@ use hydrascale_core::types::LockKey;
 use hydrascale_proto::state::v1::{self as pb, command::Op};
 use tokio::time::timeout;
 
-use super::{Registration, unavailable};
+use super::Registration;
 use crate::control::limits::LOCK_KEY_WAIT;
 use crate::control::metrics::Limit;
 use crate::control::reply::Reply;
@@ -29,7 +29,7 @@ impl Registration {
             return Ok(None);
         }
         let state = self.session.control.cluster().linearizable().await;
-        let state = state.map_err(|error| unavailable(error.to_string()))?;
+        let state = state.map_err(|error| Reply::unavailable(error.to_string()))?;
         let is_new = state.node_by_node_key(&self.request.node_key).is_none();
         Ok(self.resign(&state).filter(|_| is_new))
     }
@@ -64,7 +64,7 @@ impl Registration {
             if let Some(signature) = signature.filter(|it| state.lock().is_admitted_by(node, it)) {
                 let op = op(self.lock_values(Some(&signature)));
                 let stored = control.cluster().propose(op).await;
-                stored.map_err(|error| unavailable(error.to_string()))?;
+                stored.map_err(|error| Reply::unavailable(error.to_string()))?;
                 return Ok(response);
             }
             if self.can_resign()
