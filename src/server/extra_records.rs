@@ -110,7 +110,12 @@ impl Follower {
             return Ok(());
         }
         let file = ExtraRecordsFile::parse(&text).map_err(|reason| self.unusable(reason))?;
+        let ignored = file.ignored;
         self.apply(cluster, file).await?;
+        if ignored > 0 {
+            let path = self.path.display();
+            tracing::warn!(%path, ignored, "DNS records left out: clients use only A and AAAA");
+        }
         if let Err(error) = tokio::fs::write(&self.memory, &digest).await {
             let path = self.memory.display();
             tracing::warn!(%path, %error, "cannot write digest of DNS records file");
@@ -157,7 +162,7 @@ impl Follower {
         }
         let proposed = cluster.propose(op).await;
         proposed.map_err(|error| Obstacle::Cluster(error.to_string()))?;
-        tracing::info!(%path, records, ignored = file.ignored, "DNS records file applied");
+        tracing::info!(%path, records, "DNS records file applied");
         Ok(())
     }
 
