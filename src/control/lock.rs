@@ -63,7 +63,6 @@ async fn answer(
     let control = &session.control;
     let request = read(session, route, body).await?;
     let node = session.authenticate(&request.node_key).await?;
-    // `lock remove` signs thousands of nodes in a row, and ends at the first refusal.
     if route != LockRoute::Sign {
         control.lock_limiter().take_request(node.id)?;
     }
@@ -92,6 +91,10 @@ async fn answer(
         state,
         node,
     };
+    // An administrator's `lock remove` signs thousands of nodes, and ends at the first refusal.
+    if route == LockRoute::Sign && call.require_administrator().await.is_err() {
+        control.lock_limiter().take_request(call.node.id)?;
+    }
     match route {
         LockRoute::Begin => init::begin(&call, request).await,
         LockRoute::Finish => init::finish(&call, request).await,

@@ -288,3 +288,20 @@ async fn a_rotation_that_clients_refuse_is_not_stored() {
     assert_eq!(signature.verify(), Ok(()));
     assert!(!tailnet.rotate(&signature).await);
 }
+
+#[tokio::test]
+async fn only_an_administrator_sends_signatures_without_a_rate_limit() {
+    let (tailnet, _) = Tailnet::locked().await;
+    let limiter = tailnet.server.control.lock_limiter();
+    let request = || json!({ "Signature": signed(1, 2) });
+    while limiter.take_request(NodeId(1)).is_ok() {}
+    tailnet.admin.ok("sign", request()).await;
+    // On a slow machine, the limit may allow another request in the meantime.
+    for _ in 0..10 {
+        while limiter.take_request(NodeId(2)).is_ok() {}
+        if tailnet.member.ask("sign", request()).await.0 == 429 {
+            return;
+        }
+    }
+    panic!("no request was refused");
+}
