@@ -8,7 +8,6 @@
 //!
 //! `map_stream` builds the maps; this module authorizes the request and sends the frames.
 
-mod lock;
 mod sink;
 
 use std::net::SocketAddr;
@@ -18,7 +17,8 @@ use axum::http::{Response, StatusCode};
 use bytes::Bytes;
 use h2::RecvStream;
 use h2::server::SendResponse;
-use hydrascale_core::state::{MAX_HOSTINFO_BYTES, Node, State};
+use hydrascale_core::lock::UpdateHash;
+use hydrascale_core::state::{Lock, MAX_HOSTINFO_BYTES, Node, State};
 use hydrascale_core::tailcfg::MapRequest;
 use hydrascale_proto::state::v1 as pb;
 use tokio::time::{sleep, timeout};
@@ -111,7 +111,7 @@ pub(super) async fn handle(
     }
     let request = StreamRequest {
         node_id: node.id,
-        kind: lock::map_kind(session, found.lock(), &request, stale)?,
+        kind: map_kind(session, found.lock(), &request, stale)?,
         zstd: request.compress == "zstd",
         capver: session.peer.capver,
         stale,
@@ -121,6 +121,38 @@ pub(super) async fn handle(
         request,
         found,
     }))
+}
+
+/// Returns the kind of map that the client gets.
+///
+/// # Errors
+/// Returns the response to send instead if this replica may lag (`stale`) and lacks the client's
+/// newest update: the client would lose the signatures of its peers.
+fn map_kind(
+    session: &Session,
+    lock: &Lock,
+    request: &MapRequest,
+    stale: bool,
+) -> Result<MapKind, Reply> {
+    let requested = if request.stream {
+        MapKind::Stream
+    } else {
+        MapKind::Once
+    };
+    let is_current = |head| lock.enabled().is_some_and(|chain| chain.contains(head));
+    let Some(head) = UpdateHash::parse(&request.tka_head).filter(|head| !is_current(*head)) else {
+        return Ok(requested);
+    };
+    match lock.secret_for(head) {
+        Some(_) if lock.enabled().is_some() => Ok(MapKind::Unlock),
+        None if stale => {
+            session.control.metrics().limit_hit(Limit::StaleLock);
+            session.hand_off();
+            let reason = "this replica lacks the newest state of Tailnet Lock";
+            Err(Reply::unavailable(reason))
+        }
+        Some(_) | None => Ok(requested),
+    }
 }
 
 /// Returns the request's Hostinfo; empty if it exceeds the size that the state stores, because the
