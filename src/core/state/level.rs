@@ -17,17 +17,22 @@ pub fn required_level(op: &Op) -> u32 {
         | Op::EnableLock(_)
         | Op::UpdateLock(_)
         | Op::DisableLock(_)
-        | Op::SetNodeLock(_) => 3,
-        Op::SetRouterHealth(_) => 3,
-        Op::ResealNoiseKey(_) => 2,
-        Op::SetDerpSources(_) => 3,
-        Op::SetExtraRecords(_) | Op::ReserveLabels(_) | Op::SetAlarm(_) | Op::MoveNode(_) => 3,
-        Op::AddDnsRecord(_) | Op::DeleteDnsRecords(_) => 3,
-        Op::AddDnsChallenge(_) | Op::DeleteDnsChallenge(_) => 3,
-        Op::SetNodeAttributes(_)
+        | Op::SetNodeLock(_)
+        | Op::SetRouterHealth(_)
+        | Op::SetDerpSources(_)
+        | Op::SetExtraRecords(_)
+        | Op::ReserveLabels(_)
+        | Op::SetAlarm(_)
+        | Op::MoveNode(_)
+        | Op::AddDnsRecord(_)
+        | Op::DeleteDnsRecords(_)
+        | Op::AddDnsChallenge(_)
+        | Op::DeleteDnsChallenge(_)
+        | Op::SetNodeAttributes(_)
         | Op::StartWebClientCheck(_)
         | Op::InitTokenKey(_)
         | Op::RetireTokenKey(_) => 3,
+        Op::ResealNoiseKey(_) => 2,
         Op::InitTailnet(_)
         | Op::Tick(_)
         | Op::UpdateSettings(_)
