@@ -63,6 +63,9 @@ pub(crate) async fn rename_and_move(context: Context) -> Result<()> {
 pub(crate) async fn profiles(context: Context) -> Result<()> {
     let mut tailnet = Tailnet::start(&context).await?;
     let key = tailnet.cluster.create_auth_key("bob").await?;
+    // Before the server chooses its home relay: after a switch within one tailnet, 1.80 keeps
+    // sending to a peer's former home, although its netmap has the new one.
+    tailnet.kill_leader().await?;
     let _server = tailnet.join("server", "").await?;
     let options = tailnet.client("laptop");
     let laptop = tailnet.join_with(Program::Tailscale, &options, "").await?;
@@ -76,7 +79,6 @@ pub(crate) async fn profiles(context: Context) -> Result<()> {
     let second = laptop.expect("ip -4", "100.").await?;
     ensure!(first != second, "both profiles have the address {first}");
 
-    tailnet.kill_leader().await?;
     for (user, address) in [("alice", first), ("bob", second)] {
         laptop.run(&format!("switch {user}")).await?;
         laptop.expect("ip -4", &address).await?;
