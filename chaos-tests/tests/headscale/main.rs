@@ -1,0 +1,26 @@
+//! The data, commands, configuration and APIs of headscale, and the tools that use them.
+//!
+//! Each file returns its scenarios, because each needs other programs.
+
+#![allow(missing_docs, reason = "a test")]
+
+use std::process::ExitCode;
+
+use hydrascale_chaos_tests::{Scenario, runner};
+
+type Tables = &'static [fn() -> Vec<Scenario>];
+
+/// One scenario of each kind.
+#[rustfmt::skip]
+const SHORT: Tables = &[
+];
+
+/// Variants and slow scenarios. They run only when selected.
+#[rustfmt::skip]
+const FURTHER: Tables = &[
+];
+
+fn main() -> ExitCode {
+    let collect = |tables: Tables| tables.iter().flat_map(|table| table()).collect();
+    runner::main_with_further("headscale", collect(SHORT), collect(FURTHER))
+}
