@@ -33,6 +33,7 @@ mod route_table;
 mod session;
 mod state;
 mod users;
+mod v2;
 
 #[cfg(test)]
 mod conformance;
@@ -82,6 +83,12 @@ const LOCAL_ROUTES: [&str; 1] = ["/cluster/status"];
 /// Returns the routes under `/api`, to be merged into a listener's router.
 pub fn router(api: ApiState) -> Router {
     let authentication = middleware::from_fn_with_state(api.clone(), authenticate);
+    let protect = |routes: Router<ApiState>| {
+        routes
+            .method_not_allowed_fallback(|| async { error::method_not_allowed() })
+            .fallback(|| async { error::no_such_route() })
+            .layer(authentication.clone())
+    };
     let routes = Router::new()
         .merge(health::routes())
         .merge(audit::routes())
@@ -97,12 +104,12 @@ pub fn router(api: ApiState) -> Router {
         .merge(attributes::routes())
         .merge(logins::routes())
         .merge(policy::routes())
-        .merge(cluster::routes())
-        .method_not_allowed_fallback(|| async { error::method_not_allowed() })
-        .fallback(|| async { error::no_such_route() })
-        .layer(authentication)
-        .with_state(api);
-    Router::new().nest("/api/v1", routes)
+        .merge(cluster::routes());
+    let routes_v2 = protect(v2::routes(&api)).layer(middleware::map_response(v2::render_error));
+    Router::new()
+        .nest("/api/v1", protect(routes))
+        .nest(v2::PREFIX, routes_v2)
+        .with_state(api)
 }
 
 /// Authenticates a request and passes it to its handler, or responds with an error.
@@ -118,7 +125,10 @@ async fn authenticate(
         http.method = %request.method(),
         http.route = route.map(MatchedPath::as_str),
     );
-    let route = route_table::find(request.method(), route.map(MatchedPath::as_str));
+    let route = match route.and_then(|path| path.as_str().strip_prefix(v2::PREFIX)) {
+        Some(path) => v2::route_table::find(request.method(), path),
+        None => route_table::find(request.method(), route.map(MatchedPath::as_str)),
+    };
     let has_effect = route.as_ref().is_ok_and(|(.., need)| need.has_effect());
     if let Some(parent) = trusted_parent(&api, request.headers()) {
         continue_trace(&span, parent);

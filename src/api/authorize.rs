@@ -77,7 +77,7 @@ fn find_target(state: &State, action: &str, path: Option<&RawPathParams>) -> (St
             parts.push(audit_name(user));
         } else if let Some(node) = id("node").and_then(|id| state.node(NodeId(id))) {
             parts.push(format!("node {} ({})", node.id, node.given_name));
-        } else if value.len() <= PARAMETER_BYTES_MAX {
+        } else if name != "tailnet" && value.len() <= PARAMETER_BYTES_MAX {
             parts.push(format!("{name} {value}"));
         }
     }

@@ -39,6 +39,8 @@ pub(super) enum ErrorKind {
     Unprocessable,
     /// An internal error occurred.
     Internal,
+    /// This server lacks the feature.
+    NotImplemented,
     /// A client or its replica did not execute a request.
     BadGateway,
     /// There is no leader at the moment; the request can be retried.
@@ -61,6 +63,7 @@ impl ErrorKind {
             Self::TooLarge => (StatusCode::PAYLOAD_TOO_LARGE, 8),
             Self::Unprocessable => (StatusCode::UNPROCESSABLE_ENTITY, 3),
             Self::Internal => (StatusCode::INTERNAL_SERVER_ERROR, 2),
+            Self::NotImplemented => (StatusCode::NOT_IMPLEMENTED, 12),
             Self::BadGateway => (StatusCode::BAD_GATEWAY, 2),
             Self::Unavailable => (StatusCode::SERVICE_UNAVAILABLE, 14),
             Self::OutcomeUnknown => (StatusCode::GATEWAY_TIMEOUT, 4),
@@ -99,6 +102,14 @@ impl ApiError {
     pub(super) fn at(mut self, location: impl Into<String>) -> Self {
         self.location = Some(location.into());
         self
+    }
+
+    /// Returns the text, preceded by the invalid part of the request if that is known.
+    pub(super) fn with_location(&self) -> String {
+        match &self.location {
+            Some(location) => format!("{location}: {self}"),
+            None => self.to_string(),
+        }
     }
 
     /// Logs the error of a handler. Texts about invalid requests are omitted: they repeat the

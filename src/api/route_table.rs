@@ -125,13 +125,17 @@ pub(super) const ROUTES: &[Route] = &[
 /// Returns the entry for the path that the router has matched.
 pub(super) fn find(method: &Method, matched: Option<&str>) -> Result<Route, ApiError> {
     let path = matched.and_then(|path| path.strip_prefix("/api/v1"));
-    let path = path.ok_or_else(error::no_such_route)?;
+    find_in(ROUTES, method, path.ok_or_else(error::no_such_route)?)
+}
+
+/// Returns the entry of a table for a path without the API's prefix.
+pub(super) fn find_in(table: &[Route], method: &Method, path: &str) -> Result<Route, ApiError> {
     let method = if method == Method::HEAD {
         "GET"
     } else {
         method.as_str()
     };
-    let mut routes = ROUTES.iter().filter(|route| route.1 == path).peekable();
+    let mut routes = table.iter().filter(|route| route.1 == path).peekable();
     if routes.peek().is_none() {
         let detail = format!("{path} has no permission in the table of API routes");
         return Err(ApiError::new(ErrorKind::Forbidden, detail));

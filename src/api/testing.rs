@@ -95,9 +95,14 @@ impl TestTailnet {
         headers: &[(&str, &str)],
         body: Option<Value>,
     ) -> (Response<()>, Value) {
+        let prefix = if path.starts_with("/api/") {
+            ""
+        } else {
+            "/api/v1"
+        };
         let mut request = Request::builder()
             .method(Method::from_bytes(method.as_bytes()).unwrap())
-            .uri(format!("/api/v1{path}"));
+            .uri(format!("{prefix}{path}"));
         for (name, value) in headers {
             request = request.header(*name, *value);
         }

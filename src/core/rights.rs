@@ -23,7 +23,7 @@ pub enum Area {
     ApiKeys,
     /// The policy, and capabilities of single nodes.
     Policy,
-    /// DNS records.
+    /// DNS records and settings.
     Dns,
     /// Settings of the tailnet, such as device approval.
     Settings,
@@ -33,15 +33,21 @@ pub enum Area {
     Cluster,
     /// Backups, join tokens and sealing; each can expose all data of the cluster.
     Secrets,
+    /// OAuth clients.
+    OauthKeys,
+    /// Webhooks.
+    Webhooks,
+    /// Tailscale Services. There are none, but the Kubernetes operator's client has this scope.
+    Services,
 }
 
 use Area::{
-    ApiKeys, Audit, AuthKeys, Cluster, Devices, Dns, Policy, Posture, Routes, Secrets, Settings,
-    Users,
+    ApiKeys, Audit, AuthKeys, Cluster, Devices, Dns, OauthKeys, Policy, Posture, Routes, Secrets,
+    Services, Settings, Users, Webhooks,
 };
 
 /// Names of the scopes. The suffix `:read` limits a scope to reading.
-const SCOPES: [(&str, Area); 12] = [
+const SCOPES: [(&str, Area); 15] = [
     ("devices:core", Devices),
     ("devices:routes", Routes),
     ("devices:posture_attributes", Posture),
@@ -54,6 +60,9 @@ const SCOPES: [(&str, Area); 12] = [
     ("logs:configuration", Audit),
     ("cluster", Cluster),
     ("cluster:secrets", Secrets),
+    ("oauth_keys", OauthKeys),
+    ("webhooks", Webhooks),
+    ("services", Services),
 ];
 
 /// Set of permissions. It is displayed as a list of scopes.
@@ -77,8 +86,10 @@ impl Rights {
         let writes: &[Area] = match role {
             UserRole::Owner => return Self::UNLIMITED,
             UserRole::Admin => return Self::ALL,
-            UserRole::NetworkAdmin => &[Policy, Dns, Routes, AuthKeys, ApiKeys],
-            UserRole::ItAdmin => &[Users, Devices, Posture, Settings, AuthKeys, ApiKeys],
+            UserRole::NetworkAdmin => &[Policy, Dns, Routes, AuthKeys, ApiKeys, Webhooks],
+            UserRole::ItAdmin => &[
+                Users, Devices, Posture, Settings, AuthKeys, ApiKeys, Webhooks,
+            ],
             UserRole::Auditor | UserRole::BillingAdmin => &[],
             UserRole::Member => return Self::NONE,
         };
@@ -218,12 +229,13 @@ mod tests {
             (UserRole::Admin, "all"),
             (
                 UserRole::NetworkAdmin,
-                "all:read, devices:routes, auth_keys, api_access_tokens, policy_file, dns",
+                "all:read, devices:routes, auth_keys, api_access_tokens, policy_file, dns, \
+                 webhooks",
             ),
             (
                 UserRole::ItAdmin,
                 "all:read, devices:core, devices:posture_attributes, users, auth_keys, \
-                 api_access_tokens, feature_settings",
+                 api_access_tokens, feature_settings, webhooks",
             ),
             (UserRole::BillingAdmin, "all:read"),
             (UserRole::Auditor, "all:read"),

@@ -9,9 +9,9 @@ use hydrascale_proto::state::v1::CreateApiKey;
 use hydrascale_proto::state::v1::command::Op;
 use serde_json::{Value, json};
 
-use crate::api::Access;
 use crate::api::route_table::{ROUTES, find};
 use crate::api::testing::TestTailnet;
+use crate::api::{Access, v2};
 
 #[tokio::test]
 async fn every_route_needs_exactly_its_permission() {
@@ -19,9 +19,11 @@ async fn every_route_needs_exactly_its_permission() {
     let member = person(&tailnet, "member").await;
     let auditor = person(&tailnet, "auditor").await;
     let root = tailnet.api_key(9, None).await;
-    for (method, path, _, need) in ROUTES.iter().filter(|it| it.3.rights() != Rights::NONE) {
-        let path = path.replace(['{', '}'], "");
-        let request = format!("{method} {path}");
+    let routes_v2 = v2::route_table::ROUTES.iter().map(|it| (v2::PREFIX, it));
+    let routes = ROUTES.iter().map(|it| ("", it)).chain(routes_v2);
+    for (prefix, (method, path, _, need)) in routes.filter(|it| it.1.3.rights() != Rights::NONE) {
+        let path = path.replace("{tailnet}", "-").replace(['{', '}'], "");
+        let request = format!("{method} {prefix}{path}");
         let scoped = create(&tailnet, &root, json!(need.rights().scopes()))
             .await
             .unwrap();
