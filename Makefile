@@ -159,6 +159,7 @@ setup-test:
 	@.ci/clients
 	@$(STAGE) tailscale .ci/tailscale
 	@$(STAGE) pebble .ci/pebble
+	@$(STAGE) api-clients .ci/api-clients
 	@.ci/packages browser
 	@$(STAGE) providers .ci/providers
 

@@ -55,6 +55,8 @@ pub enum Program {
     NodePackages,
     /// Example server of `zitadel/oidc`.
     Zitadel,
+    /// Command of `api-clients/cmd` with this name.
+    ApiClient(&'static str),
 }
 
 impl Program {
@@ -92,6 +94,7 @@ impl Program {
             Self::Chromium => in_path("chromium").unwrap_or_else(|| PathBuf::from("chromium")),
             Self::NodePackages => clients.join("npm/node_modules"),
             Self::Zitadel => clients.join("zitadel-3.53.0/server"),
+            Self::ApiClient(name) => clients.join("api-clients").join(name),
         }
     }
 
@@ -111,6 +114,7 @@ impl Program {
             Self::Etcd => ".ci/packages bench",
             Self::Caddy | Self::Forwarder | Self::ForwarderOld | Self::Ark => ".ci/clients",
             Self::NodePackages | Self::Zitadel => ".ci/providers",
+            Self::ApiClient(_) => ".ci/api-clients",
         };
         Some(format!("{}: run `{remedy}` to install it", path.display()))
     }
