@@ -94,6 +94,7 @@ async fn create(
             .map(Timestamp::unix_ms),
         tags: body.acl_tags.unwrap_or_default(),
         preapproved: body.preapproved.unwrap_or_default(),
+        ..Default::default()
     };
     AuditEvent::set_target(describe(&op));
     let done = api.cluster.propose(Op::CreatePreAuthKey(op)).await?;

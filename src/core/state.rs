@@ -14,6 +14,7 @@ mod authorization;
 mod change;
 mod cli_logins;
 mod convert;
+mod credentials;
 mod deadline;
 mod decode;
 mod derp_map;
@@ -28,6 +29,7 @@ mod load_error;
 mod lock;
 mod model;
 mod names;
+mod oauth;
 mod planted;
 mod provider;
 mod query;
@@ -72,6 +74,7 @@ pub use self::model::{
     SuspendedBy, User, UserRole,
 };
 pub use self::names::tags_not_permitted;
+pub use self::oauth::OAUTH_TOKEN_LIFETIME;
 pub use self::provider::{USER_GROUPS_MAX, provider_group, provider_id};
 pub(crate) use self::routers::RouterRank;
 pub use self::scim::{Directories, Directory, ScimKey};

@@ -26,6 +26,7 @@ mod lock;
 mod login;
 mod map_streams;
 mod nodes;
+mod oauth;
 mod policy;
 mod provider_users;
 mod register;
@@ -34,6 +35,7 @@ mod result;
 mod routers;
 mod routes;
 mod scim;
+mod secret_hash;
 mod settings;
 mod sign_ins;
 mod ssh;
@@ -228,6 +230,11 @@ impl Txn<'_> {
             Op::StartCliLogin(op) => self.start_cli_login(op),
             Op::DecideCliLogin(op) => self.decide_cli_login(op),
             Op::RedeemCliLogin(op) => self.redeem_cli_login(op),
+            Op::CreateOauthClient(op) => self.create_oauth_client(op),
+            Op::UpdateOauthClient(op) => self.update_oauth_client(op),
+            Op::DeleteOauthClient(op) => self.delete_oauth_client(op),
+            Op::CreateOauthToken(op) => self.create_oauth_token(op),
+            Op::SetSecretHash(op) => self.set_secret_hash(op),
             Op::RegisterNode(op) => self.register_node(op),
             Op::StartLogin(op) => self.start_login(op),
             Op::ApproveLogin(op) => self.approve_login(op),

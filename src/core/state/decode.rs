@@ -105,6 +105,10 @@ pub(super) fn pre_auth_key(row: v1::PreAuthKeyRow) -> Result<PreAuthKey, RowErro
         preapproved: row.preapproved,
         used: row.used,
         revoked: row.revoked,
+        revoked_at: timestamp(row.revoked_at_ms),
+        description: row.description,
+        imported_hash: row.imported_hash,
+        encrypted_key: row.encrypted_key.into(),
         expires_at: timestamp(row.expires_at_ms),
         created_at: Timestamp::from_unix_ms(row.created_at_ms),
         tags: row.tags,
@@ -119,6 +123,8 @@ pub(super) fn api_key(row: v1::ApiKeyRow) -> Result<ApiKey, RowError> {
         expires_at: timestamp(row.expires_at_ms),
         created_at: Timestamp::from_unix_ms(row.created_at_ms),
         scopes: row.scopes,
+        imported_hash: row.imported_hash,
+        owner_id: row.owner_id.map(UserId),
         user_id: row.user_id.map(UserId),
     })
 }

@@ -13,6 +13,7 @@ mod dns;
 mod identity;
 mod level_3;
 mod lock;
+mod oauth;
 mod routers;
 mod scim;
 mod sign_ins;
@@ -34,9 +35,10 @@ type Scenario = fn() -> World;
 
 /// Files of the recorded logs, and the scenarios that they contain: up to feature level 2, and the
 /// commands of level 3.
-const LOGS: [(&str, Scenario); 12] = [
+const LOGS: [(&str, Scenario); 13] = [
     ("commands.log", scenario),
     ("commands_admin.log", admin::scenario),
+    ("commands_oauth.log", oauth::scenario),
     ("commands_acme.log", acme::scenario),
     ("commands_derp.log", derp::scenario),
     ("commands_level_3.log", level_3::scenario),

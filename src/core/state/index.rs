@@ -86,6 +86,7 @@ pub(super) struct Index {
     free_numbers: OrdMap<String, u64>,
     pub(super) pre_auth_key_by_prefix: OrdMap<String, u64>,
     pub(super) api_key_by_prefix: OrdMap<String, u64>,
+    pub(super) oauth_tokens_by_client: OrdMultimap<String, String>,
     pub(super) logins_by_age: OrdSet<(Timestamp, String)>,
     pub(super) logins_by_machine: OrdMultimap<MachineKey, (Timestamp, String)>,
     pub(super) map_streams_by_replica: OrdMultimap<ReplicaId, NodeId>,

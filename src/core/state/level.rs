@@ -16,12 +16,18 @@ pub fn required_level(op: &Op) -> u32 {
             inner.map(required_level).max().unwrap_or(1)
         }
         Op::RegisterNode(op) if op.lock.is_some() => 3,
-        Op::CreatePreAuthKey(op) if op.preapproved => 3,
+        Op::CreatePreAuthKey(op) if op.preapproved || !op.description.is_empty() => 3,
+        Op::CreatePreAuthKey(op) if op.lifetime_ms.is_some() => 3,
         Op::CreateApiKey(op) if !op.scopes.is_empty() || op.user_id.is_some() => 3,
         Op::RecordAudit(_)
         | Op::StartCliLogin(_)
         | Op::DecideCliLogin(_)
         | Op::RedeemCliLogin(_)
+        | Op::CreateOauthClient(_)
+        | Op::UpdateOauthClient(_)
+        | Op::DeleteOauthClient(_)
+        | Op::CreateOauthToken(_)
+        | Op::SetSecretHash(_)
         | Op::BeginLock(_)
         | Op::SignNodes(_)
         | Op::EnableLock(_)

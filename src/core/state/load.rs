@@ -9,7 +9,8 @@ use std::sync::Arc;
 
 use hydrascale_machine::Row;
 use hydrascale_proto::state::v1::{
-    AuditRow, CliLoginRow, PrimaryRow, RefreshTokenRow, RouterRow, SignInRow,
+    AuditRow, CliLoginRow, OauthClientRow, OauthTokenRow, PrimaryRow, RefreshTokenRow, RouterRow,
+    SignInRow,
 };
 use prost::Message;
 
@@ -61,6 +62,8 @@ impl Loader {
             Table::Nodes => self.node(row),
             Table::PreAuthKeys => self.pre_auth_key(row),
             Table::ApiKeys => self.api_key(row),
+            Table::OauthClients => self.oauth_client(row),
+            Table::OauthTokens => self.oauth_token(row),
             Table::Audit => self.audit(row),
             Table::CliLogins => self.cli_login(row),
             Table::PendingLogins => self.pending_login(row),
@@ -165,6 +168,20 @@ impl Loader {
             return Err(RowError::Conflict("prefix"));
         }
         self.state.set_api_key(key.id, Some(Arc::new(key)));
+        Ok(())
+    }
+
+    fn oauth_client(&mut self, row: &Row) -> Result<(), RowError> {
+        let client: Arc<OauthClientRow> = Arc::new(message(row)?);
+        check_key(row, &Table::OauthClients.name_key(&client.id))?;
+        self.state.oauth_clients.insert(client.id.clone(), client);
+        Ok(())
+    }
+
+    fn oauth_token(&mut self, row: &Row) -> Result<(), RowError> {
+        let token: OauthTokenRow = message(row)?;
+        check_key(row, &Table::OauthTokens.name_key(&token.prefix))?;
+        self.state.put_oauth_token(token);
         Ok(())
     }
 

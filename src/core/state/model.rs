@@ -111,14 +111,16 @@ pub struct Endpoint {
 }
 
 /// Key with which nodes register without interaction of a user.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct PreAuthKey {
     /// Unique ID, never reused.
     pub id: u64,
-    /// Public part, 12 hex digits.
+    /// Public part, 12 hex digits unless the key was imported.
     pub prefix: String,
-    /// Hash of the secret part.
+    /// Hash of the secret part, or [`super::secret::UNVERIFIED`].
     pub secret_hash: [u8; 32],
+    /// headscale's hash of an imported key; empty for other keys.
+    pub imported_hash: String,
     /// Owner of the nodes that register with the key. For a tagged key, the user who created it, if
     /// any.
     pub user_id: Option<UserId>,
@@ -132,6 +134,12 @@ pub struct PreAuthKey {
     pub used: bool,
     /// True if an administrator revoked the key.
     pub revoked: bool,
+    /// Time of the revocation; `None` for one below feature level 3.
+    pub revoked_at: Option<Timestamp>,
+    /// Text for administrators; may be empty.
+    pub description: String,
+    /// Encrypted text of a key that headscale stored as plaintext, for the export; otherwise empty.
+    pub encrypted_key: Vec<u8>,
     /// Time at which the key expires; `None` means at once, as in headscale's API.
     pub expires_at: Option<Timestamp>,
     /// Time at which the key was created.
@@ -141,20 +149,24 @@ pub struct PreAuthKey {
 }
 
 /// Key for the REST API.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ApiKey {
     /// Unique ID, never reused.
     pub id: u64,
-    /// Public part, 12 hex digits.
+    /// Public part, 12 hex digits unless the key was imported.
     pub prefix: String,
-    /// Hash of the secret part.
+    /// Hash of the secret part, or [`super::secret::UNVERIFIED`].
     pub secret_hash: [u8; 32],
+    /// headscale's hash of an imported key; empty for other keys.
+    pub imported_hash: String,
     /// Time at which the key expires; `None` means never.
     pub expires_at: Option<Timestamp>,
     /// Time at which the key was created.
     pub created_at: Timestamp,
     /// Scopes that limit the key; empty means no limit.
     pub scopes: Vec<String>,
+    /// User of an imported key, who owns the untagged pre-auth keys that it creates in API v2.
+    pub owner_id: Option<UserId>,
     /// User whose current role limits the key.
     pub user_id: Option<UserId>,
 }

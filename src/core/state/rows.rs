@@ -49,6 +49,8 @@ impl State {
             .chain(self.audit.records.values().map(|row| audit(row)))
             .chain(self.cli_logins.values().map(|row| cli_login(row)))
             .chain(acme(&self.acme))
+            .chain(self.oauth_clients().map(oauth_client))
+            .chain(self.oauth_tokens().map(oauth_token))
     }
 
     /// Returns a hash over all rows; it is equal on replicas that applied the same commands.
@@ -157,6 +159,10 @@ pub(super) fn pre_auth_key(key: &PreAuthKey) -> Row {
         preapproved: key.preapproved,
         used: key.used,
         revoked: key.revoked,
+        revoked_at_ms: key.revoked_at.map(|at| at.unix_ms()),
+        description: key.description.clone(),
+        imported_hash: key.imported_hash.clone(),
+        encrypted_key: key.encrypted_key.clone().into(),
         expires_at_ms: key.expires_at.map(|at| at.unix_ms()),
         created_at_ms: key.created_at.unix_ms(),
         tags: key.tags.clone(),
@@ -172,9 +178,19 @@ pub(super) fn api_key(key: &ApiKey) -> Row {
         expires_at_ms: key.expires_at.map(|at| at.unix_ms()),
         created_at_ms: key.created_at.unix_ms(),
         scopes: key.scopes.clone(),
+        imported_hash: key.imported_hash.clone(),
+        owner_id: key.owner_id.map(|id| id.0),
         user_id: key.user_id.map(|id| id.0),
     };
     row(Table::ApiKeys.id_key(key.id), &message)
+}
+
+pub(super) fn oauth_client(client: &v1::OauthClientRow) -> Row {
+    row(Table::OauthClients.name_key(&client.id), client)
+}
+
+pub(super) fn oauth_token(token: &v1::OauthTokenRow) -> Row {
+    row(Table::OauthTokens.name_key(&token.prefix), token)
 }
 
 pub(super) fn cli_login(login: &v1::CliLoginRow) -> Row {

@@ -11,13 +11,20 @@ use data_encoding::HEXLOWER;
 use subtle::ConstantTimeEq;
 use zeroize::Zeroizing;
 
+/// Stored hash of an imported credential until its first use. No secret has this hash.
+pub const UNVERIFIED: [u8; 32] = [0; 32];
+
 /// Purpose of a secret; part of its hash, so that a secret of one kind is never valid as another.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SecretKind {
     /// `hskey-api-…`: key for the REST API.
-    ApiKey,
+    ApiKey = 1,
     /// `hskey-auth-…`: key with which nodes register.
-    PreAuthKey,
+    PreAuthKey = 2,
+    /// `hskey-client-…`: secret of an OAuth client.
+    OauthClient = 3,
+    /// `hskey-oauthtok-…`: access token of an OAuth client.
+    OauthToken = 4,
 }
 
 impl SecretKind {
@@ -26,14 +33,29 @@ impl SecretKind {
         match self {
             Self::ApiKey => "hskey-api-",
             Self::PreAuthKey => "hskey-auth-",
+            Self::OauthClient => "hskey-client-",
+            Self::OauthToken => "hskey-oauthtok-",
         }
     }
 
-    const fn domain(self) -> u8 {
-        match self {
-            Self::ApiKey => 1,
-            Self::PreAuthKey => 2,
-        }
+    pub(super) fn from_number(number: u32) -> Option<Self> {
+        let all = [
+            Self::ApiKey,
+            Self::PreAuthKey,
+            Self::OauthClient,
+            Self::OauthToken,
+        ];
+        all.into_iter().find(|kind| *kind as u32 == number)
+    }
+
+    /// Returns the text after the kind's prefix. `tailscale lock sign` recognises an auth key, and
+    /// `tailscale up` a client secret, only by Tailscale's prefix.
+    fn strip_from(self, text: &str) -> Option<&str> {
+        text.strip_prefix(self.prefix()).or_else(|| match self {
+            Self::PreAuthKey => text.strip_prefix("tskey-auth-"),
+            Self::OauthClient => text.strip_prefix("tskey-client-"),
+            Self::ApiKey | Self::OauthToken => None,
+        })
     }
 }
 
@@ -41,7 +63,7 @@ impl SecretKind {
 /// secret.
 pub fn hash_secret(pepper: &[u8; 32], kind: SecretKind, secret: &[u8]) -> [u8; 32] {
     let mut hasher = blake3::Hasher::new_keyed(pepper);
-    hasher.update(&[kind.domain()]);
+    hasher.update(&[kind as u8]);
     hasher.update(secret);
     *hasher.finalize().as_bytes()
 }
@@ -57,8 +79,8 @@ pub enum SecretParseError {
     /// The text does not start with the prefix of this kind of key.
     #[error("invalid key: must start with {0:?}")]
     Prefix(&'static str),
-    /// The rest is not 12 hex digits, a dash and 64 hex digits.
-    #[error("invalid key: {0:?} must be followed by 12 hex digits, a dash and 64 hex digits")]
+    /// The rest is not 12 characters, a dash and 64 characters.
+    #[error("invalid key: {0:?} must be followed by 12 characters, a dash and 64 characters")]
     Form(&'static str),
 }
 
@@ -80,27 +102,65 @@ impl SecretText {
         }
     }
 
-    /// Parses the text of a key.
+    /// Parses the text of a key, in the format of any version of headscale.
     ///
     /// # Errors
     /// Fails if the text is not a key of this kind.
     pub fn parse(kind: SecretKind, text: &str) -> Result<Self, SecretParseError> {
-        let form = SecretParseError::Form(kind.prefix());
-        // `tailscale lock sign` recognises an auth key only by this prefix.
-        let signable = text.strip_prefix("tskey-auth-");
-        let rest = text
-            .strip_prefix(kind.prefix())
-            .or_else(|| signable.filter(|_| kind == SecretKind::PreAuthKey))
-            .ok_or_else(|| SecretParseError::Prefix(kind.prefix()))?;
-        let (prefix, secret) = rest.split_once('-').ok_or(form)?;
-        if !is_hex(prefix, PREFIX_DIGITS) || !is_hex(secret, SECRET_DIGITS) {
-            return Err(form);
+        let Some(rest) = kind.strip_from(text) else {
+            return Self::parse_old(kind, text)
+                .ok_or_else(|| SecretParseError::Prefix(kind.prefix()));
+        };
+        // The prefix of an imported key may contain a dash.
+        rest.split_at_checked(PREFIX_DIGITS)
+            .and_then(|(prefix, rest)| Self::from_parts(kind, prefix, rest.strip_prefix('-')?))
+            .filter(|key| key.secret.len() == SECRET_DIGITS)
+            .ok_or_else(|| SecretParseError::Form(kind.prefix()))
+    }
+
+    /// Parses the formats of headscale up to 0.27. Any text can be one of its pre-auth keys. They
+    /// have no public part, so one is derived.
+    fn parse_old(kind: SecretKind, text: &str) -> Option<Self> {
+        match kind {
+            SecretKind::ApiKey => {
+                let (prefix, secret) = text.split_once('.')?;
+                Self::from_parts(kind, prefix, secret)
+            }
+            SecretKind::PreAuthKey if !text.is_empty() => {
+                let hash = blake3::derive_key("hydrascale prefix of a key", text.as_bytes());
+                Some(Self {
+                    kind,
+                    prefix: HEXLOWER.encode(&hash[..PREFIX_DIGITS / 2]),
+                    secret: Zeroizing::new(text.to_owned()),
+                })
+            }
+            SecretKind::PreAuthKey | SecretKind::OauthClient | SecretKind::OauthToken => None,
         }
-        Ok(Self {
+    }
+
+    /// The limits on length and alphabet ensure that only one secret matches a bcrypt hash.
+    fn from_parts(kind: SecretKind, prefix: &str, secret: &str) -> Option<Self> {
+        let is_valid = |part: &str| {
+            (1..=SECRET_DIGITS).contains(&part.len())
+                && part
+                    .bytes()
+                    .all(|b| b.is_ascii_alphanumeric() || b == b'-' || b == b'_')
+        };
+        (is_valid(prefix) && is_valid(secret)).then(|| Self {
             kind,
             prefix: prefix.to_owned(),
             secret: Zeroizing::new(secret.to_owned()),
         })
+    }
+
+    /// Returns the purpose of the key.
+    pub const fn kind(&self) -> SecretKind {
+        self.kind
+    }
+
+    /// Returns the secret part, which headscale hashes.
+    pub fn expose_secret(&self) -> &[u8] {
+        self.secret.as_bytes()
     }
 
     /// Returns the public part, by which the key is looked up.
@@ -130,8 +190,12 @@ impl fmt::Debug for SecretText {
     }
 }
 
-/// Returns the form in which listings show a key: `<kind><12 hex>-***`.
+/// Returns the form in which listings show a key: `<kind><12 hex>-***`, or `<prefix>***` for an API
+/// key of headscale up to 0.27.
 pub fn masked(kind: SecretKind, prefix: &str) -> String {
+    if prefix.len() != PREFIX_DIGITS {
+        return format!("{prefix}***");
+    }
     format!("{}{prefix}-***", kind.prefix())
 }
 
@@ -179,7 +243,7 @@ impl FromStr for AuthId {
 }
 
 /// Number of hex digits in the public part of a key.
-pub(super) const PREFIX_DIGITS: usize = 12;
+pub const PREFIX_DIGITS: usize = 12;
 const SECRET_DIGITS: usize = 64;
 const AUTH_ID_DIGITS: usize = 24;
 
@@ -232,6 +296,25 @@ mod tests {
         for (text, error) in refused {
             assert_eq!(SecretText::parse(api, text), Err(error), "{text}");
         }
+    }
+
+    #[test]
+    fn older_formats_of_headscale_are_parsed() {
+        for (start, prefix, length) in [
+            ("hskey-api-A-b_cdefghi--", "A-b_cdefghi-", 64),
+            ("-Abcde_.", "-Abcde_", 32),
+            ("Abcde-ghij.", "Abcde-ghij", 43),
+        ] {
+            let secret = "Z".repeat(length);
+            let key = SecretText::parse(SecretKind::ApiKey, &format!("{start}{secret}")).unwrap();
+            assert_eq!(
+                (key.prefix(), key.expose_secret()),
+                (prefix, secret.as_bytes())
+            );
+        }
+        let text = "ab".repeat(24);
+        let key = SecretText::parse(SecretKind::PreAuthKey, &text).unwrap();
+        assert!(is_hex(key.prefix(), PREFIX_DIGITS) && !text.contains(key.prefix()));
     }
 
     #[test]

@@ -3,7 +3,8 @@
 use std::sync::Arc;
 
 use hydrascale_proto::state::v1::{
-    AcmeRow, CliLoginRow, DnsChallenge, RefreshTokenRow, RouterRow, SignInRow, TokenKeysRow,
+    AcmeRow, CliLoginRow, DnsChallenge, OauthClientRow, OauthTokenRow, RefreshTokenRow, RouterRow,
+    SignInRow, TokenKeysRow,
 };
 use imbl::OrdMap;
 use ipnet::IpNet;
@@ -34,6 +35,8 @@ pub struct State {
     pub(super) audit: AuditLog,
     pub(super) cli_logins: OrdMap<String, Arc<CliLoginRow>>,
     pub(super) api_keys: OrdMap<u64, Arc<ApiKey>>,
+    pub(super) oauth_clients: OrdMap<String, Arc<OauthClientRow>>,
+    pub(super) oauth_tokens: OrdMap<String, Arc<OauthTokenRow>>,
     pub(super) token_keys: Option<Arc<TokenKeysRow>>,
     pub(super) pending_logins: OrdMap<String, Arc<PendingLogin>>,
     pub(super) sign_ins: OrdMap<String, SignInRow>,

@@ -1,6 +1,7 @@
 //! Test environment: a state, the rows that its commands wrote, and a clock. Every command checks
 //! two invariants: a refusal changes nothing, and the rows rebuild the state.
 
+pub(super) mod oauth;
 pub(super) mod scim;
 
 use std::collections::BTreeMap;

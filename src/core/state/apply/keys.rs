@@ -1,5 +1,7 @@
 //! Pre-auth keys and API keys: create, expire and delete.
 
+use std::time::Duration;
+
 use hydrascale_proto::state::v1::{
     CreateApiKey, CreatePreAuthKey, DeleteApiKey, DeletePreAuthKey, ExpireApiKey, ExpirePreAuthKey,
     Refusal, RefusalCode,
@@ -19,6 +21,7 @@ impl Txn<'_> {
             self.existing_user(id)?;
         }
         let tags = names::checked_tags(&op.tags)?;
+        names::check_text(&op.description)?;
         if user_id.is_none() && tags.is_empty() {
             return Err(invalid(
                 "auth-key must be either tagged or owned by user: name a user or at least one tag",
@@ -40,11 +43,14 @@ impl Txn<'_> {
             reusable: op.reusable,
             ephemeral: op.ephemeral,
             preapproved: op.preapproved,
-            used: false,
-            revoked: false,
-            expires_at: timestamp(op.expires_at_ms),
+            description: op.description.clone(),
+            expires_at: match op.lifetime_ms {
+                Some(ms) => Some(self.now().saturating_add(Duration::from_millis(ms))),
+                None => timestamp(op.expires_at_ms),
+            },
             created_at: self.now(),
             tags,
+            ..Default::default()
         });
         Ok(done(id))
     }
@@ -56,6 +62,7 @@ impl Txn<'_> {
         if op.revoke && !key.revoked {
             self.put_pre_auth_key(PreAuthKey {
                 revoked: true,
+                revoked_at: (self.ctx.level >= 3).then_some(now),
                 ..key
             });
         } else if !op.revoke && !key.is_expired(now) {
@@ -94,6 +101,7 @@ impl Txn<'_> {
             created_at: self.now(),
             scopes: op.scopes.clone(),
             user_id,
+            ..Default::default()
         });
         Ok(done(id))
     }
@@ -156,7 +164,7 @@ impl Txn<'_> {
     }
 }
 
-fn checked_secret(prefix: &str, hash: &[u8]) -> Result<[u8; 32], Refusal> {
+pub(super) fn checked_secret(prefix: &str, hash: &[u8]) -> Result<[u8; 32], Refusal> {
     if !is_hex(prefix, PREFIX_DIGITS) {
         return Err(invalid("key prefix is not 12 hex digits"));
     }
@@ -168,7 +176,7 @@ fn checked_secret(prefix: &str, hash: &[u8]) -> Result<[u8; 32], Refusal> {
     })
 }
 
-fn prefix_taken(prefix: &str) -> Refusal {
+pub(super) fn prefix_taken(prefix: &str) -> Refusal {
     refuse(
         RefusalCode::AlreadyExists,
         format!("a key with prefix {prefix} exists: make one with another random prefix"),

@@ -1,10 +1,23 @@
-//! Random operations on the audit log and on command line logins.
+//! Random operations on the audit log, on command line logins and on OAuth clients.
 
 use hydrascale_proto::state::v1;
 use hydrascale_proto::state::v1::command::Op;
 use proptest::prelude::*;
 
+use crate::state::testing::oauth;
+
 pub(super) fn admin_op() -> impl Strategy<Value = Op> {
+    let client = (0..6_u8, 1..3_usize, 1..4_usize).prop_map(|(kind, id, token)| match kind {
+        0 => oauth::client(id),
+        1 => oauth::update(id),
+        2 => oauth::deletion(id),
+        3 => oauth::secret_hash(id, ""),
+        _ => oauth::token(id, token),
+    });
+    prop_oneof![audited_op(), client]
+}
+
+fn audited_op() -> impl Strategy<Value = Op> {
     let user = prop::option::of(1..3_u64);
     (0..4_u8, 1..3_u8, user).prop_map(|(kind, number, user_id)| {
         let id = number.to_string();

@@ -74,6 +74,7 @@ fn key_op() -> impl Strategy<Value = Op> {
             expires_at_ms: Some(if long { i64::MAX } else { 1_700_000_100_000 }),
             tags: if tagged { vec!["tag:a".into()] } else { vec![] },
             preapproved: number == 0,
+            ..Default::default()
         })
     });
     let key_id = 0..6_u64;

@@ -43,6 +43,8 @@ pub(in crate::state) enum Table {
     Audit = 0xf0,
     CliLogins = 0xf1,
     Acme = 0xf4,
+    OauthClients = 0xf9,
+    OauthTokens = 0xfa,
 }
 
 impl Table {
@@ -78,6 +80,8 @@ impl Table {
         Self::Audit,
         Self::CliLogins,
         Self::Acme,
+        Self::OauthClients,
+        Self::OauthTokens,
     ];
 
     pub(in crate::state) fn from_tag(tag: u8) -> Option<Self> {
@@ -92,6 +96,8 @@ impl Table {
             Self::Nodes => "nodes",
             Self::PreAuthKeys => "pre_auth_keys",
             Self::ApiKeys => "api_keys",
+            Self::OauthClients => "oauth_clients",
+            Self::OauthTokens => "oauth_tokens",
             Self::Audit => "audit",
             Self::CliLogins => "cli_logins",
             Self::PendingLogins => "pending_logins",

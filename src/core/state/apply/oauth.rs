@@ -1,0 +1,182 @@
+//! OAuth clients and access tokens. They are only read on request, so they are not part of a change.
+
+use std::sync::Arc;
+
+use hydrascale_proto::state::v1::{
+    CreateOauthClient, CreateOauthToken, DeleteOauthClient, OauthClientRow, OauthTokenRow, Refusal,
+    RefusalCode, UpdateOauthClient,
+};
+
+use super::keys::{checked_secret, prefix_taken};
+use super::result::{OpResult, done, invalid, refuse};
+use super::txn::Txn;
+use crate::state::rows::{self, Table};
+use crate::state::{OAUTH_TOKEN_LIFETIME, names};
+
+/// Maximum number of clients. A tailnet has about one per program or pipeline.
+const CLIENTS_MAX: usize = 512;
+/// Maximum number of tokens of a client, and thus of the processes that use it at the same time.
+const TOKENS_PER_CLIENT_MAX: usize = 512;
+/// Maximum number of scopes of a client or token; fewer exist.
+const SCOPES_MAX: usize = 64;
+
+impl Txn<'_> {
+    pub(super) fn create_oauth_client(&mut self, op: &CreateOauthClient) -> OpResult {
+        let secret_hash = checked_secret(&op.id, &op.secret_hash)?;
+        names::check_text(&op.description)?;
+        if self.state.oauth_client(&op.id).is_some() {
+            return Err(prefix_taken(&op.id));
+        }
+        if self.state.oauth_clients.len() >= CLIENTS_MAX {
+            let text = format!("there are {CLIENTS_MAX} OAuth clients already: delete one first");
+            return Err(refuse(RefusalCode::Precondition, text));
+        }
+        self.put_oauth_client(OauthClientRow {
+            id: op.id.clone(),
+            secret_hash: secret_hash.to_vec().into(),
+            scopes: checked_scopes(&op.scopes)?,
+            tags: names::checked_tags(&op.tags)?,
+            description: op.description.clone(),
+            creator_id: op.creator_id,
+            created_at_ms: self.now().unix_ms(),
+            ..Default::default()
+        });
+        Ok(done(0))
+    }
+
+    pub(super) fn update_oauth_client(&mut self, op: &UpdateOauthClient) -> OpResult {
+        let client = self.existing_oauth_client(&op.id)?.clone();
+        names::check_text(&op.description)?;
+        self.put_oauth_client(OauthClientRow {
+            scopes: checked_scopes(&op.scopes)?,
+            tags: names::checked_tags(&op.tags)?,
+            description: op.description.clone(),
+            updated_at_ms: Some(self.now().unix_ms()),
+            ..client
+        });
+        Ok(done(0))
+    }
+
+    pub(super) fn delete_oauth_client(&mut self, op: &DeleteOauthClient) -> OpResult {
+        self.existing_oauth_client(&op.id)?;
+        self.trim_oauth_tokens(&op.id, 0);
+        self.delete(Table::OauthClients.name_key(&op.id));
+        self.state.oauth_clients.remove(&op.id);
+        Ok(done(0))
+    }
+
+    pub(super) fn create_oauth_token(&mut self, op: &CreateOauthToken) -> OpResult {
+        self.existing_oauth_client(&op.client_id)?;
+        let secret_hash = checked_secret(&op.prefix, &op.secret_hash)?;
+        if self.state.oauth_token(&op.prefix).is_some() {
+            return Err(prefix_taken(&op.prefix));
+        }
+        self.trim_oauth_tokens(&op.client_id, TOKENS_PER_CLIENT_MAX - 1);
+        self.put_oauth_token(OauthTokenRow {
+            prefix: op.prefix.clone(),
+            secret_hash: secret_hash.to_vec().into(),
+            imported_hash: String::new(),
+            client_id: op.client_id.clone(),
+            scopes: checked_scopes(&op.scopes)?,
+            tags: names::checked_tags(&op.tags)?,
+            expires_at_ms: self.now().saturating_add(OAUTH_TOKEN_LIFETIME).unix_ms(),
+        });
+        Ok(done(0))
+    }
+
+    pub(super) fn put_oauth_client(&mut self, client: OauthClientRow) {
+        self.put(rows::oauth_client(&client));
+        self.state
+            .oauth_clients
+            .insert(client.id.clone(), Arc::new(client));
+    }
+
+    pub(super) fn put_oauth_token(&mut self, token: OauthTokenRow) {
+        self.put(rows::oauth_token(&token));
+        self.state.put_oauth_token(token);
+    }
+
+    /// Deletes the tokens of a client, except for the newest `keep` that are still valid.
+    fn trim_oauth_tokens(&mut self, client_id: &str, keep: usize) {
+        let prefixes = self
+            .state
+            .index
+            .oauth_tokens_by_client
+            .get(client_id.to_owned());
+        let mut tokens: Vec<_> = prefixes
+            .filter_map(|prefix| self.state.oauth_tokens.get(prefix).cloned())
+            .collect();
+        tokens.sort_by_key(|token| token.expires_at_ms);
+        for (newer, token) in tokens.iter().rev().enumerate() {
+            if newer >= keep || token.expires_at_ms <= self.now().unix_ms() {
+                self.delete(Table::OauthTokens.name_key(&token.prefix));
+                self.state.remove_oauth_token(&token.prefix);
+            }
+        }
+    }
+
+    fn existing_oauth_client(&self, id: &str) -> Result<&OauthClientRow, Refusal> {
+        let missing = || {
+            refuse(
+                RefusalCode::NotFound,
+                format!("OAuth client {id:.12} not found"),
+            )
+        };
+        self.state.oauth_client(id).ok_or_else(missing)
+    }
+}
+
+fn checked_scopes(scopes: &[String]) -> Result<Vec<String>, Refusal> {
+    if scopes.len() > SCOPES_MAX {
+        return Err(invalid(format!(
+            "too many scopes: the limit is {SCOPES_MAX}"
+        )));
+    }
+    for scope in scopes {
+        names::check_text(scope)?;
+    }
+    Ok(scopes.to_vec())
+}
+
+#[cfg(test)]
+mod tests {
+    use hydrascale_proto::state::v1::command::Op;
+    use hydrascale_proto::state::v1::{Batch, Command};
+
+    use super::*;
+    use crate::state::testing::oauth::{client, prefix, token};
+    use crate::state::testing::{World, refusal};
+
+    fn batch(ops: impl Iterator<Item = Op>) -> Batch {
+        Batch {
+            commands: ops.map(|op| Command { op: Some(op) }).collect(),
+        }
+    }
+
+    #[test]
+    fn the_number_of_clients_is_limited() {
+        let mut world = World::new();
+        world.ok(batch((0..CLIENTS_MAX).map(client)));
+        assert_eq!(
+            refusal(&world.apply(client(CLIENTS_MAX))).0,
+            RefusalCode::Precondition
+        );
+    }
+
+    #[test]
+    fn a_token_above_the_limit_replaces_the_oldest_of_the_same_client() {
+        let mut world = World::new();
+        for op in [client(1), client(2), token(1, 9001), token(2, 9002)] {
+            world.ok(op);
+        }
+        world.pass(1);
+        world.ok(batch(
+            (0..TOKENS_PER_CLIENT_MAX).map(|number| token(1, number)),
+        ));
+        assert_eq!(
+            world.state.oauth_tokens().count(),
+            TOKENS_PER_CLIENT_MAX + 1
+        );
+        assert!(world.state.oauth_token(&prefix(9001)).is_none());
+    }
+}

@@ -1,0 +1,34 @@
+//! Scenario of the recorded log of OAuth clients and revoked keys, at feature level 3.
+
+use hydrascale_proto::state::v1::{self, RefusalCode};
+
+use crate::state::testing::oauth::{client, deletion, secret_hash, token, update};
+use crate::state::testing::{World, refusal};
+
+pub(super) fn scenario() -> World {
+    let mut world = World::new();
+    world.level = 3;
+    world.add_node(1);
+    for op in [client(1), token(1, 1), token(1, 2), update(1)] {
+        world.ok(op);
+    }
+    world.pass(3_600_000);
+    world.ok(token(1, 3));
+    assert_eq!(world.state.oauth_tokens().count(), 1);
+    for op in [token(2, 4), update(2), secret_hash(1, ""), deletion(2)] {
+        assert_eq!(refusal(&world.apply(op)).0, RefusalCode::NotFound);
+    }
+    world.ok(deletion(1));
+    assert_eq!(world.state.oauth_tokens().count(), 0);
+    let key = world.create_key(v1::CreatePreAuthKey {
+        tags: vec!["tag:a".into()],
+        description: "builds".into(),
+        lifetime_ms: Some(1000),
+        ..Default::default()
+    });
+    world.ok(v1::ExpirePreAuthKey {
+        key_id: key.id,
+        revoke: true,
+    });
+    world
+}

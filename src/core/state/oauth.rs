@@ -1,0 +1,48 @@
+//! OAuth clients and their access tokens.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use hydrascale_proto::state::v1::{OauthClientRow, OauthTokenRow};
+
+use super::State;
+
+/// Lifetime of an access token, as in Tailscale's API.
+pub const OAUTH_TOKEN_LIFETIME: Duration = Duration::from_secs(3600);
+
+impl State {
+    /// Returns all OAuth clients, by ID.
+    pub fn oauth_clients(&self) -> impl Iterator<Item = &OauthClientRow> {
+        self.oauth_clients.values().map(Arc::as_ref)
+    }
+
+    /// Returns the OAuth client with this ID.
+    pub fn oauth_client(&self, id: &str) -> Option<&OauthClientRow> {
+        self.oauth_clients.get(id).map(Arc::as_ref)
+    }
+
+    /// Returns all access tokens, by prefix. Some may have expired.
+    pub fn oauth_tokens(&self) -> impl Iterator<Item = &OauthTokenRow> {
+        self.oauth_tokens.values().map(Arc::as_ref)
+    }
+
+    /// Returns the access token with this prefix.
+    pub fn oauth_token(&self, prefix: &str) -> Option<&OauthTokenRow> {
+        self.oauth_tokens.get(prefix).map(Arc::as_ref)
+    }
+
+    pub(super) fn put_oauth_token(&mut self, token: OauthTokenRow) {
+        self.remove_oauth_token(&token.prefix);
+        let index = &mut self.index.oauth_tokens_by_client;
+        index.insert(token.client_id.clone(), token.prefix.clone());
+        self.oauth_tokens
+            .insert(token.prefix.clone(), Arc::new(token));
+    }
+
+    pub(super) fn remove_oauth_token(&mut self, prefix: &str) {
+        if let Some(old) = self.oauth_tokens.remove(prefix) {
+            let index = &mut self.index.oauth_tokens_by_client;
+            index.remove(old.client_id.clone(), old.prefix.clone());
+        }
+    }
+}
