@@ -18,6 +18,8 @@ mod concurrent_proposals;
 mod consensus;
 mod error;
 mod handle;
+mod hash_queue;
+mod imported_secrets;
 #[cfg(test)]
 mod local;
 mod machine;

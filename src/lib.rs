@@ -24,7 +24,7 @@
 //! backup, config        backup files; configuration
 //! page                  web pages
 //! noise                 encrypted transport of the sessions
-//! certificate, encryption, retry_after, tasks, websocket, write_progress
+//! certificate, encryption, imported_hash, retry_after, tasks, websocket, write_progress
 //!                       helpers for secrets, tasks and transports
 //! hydrascale_raft       replication, storage, membership        package in raft/
 //! hydrascale_core       state, policy, netmaps                  package in src/core/
@@ -50,6 +50,7 @@ pub mod demo;
 pub mod derp;
 pub mod dns_challenge;
 pub mod encryption;
+pub mod imported_hash;
 pub mod map_stream;
 pub mod noise;
 pub mod oidc;

@@ -6,7 +6,7 @@ use axum::extract::{Path, State as AxumState};
 use axum::{Extension, Json, Router, routing};
 use hydrascale_core::rights::Rights;
 use hydrascale_core::state::State;
-use hydrascale_core::state::secret::{SecretKind, SecretText};
+use hydrascale_core::state::secret::{PREFIX_DIGITS, SecretKind, SecretText};
 use hydrascale_core::types::Timestamp;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{CreateApiKey, DeleteApiKey, ExpireApiKey};
@@ -175,13 +175,17 @@ fn ambiguous(what: &str) -> ApiError {
 
 /// Finds an API key by its bare prefix, or by the forms in which keys are displayed.
 fn id_of_prefix(state: &State, text: &str) -> Result<u64, ApiError> {
+    // The rest may be the secret, which the error must not repeat.
     let bare = text
         .strip_prefix(SecretKind::ApiKey.prefix())
         .unwrap_or(text);
-    // The rest may be the secret, which the error must not repeat.
-    let bare = bare.split_once('-').map_or(bare, |(prefix, _)| prefix);
+    let bare = bare.split(['.', '*']).next().unwrap_or(bare);
+    let bare = match bare.split_at_checked(PREFIX_DIGITS) {
+        Some((prefix, rest)) if rest.starts_with('-') => prefix,
+        Some(_) | None => bare,
+    };
     let unknown = || {
-        let shown: String = bare.chars().take(64).collect();
+        let shown: String = bare.chars().take(PREFIX_DIGITS).collect();
         ApiError::not_found(format!("there is no API key with prefix {shown:?}"))
     };
     state

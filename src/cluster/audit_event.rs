@@ -92,7 +92,7 @@ fn sanitise(text: &str) -> String {
     let mut line = String::new();
     let mut is_secret = false;
     for c in text.chars() {
-        is_secret &= c == '-' || c.is_ascii_alphanumeric();
+        is_secret &= c == '-' || c == '_' || c.is_ascii_alphanumeric();
         if is_secret {
             continue;
         }

@@ -19,6 +19,7 @@ use super::audit_queue::AuditQueue;
 use super::catch_up::CaughtUp;
 use super::consensus::Consensus;
 use super::error::{ProposeError, ReadError};
+use super::hash_queue::HashQueue;
 use super::machine::{Applied, Machine};
 use super::metrics::ClusterMetrics;
 use super::policy::PolicyReader;
@@ -40,6 +41,7 @@ pub(super) struct Inner {
     soft: Arc<SoftState>,
     caught_up: CaughtUp,
     policy: PolicyReader,
+    pub(super) hash_queue: HashQueue,
     replica: ReplicaId,
     incarnation: u64,
     pub(super) has_acme_settings: AtomicBool,
@@ -82,6 +84,7 @@ impl Cluster {
             soft,
             caught_up,
             policy: PolicyReader::default(),
+            hash_queue: HashQueue::default(),
             replica,
             incarnation,
             has_acme_settings: AtomicBool::new(false),

@@ -16,6 +16,8 @@ pub enum Limit {
     CommandBytes,
     /// `DETAILS_PER_ACTION_MAX` or `DETAILS_MAX` of the audit log
     AuditDetails,
+    /// `VERIFICATION_WAIT_MAX` of imported credentials
+    ImportedHashes,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]

@@ -84,9 +84,20 @@ impl Registration {
                 .map_err(|error| Reply::unavailable(error.to_string()))?;
             step = self.decide(&state);
         }
+        if let Step::Verify(key, known) = &step {
+            state = match (cluster.verify_imported(key).await, known) {
+                (Ok(newest), _) => newest,
+                (Err(_), Some(node)) => return Ok(answer::authorized(&state, node)),
+                (Err(error), None) => return answer_error(error),
+            };
+            step = self.decide(&state);
+        }
         match step {
+            Step::Verify(_, None) => Ok(answer::refused(step::INVALID_KEY)),
             Step::Logout => self.log_out().await,
-            Step::Known(node) => Ok(answer::authorized(&state, &node)),
+            Step::Known(node) | Step::Verify(_, Some(node)) => {
+                Ok(answer::authorized(&state, &node))
+            }
             Step::KeyExpired => Ok(answer::key_expired()),
             Step::Refuse(text) => Ok(answer::refused(text)),
             Step::Refresh(node) => {

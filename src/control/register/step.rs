@@ -5,7 +5,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use hydrascale_core::state::secret::{AuthId, SecretKind, SecretText, same_hash};
+use hydrascale_core::state::secret::{AuthId, SecretKind, SecretText};
 use hydrascale_core::state::{Node, PreAuthKey, State, USER_SUSPENDED};
 use hydrascale_core::tailcfg::RegisterRequest;
 use hydrascale_core::types::{MachineKey, Timestamp};
@@ -13,7 +13,7 @@ use hydrascale_core::types::{MachineKey, Timestamp};
 /// Error for a node key that belongs to another machine key; headscale's text.
 const MACHINE_MISMATCH: &str = "node exists with a different machine key";
 /// Error for an invalid auth key; headscale's text.
-const INVALID_KEY: &str = "invalid pre auth key";
+pub(super) const INVALID_KEY: &str = "invalid pre auth key";
 /// Maximum time that this replica's clock may be ahead of the clock that stamps commands.
 const CLOCK_MARGIN: Duration = Duration::from_secs(60);
 
@@ -33,6 +33,8 @@ pub(super) enum Step {
     Refresh(Arc<Node>),
     /// Admit the node with a pre-auth key; the node may already be known.
     Admit(SecretText, Option<Arc<Node>>),
+    /// Verify an imported key at its first use, and decide again.
+    Verify(SecretText, Option<Arc<Node>>),
     /// Wait for the decision about this login.
     Wait(AuthId),
     /// Start an interactive login.
@@ -45,9 +47,12 @@ impl Step {
     pub(super) const fn needs_newer_state(&self) -> bool {
         match self {
             Self::KeyExpired | Self::Refuse(_) | Self::Begin => true,
-            Self::Logout | Self::Known(_) | Self::Refresh(_) | Self::Admit(..) | Self::Wait(_) => {
-                false
-            }
+            Self::Logout
+            | Self::Known(_)
+            | Self::Refresh(_)
+            | Self::Admit(..)
+            | Self::Verify(..)
+            | Self::Wait(_) => false,
         }
     }
 }
@@ -92,15 +97,26 @@ fn admit(
     request: &RegisterRequest,
     now: Timestamp,
 ) -> Step {
-    let key = SecretText::parse(SecretKind::PreAuthKey, text);
-    let verified = key.as_ref().ok().and_then(|key| verified_key(state, key));
+    // Any text could be an old key of headscale, but none of those is too new for this state.
+    let key = SecretText::parse(SecretKind::PreAuthKey, text).ok();
+    let has_prefix = |key: &SecretText| key.expose_secret().len() < text.len();
+    let key = key.filter(|key| has_prefix(key) || state.has_secret(key));
+    let verified = key.as_ref().and_then(|key| verified_key(state, key));
     if verified.is_some_and(|row| state.is_suspended(row.user_id)) {
         return known
             .cloned()
             .map_or(Step::Refuse(USER_SUSPENDED), Step::Known);
     }
     match (key, known) {
-        (Ok(key), Some(node)) => {
+        (Some(key), known) if state.unverified_hash(&key).is_some() => {
+            let id = state.pre_auth_key_by_prefix(key.prefix()).map(|row| row.id);
+            // After an import, all nodes may return at once with the keys that admitted them.
+            match known.filter(|node| node.pre_auth_key_id == id) {
+                Some(node) => known_node(node, request, now),
+                None => Step::Verify(key, known.cloned()),
+            }
+        }
+        (Some(key), Some(node)) => {
             let admitted_by_it = verified.is_some_and(|row| node.pre_auth_key_id == Some(row.id));
             if admitted_by_it && request.expiry.is_none() {
                 Step::Known(Arc::clone(node))
@@ -108,22 +124,21 @@ fn admit(
                 Step::Admit(key, Some(Arc::clone(node)))
             }
         }
-        (Ok(key), None) => match verified.map(|row| key_refusal(row, now)) {
+        (Some(key), None) => match verified.map(|row| key_refusal(row, now)) {
             Some(None) => Step::Admit(key, None),
             Some(Some(text)) => Step::Refuse(text),
             None => Step::Refuse(INVALID_KEY),
         },
         // Clients present their old key forever; an admitted node needs none.
-        (Err(_), Some(node)) => Step::Known(Arc::clone(node)),
-        (Err(_), None) => Step::Refuse(INVALID_KEY),
+        (None, Some(node)) => Step::Known(Arc::clone(node)),
+        (None, None) => Step::Refuse(INVALID_KEY),
     }
 }
 
 /// Returns the row of the key if its secret is correct.
 pub(super) fn verified_key<'a>(state: &'a State, key: &SecretText) -> Option<&'a PreAuthKey> {
     let row = state.pre_auth_key_by_prefix(key.prefix())?;
-    let hash = key.hash(state.secret_pepper()?);
-    same_hash(&row.secret_hash, &hash).then_some(row)
+    state.has_secret(key).then_some(row)
 }
 
 /// Returns the error with which the state machine would refuse the key. The state machine makes the
