@@ -47,6 +47,7 @@ fn report(status: Status, state: &State) -> ClusterReport {
     let warnings = settings.into_iter().chain(versions).chain(dead);
     let warnings = warnings.chain(failing_routers(state));
     let warnings = warnings.chain(moved_regions(state));
+    let warnings = warnings.chain(overridden_keys(state));
     let warnings = warnings.chain(users_outside_scim(state));
     let alarms = state
         .alarms()
@@ -58,6 +59,17 @@ fn report(status: Status, state: &State) -> ClusterReport {
         warnings: warnings.chain(sealing(&status, state)).collect(),
         status,
     }
+}
+
+/// Returns a warning that names the keys whose values in the configuration file have no effect.
+fn overridden_keys(state: &State) -> Option<String> {
+    let keys = state.overridden_keys().join(", ");
+    (!keys.is_empty()).then(|| {
+        format!(
+            "{keys}: set through the API; to use the configuration file again, send DELETE to \
+             /api/v2/tailnet/-/dns/configuration or /api/v2/tailnet/-/settings"
+        )
+    })
 }
 
 /// Returns a warning that names the first of the routers that fail their probes.

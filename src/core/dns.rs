@@ -2,6 +2,7 @@
 
 mod config;
 mod nextdns;
+mod settings;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{Ipv4Addr, Ipv6Addr};
@@ -10,6 +11,7 @@ use ipnet::{Ipv4Net, Ipv6Net};
 
 pub use self::config::{DnsConfig, ExtraRecord};
 use self::nextdns::NextDns;
+pub use self::settings::DnsSettings;
 use crate::state::{Node, Settings, State};
 use crate::tailcfg::{self, CapMap, DnsRecord, Resolver};
 use crate::types::Timestamp;
@@ -57,13 +59,14 @@ pub fn dns_config(
         return tailcfg::DnsConfig::default();
     }
     let nextdns = NextDns::of(viewer, attributes);
-    let global = nextdns.resolvers(&config.global);
-    let (resolvers, fallback_resolvers) = if config.override_local_dns {
+    let dns = DnsSettings::of(config, state);
+    let global = nextdns.resolvers(&dns.global);
+    let (resolvers, fallback_resolvers) = if dns.override_local_dns {
         (global, vec![])
     } else {
         (vec![], global)
     };
-    let magic = config.magic_dns && !config.base_domain.is_empty();
+    let magic = dns.magic_dns && !config.base_domain.is_empty();
     let base = magic.then(|| config.base_domain.clone());
     let own_name = || format!("{}.{}", viewer.given_name, config.base_domain);
     // Clients derive the type from the value. Their proxies and `tailscale nc` ignore a record that
@@ -72,13 +75,10 @@ pub fn dns_config(
     records.iter_mut().for_each(|record| record.r#type.clear());
     tailcfg::DnsConfig {
         resolvers,
-        routes: Some(routes(config, state.settings(), &nextdns)),
+        routes: Some(routes(&dns, state.settings(), &nextdns)),
         fallback_resolvers,
-        domains: base
-            .into_iter()
-            .chain(config.search_domains.iter().cloned())
-            .collect(),
-        proxied: config.magic_dns,
+        domains: base.into_iter().chain(dns.search_domains).collect(),
+        proxied: dns.magic_dns,
         cert_domains: config.certificates.then(own_name).into_iter().collect(),
         extra_records: records,
         ..Default::default()
@@ -115,13 +115,13 @@ pub fn configured_records(config: &DnsConfig, state: &State) -> Vec<DnsRecord> {
 /// Returns the split DNS routes, and the reverse zones of our prefixes that clients do not serve by
 /// default. An empty resolver list means that the client answers from the netmap.
 fn routes(
-    config: &DnsConfig,
+    config: &DnsSettings,
     settings: Option<&Settings>,
     nextdns: &NextDns<'_>,
 ) -> BTreeMap<String, Vec<Resolver>> {
     let split = config.split.iter();
     let mut routes: BTreeMap<_, Vec<_>> = split
-        .map(|(domain, servers)| (domain.clone(), nextdns.resolvers(servers)))
+        .map(|it| (it.domain.clone(), nextdns.resolvers(&it.servers)))
         .collect();
     if let Some(settings) = settings.filter(|_| config.magic_dns) {
         let v4 = settings
@@ -224,6 +224,7 @@ mod tests {
             magic_dns: true,
             ..DnsConfig::default()
         };
+        let config = DnsSettings::of(&config, &State::default());
         let (viewer, attributes) = (node(1), CapMap::new());
         let nextdns = NextDns::of(&viewer, &attributes);
         let mut settings = crate::netmap::testing::settings();

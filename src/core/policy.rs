@@ -13,6 +13,7 @@ mod approved_routes;
 mod attribute_update;
 mod attributes;
 mod check;
+mod convert;
 mod difference;
 mod document;
 mod engine;
@@ -53,6 +54,7 @@ mod tests;
 
 pub use self::attribute_update::{InvalidAttribute, attribute_updates};
 pub use self::check::{Warnings, check, check_level};
+pub use self::convert::{is_yaml, to_json, with_tests};
 pub use self::difference::{Difference, PeerChange};
 pub use self::document::{
     Acl, AutoApprovers, DerpRegions, Document, Grant, IpEntry, Names, NodeAttr, SshRule, SshTest,

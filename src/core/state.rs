@@ -30,6 +30,7 @@ mod lock;
 mod model;
 mod names;
 mod oauth;
+mod overrides;
 mod planted;
 mod provider;
 mod query;
@@ -73,7 +74,7 @@ pub use self::model::{
     PreAuthKey, RegisterMethod, Relay, Replica, Settings, SshApproval, SshCheck, SshLogin,
     SuspendedBy, User, UserRole,
 };
-pub use self::names::tags_not_permitted;
+pub use self::names::{label_of, tags_not_permitted};
 pub use self::oauth::OAUTH_TOKEN_LIFETIME;
 pub use self::provider::{USER_GROUPS_MAX, provider_group, provider_id};
 pub(crate) use self::routers::RouterRank;

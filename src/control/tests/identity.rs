@@ -111,6 +111,7 @@ async fn only_allowed_changes_of_device_attributes_are_written() {
         kind: pb::AttributeKind::Assigned.into(),
         name: "self:fixed".into(),
         json: "1".into(),
+        expires_at_ms: None,
     };
     let op = pb::SetNodeAttributes {
         node_id: 1,

@@ -5,6 +5,8 @@
 
 use std::net::IpAddr;
 
+use hydrascale_proto::state::v1::Nameserver;
+
 use crate::state::Node;
 use crate::tailcfg::{CapMap, Resolver};
 
@@ -39,12 +41,15 @@ impl<'a> NextDns<'a> {
     }
 
     /// Converts configured addresses to resolvers, with the settings of this node applied.
-    pub(super) fn resolvers(&self, addresses: &[String]) -> Vec<Resolver> {
-        let resolver = |addr: &String| Resolver {
-            addr: self.address(addr).unwrap_or_else(|| addr.clone()),
+    pub(super) fn resolvers(&self, servers: &[Nameserver]) -> Vec<Resolver> {
+        let resolver = |server: &Nameserver| Resolver {
+            addr: self
+                .address(&server.address)
+                .unwrap_or_else(|| server.address.clone()),
+            use_with_exit_node: server.use_with_exit_node,
             ..Resolver::default()
         };
-        addresses.iter().map(resolver).collect()
+        servers.iter().map(resolver).collect()
     }
 
     /// Returns the NextDNS URL with the profile and the device of this node; `None` for other
@@ -117,7 +122,11 @@ mod tests {
         let attributes = attributes.iter().map(|name| ((*name).to_owned(), vec![]));
         let attributes: CapMap = attributes.collect();
         let nextdns = NextDns::of(&viewer, &attributes);
-        nextdns.resolvers(&[addr.to_owned()]).remove(0).addr
+        let server = Nameserver {
+            address: addr.to_owned(),
+            use_with_exit_node: false,
+        };
+        nextdns.resolvers(&[server]).remove(0).addr
     }
 
     #[test]

@@ -83,7 +83,7 @@ impl Delta {
             extra_records,
             ..
         } = &self.change;
-        let in_all_maps = *derp_map || *extra_records;
+        let in_all_maps = *derp_map || *extra_records || self.change.dns_overrides;
         !nodes.is_empty() || !users.is_empty() || in_all_maps || self.difference.is_some()
     }
 
@@ -107,7 +107,9 @@ impl Delta {
     /// Returns true if the DNS configuration of a viewer may differ although its attributes do not.
     fn may_change_dns(&self, viewer: NodeId) -> bool {
         let (old, new) = (&self.before.connectors, &self.after.connectors);
-        self.change.extra_records || new.may_differ(old, &self.change, viewer)
+        self.change.extra_records
+            || self.change.dns_overrides
+            || new.may_differ(old, &self.change, viewer)
     }
 
     /// Returns the group of viewers with the same outline as `viewer`.

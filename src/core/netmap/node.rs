@@ -44,7 +44,7 @@ impl NodeContext<'_> {
     pub(super) fn own(&self, node: &Node) -> tailcfg::Node {
         let primary = self.basis.primary(node.id).iter().copied();
         let routes = primary.chain(exit_routes(node)).collect();
-        let mut cap_map = capabilities(self.config);
+        let mut cap_map = capabilities(self.config, &self.basis.state);
         cap_map.extend(self.basis.engine.attributes(node.id));
         if cap_map.contains_key(STORE_NO_NETMAP) {
             cap_map.remove(STORE_NETMAP);
@@ -152,14 +152,14 @@ pub fn logout_message(
 const LONG_EXPIRED: Timestamp = Timestamp::from_unix_ms(123_000);
 
 /// Returns the capabilities of every node, before those of the policy.
-fn capabilities(config: &NetmapConfig) -> CapMap {
+fn capabilities(config: &NetmapConfig, state: &State) -> CapMap {
     let none = Vec::<Value>::new;
     let mut map = CapMap::from([
         (STORE_NETMAP.to_owned(), none()),
         ("https://tailscale.com/cap/ssh".to_owned(), none()),
         (
             "default-auto-update".to_owned(),
-            vec![json!(config.features.auto_update)],
+            vec![json!(state.auto_update(config.features.auto_update))],
         ),
     ]);
     if config.dns.certificates {

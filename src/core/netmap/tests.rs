@@ -5,6 +5,7 @@ mod authorization;
 mod connectors;
 mod convergence;
 mod messages;
+mod overrides;
 mod policy;
 mod routers;
 mod scenarios;

@@ -31,6 +31,7 @@ pub fn attribute_updates(
             kind: kind.into(),
             name: name.clone(),
             json: json.unwrap_or_default(),
+            expires_at_ms: None,
         })
     };
     values.iter().map(update).collect()

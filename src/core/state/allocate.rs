@@ -97,6 +97,11 @@ impl Pool {
         (self.address)(self.first + u128::from(place) % size)
     }
 
+    /// Returns true if a node can get this address, which is of the pool's family.
+    pub(super) fn offers(&self, ip: IpAddr) -> bool {
+        (self.first..=self.last).contains(&number(ip)) && reserved_end(number(ip)).is_none()
+    }
+
     /// Returns the position of an address in the pool.
     pub(super) fn position_of(&self, ip: IpAddr) -> Option<u64> {
         u64::try_from(number(ip).checked_sub(self.first)?).ok()

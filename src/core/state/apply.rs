@@ -27,6 +27,7 @@ mod login;
 mod map_streams;
 mod nodes;
 mod oauth;
+mod overrides;
 mod policy;
 mod provider_users;
 mod register;
@@ -220,6 +221,11 @@ impl Txn<'_> {
             Op::SyncUser(op) => self.sync_user(op),
             Op::SetUserSuspended(op) => self.set_user_suspended(op),
             Op::SetDeviceApproval(op) => self.set_device_approval(op),
+            Op::OverrideDns(op) => self.override_dns(op),
+            Op::PatchSplitDns(op) => self.patch_split_dns(op),
+            Op::OverrideSettings(op) => self.override_settings(op),
+            Op::SetNodeIpv4(op) => self.set_node_ipv4(op),
+            Op::RevokeNodeApproval(op) => self.revoke_node_approval(op),
             Op::ApproveNode(op) => self.approve_node(op),
             Op::CreatePreAuthKey(op) => self.create_pre_auth_key(op),
             Op::ExpirePreAuthKey(op) => self.expire_pre_auth_key(op),

@@ -6,6 +6,8 @@ use hydrascale_proto::state::v1::Attribute;
 pub use hydrascale_proto::state::v1::AttributeKind;
 use serde_json::Value;
 
+use crate::types::Timestamp;
+
 /// Maximum number of attributes of one kind on a node: postures search them one by one. Kinds are
 /// counted separately, so that a node cannot use up the limit of the administrators.
 const ATTRIBUTES_MAX: usize = 64;
@@ -38,6 +40,17 @@ impl NodeAttributes {
     pub fn has_capability(&self, name: &str) -> bool {
         let mut all = self.0.iter();
         all.any(|stored| is_capability(stored) && stored.name == name)
+    }
+
+    /// Returns the names of the attributes that expire, with their times.
+    pub fn expiries(&self) -> impl Iterator<Item = (&str, Timestamp)> {
+        let all = self.0.iter();
+        all.filter_map(|stored| Some((stored.name.as_str(), expiry(stored)?)))
+    }
+
+    pub(super) fn without_expired(&self, now: Timestamp) -> Self {
+        let is_kept = |stored: &&Attribute| expiry(stored).is_none_or(|at| at > now);
+        Self(self.0.iter().filter(is_kept).cloned().collect())
     }
 
     /// Returns the attributes after these updates; an update without a value deletes.
@@ -80,6 +93,10 @@ fn key(attribute: &Attribute) -> (&str, bool) {
 
 fn is_capability(attribute: &Attribute) -> bool {
     attribute.kind() == AttributeKind::Capability
+}
+
+fn expiry(attribute: &Attribute) -> Option<Timestamp> {
+    attribute.expires_at_ms.map(Timestamp::from_unix_ms)
 }
 
 fn value(attribute: &Attribute) -> Option<Value> {

@@ -48,6 +48,8 @@ pub struct Change {
     pub signatures: bool,
     /// True if [`super::State::extra_records`] or [`super::State::added_dns_records`] changed.
     pub extra_records: bool,
+    /// True if [`super::State::dns_overrides`] changed.
+    pub dns_overrides: bool,
     /// True if [`super::State::dns_challenges`] changed.
     pub dns_challenges: bool,
     /// True if [`super::State::alarms`] changed.
@@ -81,6 +83,7 @@ impl Change {
         self.lock |= later.lock;
         self.signatures |= later.signatures;
         self.extra_records |= later.extra_records;
+        self.dns_overrides |= later.dns_overrides;
         self.dns_challenges |= later.dns_challenges;
         self.alarms |= later.alarms;
     }

@@ -15,6 +15,8 @@ pub(super) enum Deadline {
     MapStream(NodeId),
     /// The ephemeral node was offline for too long: it is deleted.
     Ephemeral(NodeId),
+    /// An attribute of the node expires.
+    Attribute(NodeId),
     /// The SSH login with this auth ID expires.
     SshCheck(String),
     /// The approval of this SSH login is older than any policy allows.
@@ -64,6 +66,7 @@ impl Deadlines {
             Deadline::Login(_)
             | Deadline::MapStream(_)
             | Deadline::Ephemeral(_)
+            | Deadline::Attribute(_)
             | Deadline::SignIn(_)
             | Deadline::SshCheck(_)
             | Deadline::SshApproval(_) => None,

@@ -14,6 +14,7 @@ mod identity;
 mod level_3;
 mod lock;
 mod oauth;
+mod overrides;
 mod routers;
 mod scim;
 mod sign_ins;
@@ -35,7 +36,7 @@ type Scenario = fn() -> World;
 
 /// Files of the recorded logs, and the scenarios that they contain: up to feature level 2, and the
 /// commands of level 3.
-const LOGS: [(&str, Scenario); 13] = [
+const LOGS: [(&str, Scenario); 14] = [
     ("commands.log", scenario),
     ("commands_admin.log", admin::scenario),
     ("commands_oauth.log", oauth::scenario),
@@ -46,6 +47,7 @@ const LOGS: [(&str, Scenario); 13] = [
     ("commands_users.log", users::scenario),
     ("commands_sign_ins.log", sign_ins::scenario),
     ("commands_scim.log", scim::scenario),
+    ("commands_overrides.log", overrides::scenario),
     ("commands_dns.log", dns::scenario),
     ("commands_routers.log", routers::scenario),
     ("commands_identity.log", identity::scenario),

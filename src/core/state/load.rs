@@ -77,6 +77,7 @@ impl Loader {
             Table::SshApprovals => self.ssh_approval(row),
             Table::ExtraRecords => self.extra_records(row),
             Table::Alarms => self.alarm(row),
+            Table::Overrides => self.overrides(row),
             Table::LockUpdates => self.lock_update(row),
             Table::PendingLock => self.pending_lock(row),
             Table::NodeLocks => self.node_lock(row),
@@ -196,6 +197,12 @@ impl Loader {
         let record: AuditRow = message(row)?;
         check_key(row, &Table::Audit.id_key(record.id))?;
         self.state.audit.insert(record);
+        Ok(())
+    }
+
+    fn overrides(&mut self, row: &Row) -> Result<(), RowError> {
+        check_key(row, &Table::Overrides.name_key(""))?;
+        self.state.overrides = Arc::new(message(row)?);
         Ok(())
     }
 

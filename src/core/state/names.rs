@@ -20,7 +20,7 @@ pub(super) const MAX_TEXT_BYTES: usize = 255;
 const FALLBACK_LABEL: &str = "node";
 
 /// Derives the DNS label from a host name.
-pub(super) fn label_of(hostname: &str) -> String {
+pub fn label_of(hostname: &str) -> String {
     let label = sanitized(hostname);
     if label.is_empty() {
         FALLBACK_LABEL.to_owned()

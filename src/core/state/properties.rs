@@ -5,6 +5,7 @@ mod admin;
 mod dns;
 mod lock;
 mod operations;
+mod overrides;
 mod scim;
 mod sign_ins;
 mod users;
@@ -121,6 +122,7 @@ fn assert_change_is_complete(before: &State, after: &State, applied: &Applied, t
     let logins = |state: &State| state.pending_logins().cloned().collect::<Vec<_>>();
     assert!(!change.pending_logins.is_empty() || logins(before) == logins(after));
     assert!(!change.ssh_checks.is_empty() || before.ssh_checks == after.ssh_checks);
+    assert!(change.dns_overrides || before.dns_overrides() == after.dns_overrides());
     assert!(change.scim || before.scim == after.scim);
     assert!(change.ssh_approvals || before.ssh_approvals == after.ssh_approvals);
     assert!(change.dns_challenges || before.dns_challenges == after.dns_challenges);

@@ -37,6 +37,7 @@ impl State {
             .chain(self.ssh_approvals.values().map(ssh_approval))
             .chain(self.extra_records.iter().map(|row| extra_records(row)))
             .chain(self.alarms().map(|(subject, text)| alarm(subject, text)))
+            .chain(overrides(&self.overrides))
             .chain(lock::all(&self.lock))
             .chain(self.dns_challenges.iter().map(dns_challenges))
             .chain(self.routers.values().map(router))
@@ -199,6 +200,10 @@ pub(super) fn cli_login(login: &v1::CliLoginRow) -> Row {
 
 pub(super) fn audit(record: &v1::AuditRow) -> Row {
     row(Table::Audit.id_key(record.id), record)
+}
+
+pub(super) fn overrides(overrides: &v1::OverridesRow) -> Option<Row> {
+    (overrides.encoded_len() > 0).then(|| row(Table::Overrides.name_key(""), overrides))
 }
 
 pub(super) fn token_keys(keys: &v1::TokenKeysRow) -> Row {

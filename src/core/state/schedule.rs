@@ -45,6 +45,8 @@ impl State {
         let expiry = node
             .and_then(|node| node.expires_at)
             .filter(|at| Some(*at) > announced);
+        let attribute = node.and_then(|node| node.attributes.expiries().map(|(_, at)| at).min());
+        self.index.deadlines.set(Deadline::Attribute(id), attribute);
         self.index.deadlines.set(Deadline::Ephemeral(id), ephemeral);
         self.index.deadlines.set(Deadline::Expiry(id), expiry);
     }

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use hydrascale_proto::state::v1::{
-    AcmeRow, CliLoginRow, DnsChallenge, OauthClientRow, OauthTokenRow, RefreshTokenRow, RouterRow,
-    SignInRow, TokenKeysRow,
+    AcmeRow, CliLoginRow, DnsChallenge, OauthClientRow, OauthTokenRow, OverridesRow,
+    RefreshTokenRow, RouterRow, SignInRow, TokenKeysRow,
 };
 use imbl::OrdMap;
 use ipnet::IpNet;
@@ -50,6 +50,7 @@ pub struct State {
     /// Approvals by source, destination and local user.
     pub(super) ssh_approvals: OrdMap<SshLogin, SshApproval>,
     pub(super) extra_records: Option<Arc<ExtraRecords>>,
+    pub(super) overrides: Arc<OverridesRow>,
     pub(super) lock: Lock,
     /// Challenges by node; no list is empty.
     pub(super) dns_challenges: OrdMap<NodeId, Vec<DnsChallenge>>,

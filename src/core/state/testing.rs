@@ -463,6 +463,7 @@ operations! {
     CreatePreAuthKey ExpirePreAuthKey DeletePreAuthKey CreateApiKey ExpireApiKey DeleteApiKey
     RegisterNode StartLogin ApproveLogin RejectLogin LogoutNode
     SetRouterHealth
+    OverrideDns PatchSplitDns OverrideSettings SetNodeIpv4 RevokeNodeApproval
     DeleteNode RenameNode SetNodeExpiry SetNodeTags SetApprovedRoutes UpdateNode
     ApproveRoutes StartSshCheck DecideSshCheck
     BeginLock SignNodes EnableLock UpdateLock DisableLock SetNodeLock

@@ -1,13 +1,14 @@
-//! Tailnet addresses of new nodes.
+//! Tailnet addresses of nodes.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 use hydrascale_machine::{Bug, is_planted};
-use hydrascale_proto::state::v1::{Refusal, RefusalCode};
+use hydrascale_proto::state::v1::{Refusal, RefusalCode, SetNodeIpv4};
 
-use super::result::refuse;
+use super::result::{OpResult, done, invalid, refuse};
 use super::txn::Txn;
 use crate::state::allocate::Pool;
+use crate::types::NodeId;
 
 impl Txn<'_> {
     /// Allocates the next IPv4 address; returns `None` if the tailnet has no IPv4 prefix.
@@ -36,6 +37,25 @@ impl Txn<'_> {
         };
         self.with_tailnet(|tailnet| tailnet.last_ipv6 = Some(ip))?;
         Ok(Some(ip))
+    }
+
+    pub(super) fn set_node_ipv4(&mut self, op: &SetNodeIpv4) -> OpResult {
+        let mut node = self.existing_node(NodeId(op.node_id))?;
+        let ip = Ipv4Addr::from_bits(op.address);
+        let prefix = self.settings()?.ipv4_prefix;
+        if !prefix.is_some_and(|prefix| Pool::v4(prefix).offers(ip.into())) {
+            return Err(invalid(format!(
+                "address {ip} is reserved or outside prefixes.v4: choose another"
+            )));
+        }
+        let holder = self.state.node_by_ip(ip.into()).map(|holder| holder.id);
+        if let Some(id) = holder.filter(|id| *id != node.id) {
+            let text = format!("address {ip} is in use by node {id}: choose another");
+            return Err(refuse(RefusalCode::AlreadyExists, text));
+        }
+        node.ipv4 = Some(ip);
+        self.put_node(node);
+        Ok(done(op.node_id))
     }
 
     fn next_address(

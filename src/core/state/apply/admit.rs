@@ -146,7 +146,7 @@ impl Txn<'_> {
             Owner::User(user) if !was_tagged || untags => {
                 node.tags.clear();
                 node.user_id = Some(*user);
-                node.expires_at = self.expiry(registration, admission)?;
+                node.expires_at = self.expiry(registration, admission);
             }
             Owner::Tags(_) | Owner::User(_) => {}
         }
@@ -206,7 +206,7 @@ impl Txn<'_> {
             attributes: Default::default(),
             pre_auth_key_id: admission.pre_auth_key_id,
             ephemeral: admission.ephemeral,
-            expires_at: self.expiry(registration, admission)?,
+            expires_at: self.expiry(registration, admission),
             created_at: self.now(),
             last_seen: None,
         };
@@ -228,24 +228,20 @@ impl Txn<'_> {
 
     /// Returns the expiry of a login: the one set by the approver, else the default of the settings
     /// or an earlier time requested by the client. Tagged nodes do not expire.
-    fn expiry(
-        &self,
-        registration: &Registration<'_>,
-        admission: &Admission,
-    ) -> Result<Option<Timestamp>, Refusal> {
+    fn expiry(&self, registration: &Registration<'_>, admission: &Admission) -> Option<Timestamp> {
         if matches!(admission.owner, Owner::Tags(_)) || admission.expires_at.is_some() {
-            return Ok(admission.expires_at);
+            return admission.expires_at;
         }
         let now = self.now();
         let latest = self
-            .settings()?
-            .node_expiry
+            .state
+            .node_expiry()
             .map(|life| now.saturating_add(life));
         let wanted = registration.requested_expiry.filter(|at| *at > now);
-        Ok(match (wanted, latest) {
+        match (wanted, latest) {
             (Some(wanted), Some(latest)) => Some(wanted.min(latest)),
             (wanted, latest) => wanted.or(latest),
-        })
+        }
     }
 
     fn next_node_id(&mut self) -> Result<NodeId, Refusal> {

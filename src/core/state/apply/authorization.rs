@@ -1,7 +1,7 @@
 //! Suspension of users, and approval of devices.
 
 use hydrascale_proto::state::v1::{
-    ApproveNode, Refusal, RefusalCode, SetDeviceApproval, SetUserSuspended,
+    ApproveNode, Refusal, RefusalCode, RevokeNodeApproval, SetDeviceApproval, SetUserSuspended,
 };
 
 use super::result::{OpResult, done, invalid, refuse};
@@ -45,6 +45,13 @@ impl Txn<'_> {
             self.settings_changed();
         }
         Ok(done(0))
+    }
+
+    pub(super) fn revoke_node_approval(&mut self, op: &RevokeNodeApproval) -> OpResult {
+        let mut node = self.existing_node(NodeId(op.node_id))?;
+        node.awaits_approval = true;
+        self.put_node(node);
+        Ok(done(op.node_id))
     }
 
     pub(super) fn approve_node(&mut self, op: &ApproveNode) -> OpResult {

@@ -23,6 +23,7 @@ impl Txn<'_> {
                 Deadline::Login(auth_id) => self.delete_login(&auth_id),
                 Deadline::MapStream(id) => self.go_offline(id),
                 Deadline::Ephemeral(id) => self.delete_inactive(id),
+                Deadline::Attribute(id) => self.expire_attributes(id),
                 Deadline::SshCheck(auth_id) => self.delete_ssh_check(&auth_id),
                 Deadline::SshApproval(login) => self.delete_ssh_approval(&login),
                 Deadline::SignIn(id) => self.delete_sign_in(&id),
@@ -43,6 +44,13 @@ impl Txn<'_> {
                 last_seen,
                 ..(*node).clone()
             });
+        }
+    }
+
+    fn expire_attributes(&mut self, id: NodeId) {
+        if let Ok(mut node) = self.existing_node(id) {
+            node.attributes = node.attributes.without_expired(self.now());
+            self.put_node(node);
         }
     }
 

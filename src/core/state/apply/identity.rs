@@ -116,7 +116,12 @@ mod tests {
         let (kind, name, json) = (kind.into(), name.into(), json.into());
         SetNodeAttributes {
             node_id: 1,
-            updates: vec![Attribute { kind, name, json }],
+            updates: vec![Attribute {
+                kind,
+                name,
+                json,
+                expires_at_ms: None,
+            }],
         }
     }
 }

@@ -18,7 +18,12 @@ pub(super) fn scenario() -> World {
         (Assigned, "custom:disk", ""),
     ] {
         let (kind, name, json) = (kind.into(), name.into(), json.into());
-        let updates = vec![v1::Attribute { kind, name, json }];
+        let updates = vec![v1::Attribute {
+            kind,
+            name,
+            json,
+            expires_at_ms: None,
+        }];
         world.apply(v1::SetNodeAttributes { node_id, updates });
     }
     let auth_id = format!("hskey-authreq-{:024x}", 1);

@@ -168,8 +168,14 @@ fn ssh_op() -> impl Strategy<Value = Op> {
 }
 
 fn identity_op() -> impl Strategy<Value = Op> {
-    let set = (1..5_u64, 0..3, "[ab]", "[12]?").prop_map(|(node_id, kind, name, json)| {
-        let updates = vec![v1::Attribute { kind, name, json }];
+    let parts = (1..5_u64, 0..3, "[ab]", "[12]?", any::<Option<i64>>());
+    let set = parts.prop_map(|(node_id, kind, name, json, expires_at_ms)| {
+        let updates = vec![v1::Attribute {
+            kind,
+            name,
+            json,
+            expires_at_ms,
+        }];
         Op::SetNodeAttributes(v1::SetNodeAttributes { node_id, updates })
     });
     let start = (0..5_u8, 1..5_u64, 1..5_u64).prop_map(|(number, src_node_id, dst_node_id)| {
@@ -339,6 +345,7 @@ pub(super) fn any_op() -> impl Strategy<Value = Op> {
         2 => super::sign_ins::sign_in_op(),
         1 => super::acme::acme_op(),
         1 => super::dns::dns_op(),
+        2 => super::overrides::override_op(),
         2 => identity_op(),
         4 => node_op(),
         1 => derp_op(),

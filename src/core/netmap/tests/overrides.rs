@@ -1,0 +1,30 @@
+//! Netmaps with DNS settings of the API.
+
+use hydrascale_proto::state::v1 as pb;
+use hydrascale_proto::state::v1::command::Op;
+
+use crate::netmap::testing::World;
+
+#[test]
+fn dns_overrides_replace_only_their_keys_until_they_are_deleted() {
+    let mut world = World::new();
+    world.config.dns.search_domains = vec!["file.test".to_owned()];
+    world.config.dns.global = vec!["192.0.2.1".to_owned()];
+    let id = world.register(1, 11, "alice").unwrap();
+    world.take_delta();
+    let domains = vec!["api.test".to_owned()];
+    let set = pb::DnsOverrides {
+        search: Some(pb::SearchDomains { domains }),
+        ..Default::default()
+    };
+    for (set, expected) in [(Some(set), "api.test"), (None, "file.test")] {
+        world.run(Op::OverrideDns(pb::OverrideDns { set }));
+        let delta = world.take_delta();
+        assert!(delta.concerns_clients());
+        let viewer = world.state.node(id).unwrap();
+        let message = delta.message(&world.config, viewer, &delta.outline(id));
+        let dns = message.unwrap().dns_config.unwrap();
+        assert_eq!(dns.domains, ["net.example.com", expected]);
+        assert_eq!(dns.fallback_resolvers[0].addr, "192.0.2.1");
+    }
+}

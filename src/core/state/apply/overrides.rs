@@ -1,0 +1,87 @@
+//! Changes of the settings that replace keys of the configuration file.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use hydrascale_proto::state::v1::{
+    DnsOverrides, OverrideDns, OverrideSettings, OverridesRow, PatchSplitDns, SetDeviceApproval,
+    SplitDns,
+};
+use prost::Message;
+
+use super::result::{OpResult, done, invalid};
+use super::txn::Txn;
+use crate::state::rows::{self, Table};
+
+/// Maximum encoded size of the DNS overrides, about 1,000 domains: every full map contains them.
+const DNS_BYTES_MAX: usize = 64 * 1024;
+
+impl Txn<'_> {
+    pub(super) fn override_dns(&mut self, op: &OverrideDns) -> OpResult {
+        let old = self.state.dns_overrides().cloned().unwrap_or_default();
+        self.put_dns_overrides(op.set.clone().map(|set| DnsOverrides {
+            global: set.global.or(old.global),
+            split: set.split.or(old.split),
+            search: set.search.or(old.search),
+            magic_dns: set.magic_dns.or(old.magic_dns),
+            override_local_dns: set.override_local_dns.or(old.override_local_dns),
+        }))
+    }
+
+    pub(super) fn patch_split_dns(&mut self, op: &PatchSplitDns) -> OpResult {
+        let mut dns = self.state.dns_overrides().cloned().unwrap_or_default();
+        let old = dns.split.as_ref().map_or(&op.configured, |it| &it.domains);
+        let mut domains: BTreeMap<_, _> = old.iter().map(|it| (&it.domain, it)).collect();
+        for update in &op.updates {
+            if update.servers.is_empty() {
+                domains.remove(&update.domain);
+            } else {
+                domains.insert(&update.domain, update);
+            }
+        }
+        let domains = domains.into_values().cloned().collect();
+        dns.split = Some(SplitDns { domains });
+        self.put_dns_overrides(Some(dns))
+    }
+
+    pub(super) fn override_settings(&mut self, op: &OverrideSettings) -> OpResult {
+        if let Some(required) = op.device_approval {
+            self.set_device_approval(&SetDeviceApproval { required })?;
+        }
+        let mut row = (*self.state.overrides).clone();
+        if op.reset {
+            (row.auto_update, row.node_expiry_ms) = (None, None);
+        }
+        row.auto_update = op.auto_update.or(row.auto_update);
+        row.node_expiry_ms = op.node_expiry_ms.or(row.node_expiry_ms);
+        if row != *self.state.overrides {
+            self.put_overrides(row);
+            self.settings_changed();
+        }
+        Ok(done(0))
+    }
+
+    fn put_dns_overrides(&mut self, dns: Option<DnsOverrides>) -> OpResult {
+        if dns.as_ref().map_or(0, Message::encoded_len) > DNS_BYTES_MAX {
+            return Err(invalid(format!(
+                "the DNS settings would have more than {DNS_BYTES_MAX} bytes: delete some domains"
+            )));
+        }
+        if dns != self.state.overrides.dns {
+            self.put_overrides(OverridesRow {
+                dns,
+                ..*self.state.overrides
+            });
+            self.change.dns_overrides = true;
+        }
+        Ok(done(0))
+    }
+
+    fn put_overrides(&mut self, overrides: OverridesRow) {
+        match rows::overrides(&overrides) {
+            Some(row) => self.put(row),
+            None => self.delete(Table::Overrides.name_key("")),
+        }
+        self.state.overrides = Arc::new(overrides);
+    }
+}

@@ -1,0 +1,44 @@
+//! Settings that the API has set in place of keys of the configuration file.
+
+use std::time::Duration;
+
+use hydrascale_proto::state::v1::DnsOverrides;
+
+use super::State;
+
+impl State {
+    /// Returns the DNS settings that replace configured ones.
+    pub fn dns_overrides(&self) -> Option<&DnsOverrides> {
+        self.overrides.dns.as_ref()
+    }
+
+    /// Returns true if clients update themselves by default, given `auto_update.enabled`.
+    pub fn auto_update(&self, configured: bool) -> bool {
+        self.overrides.auto_update.unwrap_or(configured)
+    }
+
+    /// Returns the lifetime of the node keys of new logins; `None` means unlimited.
+    pub fn node_expiry(&self) -> Option<Duration> {
+        match self.overrides.node_expiry_ms {
+            Some(0) => None,
+            Some(ms) => Some(Duration::from_millis(ms)),
+            None => self.settings()?.node_expiry,
+        }
+    }
+
+    /// Returns the keys of the configuration file that are replaced.
+    pub fn overridden_keys(&self) -> Vec<&'static str> {
+        let none = DnsOverrides::default();
+        let dns = self.dns_overrides().unwrap_or(&none);
+        let keys = [
+            dns.global.as_ref().and(Some("dns.nameservers.global")),
+            dns.split.as_ref().and(Some("dns.nameservers.split")),
+            dns.search.as_ref().and(Some("dns.search_domains")),
+            dns.magic_dns.and(Some("dns.magic_dns")),
+            dns.override_local_dns.and(Some("dns.override_local_dns")),
+            self.overrides.auto_update.and(Some("auto_update.enabled")),
+            self.overrides.node_expiry_ms.and(Some("node.expiry")),
+        ];
+        keys.into_iter().flatten().collect()
+    }
+}
