@@ -50,6 +50,7 @@ pub use self::client::{ApiSecret, ClientConfig, OutputForm};
 pub use self::cluster::ClusterConfig;
 pub use self::derp::{DerpConfig, RelayCertificate};
 pub use self::derp_sources::{DerpLocation, DerpSource, DerpSourcesConfig};
+pub(crate) use self::dns::parse_nameserver;
 pub use self::dns_provider::{BuiltinDnsConfig, DnsProviderConfig, Rfc2136Config};
 pub use self::duration::{DurationError, parse_go_duration, parse_prometheus_duration};
 pub use self::error::{ConfigError, ConfigErrors, Notice, Origin};

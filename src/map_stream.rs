@@ -168,6 +168,11 @@ impl MapStreams {
         &self.inner.context.c2n
     }
 
+    /// Returns the configuration from which netmaps are built.
+    pub fn config(&self) -> &NetmapConfig {
+        &self.inner.context.config
+    }
+
     /// Returns the number of open streams.
     pub fn count(&self) -> usize {
         self.inner.registry.count()

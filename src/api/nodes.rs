@@ -160,6 +160,15 @@ async fn expire(
         (Some(at), false) => Some(at),
         (None, false) => Some(api.clock.now()),
     };
+    propose_expiry(&api, node_id, expires_at).await?;
+    NodeResponse::after(&api, NodeId(node_id), NodeView::Single)
+}
+
+pub(super) async fn propose_expiry(
+    api: &ApiState,
+    node_id: u64,
+    expires_at: Option<Timestamp>,
+) -> Result<(), ApiError> {
     let until = expires_at.map_or_else(|| "never".to_owned(), |at| at.to_string());
     AuditEvent::extend_target(&format!("expiry {until}"));
     let expires_at_ms = expires_at.map(Timestamp::unix_ms);
@@ -169,7 +178,7 @@ async fn expire(
             expires_at_ms,
         }))
         .await?;
-    NodeResponse::after(&api, NodeId(node_id), NodeView::Single)
+    Ok(())
 }
 
 /// Renames a node. A name that is in use is a bad request, not a conflict, as in headscale.
@@ -214,12 +223,21 @@ async fn set_tags(
     JsonBody(body): JsonBody<TagsRequest>,
 ) -> Result<Json<NodeResponse>, ApiError> {
     let node_id = find(&state, &id)?.id;
-    let tags = body.tags.unwrap_or_default();
+    propose_tags(&api, &state, node_id, body.tags.unwrap_or_default()).await?;
+    NodeResponse::after(&api, node_id, NodeView::Single)
+}
+
+pub(super) async fn propose_tags(
+    api: &ApiState,
+    state: &State,
+    node_id: NodeId,
+    tags: Vec<String>,
+) -> Result<(), ApiError> {
     if tags.is_empty() {
         let detail = "cannot remove all tags from node: it would have no owner";
         return Err(ApiError::bad_request(detail).at("body.tags"));
     }
-    let permissions = api.cluster.policy(&state).await.permissions();
+    let permissions = api.cluster.policy(state).await.permissions();
     let permissions = permissions.map_err(|errors| unreadable_policy(&errors))?;
     let unknown: Vec<&str> = tags
         .iter()
@@ -237,7 +255,7 @@ async fn set_tags(
         tags,
     });
     api.cluster.propose(op).await?;
-    NodeResponse::after(&api, node_id, NodeView::Single)
+    Ok(())
 }
 
 /// Creates the error for a policy that a newer version has set and that this one cannot parse.
@@ -258,12 +276,21 @@ async fn approve_routes(
         .into_iter()
         .filter(|r| !r.is_empty())
         .collect();
+    propose_routes(&api, node_id, routes).await?;
+    let routes = RouteTable::of(&api.cluster.state());
+    NodeResponse::after(&api, NodeId(node_id), NodeView::ApprovedRoutes(&routes))
+}
+
+pub(super) async fn propose_routes(
+    api: &ApiState,
+    node_id: u64,
+    routes: Vec<String>,
+) -> Result<(), ApiError> {
     AuditEvent::extend_target(&format!("routes [{}]", routes.join(" ")));
     api.cluster
         .propose(Op::SetApprovedRoutes(SetApprovedRoutes { node_id, routes }))
         .await?;
-    let routes = RouteTable::of(&api.cluster.state());
-    NodeResponse::after(&api, NodeId(node_id), NodeView::ApprovedRoutes(&routes))
+    Ok(())
 }
 
 /// Assigns the addresses that the settings require, and returns the changed nodes.

@@ -34,6 +34,13 @@ const AUTHOR_CHARS_MAX: usize = 48;
 /// Maximum length of the verified caller: the rest of the 256 bytes of a stored author.
 const CALLER_BYTES_MAX: usize = 256 - 4 * AUTHOR_CHARS_MAX - " ()".len();
 
+/// Policy that API v2 shows while none is set.
+pub(super) const DEFAULT_POLICY: &str = r#"{
+	// All nodes can reach each other.
+	"acls": [{"action": "accept", "src": ["*"], "dst": ["*:*"]}],
+}
+"#;
+
 pub(super) fn routes() -> Router<ApiState> {
     Router::new()
         .route("/policy", get(current).put(replace))
@@ -62,12 +69,19 @@ fn with_etag(policy: &PolicyVersion, warnings: Vec<String>) -> PolicyWithEtag {
         updated_at: policy.created_at,
         warnings,
     };
-    ([(ETAG, format!("\"{}\"", etag(policy)))], Json(response))
+    (
+        [(ETAG, format!("\"{}\"", etag(&policy.text)))],
+        Json(response),
+    )
 }
 
 /// Returns the SHA-256 of the text as 64 hex digits.
-fn etag(policy: &PolicyVersion) -> String {
-    HEXLOWER.encode(&Sha256::digest(&policy.text))
+pub(super) fn etag(text: &str) -> String {
+    HEXLOWER.encode(&Sha256::digest(text))
+}
+
+pub(super) fn current_text(state: &State) -> &str {
+    state.policy().map_or(DEFAULT_POLICY, |policy| &policy.text)
 }
 
 async fn current(
@@ -103,7 +117,7 @@ impl PolicyVersionJson {
             author: policy.author.clone(),
             updated_at: policy.created_at,
             bytes: policy.text.len(),
-            etag: etag(policy),
+            etag: etag(&policy.text),
         }
     }
 }
@@ -171,7 +185,7 @@ async fn check(
 
 /// Validates a policy and returns its text and warnings. Runs on a blocking thread, because it
 /// takes a while for many nodes.
-async fn validate(
+pub(super) async fn validate(
     api: &ApiState,
     state: Arc<State>,
     text: String,
@@ -193,7 +207,8 @@ async fn replace(
     LargeJsonBody(body): LargeJsonBody<PolicyRequest>,
 ) -> Result<PolicyWithEtag, ApiError> {
     let author = author(body.author.as_deref(), &caller);
-    set_policy(&api, state, &headers, body.policy, author).await
+    let (policy, warnings) = set_policy(&api, state, &headers, body.policy, author).await?;
+    Ok(with_etag(&policy, warnings))
 }
 
 #[derive(Deserialize)]
@@ -213,16 +228,18 @@ async fn roll_back(
     let old = find_version(&state, body.version.as_str(), "body.version")?;
     let text = old.text.clone();
     let author = author(body.author.as_deref(), &caller);
-    set_policy(&api, state, &headers, text, author).await
+    let (policy, warnings) = set_policy(&api, state, &headers, text, author).await?;
+    Ok(with_etag(&policy, warnings))
 }
 
-async fn set_policy(
+/// Validates and stores a policy; returns its version and warnings.
+pub(super) async fn set_policy(
     api: &ApiState,
     state: Arc<State>,
     headers: &HeaderMap,
     text: String,
     author: String,
-) -> Result<PolicyWithEtag, ApiError> {
+) -> Result<(Arc<PolicyVersion>, Vec<String>), ApiError> {
     if api.policy_mode != PolicyMode::Database {
         let detail = "update is disabled for modes other than 'database': the policy comes from \
                       the file policy.path; change it there and send SIGHUP, or set policy.mode \
@@ -246,7 +263,7 @@ async fn set_policy(
     };
     let policy = state.policy_version(done.id).ok_or_else(gone)?;
     tracing::info!(version = policy.version, "policy updated");
-    Ok(with_etag(policy, warnings))
+    Ok((Arc::clone(policy), warnings))
 }
 
 /// Maps a precondition that failed when the log was applied to the same error as one that failed
@@ -267,14 +284,13 @@ fn expected_version(headers: &HeaderMap, state: &State) -> Result<Option<u64>, A
     let Some(wanted) = headers.get(IF_MATCH) else {
         return Ok(None);
     };
-    let current = state.policy();
-    let version = current.map_or(0, |policy| policy.version);
-    let matches = |tag: &str| {
-        let tag = tag.trim().trim_matches('"');
-        // Clients of Tailscale's API send `ts-default` as a condition that no policy has been set.
-        current.map_or(tag == "ts-default", |policy| {
-            tag == "*" || tag == etag(policy)
-        })
+    let (text, version) = (current_text(state), state.current_policy_version());
+    let current = etag(text);
+    let matches = |tag: &str| match tag.trim().trim_matches('"') {
+        // Clients of Tailscale's API send this as a condition that no policy has been set.
+        "ts-default" => text == DEFAULT_POLICY,
+        "*" => state.policy().is_some(),
+        tag => tag == current,
     };
     if wanted
         .to_str()
@@ -291,7 +307,7 @@ fn expected_version(headers: &HeaderMap, state: &State) -> Result<Option<u64>, A
 
 /// Returns the author for the history: the name given by the caller, followed by the verified
 /// caller.
-fn author(given: Option<&str>, caller: &Caller) -> String {
+pub(super) fn author(given: Option<&str>, caller: &Caller) -> String {
     let shown = |c: &char| !c.is_control();
     let given: String = given
         .into_iter()

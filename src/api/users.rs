@@ -3,7 +3,7 @@
 use axum::extract::{Path, State as AxumState};
 use axum::{Extension, Json, Router, routing};
 use hydrascale_core::rights::Rights;
-use hydrascale_core::state::State;
+use hydrascale_core::state::{State, UserRole};
 use hydrascale_core::types::UserId;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{
@@ -122,12 +122,22 @@ async fn set_role(
 ) -> Result<Json<UserResponse>, ApiError> {
     let user_id = parse_id(&id, "path.id")?;
     let role = parse_role(&role, "path.role")?;
+    propose_role(&api, &caller, user_id, role).await?;
+    user_response(&api.cluster.state(), UserId(user_id), Vec::new())
+}
+
+pub(super) async fn propose_role(
+    api: &ApiState,
+    caller: &Caller,
+    user_id: u64,
+    role: UserRole,
+) -> Result<(), ApiError> {
     caller.require(Rights::of_role(role), "granting this role")?;
     let role = role.into();
     api.cluster
         .propose(Op::SetUserRole(SetUserRole { user_id, role }))
         .await?;
-    user_response(&api.cluster.state(), UserId(user_id), Vec::new())
+    Ok(())
 }
 
 /// Sets or lifts the suspension by an administrator; those of other sources stay.
@@ -136,13 +146,22 @@ async fn set_suspended<const SUSPENDED: bool>(
     Path(id): Path<String>,
 ) -> Result<Json<UserResponse>, ApiError> {
     let user_id = parse_id(&id, "path.id")?;
+    propose_suspension(&api, user_id, SUSPENDED).await?;
+    user_response(&api.cluster.state(), UserId(user_id), Vec::new())
+}
+
+pub(super) async fn propose_suspension(
+    api: &ApiState,
+    user_id: u64,
+    suspended: bool,
+) -> Result<(), ApiError> {
     let op = SetUserSuspended {
         user_id,
         by: SuspendedBy::Admin.into(),
-        suspended: SUSPENDED,
+        suspended,
     };
     api.cluster.propose(Op::SetUserSuspended(op)).await?;
-    user_response(&api.cluster.state(), UserId(user_id), Vec::new())
+    Ok(())
 }
 
 async fn destroy(
@@ -151,11 +170,20 @@ async fn destroy(
     Path(id): Path<String>,
 ) -> Result<Json<DestroyResponse>, ApiError> {
     let user_id = parse_id(&id, "path.id")?;
+    let warnings = propose_deletion(&api, &before, user_id).await?;
+    Ok(Json(DestroyResponse { warnings }))
+}
+
+/// Deletes a user, and returns the parts of the policy that lost their effect.
+pub(super) async fn propose_deletion(
+    api: &ApiState,
+    before: &State,
+    user_id: u64,
+) -> Result<Vec<String>, ApiError> {
     api.cluster
         .propose(Op::DestroyUser(DestroyUser { user_id }))
         .await?;
-    let warnings = new_policy_warnings(&api.cluster, &before, &api.cluster.state()).await?;
-    Ok(Json(DestroyResponse { warnings }))
+    new_policy_warnings(&api.cluster, before, &api.cluster.state()).await
 }
 
 fn user_response(

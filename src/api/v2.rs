@@ -1,10 +1,17 @@
 //! API v2, compatible with Tailscale's public API. It shares authentication, permissions, audit
 //! records and errors with v1; see `v2/DESIGN.md`.
 
+mod device_json;
+mod devices;
+mod dns;
 mod error;
+mod policy;
+mod posture;
 pub(super) mod route_table;
 mod services;
+mod settings;
 mod tailnet;
+mod users;
 
 #[cfg(test)]
 mod tests;
@@ -19,7 +26,14 @@ pub(super) const PREFIX: &str = "/api/v2";
 
 /// Returns the routes that need authentication.
 pub(super) fn routes(api: &ApiState) -> Router<ApiState> {
-    let mut routes = Router::new().merge(services::routes());
+    let mut routes = Router::new()
+        .merge(devices::routes())
+        .merge(posture::routes())
+        .merge(policy::routes())
+        .merge(dns::routes())
+        .merge(users::routes())
+        .merge(settings::routes())
+        .merge(services::routes());
     for (path, _) in route_table::UNSUPPORTED {
         // The route table refuses these paths, once the router has matched them.
         routes = routes.route(path, routing::MethodRouter::new());

@@ -88,7 +88,7 @@ fn read_override(reader: &mut Reader<'_>, no_nameservers: bool) -> bool {
     true
 }
 
-fn parse_nameserver(text: &str) -> Result<String, &'static str> {
+pub(crate) fn parse_nameserver(text: &str) -> Result<String, &'static str> {
     let url = text
         .strip_prefix("https://")
         .or_else(|| text.strip_prefix("http://"))

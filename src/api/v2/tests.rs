@@ -1,5 +1,10 @@
 //! Tests of API v2 on one in-memory replica.
 
+mod devices;
+mod refusals;
+mod requests;
+mod tailnet;
+
 use serde_json::json;
 
 use crate::api::Access;

@@ -1,0 +1,176 @@
+//! Devices in the format of Tailscale's API, and the filters of their list.
+
+use std::collections::BTreeMap;
+use std::net::IpAddr;
+
+use hydrascale_core::dns::node_name;
+use hydrascale_core::netmap::{TAGGED_DEVICES, user_profile};
+use hydrascale_core::state::{Node, State};
+use hydrascale_core::tailcfg::DerpRegion;
+use hydrascale_core::types::RegionId;
+use serde_json::{Map, Value, json};
+
+use crate::api::error::ApiError;
+
+/// Zero value of Go's times, which stands for "never".
+pub(super) const ZERO_TIME: &str = "0001-01-01T00:00:00Z";
+
+/// Fields by which a list can be filtered: all whose values are not objects.
+const FILTERS: &str = "addresses advertisedRoutes authorized blocksIncomingConnections \
+    clientVersion connectedToControl created enabledRoutes expires hostname id isEphemeral \
+    isExternal keyExpiryDisabled lastSeen machineKey name nodeId nodeKey os sshEnabled tags \
+    tailnetLockError tailnetLockKey updateAvailable user";
+/// Maximum number of query parameters: each is compared with every node.
+const PARAMETERS_MAX: usize = 256;
+
+/// Devices and fields that a request selects.
+pub(super) struct DeviceView<'a> {
+    state: &'a State,
+    base_domain: &'a str,
+    regions: BTreeMap<RegionId, DerpRegion>,
+    all_fields: bool,
+    filters: BTreeMap<String, Vec<String>>,
+}
+
+impl<'a> DeviceView<'a> {
+    /// Reads the query. An unknown filter is refused: a script may delete all devices in the list.
+    pub(super) fn new(
+        state: &'a State,
+        base_domain: &'a str,
+        query: Vec<(String, String)>,
+    ) -> Result<Self, ApiError> {
+        if query.len() > PARAMETERS_MAX {
+            let detail = format!("at most {PARAMETERS_MAX} parameters are allowed");
+            return Err(ApiError::bad_request(detail).at("query"));
+        }
+        let mut view = Self {
+            state,
+            base_domain,
+            regions: state.derp_map().regions.unwrap_or_default(),
+            all_fields: false,
+            filters: BTreeMap::new(),
+        };
+        for (name, value) in query {
+            match (name.as_str(), value.as_str()) {
+                ("consistency", _) | ("fields", "" | "default") => {}
+                ("fields", "all") => view.all_fields = true,
+                ("fields", _) => {
+                    return Err(ApiError::bad_request("must be default or all").at("query.fields"));
+                }
+                _ if FILTERS.split(' ').any(|known| known == name) => {
+                    view.filters.entry(name).or_default().push(value);
+                }
+                _ => {
+                    let detail = format!("invalid filter \"{name:.64}\": use one of {FILTERS}");
+                    return Err(ApiError::bad_request(detail).at("query"));
+                }
+            }
+        }
+        Ok(view)
+    }
+
+    /// Returns the selected fields of a device.
+    pub(super) fn device(&self, node: &Node) -> Value {
+        let mut device = self.default_fields(node);
+        if self.all_fields {
+            add_routes_and_ssh(&mut device, node);
+            device["clientConnectivity"] = self.connectivity(node);
+            device["distro"] = json!({
+                "name": node.hostinfo.distro,
+                "version": node.hostinfo.distro_version,
+                "codeName": node.hostinfo.distro_code_name,
+            });
+        }
+        device
+    }
+
+    /// Returns true if a device passes the filters. A list must contain all values of its filter,
+    /// and another field must equal one of them.
+    pub(super) fn selects(&self, node: &Node) -> bool {
+        if self.filters.is_empty() {
+            return true;
+        }
+        let mut device = self.default_fields(node);
+        add_routes_and_ssh(&mut device, node);
+        self.filters
+            .iter()
+            .all(|(name, wanted)| match &device[name] {
+                Value::Array(items) => wanted.iter().all(|one| items.iter().any(|it| it == one)),
+                Value::String(text) => wanted.contains(text),
+                Value::Bool(flag) => wanted.contains(&flag.to_string()),
+                Value::Null | Value::Number(_) | Value::Object(_) => false,
+            })
+    }
+
+    fn default_fields(&self, node: &Node) -> Value {
+        let (state, id) = (self.state, node.id.to_string());
+        let addresses = [node.ipv4.map(IpAddr::V4), node.ipv6.map(IpAddr::V6)];
+        let owner = user_profile(state, node.user_id.unwrap_or(TAGGED_DEVICES));
+        let lock_key = state.lock().key_of(node.id).map(|key| key.to_string());
+        let lock_error = state.lock().locks_out(node).then_some("no valid signature");
+        let mut device = json!({
+            "id": id,
+            "nodeId": id,
+            "name": node_name(node, self.base_domain).trim_end_matches('.'),
+            "hostname": node.hostname,
+            "addresses": addresses.iter().flatten().collect::<Vec<_>>(),
+            "user": owner.unwrap_or_default().login_name,
+            "tags": node.tags,
+            "authorized": !node.awaits_approval,
+            "created": node.created_at,
+            "expires": node.expires_at.map_or_else(|| ZERO_TIME.to_owned(), |at| at.to_string()),
+            "keyExpiryDisabled": node.expires_at.is_none(),
+            "connectedToControl": state.is_online(node.id),
+            "isEphemeral": node.ephemeral,
+            "isExternal": false,
+            "machineKey": node.machine_key,
+            "nodeKey": node.node_key,
+            "os": node.hostinfo.os,
+            "clientVersion": node.hostinfo.ipn_version,
+            "updateAvailable": false,
+            "blocksIncomingConnections": node.hostinfo.shields_up,
+            "tailnetLockKey": lock_key.unwrap_or_default(),
+            "tailnetLockError": lock_error.unwrap_or_default(),
+        });
+        if !state.is_online(node.id) {
+            device["lastSeen"] = json!(node.last_seen.unwrap_or(node.created_at));
+        }
+        device
+    }
+
+    fn connectivity(&self, node: &Node) -> Value {
+        let net = node.hostinfo.net_info.clone().unwrap_or_default();
+        let latencies = self.regions.iter().filter_map(|(id, region)| {
+            let measured = [4, 6].map(|version| net.derp_latency.get(&format!("{id}-v{version}")));
+            let seconds = measured.into_iter().flatten().copied().reduce(f64::min)?;
+            let preferred = node.home_derp == Some(*id);
+            let latency = json!({"latencyMs": seconds * 1000.0, "preferred": preferred});
+            Some((region.region_name.clone(), latency))
+        });
+        let home = node.home_derp.and_then(|id| self.regions.get(&id));
+        json!({
+            "endpoints": node.endpoints.iter().map(|it| it.addr).collect::<Vec<_>>(),
+            "derp": home.map_or("", |region| &region.region_name),
+            "mappingVariesByDestIP": net.mapping_varies_by_dest_ip.unwrap_or_default(),
+            "latency": latencies.collect::<Map<_, _>>(),
+            "clientSupports": {
+                "ipv6": net.working_ipv6,
+                "udp": net.working_udp,
+                "pcp": net.pcp,
+                "pmp": net.pmp,
+                "upnp": net.upnp,
+            },
+        })
+    }
+}
+
+fn add_routes_and_ssh(device: &mut Value, node: &Node) {
+    add_routes(device, node);
+    device["sshEnabled"] = json!(!node.hostinfo.ssh_host_keys.is_empty());
+}
+
+/// Adds the advertised and the approved routes to an object.
+pub(super) fn add_routes(object: &mut Value, node: &Node) {
+    object["advertisedRoutes"] = json!(node.hostinfo.routable_ips);
+    object["enabledRoutes"] = json!(node.approved_routes);
+}

@@ -1,0 +1,246 @@
+//! Routes under `/device`, and the list of devices.
+
+use std::net::Ipv4Addr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::extract::{Path, Query, State as AxumState};
+use axum::response::{IntoResponse, Response};
+use axum::{Json, Router, routing};
+use hydrascale_core::state::{Node, State, label_of};
+use hydrascale_core::types::NodeId;
+use hydrascale_proto::state::v1::command::Op;
+use hydrascale_proto::state::v1::{
+    ApproveNode, DeleteNode, RenameNode, RevokeNodeApproval, SetNodeIpv4,
+};
+use serde::{Deserialize, Serialize, Serializer};
+use serde_json::{Value, json};
+
+use super::device_json::{DeviceView, add_routes};
+use crate::api::blocking::run_blocking;
+use crate::api::body::JsonBody;
+use crate::api::error::ApiError;
+use crate::api::json::Empty;
+use crate::api::nodes;
+use crate::api::state::{ApiState, ReadState};
+use crate::cluster::AuditEvent;
+
+/// Lifetime of a key whose expiry is enabled in a tailnet without `node.expiry`: Tailscale's default.
+const KEY_LIFE: Duration = Duration::from_secs(180 * 24 * 3600);
+
+pub(super) fn routes() -> Router<ApiState> {
+    Router::new()
+        .route("/tailnet/{tailnet}/devices", routing::get(list))
+        .route("/device/{id}", routing::get(get).delete(delete))
+        .route("/device/{id}/authorized", routing::post(set_authorized))
+        .route("/device/{id}/name", routing::post(set_name))
+        .route("/device/{id}/tags", routing::post(set_tags))
+        .route("/device/{id}/key", routing::post(set_key))
+        .route("/device/{id}/expire", routing::post(expire))
+        .route("/device/{id}/ip", routing::post(set_ipv4))
+        .route(
+            "/device/{id}/routes",
+            routing::get(get_routes).post(set_routes),
+        )
+}
+
+/// Returns the device with this `id` or `nodeId`, which are equal.
+pub(super) fn find<'a>(state: &'a State, id: &str) -> Result<&'a Arc<Node>, ApiError> {
+    let node = id.parse().ok().and_then(|id| state.node(NodeId(id)));
+    node.ok_or_else(|| ApiError::not_found(format!("there is no device \"{id:.64}\"")))
+}
+
+#[derive(Serialize)]
+struct ListResponse<'a> {
+    devices: Devices<'a>,
+}
+
+/// List that builds one device at a time while it is encoded.
+struct Devices<'a>(&'a State, DeviceView<'a>);
+
+impl Serialize for Devices<'_> {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let Self(state, view) = self;
+        let selected = state.nodes().filter(|node| view.selects(node));
+        serializer.collect_seq(selected.map(|node| view.device(node)))
+    }
+}
+
+async fn list(
+    AxumState(api): AxumState<ApiState>,
+    ReadState(state): ReadState,
+    Query(query): Query<Vec<(String, String)>>,
+) -> Result<Response, ApiError> {
+    let encode = move || {
+        let dns = api.streams.dns();
+        let devices = Devices(&state, DeviceView::new(&state, &dns.base_domain, query)?);
+        Ok(Json(ListResponse { devices }).into_response())
+    };
+    run_blocking(encode).await?
+}
+
+async fn get(
+    AxumState(api): AxumState<ApiState>,
+    ReadState(state): ReadState,
+    Path(id): Path<String>,
+    Query(query): Query<Vec<(String, String)>>,
+) -> Result<Json<Value>, ApiError> {
+    let dns = api.streams.dns();
+    let view = DeviceView::new(&state, &dns.base_domain, query)?;
+    Ok(Json(view.device(find(&state, &id)?)))
+}
+
+async fn delete(
+    AxumState(api): AxumState<ApiState>,
+    ReadState(state): ReadState,
+    Path(id): Path<String>,
+) -> Result<Json<Empty>, ApiError> {
+    let node_id = find(&state, &id)?.id.0;
+    let op = Op::DeleteNode(DeleteNode { node_id });
+    api.cluster.propose(op).await?;
+    Ok(Json(Empty {}))
+}
+
+#[derive(Deserialize)]
+struct AuthorizedRequest {
+    authorized: bool,
+}
+
+async fn set_authorized(
+    AxumState(api): AxumState<ApiState>,
+    ReadState(state): ReadState,
+    Path(id): Path<String>,
+    JsonBody(body): JsonBody<AuthorizedRequest>,
+) -> Result<Json<Empty>, ApiError> {
+    let node_id = find(&state, &id)?.id.0;
+    AuditEvent::extend_target(&format!("authorized {}", body.authorized));
+    let op = match body.authorized {
+        true => Op::ApproveNode(ApproveNode { node_id }),
+        false => Op::RevokeNodeApproval(RevokeNodeApproval { node_id }),
+    };
+    api.cluster.propose(op).await?;
+    Ok(Json(Empty {}))
+}
+
+#[derive(Deserialize)]
+struct NameRequest {
+    /// Label or full name; if it is empty, the label follows from the host name.
+    name: String,
+}
+
+async fn set_name(
+    AxumState(api): AxumState<ApiState>,
+    ReadState(state): ReadState,
+    Path(id): Path<String>,
+    JsonBody(body): JsonBody<NameRequest>,
+) -> Result<Json<Empty>, ApiError> {
+    let node = find(&state, &id)?;
+    let name = body.name.trim_end_matches('.').to_ascii_lowercase();
+    let given_name = match name.split_once('.') {
+        Some((label, domain)) if domain == api.streams.dns().base_domain => label.to_owned(),
+        None if body.name.is_empty() => label_of(&node.hostname),
+        Some(_) | None => name,
+    };
+    AuditEvent::extend_target(&format!("name {given_name}"));
+    let op = Op::RenameNode(RenameNode {
+        node_id: node.id.0,
+        given_name,
+    });
+    api.cluster.propose(op).await?;
+    Ok(Json(Empty {}))
+}
+
+#[derive(Deserialize)]
+struct TagsRequest {
+    /// Required, but Go encodes an empty list as null.
+    #[serde(deserialize_with = "Option::deserialize")]
+    tags: Option<Vec<String>>,
+}
+
+async fn set_tags(
+    AxumState(api): AxumState<ApiState>,
+    ReadState(state): ReadState,
+    Path(id): Path<String>,
+    JsonBody(body): JsonBody<TagsRequest>,
+) -> Result<Json<Empty>, ApiError> {
+    let node = find(&state, &id)?;
+    let tags = body.tags.unwrap_or_default();
+    if node.is_tagged() || !tags.is_empty() {
+        nodes::propose_tags(&api, &state, node.id, tags).await?;
+    }
+    Ok(Json(Empty {}))
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct KeyRequest {
+    key_expiry_disabled: bool,
+}
+
+async fn set_key(
+    AxumState(api): AxumState<ApiState>,
+    ReadState(state): ReadState,
+    Path(id): Path<String>,
+    JsonBody(body): JsonBody<KeyRequest>,
+) -> Result<Json<Empty>, ApiError> {
+    let node = find(&state, &id)?;
+    if body.key_expiry_disabled != node.expires_at.is_none() {
+        let life = state.node_expiry().unwrap_or(KEY_LIFE);
+        let expires_at = (!body.key_expiry_disabled).then(|| api.clock.now().saturating_add(life));
+        nodes::propose_expiry(&api, node.id.0, expires_at).await?;
+    }
+    Ok(Json(Empty {}))
+}
+
+async fn expire(
+    AxumState(api): AxumState<ApiState>,
+    ReadState(state): ReadState,
+    Path(id): Path<String>,
+) -> Result<Json<Empty>, ApiError> {
+    nodes::propose_expiry(&api, find(&state, &id)?.id.0, Some(api.clock.now())).await?;
+    Ok(Json(Empty {}))
+}
+
+#[derive(Deserialize)]
+struct AddressRequest {
+    ipv4: Ipv4Addr,
+}
+
+async fn set_ipv4(
+    AxumState(api): AxumState<ApiState>,
+    ReadState(state): ReadState,
+    Path(id): Path<String>,
+    JsonBody(body): JsonBody<AddressRequest>,
+) -> Result<Json<Empty>, ApiError> {
+    let (node_id, address) = (find(&state, &id)?.id.0, body.ipv4.to_bits());
+    AuditEvent::extend_target(&format!("address {}", body.ipv4));
+    let op = Op::SetNodeIpv4(SetNodeIpv4 { node_id, address });
+    api.cluster.propose(op).await?;
+    Ok(Json(Empty {}))
+}
+
+async fn get_routes(
+    ReadState(state): ReadState,
+    Path(id): Path<String>,
+) -> Result<Json<Value>, ApiError> {
+    let mut routes = json!({});
+    add_routes(&mut routes, find(&state, &id)?);
+    Ok(Json(routes))
+}
+
+#[derive(Deserialize)]
+struct RoutesRequest {
+    #[serde(deserialize_with = "Option::deserialize")]
+    routes: Option<Vec<String>>,
+}
+
+async fn set_routes(
+    AxumState(api): AxumState<ApiState>,
+    ReadState(state): ReadState,
+    Path(id): Path<String>,
+    JsonBody(body): JsonBody<RoutesRequest>,
+) -> Result<Json<Value>, ApiError> {
+    let node_id = find(&state, &id)?.id.0;
+    nodes::propose_routes(&api, node_id, body.routes.unwrap_or_default()).await?;
+    get_routes(ReadState(api.cluster.state()), Path(id)).await
+}

@@ -1,0 +1,324 @@
+//! Routes under `/dns`. Reads return the settings in effect; each write overrides the keys of the
+//! configuration file that it covers.
+
+use std::collections::BTreeMap;
+
+use axum::extract::State as AxumState;
+use axum::{Json, Router, routing};
+use hydrascale_core::dns::DnsSettings;
+use hydrascale_core::state::State;
+use hydrascale_proto::state::v1::command::Op;
+use hydrascale_proto::state::v1::{
+    DnsOverrides, Nameserver, Nameservers, OverrideDns, PatchSplitDns, SearchDomains, SplitDns,
+    SplitDomain,
+};
+use serde::Deserialize;
+use serde_json::{Value, json};
+
+use crate::api::body::JsonBody;
+use crate::api::error::ApiError;
+use crate::api::state::{ApiState, ReadState};
+use crate::cluster::AuditEvent;
+use crate::config::{parse_ascii_domain, parse_nameserver};
+
+pub(super) fn routes() -> Router<ApiState> {
+    let get = |show: fn(&DnsSettings) -> Value| {
+        routing::get(
+            move |AxumState(api): AxumState<ApiState>, ReadState(state): ReadState| async move {
+                Json(show(&settings(&api, &state)))
+            },
+        )
+    };
+    let split = get(show_split).put(set_split).patch(patch_split);
+    let configuration = get(show_all).post(set_all).delete(reset);
+    Router::new()
+        .route(
+            "/tailnet/{tailnet}/dns/nameservers",
+            get(show_global).post(set_global),
+        )
+        .route(
+            "/tailnet/{tailnet}/dns/searchpaths",
+            get(show_search).post(set_search),
+        )
+        .route(
+            "/tailnet/{tailnet}/dns/preferences",
+            get(show_magic_dns).post(set_magic_dns),
+        )
+        .route("/tailnet/{tailnet}/dns/split-dns", split)
+        .route("/tailnet/{tailnet}/dns/configuration", configuration)
+}
+
+fn settings(api: &ApiState, state: &State) -> DnsSettings {
+    DnsSettings::of(&api.streams.config().dns, state)
+}
+
+fn show_global(dns: &DnsSettings) -> Value {
+    json!({"dns": addresses(&dns.global)})
+}
+
+fn show_search(dns: &DnsSettings) -> Value {
+    json!({"searchPaths": dns.search_domains})
+}
+
+fn show_magic_dns(dns: &DnsSettings) -> Value {
+    json!({"magicDNS": dns.magic_dns})
+}
+
+fn show_split(dns: &DnsSettings) -> Value {
+    by_domain(&dns.split, addresses)
+}
+
+fn show_all(dns: &DnsSettings) -> Value {
+    json!({
+        "nameservers": resolvers(&dns.global),
+        "splitDNS": by_domain(&dns.split, resolvers),
+        "searchPaths": dns.search_domains,
+        "preferences": {"overrideLocalDNS": dns.override_local_dns, "magicDNS": dns.magic_dns},
+    })
+}
+
+fn by_domain(split: &[SplitDomain], show: fn(&[Nameserver]) -> Value) -> Value {
+    let domains = split.iter();
+    domains.map(|it| (&it.domain, show(&it.servers))).collect()
+}
+
+fn addresses(servers: &[Nameserver]) -> Value {
+    servers.iter().map(|it| it.address.as_str()).collect()
+}
+
+fn resolvers(servers: &[Nameserver]) -> Value {
+    let resolver =
+        |it: &Nameserver| json!({"address": it.address, "useWithExitNode": it.use_with_exit_node});
+    servers.iter().map(resolver).collect()
+}
+
+/// List in a request. Go encodes an empty one as null.
+type List<T> = Option<Vec<T>>;
+
+#[derive(Deserialize)]
+struct GlobalRequest {
+    #[serde(deserialize_with = "Option::deserialize")]
+    dns: List<String>,
+}
+
+#[derive(Deserialize)]
+struct SearchRequest {
+    #[serde(rename = "searchPaths", deserialize_with = "Option::deserialize")]
+    domains: List<String>,
+}
+
+#[derive(Deserialize)]
+struct MagicDnsRequest {
+    #[serde(rename = "magicDNS")]
+    magic_dns: bool,
+}
+
+/// All settings. An absent field is empty or false, so a misspelt one must be refused.
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+struct Configuration {
+    nameservers: List<Resolver>,
+    #[serde(rename = "splitDNS")]
+    split: Option<BTreeMap<String, List<Resolver>>>,
+    search_paths: List<String>,
+    preferences: Option<Preferences>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+struct Preferences {
+    #[serde(rename = "overrideLocalDNS")]
+    override_local_dns: bool,
+    #[serde(rename = "magicDNS")]
+    magic_dns: bool,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct Resolver {
+    address: String,
+    #[serde(default)]
+    use_with_exit_node: bool,
+}
+
+impl From<String> for Resolver {
+    fn from(address: String) -> Self {
+        Self {
+            address,
+            use_with_exit_node: false,
+        }
+    }
+}
+
+type SplitRequest = Option<BTreeMap<String, List<String>>>;
+
+async fn set_global(
+    AxumState(api): AxumState<ApiState>,
+    JsonBody(body): JsonBody<GlobalRequest>,
+) -> Result<Json<Value>, ApiError> {
+    let servers = parse_servers(body.dns, "body.dns")?;
+    let set = DnsOverrides {
+        global: Some(Nameservers { servers }),
+        ..Default::default()
+    };
+    let dns = propose(&api, Some(set)).await?;
+    let response = json!({"dns": addresses(&dns.global), "magicDNS": dns.magic_dns});
+    Ok(Json(response))
+}
+
+async fn set_search(
+    AxumState(api): AxumState<ApiState>,
+    JsonBody(body): JsonBody<SearchRequest>,
+) -> Result<Json<Value>, ApiError> {
+    let set = DnsOverrides {
+        search: Some(parse_search(body.domains)?),
+        ..Default::default()
+    };
+    Ok(Json(show_search(&propose(&api, Some(set)).await?)))
+}
+
+async fn set_magic_dns(
+    AxumState(api): AxumState<ApiState>,
+    JsonBody(body): JsonBody<MagicDnsRequest>,
+) -> Result<Json<Value>, ApiError> {
+    let set = DnsOverrides {
+        magic_dns: Some(body.magic_dns),
+        ..Default::default()
+    };
+    Ok(Json(show_magic_dns(&propose(&api, Some(set)).await?)))
+}
+
+async fn set_split(
+    AxumState(api): AxumState<ApiState>,
+    JsonBody(body): JsonBody<SplitRequest>,
+) -> Result<Json<Value>, ApiError> {
+    let mut domains = parse_split(body.unwrap_or_default(), "body")?;
+    domains.retain(|it| !it.servers.is_empty());
+    let set = DnsOverrides {
+        split: Some(SplitDns { domains }),
+        ..Default::default()
+    };
+    Ok(Json(show_split(&propose(&api, Some(set)).await?)))
+}
+
+/// Changes single domains. Apply merges them, because Terraform sends several requests at once.
+async fn patch_split(
+    AxumState(api): AxumState<ApiState>,
+    JsonBody(body): JsonBody<SplitRequest>,
+) -> Result<Json<Value>, ApiError> {
+    let op = PatchSplitDns {
+        updates: parse_split(body.unwrap_or_default(), "body")?,
+        configured: settings(&api, &State::default()).split,
+    };
+    AuditEvent::set_target(by_domain(&op.updates, addresses).to_string());
+    api.cluster.propose(Op::PatchSplitDns(op)).await?;
+    Ok(Json(show_split(&settings(&api, &api.cluster.state()))))
+}
+
+async fn set_all(
+    AxumState(api): AxumState<ApiState>,
+    JsonBody(body): JsonBody<Configuration>,
+) -> Result<Json<Value>, ApiError> {
+    let servers = parse_servers(body.nameservers, "body.nameservers")?;
+    // As in the file, clients answer a domain with an empty list from their own records.
+    let mut split = body.split.unwrap_or_default();
+    split.retain(|_, servers| servers.is_some());
+    let domains = parse_split(split, "body.splitDNS")?;
+    let preferences = body.preferences.unwrap_or_default();
+    let set = DnsOverrides {
+        global: Some(Nameservers { servers }),
+        split: Some(SplitDns { domains }),
+        search: Some(parse_search(body.search_paths)?),
+        magic_dns: Some(preferences.magic_dns),
+        override_local_dns: Some(preferences.override_local_dns),
+    };
+    Ok(Json(show_all(&propose(&api, Some(set)).await?)))
+}
+
+/// Returns to the configuration file. Tailscale's API has no such route.
+async fn reset(AxumState(api): AxumState<ApiState>) -> Result<Json<Value>, ApiError> {
+    Ok(Json(show_all(&propose(&api, None).await?)))
+}
+
+async fn propose(api: &ApiState, set: Option<DnsOverrides>) -> Result<DnsSettings, ApiError> {
+    if let Some(set) = &set {
+        if set.magic_dns == Some(true) && api.streams.dns().base_domain.is_empty() {
+            let detail = "magicDNS needs a domain: set dns.base_domain in the configuration file";
+            return Err(ApiError::bad_request(detail));
+        }
+        AuditEvent::set_target(describe(set));
+    }
+    let op = Op::OverrideDns(OverrideDns { set });
+    api.cluster.propose(op).await?;
+    Ok(settings(api, &api.cluster.state()))
+}
+
+/// Returns the new values, for the audit log.
+fn describe(set: &DnsOverrides) -> String {
+    let split = set.split.as_ref();
+    let values = [
+        (
+            "nameservers",
+            set.global.as_ref().map(|it| addresses(&it.servers)),
+        ),
+        ("magicDNS", set.magic_dns.map(Value::from)),
+        ("overrideLocalDNS", set.override_local_dns.map(Value::from)),
+        (
+            "searchPaths",
+            set.search.as_ref().map(|it| json!(it.domains)),
+        ),
+        (
+            "splitDNS",
+            split.map(|it| by_domain(&it.domains, addresses)),
+        ),
+    ];
+    let parts = values.map(|(name, value)| Some(format!("{name} {}", value?)));
+    parts.into_iter().flatten().collect::<Vec<_>>().join(", ")
+}
+
+fn parse_servers<T: Into<Resolver>>(
+    list: List<T>,
+    location: &str,
+) -> Result<Vec<Nameserver>, ApiError> {
+    let parse = |resolver: Resolver| {
+        // Netmaps contain no JSON escapes.
+        let is_plain = |c: char| c.is_ascii_graphic() && !matches!(c, '"' | '\\');
+        let parsed = match resolver.address.chars().all(is_plain) {
+            true => parse_nameserver(&resolver.address),
+            false => Err("must be ASCII without spaces, quotes and backslashes"),
+        };
+        Ok(Nameserver {
+            address: parsed.map_err(|problem| invalid(&resolver.address, problem, location))?,
+            use_with_exit_node: resolver.use_with_exit_node,
+        })
+    };
+    list.into_iter().flatten().map(T::into).map(parse).collect()
+}
+
+fn parse_split<T: Into<Resolver>>(
+    split: BTreeMap<String, List<T>>,
+    location: &str,
+) -> Result<Vec<SplitDomain>, ApiError> {
+    let parse = |(domain, servers): (String, List<T>)| {
+        Ok(SplitDomain {
+            domain: parse_domain(&domain, location)?,
+            servers: parse_servers(servers, location)?,
+        })
+    };
+    split.into_iter().map(parse).collect()
+}
+
+fn parse_search(list: List<String>) -> Result<SearchDomains, ApiError> {
+    let texts = list.iter().flatten();
+    let domains = texts.map(|text| parse_domain(text, "body.searchPaths"));
+    let domains = domains.collect::<Result<_, _>>()?;
+    Ok(SearchDomains { domains })
+}
+
+fn parse_domain(text: &str, location: &str) -> Result<String, ApiError> {
+    parse_ascii_domain(text).map_err(|problem| invalid(text, problem, location))
+}
+
+fn invalid(text: &str, problem: &str, location: &str) -> ApiError {
+    ApiError::bad_request(format!("\"{text:.64}\" {problem}")).at(location)
+}

@@ -1,0 +1,122 @@
+//! Routes under `/acl`: the policy file as the whole body, in HuJSON or JSON.
+
+use std::sync::Arc;
+
+use axum::body::{Body, to_bytes};
+use axum::extract::State as AxumState;
+use axum::http::HeaderMap;
+use axum::http::header::{ACCEPT, CONTENT_TYPE, ETAG, IF_MATCH};
+use axum::response::{IntoResponse, Response};
+use axum::{Extension, Json, Router, routing};
+use data_encoding::BASE64;
+use hydrascale_core::policy::{PolicyError, is_yaml, to_json, with_tests};
+use hydrascale_core::state::{POLICY_BYTES_MAX, State};
+use serde_json::{Value, json};
+
+use crate::api::blocking::run_blocking;
+use crate::api::body::Params;
+use crate::api::caller::Caller;
+use crate::api::error::{ApiError, ErrorKind};
+use crate::api::nodes::unreadable_policy;
+use crate::api::policy::{self, DEFAULT_POLICY, current_text, etag};
+use crate::api::state::{ApiState, ReadState};
+
+const JSON: &str = "application/json";
+const HUJSON: &str = "application/hujson";
+
+pub(super) fn routes() -> Router<ApiState> {
+    Router::new()
+        .route("/tailnet/{tailnet}/acl", routing::get(get).post(set))
+        .route("/tailnet/{tailnet}/acl/validate", routing::post(validate))
+}
+
+async fn get(
+    AxumState(api): AxumState<ApiState>,
+    ReadState(state): ReadState,
+    params: Params,
+    headers: HeaderMap,
+) -> Result<Response, ApiError> {
+    if !matches!(params.text("details"), Some("1" | "true")) {
+        return run_blocking(move || respond(current_text(&state), &headers)).await?;
+    }
+    let reading = api.cluster.policy(&state).await;
+    let warnings = run_blocking(move || reading.warnings().lines()).await?;
+    let text = current_text(&state);
+    let body = json!({"acl": BASE64.encode(text.as_bytes()), "warnings": warnings, "errors": []});
+    Ok(([(ETAG, quoted_etag(text))], Json(body)).into_response())
+}
+
+async fn set(
+    AxumState(api): AxumState<ApiState>,
+    ReadState(state): ReadState,
+    Extension(caller): Extension<Caller>,
+    mut headers: HeaderMap,
+    body: Body,
+) -> Result<Response, ApiError> {
+    // Unlike in v1, there is always a policy: the default one.
+    if headers
+        .get(IF_MATCH)
+        .is_some_and(|tag| tag == "*" || tag == "\"*\"")
+    {
+        headers.remove(IF_MATCH);
+    }
+    let (text, author) = (read_text(body).await?, policy::author(None, &caller));
+    let (stored, _) = policy::set_policy(&api, state, &headers, text, author).await?;
+    run_blocking(move || respond(&stored.text, &headers)).await?
+}
+
+/// Validates a policy, or runs a list of tests against the current one. As in Tailscale's API, the
+/// status is 200 in both outcomes, and a failure has a `message`.
+async fn validate(
+    AxumState(api): AxumState<ApiState>,
+    ReadState(state): ReadState,
+    body: Body,
+) -> Result<Json<Value>, ApiError> {
+    let (text, current) = (read_text(body).await?, Arc::clone(&state));
+    let text = run_blocking(move || whole_policy(text, &current)).await??;
+    Ok(Json(match policy::validate(&api, state, text).await {
+        Ok(_) => json!({}),
+        Err(error) => json!({"message": error.to_string()}),
+    }))
+}
+
+fn whole_policy(text: String, state: &State) -> Result<String, ApiError> {
+    match to_json(&text) {
+        Ok(tests) if tests.is_array() => with_tests(current_text(state), tests).map_err(unreadable),
+        Ok(_) | Err(_) => Ok(text),
+    }
+}
+
+/// Reads a policy. An empty body is the default policy: the Terraform provider resets it this way.
+async fn read_text(body: Body) -> Result<String, ApiError> {
+    let bytes = to_bytes(body, POLICY_BYTES_MAX).await.map_err(|_| {
+        let detail = format!("the policy is incomplete or longer than {POLICY_BYTES_MAX} bytes");
+        ApiError::new(ErrorKind::TooLarge, detail)
+    })?;
+    if bytes.is_empty() {
+        return Ok(DEFAULT_POLICY.to_owned());
+    }
+    String::from_utf8(bytes.into())
+        .map_err(|_| ApiError::bad_request("the policy is not UTF-8").at("body"))
+}
+
+/// Returns a policy as written, unless the request asks for JSON or the text is YAML.
+fn respond(text: &str, request: &HeaderMap) -> Result<Response, ApiError> {
+    let accept = request.get(ACCEPT).and_then(|value| value.to_str().ok());
+    let wants_json = accept.is_some_and(|it| it.contains(JSON) && !it.contains(HUJSON));
+    let body = if wants_json || is_yaml(text) {
+        format!("{:#}\n", to_json(text).map_err(unreadable)?)
+    } else {
+        text.to_owned()
+    };
+    let kind = if wants_json { JSON } else { HUJSON };
+    Ok(([(ETAG, quoted_etag(text))], [(CONTENT_TYPE, kind)], body).into_response())
+}
+
+fn quoted_etag(text: &str) -> String {
+    format!("\"{}\"", etag(text))
+}
+
+fn unreadable(error: PolicyError) -> ApiError {
+    unreadable_policy(&error.into())
+}

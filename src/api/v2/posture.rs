@@ -1,0 +1,104 @@
+//! Posture attributes of devices.
+
+use std::collections::BTreeMap;
+
+use axum::extract::{Path, State as AxumState};
+use axum::{Json, Router, routing};
+use hydrascale_core::policy::{attribute_updates, built_in_attributes};
+use hydrascale_core::state::AttributeKind::{Assigned, Reported};
+use hydrascale_core::types::{NodeId, Timestamp};
+use hydrascale_proto::state::v1::SetNodeAttributes;
+use hydrascale_proto::state::v1::command::Op;
+use serde::Deserialize;
+use serde_json::{Map, Value, json};
+
+use super::device_json::ZERO_TIME;
+use super::devices::find;
+use crate::api::body::JsonBody;
+use crate::api::error::ApiError;
+use crate::api::json::Empty;
+use crate::api::state::{ApiState, ReadState};
+use crate::cluster::AuditEvent;
+
+pub(super) fn routes() -> Router<ApiState> {
+    Router::new()
+        .route("/device/{id}/attributes", routing::get(list))
+        .route(
+            "/device/{id}/attributes/{attribute}",
+            routing::post(set).delete(delete),
+        )
+}
+
+async fn list(
+    ReadState(state): ReadState,
+    Path(id): Path<String>,
+) -> Result<Json<Value>, ApiError> {
+    let node = find(&state, &id)?;
+    let mut attributes: BTreeMap<&str, Value> = built_in_attributes(node).collect();
+    attributes.extend(node.attributes.of_kind(Reported));
+    attributes.extend(node.attributes.of_kind(Assigned));
+    let expiries: BTreeMap<_, _> = node.attributes.expiries().collect();
+    Ok(Json(
+        json!({"attributes": attributes, "expiries": expiries}),
+    ))
+}
+
+#[derive(Deserialize)]
+struct SetRequest {
+    value: Option<Value>,
+    expiry: Option<String>,
+    /// Reason for the change, for the audit log.
+    comment: Option<String>,
+}
+
+async fn set(
+    AxumState(api): AxumState<ApiState>,
+    ReadState(state): ReadState,
+    Path((id, name)): Path<(String, String)>,
+    JsonBody(body): JsonBody<SetRequest>,
+) -> Result<Json<Empty>, ApiError> {
+    let id = find(&state, &id)?.id;
+    let missing = || ApiError::bad_request("the value is missing").at("body.value");
+    let value = body.value.ok_or_else(missing)?;
+    let expiry = body.expiry.filter(|it| !it.is_empty() && it != ZERO_TIME);
+    let expires_at = match expiry.map(|text| text.parse::<Timestamp>()) {
+        None => None,
+        Some(Ok(at)) if at > api.clock.now() => Some(at),
+        Some(_) => {
+            let detail = "must be a future time such as 2030-01-31T12:00:00Z";
+            return Err(ApiError::bad_request(detail).at("body.expiry"));
+        }
+    };
+    AuditEvent::extend_target(&format!("value {value}"));
+    if let Some(at) = expires_at {
+        AuditEvent::extend_target(&format!("expiry {at}"));
+    }
+    if let Some(comment) = body.comment.filter(|it| !it.is_empty()) {
+        AuditEvent::extend_target(&format!("comment {comment}"));
+    }
+    propose(&api, id, (name, value), expires_at).await
+}
+
+async fn delete(
+    AxumState(api): AxumState<ApiState>,
+    ReadState(state): ReadState,
+    Path((id, name)): Path<(String, String)>,
+) -> Result<Json<Empty>, ApiError> {
+    propose(&api, find(&state, &id)?.id, (name, Value::Null), None).await
+}
+
+async fn propose(
+    api: &ApiState,
+    NodeId(node_id): NodeId,
+    attribute: (String, Value),
+    expires_at: Option<Timestamp>,
+) -> Result<Json<Empty>, ApiError> {
+    let mut updates = attribute_updates(Assigned, &Map::from_iter([attribute]))
+        .map_err(|error| ApiError::bad_request(error.to_string()))?;
+    for update in &mut updates {
+        update.expires_at_ms = expires_at.map(Timestamp::unix_ms);
+    }
+    let op = Op::SetNodeAttributes(SetNodeAttributes { node_id, updates });
+    api.cluster.propose(op).await?;
+    Ok(Json(Empty {}))
+}

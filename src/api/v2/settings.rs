@@ -1,0 +1,103 @@
+//! Route `/settings`. Three settings can be changed; the others accept only their current value.
+
+use axum::extract::State as AxumState;
+use axum::{Json, Router, routing};
+use hydrascale_core::state::State;
+use hydrascale_proto::state::v1::OverrideSettings;
+use hydrascale_proto::state::v1::command::Op;
+use serde_json::{Map, Value, json};
+
+use super::error::unsupported;
+use crate::api::body::JsonBody;
+use crate::api::error::ApiError;
+use crate::api::state::{ApiState, ReadState};
+use crate::cluster::AuditEvent;
+use crate::config::PolicyMode;
+
+const DAY_SECONDS: u64 = 24 * 3600;
+/// Maximum lifetime of node keys. A longer one is a mistake in the unit.
+const KEY_DAYS_MAX: u64 = 3650;
+
+pub(super) fn routes() -> Router<ApiState> {
+    let methods = routing::get(get).patch(update).delete(reset);
+    Router::new().route("/tailnet/{tailnet}/settings", methods)
+}
+
+async fn get(AxumState(api): AxumState<ApiState>, ReadState(state): ReadState) -> Json<Value> {
+    Json(show(&api, &state))
+}
+
+fn show(api: &ApiState, state: &State) -> Value {
+    let config = api.streams.config();
+    let key_life = state.node_expiry().unwrap_or_default();
+    json!({
+        "devicesApprovalOn": state.requires_device_approval(),
+        "devicesAutoUpdatesOn": state.auto_update(config.features.auto_update),
+        "devicesKeyDurationDays": key_life.as_secs().div_ceil(DAY_SECONDS),
+        "aclsExternallyManagedOn": api.policy_mode != PolicyMode::Database,
+        "aclsExternalLink": "",
+        "httpsEnabled": config.dns.certificates,
+        "usersApprovalOn": false,
+        "usersRoleAllowedToJoinExternalTailnets": "none",
+        "networkFlowLoggingOn": false,
+        "postureIdentityCollectionOn": false,
+        "regionalRoutingOn": false,
+        "routeSelection": "active-passive-failover",
+    })
+}
+
+async fn update(
+    AxumState(api): AxumState<ApiState>,
+    ReadState(state): ReadState,
+    JsonBody(mut body): JsonBody<Map<String, Value>>,
+) -> Result<Json<Value>, ApiError> {
+    let current = show(&api, &state);
+    // A client that sends back what it has read overrides nothing.
+    body.retain(|name, value| !value.is_null() && current[name] != *value);
+    if body.is_empty() {
+        return Ok(Json(current));
+    }
+    let mut op = OverrideSettings::default();
+    for (name, value) in &body {
+        let invalid = |detail: &str| ApiError::bad_request(detail).at(format!("body.{name:.64}"));
+        let flag = value
+            .as_bool()
+            .ok_or_else(|| invalid("must be true or false"));
+        match name.as_str() {
+            "devicesApprovalOn" => op.device_approval = Some(flag?),
+            "devicesAutoUpdatesOn" => op.auto_update = Some(flag?),
+            "devicesKeyDurationDays" => {
+                let days = value.as_u64().filter(|days| *days <= KEY_DAYS_MAX);
+                let range = || invalid(&format!("must be 0 (no expiry) to {KEY_DAYS_MAX}"));
+                op.node_expiry_ms = Some(days.ok_or_else(range)? * DAY_SECONDS * 1000);
+            }
+            _ if current[name].is_null() => return Err(invalid("there is no such setting")),
+            _ => return Err(unchangeable(name)),
+        }
+    }
+    AuditEvent::set_target(Value::Object(body).to_string());
+    propose(&api, op).await
+}
+
+fn unchangeable(name: &str) -> ApiError {
+    let hint = match name {
+        "httpsEnabled" => ": it follows dns.certificates in the configuration file",
+        "aclsExternallyManagedOn" => ": it follows policy.mode in the configuration file",
+        _ => "",
+    };
+    unsupported(&format!("changing {name}{hint}"))
+}
+
+/// Returns to the configuration file. Tailscale's API has no such route.
+async fn reset(AxumState(api): AxumState<ApiState>) -> Result<Json<Value>, ApiError> {
+    let op = OverrideSettings {
+        reset: true,
+        ..Default::default()
+    };
+    propose(&api, op).await
+}
+
+async fn propose(api: &ApiState, op: OverrideSettings) -> Result<Json<Value>, ApiError> {
+    api.cluster.propose(Op::OverrideSettings(op)).await?;
+    Ok(Json(show(api, &api.cluster.state())))
+}

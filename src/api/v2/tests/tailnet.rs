@@ -1,0 +1,78 @@
+//! The policy file, DNS and settings.
+
+use std::time::Duration;
+
+use serde_json::{Value, json};
+
+use super::requests::Api;
+
+#[tokio::test]
+async fn the_default_policy_has_an_etag_and_an_empty_body_restores_it() {
+    let api = Api::new().await;
+    let (_, headers, default) = api.send("GET acl", &[]).await;
+    let etag = headers["etag"].to_str().unwrap();
+    for (text, condition, expected) in [
+        ("{/* first */}", etag, 200),
+        ("{}", etag, 412),
+        ("{}", "\"ts-default\"", 412),
+        ("", "*", 200),
+        ("{}", "\"ts-default\"", 200),
+    ] {
+        let line = format!("POST acl {text}");
+        let (status, _, body) = api.send(&line, &[("if-match", condition)]).await;
+        assert_eq!(status, expected, "{text} {condition}");
+        assert!(status != 200 || body == if text.is_empty() { &default } else { text });
+    }
+    assert_eq!(api.ok("GET acl?details=1").await["acl"], "e30=");
+}
+
+#[tokio::test]
+async fn a_policy_in_any_format_is_read_as_json_and_can_be_tested() {
+    let api = Api::new().await;
+    for text in [
+        r#"{"acls": [{"action": "accept", "src": ["alice@"], "dst": ["*:22"]},]} // SSH"#,
+        "acls: [{action: accept, src: [alice], dst: ['*:22']}]",
+    ] {
+        let stored = api.ok(&format!("POST acl {text}")).await;
+        assert_eq!(stored["acls"][0]["dst"], json!(["*:22"]));
+        for (port, passes) in [(22, true), (80, false)] {
+            let tests = json!([{"src": "alice@", "accept": [format!("100.64.0.2:{port}")]}]);
+            let result = api.ok(&format!("POST acl/validate {tests}")).await;
+            assert_eq!(result["message"].is_null(), passes, "{result}");
+        }
+    }
+}
+
+#[tokio::test]
+async fn concurrent_patches_of_split_dns_are_merged_and_bounded() {
+    let api = Api::new().await;
+    let patch = |domain| format!(r#"PATCH dns/split-dns {{"{domain}": ["::1"]}}"#);
+    let [one, other] = ["a.test", "B.test."].map(patch);
+    tokio::join!(api.ok(&one), api.ok(&other));
+    let many: Value = (0..5000).map(|n| (format!("{n}.test"), ["::1"])).collect();
+    let line = format!("PATCH dns/split-dns {many}");
+    assert_eq!(api.send(&line, &[]).await.0, 400);
+    let expected = json!({"a.test": ["::1"], "b.test": ["::1"]});
+    assert_eq!(api.ok("GET dns/split-dns").await, expected);
+}
+
+#[tokio::test]
+async fn overrides_are_reported_until_they_are_deleted() {
+    let mut api = Api::new().await;
+    let mut settings = api.ok("GET settings").await;
+    settings["devicesKeyDurationDays"] = json!(1);
+    assert_eq!(
+        api.ok(&format!("PATCH settings {settings}")).await,
+        settings
+    );
+    api.0.node("carol", "phone", &[]).await;
+    let tomorrow = json!(api.0.after(Duration::from_secs(86_400)));
+    assert_eq!(api.ok("GET /device/3").await["expires"], tomorrow);
+    api.ok(r#"POST dns/nameservers {"dns":null}"#).await;
+    let status = api.0.ok("GET", "/cluster/status", json!({})).await;
+    let warning = "\"dns.nameservers.global, node.expiry: set through the API";
+    assert!(status.to_string().contains(warning), "{status}");
+    api.ok("DELETE settings").await;
+    api.ok("DELETE dns/configuration").await;
+    assert!(api.0.cluster.state().overridden_keys().is_empty());
+}

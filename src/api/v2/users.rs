@@ -1,0 +1,127 @@
+//! Routes under `/users`, and the list of users.
+
+use std::sync::Arc;
+
+use axum::extract::{Path, State as AxumState};
+use axum::{Extension, Json, Router, routing};
+use hydrascale_core::netmap::user_profile;
+use hydrascale_core::state::{State, User};
+use hydrascale_core::types::{Timestamp, UserId};
+use serde::Deserialize;
+use serde_json::{Value, json};
+
+use super::tailnet::TAILNET_ID;
+use crate::api::blocking::run_blocking;
+use crate::api::body::{JsonBody, Params};
+use crate::api::caller::Caller;
+use crate::api::error::ApiError;
+use crate::api::json::{Empty, parse_role, role_name};
+use crate::api::state::{ApiState, ReadState};
+use crate::api::users;
+use crate::cluster::AuditEvent;
+
+pub(super) fn routes() -> Router<ApiState> {
+    Router::new()
+        .route("/tailnet/{tailnet}/users", routing::get(list))
+        .route("/users/{id}", routing::get(get))
+        .route("/users/{id}/role", routing::post(set_role))
+        .route("/users/{id}/suspend", routing::post(set_suspended::<true>))
+        .route("/users/{id}/restore", routing::post(set_suspended::<false>))
+        .route("/users/{id}/delete", routing::post(delete))
+}
+
+async fn list(
+    AxumState(api): AxumState<ApiState>,
+    ReadState(state): ReadState,
+    params: Params,
+) -> Result<Json<Value>, ApiError> {
+    let lists_members = match params.text("type") {
+        None | Some("all" | "member") => true,
+        Some("shared") => false,
+        Some(_) => {
+            return Err(ApiError::bad_request("must be member, shared or all").at("query.type"));
+        }
+    };
+    let role = params.text("role").filter(|role| *role != "all");
+    let role = role.map(|it| parse_role(it, "query.role")).transpose()?;
+    let now = api.clock.now();
+    let build = move || {
+        let users = state
+            .users()
+            .filter(|user| lists_members && role.is_none_or(|role| user.role == role))
+            .map(|user| user_json(&state, user, now));
+        Json(json!({"users": users.collect::<Value>()}))
+    };
+    run_blocking(build).await
+}
+
+async fn get(
+    AxumState(api): AxumState<ApiState>,
+    ReadState(state): ReadState,
+    Path(id): Path<String>,
+) -> Result<Json<Value>, ApiError> {
+    Ok(Json(user_json(&state, find(&state, &id)?, api.clock.now())))
+}
+
+#[derive(Deserialize)]
+struct RoleRequest {
+    role: String,
+}
+
+async fn set_role(
+    AxumState(api): AxumState<ApiState>,
+    ReadState(state): ReadState,
+    Extension(caller): Extension<Caller>,
+    Path(id): Path<String>,
+    JsonBody(body): JsonBody<RoleRequest>,
+) -> Result<Json<Empty>, ApiError> {
+    let user_id = find(&state, &id)?.id.0;
+    let role = parse_role(&body.role, "body.role")?;
+    AuditEvent::extend_target(&format!("role {}", body.role));
+    users::propose_role(&api, &caller, user_id, role).await?;
+    Ok(Json(Empty {}))
+}
+
+async fn set_suspended<const SUSPENDED: bool>(
+    AxumState(api): AxumState<ApiState>,
+    ReadState(state): ReadState,
+    Path(id): Path<String>,
+) -> Result<Json<Empty>, ApiError> {
+    users::propose_suspension(&api, find(&state, &id)?.id.0, SUSPENDED).await?;
+    Ok(Json(Empty {}))
+}
+
+async fn delete(
+    AxumState(api): AxumState<ApiState>,
+    ReadState(state): ReadState,
+    Path(id): Path<String>,
+) -> Result<Json<Empty>, ApiError> {
+    users::propose_deletion(&api, &state, find(&state, &id)?.id.0).await?;
+    Ok(Json(Empty {}))
+}
+
+fn find<'a>(state: &'a State, id: &str) -> Result<&'a Arc<User>, ApiError> {
+    let user = id.parse().ok().and_then(|id| state.user(UserId(id)));
+    user.ok_or_else(|| ApiError::not_found(format!("there is no user \"{id:.64}\"")))
+}
+
+fn user_json(state: &State, user: &User, now: Timestamp) -> Value {
+    let profile = user_profile(state, user.id).unwrap_or_default();
+    let nodes = || state.nodes_by_user(user.id);
+    let is_connected = nodes().any(|node| state.is_online(node.id));
+    let last_seen = nodes().filter_map(|node| node.last_seen).max();
+    json!({
+        "id": user.id.to_string(),
+        "displayName": profile.display_name,
+        "loginName": profile.login_name,
+        "profilePicUrl": profile.profile_pic_url,
+        "tailnetId": TAILNET_ID,
+        "created": user.created_at,
+        "type": "member",
+        "role": role_name(user.role),
+        "status": if user.is_suspended() { "suspended" } else { "active" },
+        "deviceCount": nodes().count(),
+        "lastSeen": if is_connected { now } else { last_seen.unwrap_or(user.created_at) },
+        "currentlyConnected": is_connected,
+    })
+}
