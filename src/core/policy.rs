@@ -42,6 +42,7 @@ mod run_tests;
 mod selector;
 mod sources;
 mod term;
+mod translate;
 mod visibility;
 mod yaml;
 
@@ -69,3 +70,4 @@ pub use self::permissions::Permissions;
 pub use self::policy_users::PolicyUsers;
 pub use self::posture::{Comparison, Condition, Literal, Posture, built_in_attributes};
 pub use self::selector::{Autogroup, LocatedSelector, Role, Selector};
+pub use self::translate::Translation;

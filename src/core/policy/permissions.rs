@@ -23,11 +23,8 @@ pub struct Permissions {
 }
 
 impl Permissions {
-    pub(super) const fn new(
-        version: u64,
-        document: Arc<Document>,
-        users: Arc<PolicyUsers>,
-    ) -> Self {
+    /// Creates the permissions that a version of the policy gives to these users.
+    pub const fn new(version: u64, document: Arc<Document>, users: Arc<PolicyUsers>) -> Self {
         Self {
             version,
             document,
