@@ -30,6 +30,7 @@ mod lock;
 mod model;
 mod names;
 mod oauth;
+mod origins;
 mod overrides;
 mod planted;
 mod provider;
@@ -56,13 +57,15 @@ mod testing;
 mod unique;
 
 pub use self::apply::{
-    Applied, ApplyContext, ApplyError, EXTRA_RECORDS_MAX, POLICY_BYTES_MAX, login_not_found,
+    Applied, ApplyContext, ApplyError, EXTRA_RECORDS_MAX, IMPORTED_ID_MAX, POLICY_BYTES_MAX,
+    login_not_found,
 };
 pub use self::attributes::{AttributeError, AttributeKind, NodeAttributes};
 pub use self::audit::{AUDIT_TEXT_BYTES_MAX, AuditLog};
 pub use self::authorization::USER_SUSPENDED;
 pub use self::change::{Change, NodeChange};
 pub use self::cli_logins::CLI_LOGIN_LIFETIME;
+pub use self::convert::MAX_ENDPOINTS;
 pub use self::derp_sources::{DERP_SOURCE_BYTES_MAX, DERP_SOURCES_MAX, SourceRegions};
 pub use self::hostinfo::MAX_HOSTINFO_BYTES;
 pub use self::level::required_level;
@@ -76,6 +79,7 @@ pub use self::model::{
 };
 pub use self::names::{label_of, tags_not_permitted};
 pub use self::oauth::OAUTH_TOKEN_LIFETIME;
+pub use self::origins::{LastIds, free_label, node_origin, storable_text};
 pub use self::provider::{USER_GROUPS_MAX, provider_group, provider_id};
 pub(crate) use self::routers::RouterRank;
 pub use self::scim::{Directories, Directory, ScimKey};

@@ -20,6 +20,7 @@ mod derp_sources;
 mod dns_challenges;
 mod extra_records;
 mod identity;
+mod import;
 mod keys;
 mod labels;
 mod lock;
@@ -51,6 +52,7 @@ use hydrascale_proto::state::v1::{
 };
 
 pub use self::extra_records::EXTRA_RECORDS_MAX;
+pub use self::import::IMPORTED_ID_MAX;
 pub use self::policy::POLICY_BYTES_MAX;
 pub use self::result::login_not_found;
 use self::result::{OpResult, refuse};
@@ -194,6 +196,7 @@ impl Txn<'_> {
             Op::DrainReplica(op) => self.drain_replica(op),
             Op::ReplicaStopping(op) => self.replica_stopping(op),
             Op::SetAcmeMode(op) => self.set_acme_mode(op),
+            Op::ImportRows(op) => self.import_rows(op),
             _ if self.state.tailnet.is_none() => Err(refuse(
                 RefusalCode::Precondition,
                 "the tailnet does not exist yet: run `hydrascale cluster init`",

@@ -13,7 +13,7 @@ use crate::types::Timestamp;
 
 /// Maximum number of endpoints per node. Real clients have a few, hosts with many interfaces some
 /// dozens.
-pub(super) const MAX_ENDPOINTS: usize = 256;
+pub const MAX_ENDPOINTS: usize = 256;
 
 /// Error of an invalid field, as text for the caller. The text becomes part of a stored refusal, so
 /// it never changes (`apply/result.rs`).

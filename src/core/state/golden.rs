@@ -11,6 +11,7 @@ mod admin;
 mod derp;
 mod dns;
 mod identity;
+mod import;
 mod level_3;
 mod lock;
 mod oauth;
@@ -36,13 +37,14 @@ type Scenario = fn() -> World;
 
 /// Files of the recorded logs, and the scenarios that they contain: up to feature level 2, and the
 /// commands of level 3.
-const LOGS: [(&str, Scenario); 14] = [
+const LOGS: [(&str, Scenario); 15] = [
     ("commands.log", scenario),
     ("commands_admin.log", admin::scenario),
     ("commands_oauth.log", oauth::scenario),
     ("commands_acme.log", acme::scenario),
     ("commands_derp.log", derp::scenario),
     ("commands_level_3.log", level_3::scenario),
+    ("commands_import.log", import::scenario),
     ("commands_lock.log", lock::scenario),
     ("commands_users.log", users::scenario),
     ("commands_sign_ins.log", sign_ins::scenario),

@@ -40,6 +40,7 @@ pub fn required_level(op: &Op) -> u32 {
         | Op::ReserveLabels(_)
         | Op::SetAlarm(_)
         | Op::MoveNode(_)
+        | Op::ImportRows(_)
         | Op::PutScimUser(_)
         | Op::PutScimGroup(_)
         | Op::DeleteScimGroup(_)

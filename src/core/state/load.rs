@@ -9,8 +9,8 @@ use std::sync::Arc;
 
 use hydrascale_machine::Row;
 use hydrascale_proto::state::v1::{
-    AuditRow, CliLoginRow, OauthClientRow, OauthTokenRow, PrimaryRow, RefreshTokenRow, RouterRow,
-    SignInRow,
+    AuditRow, CliLoginRow, OauthClientRow, OauthTokenRow, OriginRow, PrimaryRow, RefreshTokenRow,
+    RouterRow, SignInRow,
 };
 use prost::Message;
 
@@ -70,6 +70,7 @@ impl Loader {
             Table::SignIns => self.sign_in(row),
             Table::RefreshTokens => self.refresh_token(row),
             Table::MapStreams => self.map_stream(row),
+            Table::Origins => self.origin(row),
             Table::Routers => self.router(row),
             Table::Primaries => self.primary(row),
             Table::Policies => self.policy(row),
@@ -203,6 +204,13 @@ impl Loader {
     fn overrides(&mut self, row: &Row) -> Result<(), RowError> {
         check_key(row, &Table::Overrides.name_key(""))?;
         self.state.overrides = Arc::new(message(row)?);
+        Ok(())
+    }
+
+    fn origin(&mut self, row: &Row) -> Result<(), RowError> {
+        let origin: OriginRow = message(row)?;
+        check_key(row, &Table::Origins.name_key(&origin.name))?;
+        self.state.origins.insert(origin.name.clone(), origin);
         Ok(())
     }
 

@@ -3,6 +3,7 @@
 mod acme;
 mod admin;
 mod dns;
+mod import;
 mod lock;
 mod operations;
 mod overrides;

@@ -50,6 +50,7 @@ impl State {
             .chain(self.audit.records.values().map(|row| audit(row)))
             .chain(self.cli_logins.values().map(|row| cli_login(row)))
             .chain(acme(&self.acme))
+            .chain(self.origins().map(origin))
             .chain(self.oauth_clients().map(oauth_client))
             .chain(self.oauth_tokens().map(oauth_token))
     }
@@ -204,6 +205,10 @@ pub(super) fn audit(record: &v1::AuditRow) -> Row {
 
 pub(super) fn overrides(overrides: &v1::OverridesRow) -> Option<Row> {
     (overrides.encoded_len() > 0).then(|| row(Table::Overrides.name_key(""), overrides))
+}
+
+pub(super) fn origin(origin: &v1::OriginRow) -> Row {
+    row(Table::Origins.name_key(&origin.name), origin)
 }
 
 pub(super) fn token_keys(keys: &v1::TokenKeysRow) -> Row {

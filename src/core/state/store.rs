@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use hydrascale_proto::state::v1::{
-    AcmeRow, CliLoginRow, DnsChallenge, OauthClientRow, OauthTokenRow, OverridesRow,
+    AcmeRow, CliLoginRow, DnsChallenge, OauthClientRow, OauthTokenRow, OriginRow, OverridesRow,
     RefreshTokenRow, RouterRow, SignInRow, TokenKeysRow,
 };
 use imbl::OrdMap;
@@ -42,6 +42,7 @@ pub struct State {
     pub(super) sign_ins: OrdMap<String, SignInRow>,
     pub(super) refresh_tokens: OrdMap<UserId, RefreshTokenRow>,
     pub(super) map_streams: OrdMap<NodeId, MapStream>,
+    pub(super) origins: OrdMap<String, OriginRow>,
     pub(super) routers: OrdMap<NodeId, RouterRow>,
     /// Primary routers of the subnets that have several routers.
     pub(super) primaries: OrdMap<IpNet, NodeId>,

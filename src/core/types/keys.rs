@@ -108,7 +108,7 @@ public_key! {
     LockKey, "nlpub:"
 }
 
-/// Noise private key of the control plane: one for the whole cluster, never rotated.
+/// Noise private key of the control plane: one for the whole cluster. Only an import replaces it.
 #[derive(Clone, PartialEq, Eq)]
 pub struct MachinePrivateKey([u8; 32]);
 

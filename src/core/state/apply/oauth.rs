@@ -115,7 +115,7 @@ impl Txn<'_> {
         }
     }
 
-    fn existing_oauth_client(&self, id: &str) -> Result<&OauthClientRow, Refusal> {
+    pub(super) fn existing_oauth_client(&self, id: &str) -> Result<&OauthClientRow, Refusal> {
         let missing = || {
             refuse(
                 RefusalCode::NotFound,
@@ -126,7 +126,7 @@ impl Txn<'_> {
     }
 }
 
-fn checked_scopes(scopes: &[String]) -> Result<Vec<String>, Refusal> {
+pub(super) fn checked_scopes(scopes: &[String]) -> Result<Vec<String>, Refusal> {
     if scopes.len() > SCOPES_MAX {
         return Err(invalid(format!(
             "too many scopes: the limit is {SCOPES_MAX}"

@@ -10,7 +10,7 @@ use crate::state::{USER_GROUPS_MAX, User, UserRole, names};
 use crate::types::UserId;
 
 /// Maximum length of a provider ID: an issuer, and a subject of 255 bytes that are all escaped.
-const PROVIDER_ID_BYTES_MAX: usize = 1024;
+pub(super) const PROVIDER_ID_BYTES_MAX: usize = 1024;
 
 impl Txn<'_> {
     pub(super) fn sync_user(&mut self, op: &SyncUser) -> OpResult {

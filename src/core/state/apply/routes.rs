@@ -68,7 +68,7 @@ impl Txn<'_> {
 }
 
 /// Sorts the routes, removes duplicates and checks their number.
-fn normal(mut routes: Vec<IpNet>) -> Result<Vec<IpNet>, Refusal> {
+pub(super) fn normal(mut routes: Vec<IpNet>) -> Result<Vec<IpNet>, Refusal> {
     routes.sort();
     routes.dedup();
     check_count(routes.len())?;

@@ -338,6 +338,7 @@ pub(super) fn any_op() -> impl Strategy<Value = Op> {
         3 => key_op(),
         2 => super::admin::admin_op(),
         6 => register_op(),
+        2 => super::import::import_op(),
         4 => login_op(),
         3 => super::lock::lock_op(),
         4 => super::scim::scim_op(),

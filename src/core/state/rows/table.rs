@@ -44,6 +44,7 @@ pub(in crate::state) enum Table {
     Audit = 0xf0,
     CliLogins = 0xf1,
     Acme = 0xf4,
+    Origins = 0xf8,
     OauthClients = 0xf9,
     OauthTokens = 0xfa,
 }
@@ -82,6 +83,7 @@ impl Table {
         Self::Audit,
         Self::CliLogins,
         Self::Acme,
+        Self::Origins,
         Self::OauthClients,
         Self::OauthTokens,
     ];
@@ -116,6 +118,7 @@ impl Table {
             Self::DisabledLocks => "disabled_locks",
             Self::Acme => "acme",
             Self::DnsChallenges => "dns_challenges",
+            Self::Origins => "origins",
             Self::Routers => "routers",
             Self::Primaries => "primaries",
             Self::TokenKeys => "token_keys",

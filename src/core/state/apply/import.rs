@@ -1,0 +1,276 @@
+//! Rows of an import. They keep their IDs and addresses, and names that only older versions of
+//! headscale accepted, but must satisfy the invariants of the state.
+
+use std::fmt::Display;
+
+use bytes::Bytes;
+use hydrascale_proto::state::v1::import_step::Change;
+use hydrascale_proto::state::v1::{self, ImportRows, ImportStep, Refusal, RefusalCode};
+use prost::Message;
+
+use super::keys::prefix_taken;
+use super::result::{OpResult, done, invalid, refuse};
+use super::txn::Txn;
+use super::{oauth, provider_users, routes};
+use crate::state::index::addresses;
+use crate::state::load_error::RowError;
+use crate::state::rows::{self, Table};
+use crate::state::{ApiKey, Node, PreAuthKey, Tailnet, User, decode, hostinfo, names};
+use crate::types::NodeId;
+
+/// Greatest imported ID. It leaves room for later rows below [`NodeId::MAX`].
+pub const IMPORTED_ID_MAX: u64 = NodeId::MAX.0 / 2;
+
+impl Txn<'_> {
+    pub(super) fn import_rows(&mut self, op: &ImportRows) -> OpResult {
+        for step in &op.steps {
+            self.import_step(step)?;
+        }
+        Ok(done(0))
+    }
+
+    fn import_step(&mut self, step: &ImportStep) -> Result<(), Refusal> {
+        if let Some(change) = &step.change {
+            self.settings()?;
+            if step.replaces != self.state.replaced_digest(change) {
+                let text = "the tailnet was changed during the import: repeat the import";
+                return Err(refuse(RefusalCode::Precondition, text));
+            }
+            self.import_change(change)?;
+        }
+        self.delete_origin(&step.delete_origin);
+        if let Some(origin) = &step.origin {
+            names::check_text(&origin.name)?;
+            self.put(rows::origin(origin));
+            self.state
+                .origins
+                .insert(origin.name.clone(), origin.clone());
+        }
+        Ok(())
+    }
+
+    pub(super) fn delete_origin(&mut self, name: &str) {
+        if self.state.origins.remove(name).is_some() {
+            self.delete(Table::Origins.name_key(name));
+        }
+    }
+
+    fn import_change(&mut self, change: &Change) -> OpResult {
+        match change.clone() {
+            Change::User(row) => self.import_user(decoded(row, decode::user)?),
+            Change::Node(row) => self.import_node(decoded(row, decode::node)?),
+            Change::PreAuthKey(row) => {
+                self.import_pre_auth_key(decoded(row, decode::pre_auth_key)?)
+            }
+            Change::ApiKey(row) => self.import_api_key(decoded(row, decode::api_key)?),
+            Change::OauthClient(row) => self.import_oauth_client(row),
+            Change::OauthToken(row) => self.import_oauth_token(row),
+            Change::DeleteUser(user_id) => self.destroy_user(&v1::DestroyUser { user_id }),
+            Change::DeleteNode(node_id) => self.delete_node(&v1::DeleteNode { node_id }),
+            Change::DeletePreAuthKey(key_id) => {
+                self.delete_pre_auth_key(&v1::DeletePreAuthKey { key_id })
+            }
+            Change::DeleteApiKey(key_id) => self.delete_api_key(&v1::DeleteApiKey { key_id }),
+            Change::DeleteOauthClient(id) => {
+                self.delete_oauth_client(&v1::DeleteOauthClient { id })
+            }
+            Change::Policy(text) => self.set_policy(&v1::SetPolicy {
+                text,
+                author: "import from headscale".to_owned(),
+                replaces: None,
+            }),
+            Change::NoisePrivateKey(key) => self.import_noise_key(key),
+        }
+    }
+
+    fn import_user(&mut self, user: User) -> OpResult {
+        check_texts([
+            &user.name,
+            &user.display_name,
+            &user.email,
+            &user.picture_url,
+        ])?;
+        let rival = match (user.provider.as_str(), user.provider_id.len()) {
+            ("", 0) if !user.name.is_empty() => {
+                let mut named = self.state.users_by_name(&user.name);
+                named.find(|other| other.provider.is_empty())
+            }
+            ("oidc", 1..=provider_users::PROVIDER_ID_BYTES_MAX) => {
+                self.state.user_by_provider_id(&user.provider_id)
+            }
+            _ => {
+                return Err(invalid(
+                    "the user has neither a name nor a valid provider id",
+                ));
+            }
+        };
+        if let Some(rival) = rival.filter(|rival| rival.id != user.id) {
+            return Err(taken("the identity", format_args!("user {}", rival.id)));
+        }
+        match self.state.user(user.id) {
+            None => self.claim_id(user.id.0, |it| &mut it.last_user_id)?,
+            Some(old) if old.suspended_by == user.suspended_by => {}
+            Some(_) => return Err(invalid("an import cannot change a suspension")),
+        }
+        Ok(done(self.put_changed_user(user)))
+    }
+
+    fn import_node(&mut self, mut node: Node) -> OpResult {
+        self.check_imported_node(&node)?;
+        node.approved_routes = routes::normal(node.approved_routes)?;
+        if let Some(old) = self.state.node(node.id) {
+            if (old.machine_key, old.created_at) != (node.machine_key, node.created_at) {
+                return Err(taken("the id", "another machine"));
+            }
+            node.last_seen = node.last_seen.max(old.last_seen);
+        } else {
+            self.claim_id(node.id.0, |it| &mut it.last_node_id)?;
+            // Gaps may be addresses of deleted nodes, which the policy still names.
+            self.with_tailnet(|it| {
+                let (v4, v6) = (it.settings.ipv4_prefix, it.settings.ipv6_prefix);
+                let ipv4 = node
+                    .ipv4
+                    .filter(|ip| v4.is_some_and(|net| net.contains(ip)));
+                let ipv6 = node
+                    .ipv6
+                    .filter(|ip| v6.is_some_and(|net| net.contains(ip)));
+                (it.last_ipv4, it.last_ipv6) = (it.last_ipv4.max(ipv4), it.last_ipv6.max(ipv6));
+            })?;
+        }
+        let id = node.id;
+        self.put_node(node);
+        Ok(done(id.0))
+    }
+
+    fn check_imported_node(&self, node: &Node) -> Result<(), Refusal> {
+        if node.machine_key.is_zero() || node.node_key.is_zero() {
+            return Err(invalid("the machine key or the node key is zero"));
+        }
+        if node.user_id.is_some() == node.is_tagged() {
+            return Err(invalid("a node must have either a user or tags"));
+        }
+        if addresses(node).next().is_none() {
+            return Err(invalid("the node has no address"));
+        }
+        if names::chosen_label(&node.given_name)? != node.given_name {
+            return Err(invalid("the name of a node must be in lower case"));
+        }
+        node.user_id.map(|id| self.existing_user(id)).transpose()?;
+        names::check_text(&node.hostname)?;
+        check_tags(&node.tags)?;
+        hostinfo::parse(&node.hostinfo_json)?;
+        let holders = [
+            ("the node key", self.state.node_by_node_key(&node.node_key)),
+            ("the name", self.state.node_by_given_name(&node.given_name)),
+        ];
+        let of_addresses = addresses(node).map(|ip| ("an address", self.state.node_by_ip(ip)));
+        for (value, holder) in holders.into_iter().chain(of_addresses) {
+            if let Some(holder) = holder.filter(|holder| holder.id != node.id) {
+                return Err(taken(value, format_args!("node {}", holder.id)));
+            }
+        }
+        Ok(())
+    }
+
+    fn import_pre_auth_key(&mut self, key: PreAuthKey) -> OpResult {
+        check_texts([&key.prefix, &key.imported_hash, &key.description])?;
+        check_tags(&key.tags)?;
+        let user = key.user_id.map(|id| self.existing_user(id)).transpose()?;
+        if user.is_none() && !key.is_tagged() {
+            return Err(invalid("the key has neither a user nor tags"));
+        }
+        match self.state.pre_auth_key_by_prefix(&key.prefix) {
+            None => self.claim_id(key.id, |it| &mut it.last_pre_auth_key_id)?,
+            Some(old) if old.id == key.id => {}
+            Some(_) => return Err(prefix_taken(&key.prefix)),
+        }
+        self.put_pre_auth_key(key);
+        Ok(done(0))
+    }
+
+    fn import_api_key(&mut self, key: ApiKey) -> OpResult {
+        check_texts([&key.prefix, &key.imported_hash])?;
+        match self.state.api_key_by_prefix(&key.prefix) {
+            None => self.claim_id(key.id, |it| &mut it.last_api_key_id)?,
+            Some(old) if old.id == key.id => {}
+            Some(_) => return Err(prefix_taken(&key.prefix)),
+        }
+        self.put_api_key(key);
+        Ok(done(0))
+    }
+
+    fn import_oauth_client(&mut self, client: v1::OauthClientRow) -> OpResult {
+        check_texts([&client.id, &client.imported_hash, &client.description])?;
+        check_tags(&client.tags)?;
+        oauth::checked_scopes(&client.scopes)?;
+        self.put_oauth_client(client);
+        Ok(done(0))
+    }
+
+    fn import_oauth_token(&mut self, token: v1::OauthTokenRow) -> OpResult {
+        check_texts([&token.prefix, &token.imported_hash])?;
+        check_tags(&token.tags)?;
+        oauth::checked_scopes(&token.scopes)?;
+        self.existing_oauth_client(&token.client_id)?;
+        if self.state.oauth_token(&token.prefix).is_some() {
+            return Err(prefix_taken(&token.prefix));
+        }
+        self.put_oauth_token(token);
+        Ok(done(0))
+    }
+
+    fn import_noise_key(&mut self, noise_private_key: Bytes) -> OpResult {
+        if let Some(dependent) = self.state.noise_key_dependent() {
+            let text = format!("the Noise key cannot be replaced: the cluster has {dependent}");
+            return Err(refuse(RefusalCode::Precondition, text));
+        }
+        let stored = self.state.noise_private_key().unwrap_or_default();
+        let replaces_digest = blake3::hash(stored).as_bytes().to_vec().into();
+        self.reseal_noise_key(&v1::ResealNoiseKey {
+            noise_private_key,
+            replaces_digest,
+        })
+    }
+
+    /// Advances a counter to the ID of a new row.
+    fn claim_id(&mut self, id: u64, counter: fn(&mut Tailnet) -> &mut u64) -> Result<(), Refusal> {
+        let last = self.with_tailnet(|tailnet| std::mem::replace(counter(tailnet), id))?;
+        if id <= last || id > IMPORTED_ID_MAX {
+            let text = format!("the id {id} was already assigned, or is too large");
+            return Err(refuse(RefusalCode::Precondition, text));
+        }
+        Ok(())
+    }
+}
+
+fn decoded<M: Message + Default, T>(
+    row: Bytes,
+    decode: fn(M) -> Result<T, RowError>,
+) -> Result<T, Refusal> {
+    match M::decode(row).map(decode) {
+        Ok(Ok(value)) => Ok(value),
+        Ok(Err(RowError::Field(field))) => Err(invalid(format!("the field {field} is invalid"))),
+        _ => Err(invalid("the row cannot be decoded")),
+    }
+}
+
+fn check_texts<const N: usize>(texts: [&String; N]) -> Result<(), Refusal> {
+    Ok(texts.into_iter().try_for_each(|it| names::check_text(it))?)
+}
+
+/// Unlike other commands, accepts upper case: clients could request such tags from headscale.
+fn check_tags(tags: &[String]) -> Result<(), Refusal> {
+    let lower: Vec<String> = tags.iter().map(|tag| tag.to_ascii_lowercase()).collect();
+    names::checked_tags(&lower)?;
+    if !tags.is_sorted_by(|one, next| one < next) {
+        return Err(invalid("the tags are not sorted and unique"));
+    }
+    Ok(())
+}
+
+fn taken(value: &str, holder: impl Display) -> Refusal {
+    refuse(
+        RefusalCode::AlreadyExists,
+        format!("{value} belongs to {holder}"),
+    )
+}

@@ -1,0 +1,76 @@
+//! Scenario of the recorded log about an import.
+
+use hydrascale_proto::state::v1;
+use hydrascale_proto::state::v1::command::Op;
+use hydrascale_proto::state::v1::import_step::Change;
+use prost::Message;
+
+use crate::state::testing::World;
+use crate::state::{ApiKey, PreAuthKey, User, node_origin};
+use crate::types::{MachineKey, UserId};
+
+pub(super) fn scenario() -> World {
+    let mut world = World::new();
+    world.level = 3;
+    let user = User {
+        id: UserId(7),
+        name: "1st".into(),
+        ..User::default()
+    };
+    let auth_key = PreAuthKey {
+        id: 4,
+        prefix: "a".into(),
+        user_id: Some(user.id),
+        ..Default::default()
+    };
+    let api_key = ApiKey {
+        id: 2,
+        prefix: "b".into(),
+        ..Default::default()
+    };
+    for change in [
+        Change::Policy(r#"{"acls": []}"#.into()),
+        Change::from(&user),
+        Change::from(&auth_key),
+        Change::from(&api_key),
+        node(30, "web"),
+        node(30, "db"),
+        Change::NoisePrivateKey(vec![9; 32].into()),
+        Change::DeleteApiKey(2),
+    ] {
+        world.ok(import(&world, change));
+    }
+    world.apply(import(&world, node(31, "web")));
+    let key = world.auth_key(user.id);
+    assert_eq!(world.register(1, &key).0, 31);
+    world.apply(import(&world, Change::NoisePrivateKey(vec![8; 32].into())));
+    world
+}
+
+fn node(id: u64, name: &str) -> Change {
+    let row = v1::NodeRow {
+        id,
+        machine_key: vec![9; 32].into(),
+        node_key: vec![9; 32].into(),
+        user_id: Some(7),
+        given_name: name.into(),
+        ipv4: "100.64.0.9".into(),
+        ..Default::default()
+    };
+    Change::Node(row.encode_to_vec().into())
+}
+
+fn import(world: &World, change: Change) -> Op {
+    let origin = v1::OriginRow {
+        name: node_origin(MachineKey::from_bytes([9; 32]), 30),
+        id: 30,
+        digests: vec![1],
+    };
+    let steps = vec![v1::ImportStep {
+        replaces: world.state.replaced_digest(&change).into(),
+        origin: matches!(change, Change::Node(_)).then_some(origin),
+        change: Some(change),
+        delete_origin: String::new(),
+    }];
+    Op::ImportRows(v1::ImportRows { steps })
+}
