@@ -50,5 +50,5 @@ pub use self::members::spawn_membership_task;
 pub use self::metrics::{ClusterMetrics, Limit};
 pub use self::presence::spawn_presence;
 pub use self::route_approval::spawn_route_approval;
-pub use self::sealing::{seal_noise_key, unseal_noise_key};
+pub use self::sealing::{seal_noise_key, seal_noise_key_under, unseal_noise_key};
 pub use self::status::{AnnouncedStatus, ClusterReport, MemberReport, UpgradePhase, UpgradeStatus};

@@ -24,7 +24,7 @@ impl Cluster {
 
     /// Turns ACME on if the tailnet does not exist yet: such a cluster never ignored the settings.
     /// Does nothing without settings, because the wait for the feature level delays the first start.
-    pub(super) async fn enable_acme_if_new(&self) -> Result<(), ProposeError> {
+    pub(crate) async fn enable_acme_if_new(&self) -> Result<(), ProposeError> {
         if !self.inner.has_acme_settings.load(Ordering::Relaxed) {
             return Ok(());
         }

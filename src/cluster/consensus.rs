@@ -29,6 +29,11 @@ pub trait Consensus: Send + Sync + 'static {
     /// election, measured at this call.
     fn lacks_leader(&self) -> Option<Duration>;
 
+    /// Returns the sealing keys of this replica.
+    fn sealing_keys(&self) -> Arc<SealingKeys> {
+        Arc::default()
+    }
+
     /// Creates a one-time token that admits a new replica, which may replace another one.
     fn create_join_token(
         &self,

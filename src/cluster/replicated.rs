@@ -1,5 +1,6 @@
 //! Implementation of [`Consensus`] by the Raft layer of a real replica.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -8,7 +9,8 @@ use futures::{FutureExt, StreamExt};
 use hydrascale_core::types::ReplicaId;
 use hydrascale_proto::state::v1::RefusalCode;
 use hydrascale_raft::{
-    AdminError, JoinTokenStatus, KeyId, ProposeError as RaftProposeError, Replica, Status, chain,
+    AdminError, JoinTokenStatus, KeyId, ProposeError as RaftProposeError, Replica, SealingKeys,
+    Status, chain,
 };
 
 use super::consensus::{BackupBytes, Consensus, MemberChange, SealingPlan};
@@ -90,6 +92,10 @@ impl Consensus for Replica {
         begun.map_err(|error| ProposeError::Unavailable {
             reason: chain(&error),
         })
+    }
+
+    fn sealing_keys(&self) -> Arc<SealingKeys> {
+        self.keyring().keys()
     }
 
     fn plan_sealing(&self, seal: bool) -> BoxFuture<'_, Result<SealingPlan, ProposeError>> {

@@ -6,6 +6,8 @@
 //! encrypted under the Noise key. All others are hashes of high-entropy secrets, which need no
 //! sealing. The proposing replica seals; the log contains the result.
 
+use std::sync::Arc;
+
 use hydrascale_core::state::State;
 use hydrascale_core::types::MachinePrivateKey;
 use hydrascale_proto::state::v1::command::Op;
@@ -25,7 +27,19 @@ const NOISE_KEY: &str = "hydrascale noise private key";
 /// # Errors
 /// None in practice: the current key is always among `keys`.
 pub fn seal_noise_key(keys: &SealingKeys, key: &MachinePrivateKey) -> Result<Vec<u8>, UnsealError> {
-    keys.seal(keys.current(), NOISE_KEY, key.expose_bytes())
+    seal_noise_key_under(keys, keys.current(), key)
+}
+
+/// Seals a Noise key under one of `keys`, or under none.
+///
+/// # Errors
+/// `seal` is not among `keys`.
+pub fn seal_noise_key_under(
+    keys: &SealingKeys,
+    seal: Option<KeyId>,
+    key: &MachinePrivateKey,
+) -> Result<Vec<u8>, UnsealError> {
+    keys.seal(seal, NOISE_KEY, key.expose_bytes())
 }
 
 /// Returns the tailnet's Noise key; `None` before the tailnet is created.
@@ -45,6 +59,11 @@ pub fn unseal_noise_key(
 }
 
 impl Cluster {
+    /// Returns the sealing keys of this replica.
+    pub fn sealing_keys(&self) -> Arc<SealingKeys> {
+        self.inner.consensus.sealing_keys()
+    }
+
     /// Seals the cluster's secrets under the first key of this replica's key file, or unseals them;
     /// returns that key. Idempotent: secrets already in the requested form are not changed.
     ///
@@ -81,8 +100,6 @@ impl Cluster {
 
 #[cfg(test)]
 mod tests {
-    use std::sync::Arc;
-
     use hydrascale_core::types::Timestamp;
 
     use super::*;
