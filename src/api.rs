@@ -26,6 +26,7 @@ mod error;
 mod health;
 mod json;
 mod logins;
+mod migration;
 mod nodes;
 mod policy;
 mod preauthkeys;
@@ -104,6 +105,7 @@ pub fn router(api: ApiState) -> Router {
         .merge(attributes::routes())
         .merge(logins::routes())
         .merge(policy::routes())
+        .merge(migration::routes())
         .merge(cluster::routes());
     let routes_v2 = protect(v2::routes(&api)).layer(middleware::map_response(v2::render_error));
     Router::new()

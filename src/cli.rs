@@ -25,6 +25,7 @@ mod dns;
 mod format;
 mod local;
 mod login;
+mod migration;
 mod nodes;
 mod output;
 mod policy;
@@ -178,6 +179,8 @@ fn execute(
         | Command::Certificate(_)
         | Command::Cluster(_)
         | Command::Backup(_)
+        | Command::Import(_)
+        | Command::Export(_)
         | Command::Debug(_)
         | Command::Health) => {
             let runtime = tokio::runtime::Builder::new_current_thread()
@@ -224,6 +227,8 @@ async fn run_async(command: Command, context: &mut Context<'_, '_>) -> anyhow::R
         Command::Dns(command) => dns::run(command, context).await,
         Command::Cluster(command) => cluster::run(command, context).await,
         Command::Backup(command) => backup::run(command, context).await,
+        Command::Import(command) => migration::import(command, context).await,
+        Command::Export(args) => migration::export(args, context).await,
         Command::Debug(command) => debug::run(command, context).await,
         Command::Login(args) => login::login(args, context).await,
         Command::Logout => login::logout(context).await,

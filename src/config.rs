@@ -56,7 +56,7 @@ pub use self::duration::{DurationError, parse_go_duration, parse_prometheus_dura
 pub use self::error::{ConfigError, ConfigErrors, Notice, Origin};
 pub use self::extra_records::ExtraRecordsFile;
 pub use self::file::{Environment, find_config_file};
-pub use self::headscale_database::HeadscaleDatabase;
+pub use self::headscale_database::{HeadscaleDatabase, PostgresServer};
 pub use self::listeners::{Listeners, TlsFiles};
 pub use self::oidc::{ClientSecret, OidcConfig, PkceMethod, ProviderConfig};
 pub use self::policy::{PolicyConfig, PolicyMode};
@@ -79,7 +79,7 @@ pub struct Config {
     pub acme: Option<AcmeConfig>,
     /// headscale's Noise key, imported once when the cluster is created, if the file exists.
     pub noise_key_import: Option<PathBuf>,
-    /// headscale's database, which is not imported; absent = none.
+    /// headscale's database, which a new cluster imports; absent = none.
     pub headscale_database: Option<HeadscaleDatabase>,
     /// Initial settings of the tailnet.
     pub tailnet: TailnetConfig,

@@ -12,6 +12,7 @@
 //! server                composition root: starts the parts of a replica, and stops them in order
 //! scim                  provisioning of users and groups by identity providers
 //! api                   REST API v1 for administrators
+//! migration             import from headscale, and export
 //! oidc                  single sign-on
 //! control               HTTP and Noise sessions for clients
 //! acme                  certificate of the cluster: orders, challenges, renewal
@@ -24,7 +25,7 @@
 //! backup, config        backup files; configuration
 //! page                  web pages
 //! noise                 encrypted transport of the sessions
-//! certificate, encryption, imported_hash, retry_after, tasks, websocket, write_progress
+//! certificate, encryption, imported_hash, retry_after, tasks, unverified_tls, websocket, write_progress
 //!                       helpers for secrets, tasks and transports
 //! hydrascale_raft       replication, storage, membership        package in raft/
 //! hydrascale_core       state, policy, netmaps                  package in src/core/
@@ -52,6 +53,7 @@ pub mod dns_challenge;
 pub mod encryption;
 pub mod imported_hash;
 pub mod map_stream;
+mod migration;
 pub mod noise;
 pub mod oidc;
 pub mod page;
@@ -61,5 +63,6 @@ pub mod server;
 pub mod stun;
 pub mod tasks;
 pub mod telemetry;
+mod unverified_tls;
 mod websocket;
 mod write_progress;

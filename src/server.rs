@@ -11,6 +11,7 @@ mod derp_sources;
 mod dns_challenges;
 mod error;
 mod extra_records;
+mod first_import;
 mod headscale_data;
 mod http;
 mod listeners;
@@ -40,6 +41,7 @@ use tokio_util::sync::CancellationToken;
 pub(crate) use self::boot::raft_config;
 pub use self::boot::{BootError, NewClusterRefused};
 pub use self::error::ServeError;
+pub(crate) use self::headscale_data::decline_import;
 use self::listeners::{Listeners, listen};
 pub(crate) use self::new_cluster::{check_init, check_providers, check_start};
 use self::policy_file::PolicyFile;
@@ -114,8 +116,8 @@ pub(crate) async fn check_files(config: &Config) -> Vec<String> {
     policy.into_iter().chain(records).chain(maps).collect()
 }
 
-/// Makes the replica a member of its cluster and starts it. Returns once the cluster is formed;
-/// `None` if the replica was stopped before.
+/// Makes the replica a member of its cluster and starts it. Returns once the cluster is formed and
+/// headscale's database is imported; `None` if the replica was stopped before.
 async fn start_member(
     config: &Config,
     peer_listener: TcpListener,
@@ -127,14 +129,21 @@ async fn start_member(
         return Ok(None);
     };
     joined?;
-    let replica = boot::start_replica(&config.cluster, peer_listener, machine).await?;
+    let replica = boot::start_replica(&config.cluster, peer_listener, machine.clone()).await?;
     set_replica_id(replica.id());
-    tokio::select! {
+    let prepared = Box::pin(async {
+        replica.formed().await;
+        first_import::run(config, &replica, &machine).await
+    });
+    let prepared = tokio::select! {
         biased;
         fatal = replica.fatal() => return Err(ServeError::Ended(fatal)),
-        () = replica.formed() => return Ok(Some(replica)),
-        () = stop.cancelled() => {}
+        prepared = stop.run_until_cancelled(prepared) => prepared,
+    };
+    if let Some(Ok(())) = prepared {
+        return Ok(Some(replica));
     }
     replica.shutdown().await;
+    prepared.transpose()?;
     Ok(None)
 }

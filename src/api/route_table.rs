@@ -98,6 +98,8 @@ pub(super) const ROUTES: &[Route] = &[
     ("GET", "/policy/history", "policy.list", Read(Policy)),
     ("GET", "/policy/history/{version}", "policy.get", Read(Policy)),
     ("POST", "/policy/rollback", "policy.roll_back", Write(Policy)),
+    ("POST", "/import", "tailnet.import", Operate(Secrets)),
+    ("GET", "/export", "tailnet.export", Operate(Secrets)),
     ("GET", "/certificate", "certificate.status", Read(Cluster)),
     ("POST", "/certificate/enable", "certificate.enable", Write(Cluster)),
     ("POST", "/certificate/disable", "certificate.disable", Write(Cluster)),

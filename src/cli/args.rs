@@ -34,8 +34,8 @@ fn parse_format(text: &str) -> Result<String, String> {
 /// Options of commands that may create a new cluster.
 #[derive(Clone, Copy, Debug, Args)]
 pub(super) struct NewTailnetArgs {
-    /// Accept an empty tailnet although the configuration names a headscale database with users or
-    /// nodes, or settings that are not supported; no effect on a replica with data
+    /// Start with an empty tailnet instead of importing headscale's database, and accept settings
+    /// that are not supported; no effect on a replica with data
     #[arg(long)]
     pub(super) new_tailnet: bool,
 }

@@ -27,7 +27,7 @@ use super::args::NewTailnetArgs;
 use super::context::Context;
 use super::value::Value;
 use crate::config::ClusterConfig;
-use crate::server::{check_init, check_providers, raft_config};
+use crate::server::{check_init, check_providers, decline_import, raft_config};
 
 #[derive(Debug, Subcommand)]
 pub(super) enum ClusterCommand {
@@ -135,9 +135,11 @@ async fn init(new_tailnet: bool, context: &mut Context<'_, '_>) -> anyhow::Resul
         context.out.note(&format!("warning: {warning}"));
     }
     check_providers(&config).await?;
-    let config = config.cluster;
-    let cluster_id = Replica::init_cluster(&raft_config(&config)?)?;
-    print_created(context, &config, &cluster_id, "1", "Created")
+    let cluster_id = Replica::init_cluster(&raft_config(&config.cluster)?)?;
+    if new_tailnet {
+        decline_import(&config)?;
+    }
+    print_created(context, &config.cluster, &cluster_id, "1", "Created")
 }
 
 async fn join(args: JoinArgs, context: &mut Context<'_, '_>) -> anyhow::Result<()> {

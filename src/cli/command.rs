@@ -14,6 +14,7 @@ use super::debug::DebugCommand;
 use super::dns::DnsCommand;
 use super::local::GenerateCommand;
 use super::login::LoginArgs;
+use super::migration::{ExportArgs, ImportCommand};
 use super::nodes::NodesCommand;
 use super::policy::PolicyCommand;
 use super::preauthkeys::PreauthkeysCommand;
@@ -80,6 +81,11 @@ pub(super) enum Command {
     /// Create, verify and restore backups of the tailnet
     #[command(subcommand)]
     Backup(BackupCommand),
+    /// Import a tailnet from another control server
+    #[command(subcommand)]
+    Import(ImportCommand),
+    /// Export the tailnet as JSON, or as a database for headscale
+    Export(ExportArgs),
     /// Generate keys
     #[command(subcommand, visible_alias = "gen")]
     Generate(GenerateCommand),

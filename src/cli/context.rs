@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 use anyhow::Context as _;
 
-use crate::config::{ClientConfig, Config, Environment, OutputForm};
+use crate::config::{ClientConfig, Config, Environment, OutputForm, find_config_file};
 
 use super::args::GlobalArgs;
 use super::client::ApiClient;
@@ -46,6 +46,17 @@ impl<'a, 'b> Context<'a, 'b> {
             self.out.note(&format!("notice: {notice}"));
         }
         Ok(config)
+    }
+
+    /// Loads the configuration of a server; `None` if there is only one for the command line.
+    pub(super) fn server_config(&self) -> anyhow::Result<Option<Config>> {
+        let explicit = self.global.config.as_deref();
+        let text = find_config_file(self.environment, explicit).map(std::fs::read_to_string);
+        let is_for_clients = text.is_none_or(|it| it.is_ok_and(|it| !it.contains("server_url")));
+        match Config::load(self.environment, explicit) {
+            Err(_) if is_for_clients => Ok(None),
+            loaded => Ok(Some(loaded?)),
+        }
     }
 
     /// Returns the data folder of this host's replica; `None` if the configuration is not a

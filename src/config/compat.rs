@@ -59,7 +59,7 @@ const IGNORED: [(&str, &[&str], &str); 4] = [
     (
         "database",
         DATABASE_KEYS,
-        "headscale's database is not imported yet; its path only selects the default data folder, so \
+        "only a new cluster imports headscale's database; its path also selects the default data folder, so \
          set cluster.data_dir before you remove or change it",
     ),
     (

@@ -46,6 +46,9 @@ pub enum BootError {
     /// A new cluster would lose data, access or names.
     #[error(transparent)]
     NewCluster(#[from] NewClusterRefused),
+    /// headscale's database could not be imported into a new cluster.
+    #[error("the import from headscale failed: {0}")]
+    Import(String),
     /// An identity provider is not available at the creation of a cluster.
     #[error(
         "no new cluster created, because the identity provider {name} is not available: {reason}; \
@@ -102,6 +105,7 @@ impl BootError {
             Self::Sealed(_) | Self::NewCluster(_) => true,
             // Tokens, directories and files may appear between restarts.
             Self::Init { .. }
+            | Self::Import(_)
             | Self::Join { .. }
             | Self::Provider { .. }
             | Self::Bootstrap(_)
@@ -215,7 +219,7 @@ pub(crate) async fn join_or_create_cluster(
 /// missing.
 fn warn_created(cluster_id: &str, folder: &Path) {
     let folder = folder.display();
-    tracing::warn!(cluster_id, %folder, "no data found: new cluster created, with an empty tailnet");
+    tracing::warn!(cluster_id, %folder, "no data found: new cluster created");
 }
 
 /// Starts the replica of the data directory.

@@ -1,156 +1,93 @@
-//! Check of headscale's database for data that a new cluster would not have.
+//! headscale's database at the creation of a cluster: the conditions under which it is imported.
 
-use std::fs;
-use std::path::Path;
+use std::path::PathBuf;
+use std::{fs, io};
 
-use rusqlite::{Connection, OpenFlags};
+use hydrascale_core::state::required_level;
+use hydrascale_proto::state::v1::ImportRows;
+use hydrascale_proto::state::v1::command::Op;
 
-use crate::config::HeadscaleDatabase;
+use crate::config::Config;
+use crate::migration::{Document, PolicySource, Report, Source};
 
-/// Tables, and the consequence of losing their rows; `machines` is the name of `nodes` up to
-/// headscale 0.22.
-const TABLES: [(&[&str], &str); 3] = [
-    (
-        &["nodes", "machines", "users"],
-        "users or nodes: the nodes would have to log in again, with new addresses",
-    ),
-    (
-        &["api_keys", "pre_auth_keys"],
-        "keys: scripts and devices that use them would be refused",
-    ),
-    (
-        &["policies"],
-        "a policy: all nodes could connect to each other until a policy is set",
-    ),
-];
+/// File in the data folder with which `cluster init --new-tailnet` prevents the import.
+const DECLINED: &str = "new-tailnet";
 
-/// Returns the losses by a new cluster; none if the database is missing or empty.
-pub(super) fn losses(database: &HeadscaleDatabase) -> Vec<String> {
-    let path = match database {
-        HeadscaleDatabase::Sqlite(path) => path,
-        HeadscaleDatabase::Postgres => {
-            return vec![
-                "database.type: a PostgreSQL database of headscale is not checked, and cannot be \
-                 imported yet: its nodes would have to log in again, with new addresses, and its keys \
-                 and its policy would be lost"
-                    .to_owned(),
-            ];
-        }
+/// Returns the source of an import; `None` if there is no database.
+pub(super) fn source(config: &Config) -> Option<Source> {
+    let database = config.headscale_database.clone()?;
+    let exists = database
+        .path()
+        .is_none_or(|path| path.try_exists().unwrap_or(true));
+    exists.then(|| Source::new(database, Some(config)))
+}
+
+/// Returns true if other replicas take part in the creation of the cluster.
+pub(super) fn is_formed_by_several(config: &Config) -> bool {
+    config
+        .cluster
+        .bootstrap
+        .as_ref()
+        .is_some_and(|it| it.expect > 1)
+}
+
+/// Records in the data folder of a new cluster that its first start must not import.
+pub(crate) fn decline_import(config: &Config) -> io::Result<()> {
+    fs::write(config.cluster.data_dir.join(DECLINED), "")
+}
+
+pub(super) fn is_declined(config: &Config) -> bool {
+    config.new_tailnet || config.cluster.data_dir.join(DECLINED).exists()
+}
+
+/// Reads the tailnet that a new cluster imports; `None` if there is none. Blocks.
+pub(super) fn load(config: &Config) -> Result<Option<(Document, Report)>, String> {
+    let Some(source) = source(config) else {
+        return Ok(None);
     };
-    let subject = format!("database.sqlite.path: {}", path.display());
-    match contents(path) {
-        Ok(contents) => contents
-            .iter()
-            .map(|content| format!("{subject} cannot be imported yet, and contains {content}"))
-            .collect(),
-        Err(error) => vec![format!(
-            "{subject} may contain users and nodes of headscale, but cannot be read: {error}"
-        )],
-    }
-}
-
-/// Returns the texts of those [`TABLES`] that have rows.
-fn contents(path: &Path) -> rusqlite::Result<Vec<&'static str>> {
-    let mut contents = Vec::new();
-    if path.try_exists().is_ok_and(|exists| !exists) {
-        return Ok(contents);
-    }
-    let flags = OpenFlags::SQLITE_OPEN_READ_ONLY
-        | OpenFlags::SQLITE_OPEN_URI
-        | OpenFlags::SQLITE_OPEN_NO_MUTEX;
-    let database = Connection::open_with_flags(uri(path), flags)?;
-    for (tables, content) in TABLES {
-        for table in tables {
-            if has_rows(&database, table)? {
-                contents.push(content);
-                break;
-            }
-        }
-    }
-    Ok(contents)
-}
-
-fn has_rows(database: &Connection, table: &str) -> rusqlite::Result<bool> {
-    let exists = "SELECT EXISTS (SELECT 1 FROM sqlite_master WHERE type = 'table' AND name = ?1)";
-    let exists: bool = database.query_row(exists, [table], |row| row.get(0))?;
-    let rows = format!("SELECT EXISTS (SELECT 1 FROM {table})");
-    Ok(exists && database.query_row(&rows, [], |row| row.get(0))?)
-}
-
-/// Returns the URI that opens the database without changing its folder. SQLite creates files beside
-/// a database with a write-ahead log unless it is declared immutable, which hides the content of
-/// the log.
-fn uri(path: &Path) -> String {
-    let path = path.to_string_lossy();
-    let log = fs::metadata(format!("{path}-wal"));
-    let mode = match log {
-        Ok(log) if log.len() > 0 => "mode=ro",
-        Ok(_) | Err(_) => "immutable=1",
+    let refusal = |reason| format!("{} cannot be imported: {reason}", source.database);
+    let Some((document, report)) = source.load().map_err(|it| refusal(it.to_string()))? else {
+        return Ok(None);
     };
-    let escaped = path
-        .replace('%', "%25")
-        .replace('?', "%3f")
-        .replace('#', "%23");
-    format!("file:{escaped}?{mode}")
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    /// Creates a database as headscale does, with a write-ahead log, and runs `statements`.
-    fn create(path: &Path, statements: &str) -> Connection {
-        let database = Connection::open(path).unwrap();
-        let tables = "PRAGMA journal_mode = WAL; CREATE TABLE IF NOT EXISTS users (id);";
-        database
-            .execute_batch(&format!("{tables}{statements}"))
-            .unwrap();
-        database
-    }
-
-    #[test]
-    fn users_and_nodes_of_headscale_are_found_and_its_folder_stays_as_it_is() {
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("db 100%.sqlite");
-        let found = || losses(&HeadscaleDatabase::Sqlite(path.clone())).concat();
-        assert_eq!(found(), "");
-        drop(create(&path, ""));
-        assert_eq!(found(), "");
-
-        let running = create(
-            &path,
-            "CREATE TABLE nodes (id INTEGER PRIMARY KEY); INSERT INTO nodes VALUES (1);",
-        );
-        // The row is still in the log.
-        assert!(found().contains("contains users or nodes"), "{}", found());
-        drop(running);
-        assert!(found().contains("contains users or nodes"), "{}", found());
-        let files = fs::read_dir(folder.path()).unwrap().count();
-        assert_eq!(files, 1);
-
-        fs::write(
-            &path,
-            "not a database, but something that must not be overlooked",
+    let is_recorded =
+        |path: &PathBuf| fs::read_to_string(path).is_ok_and(|it| it == document.digest());
+    let level = required_level(&Op::ImportRows(ImportRows::default()));
+    let reason = if let Some(path) = record_path(config).filter(is_recorded) {
+        format!(
+            "it was imported before, and all later changes would be undone; to import it again, delete {}",
+            path.display()
         )
-        .unwrap();
-        assert!(found().contains("cannot be read"), "{}", found());
-        assert!(!losses(&HeadscaleDatabase::Postgres).is_empty());
-    }
+    } else if is_formed_by_several(config) {
+        "cluster.bootstrap_expect is above 1; start one replica and let the others join it, or run \
+         `import headscale` on a cluster that was started with --new-tailnet"
+            .to_owned()
+    } else if config.cluster.feature_level_max < level {
+        format!("cluster.feature_level_max is below {level}")
+    } else if document.has_nodes() && document.noise_private_key.is_none() {
+        "noise.private_key_path names no file, so running clients could not connect; restore it, or \
+         fill it by `generate private-key` and restart all clients"
+            .to_owned()
+    } else if let (PolicySource::File(path), Some(_)) = (&source.policy, &report.translated_policy)
+    {
+        format!(
+            "the policy {} needs a translation; replace it by `translatedPolicy` in the output of \
+             `import headscale --dry-run -o json`",
+            path.display()
+        )
+    } else {
+        return Ok(Some((document, report)));
+    };
+    Err(refusal(reason))
+}
 
-    #[test]
-    fn the_policy_the_keys_and_the_nodes_of_older_versions_are_not_lost_silently() {
-        let folder = tempfile::tempdir().unwrap();
-        for (table, expected) in [
-            ("policies", "all nodes could connect"),
-            ("api_keys", "would be refused"),
-            ("pre_auth_keys", "would be refused"),
-            ("machines", "log in again"),
-        ] {
-            let path = folder.path().join(table);
-            let row = format!("CREATE TABLE {table} (id); INSERT INTO {table} VALUES (1);");
-            drop(create(&path, &row));
-            let found = losses(&HeadscaleDatabase::Sqlite(path)).concat();
-            assert!(found.contains(expected), "{table}: {found}");
-        }
-    }
+/// Records a finished import outside the data folder. A replica that has lost this folder then does
+/// not restore nodes and keys that were deleted since.
+pub(super) fn record_import(config: &Config, document: &Document) -> io::Result<()> {
+    record_path(config).map_or(Ok(()), |path| fs::write(path, document.digest()))
+}
+
+fn record_path(config: &Config) -> Option<PathBuf> {
+    let database = config.headscale_database.as_ref()?.path();
+    let beside = database.or(config.noise_key_import.as_deref())?;
+    Some(beside.with_file_name("imported-by-hydrascale"))
 }

@@ -6,7 +6,7 @@ use hydrascale_raft::{Replica, StartError};
 use super::boot::{BootError, NewClusterRefused};
 use super::storage::Storage;
 use super::{headscale_data, noise_key};
-use crate::config::{ClusterConfig, Config, Notice};
+use crate::config::{ClusterConfig, Config, HeadscaleDatabase, Notice};
 use crate::oidc;
 
 /// Source of a replica's cluster.
@@ -57,8 +57,8 @@ pub(crate) fn check_start(config: &Config) -> Result<Vec<Notice>, BootError> {
     })
 }
 
-/// As [`check_start`], for a command that creates a new cluster. The warnings contain the data of
-/// headscale whose loss the operator has accepted.
+/// As [`check_start`], for a command that creates a new cluster. The warnings say if headscale's
+/// database is imported.
 ///
 /// # Errors
 /// The new cluster is refused, or the file of its Noise key cannot be used.
@@ -66,13 +66,23 @@ pub(crate) fn check_init(config: &Config) -> Result<Vec<Notice>, BootError> {
     if let Some(path) = &config.noise_key_import {
         noise_key::read(path)?;
     }
-    let database = config.headscale_database.as_ref();
-    let mut losses = database.map(headscale_data::losses).unwrap_or_default();
     let mut warnings = storage_warnings(config);
+    let database = headscale_data::source(config).map(|source| source.database);
     if config.new_tailnet {
-        let accepted = |loss| Notice(format!("accepted by --new-tailnet: {loss}"));
-        warnings.extend(losses.iter().map(accepted));
+        let accepted = |it| Notice(format!("accepted by --new-tailnet: {it} is not imported"));
+        warnings.extend(database.map(accepted));
         return Ok(warnings);
+    }
+    let mut losses = Vec::new();
+    if let Some(database) = database {
+        // This check is offline: a server is contacted by `check_providers`.
+        match database.path().map(|_| headscale_data::load(config)) {
+            Some(Err(reason)) => losses.push(reason),
+            Some(Ok(None)) => {}
+            Some(Ok(Some(_))) | None => warnings.push(Notice(format!(
+                "the new cluster imports {database}; `import headscale --dry-run` prints a report"
+            ))),
+        }
     }
     losses.extend(config.unsupported.iter().map(ToString::to_string));
     if losses.is_empty() {
@@ -92,11 +102,20 @@ pub(super) async fn check_providers_at_start(config: &Config) -> Result<(), Boot
     Ok(())
 }
 
-/// Checks the identity providers with `only_start_if_oidc_is_available`.
+/// Checks the identity providers with `only_start_if_oidc_is_available`, and headscale's
+/// PostgreSQL server.
 ///
 /// # Errors
 /// One of them does not answer, or its client secret cannot be read.
 pub(crate) async fn check_providers(config: &Config) -> Result<(), BootError> {
+    if let (Some(HeadscaleDatabase::Postgres(_)), false) =
+        (&config.headscale_database, config.new_tailnet)
+    {
+        let refused = |reason| format!("{reason}; --new-tailnet starts with an empty tailnet");
+        headscale_data::load(config)
+            .map_err(refused)
+            .map_err(BootError::Import)?;
+    }
     for provider in &config.oidc.providers {
         if provider.only_start_if_oidc_is_available
             && let Err(reason) = oidc::check_available(provider).await
@@ -154,7 +173,7 @@ mod tests {
     }
 
     #[test]
-    fn a_filled_headscale_database_is_not_replaced_by_an_empty_tailnet() {
+    fn an_unknown_headscale_database_is_not_replaced_by_an_empty_tailnet() {
         let folder = tempfile::tempdir().unwrap();
         let mut config = config(folder.path(), "database: {sqlite: {path: db.sqlite}}\n");
         assert_eq!(refusal(&config), "");
@@ -163,7 +182,7 @@ mod tests {
         let rows = "CREATE TABLE users (id INTEGER PRIMARY KEY); INSERT INTO users VALUES (1);";
         database.execute_batch(rows).unwrap();
         let refused = refusal(&config);
-        for part in [&*path.to_string_lossy(), "log in again", "--new-tailnet"] {
+        for part in [&*path.to_string_lossy(), "0.22.3 to", "--new-tailnet"] {
             assert!(refused.contains(part), "{part}: {refused}");
         }
         assert!(check_start(&config).unwrap_err().needs_operator());
@@ -178,6 +197,45 @@ mod tests {
         assert_eq!(refusal(&config), "", "a replica with data starts");
         config.new_tailnet = true;
         assert!(warnings(&config).contains("--new-tailnet has no effect"));
+    }
+
+    #[tokio::test]
+    async fn a_database_is_imported_only_with_its_key_its_policy_and_once() {
+        let folder = tempfile::tempdir().unwrap();
+        let write = |name: &str, text: &str| fs::write(folder.path().join(name), text).unwrap();
+        let lines = "db_path: db.sqlite\nacl_policy_path: acl\nnoise: {private_key_path: key}\n";
+        let bootstrap =
+            "cluster: {bootstrap_expect: 3, peers: ['a:1'], bootstrap_secret_file: key}";
+        let single = config(folder.path(), lines);
+        let database = rusqlite::Connection::open(folder.path().join("db.sqlite")).unwrap();
+        database
+            .execute_batch(crate::migration::tests::V22)
+            .unwrap();
+        assert!(refusal(&single).contains("cannot read"));
+        write("acl", "groups: {}");
+        assert!(refusal(&single).contains("noise.private_key_path"));
+        write("key", &format!("privkey:{}", "7".repeat(64)));
+        assert!(refusal(&single).contains("needs a translation"));
+        write("acl", "acls: []");
+        assert!(warnings(&single).contains("the new cluster imports"));
+        let several = config(folder.path(), &format!("{lines}{bootstrap}"));
+        assert!(refusal(&several).contains("bootstrap_expect"));
+
+        let (document, _) = headscale_data::load(&single).unwrap().unwrap();
+        headscale_data::record_import(&single, &document).unwrap();
+        assert!(refusal(&single).contains("imported before"));
+        database
+            .execute_batch("DELETE FROM machines WHERE id = 1")
+            .unwrap();
+        assert_eq!(refusal(&single), "");
+
+        let postgres = config(
+            folder.path(),
+            "db_type: postgres\ndb_host: /missing\ndb_pass: hunter2",
+        );
+        assert!(!format!("{:?}", postgres.headscale_database).contains("hunter2"));
+        assert_eq!(refusal(&postgres), "");
+        assert!(check_providers_at_start(&postgres).await.is_err());
     }
 
     #[test]
@@ -200,10 +258,6 @@ mod tests {
             (
                 "dns_config: {use_username_in_magic_dns: true}\n".to_owned(),
                 Some("NODE.base_domain"),
-            ),
-            (
-                "database: {type: postgres}\n".to_owned(),
-                Some("PostgreSQL"),
             ),
         ] {
             let refused = refusal(&config(folder.path(), &lines));

@@ -19,7 +19,9 @@ use crate::cli::command::Cli;
 use crate::config::Environment;
 
 /// Groups of commands that have one form.
-const ONE_FORM: [&str; 9] = [
+const ONE_FORM: [&str; 11] = [
+    "import",
+    "export",
     "serve",
     "demo",
     "configtest",

@@ -1,0 +1,75 @@
+//! Import and export of the whole tailnet.
+
+use std::sync::Arc;
+
+use axum::body::to_bytes;
+use axum::extract::{Request, State as AxumState};
+use axum::response::{IntoResponse, Response};
+use axum::routing::{get, post};
+use axum::{Json, Router};
+
+use super::blocking::run_blocking;
+use super::body::Params;
+use super::error::{ApiError, ErrorKind};
+use super::state::{ApiState, ReadState};
+use crate::cluster::unseal_noise_key;
+use crate::migration::{self, Document, ImportError, Report};
+
+/// Maximum size of an imported tailnet; 10,000 nodes take 20 to 50 MB.
+const DOCUMENT_BYTES_MAX: usize = 256 << 20;
+
+pub(super) fn routes() -> Router<ApiState> {
+    Router::new()
+        .route("/import", post(import))
+        .route("/export", get(export))
+}
+
+async fn import(
+    AxumState(api): AxumState<ApiState>,
+    params: Params,
+    request: Request,
+) -> Result<Json<Report>, ApiError> {
+    let dry_run = params.parsed("dryRun", "true or false")?.unwrap_or(false);
+    let body = to_bytes(request.into_body(), DOCUMENT_BYTES_MAX)
+        .await
+        .map_err(|_| {
+            let detail =
+                format!("the body is incomplete or longer than {DOCUMENT_BYTES_MAX} bytes");
+            ApiError::new(ErrorKind::TooLarge, detail)
+        })?;
+    let document = Arc::new(run_blocking(move || parse(&body)).await??);
+    match migration::import(&api.cluster, document, api.clock.now(), dry_run).await {
+        Ok(report) => Ok(Json(report)),
+        Err(ImportError::Cluster(error)) => Err(error.into()),
+        Err(error @ ImportError::Conflict(_)) => {
+            Err(ApiError::new(ErrorKind::Conflict, error.to_string()))
+        }
+        Err(error @ ImportError::Policy(_)) => {
+            Err(ApiError::bad_request(error.to_string()).at("body.policy"))
+        }
+        Err(error) => Err(ApiError::bad_request(error.to_string()).at("body")),
+    }
+}
+
+/// The error does not quote the body, which contains secrets.
+fn parse(body: &[u8]) -> Result<Document, ApiError> {
+    let mut json = serde_json::Deserializer::from_slice(body);
+    serde_path_to_error::deserialize(&mut json).map_err(|error| {
+        let location = format!("body.{}", error.path());
+        let location = location.trim_end_matches(['.', '?']);
+        ApiError::bad_request(format!("{location} does not have the format of `export`"))
+            .at(location)
+    })
+}
+
+async fn export(
+    AxumState(api): AxumState<ApiState>,
+    ReadState(state): ReadState,
+) -> Result<Response, ApiError> {
+    let Ok(Some(key)) = unseal_noise_key(&api.cluster.sealing_keys(), &state) else {
+        let detail = "this replica cannot read the Noise key; try again or use another replica";
+        return Err(ApiError::new(ErrorKind::Unavailable, detail));
+    };
+    let now = api.clock.now();
+    run_blocking(move || Json(migration::export(&state, &key, now)).into_response()).await
+}

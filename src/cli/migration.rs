@@ -1,0 +1,183 @@
+//! `import` and `export`.
+
+use std::path::PathBuf;
+use std::pin::pin;
+use std::time::Duration;
+
+use anyhow::{Context as _, bail, ensure};
+use clap::{Args, Subcommand};
+
+use super::client::ApiClient;
+use super::context::Context;
+use super::progress::Count;
+use super::value::Value;
+use crate::api::Clock;
+use crate::config::{Config, HeadscaleDatabase};
+use crate::migration::{self, Document, PolicySource, Report, Source};
+
+/// Lower limit of `cli.timeout` for these commands, above the replica's own limit for a request.
+const TIMEOUT_MIN: Duration = Duration::from_secs(60);
+
+#[derive(Debug, Subcommand)]
+pub(super) enum ImportCommand {
+    /// Import the users, nodes, keys, routes and policy of headscale; can be repeated
+    Headscale(ImportArgs),
+}
+
+#[derive(Debug, Args)]
+pub(super) struct ImportArgs {
+    /// SQLite file, output of pg_dump, or postgres:// URL [default: database of the configuration]
+    #[arg(long, value_name = "DATABASE")]
+    db: Option<String>,
+    /// Noise private key [default: noise.private_key_path, or noise_private.key beside the database]
+    #[arg(long, value_name = "FILE")]
+    noise_key: Option<PathBuf>,
+    /// Policy file [default: policy.path, or the policy in the database]
+    #[arg(long, value_name = "FILE")]
+    policy: Option<PathBuf>,
+    /// Print the report and change nothing; needs no running replica
+    #[arg(long)]
+    dry_run: bool,
+}
+
+#[derive(Debug, Args)]
+pub(super) struct ExportArgs {
+    /// Write the JSON to this new file [default: standard output]
+    #[arg(short, long, value_name = "FILE")]
+    file: Option<PathBuf>,
+    /// Write a database, Noise key and policy for headscale 0.29 into this new folder
+    #[arg(long, value_name = "FOLDER")]
+    headscale: Option<PathBuf>,
+}
+
+pub(super) async fn import(
+    ImportCommand::Headscale(args): ImportCommand,
+    context: &mut Context<'_, '_>,
+) -> anyhow::Result<()> {
+    let config = context.server_config()?;
+    let source = source(&args, config.as_ref(), context)?;
+    let empty = format!("{} has no data of headscale", source.database);
+    let loaded = context
+        .out
+        .progress()
+        .run_blocking("reading", move |_| source.load());
+    let (document, read) = loaded.await??.context(empty)?;
+    let body = serde_json::to_value(&document)?;
+    let planned = match find_replica(context, args.dry_run).await {
+        Ok(()) => send("/import?dryRun=true", body.clone(), context)
+            .await
+            .context("nothing was imported")?,
+        Err(error) if args.dry_run => {
+            context
+                .out
+                .note(&format!("notice: the report is for a new cluster: {error}"));
+            migration::rehearse(&document, config.as_ref(), Clock::system().now())?
+        }
+        Err(error) => bail!(
+            "nothing was imported: {error}; the first `serve` with headscale's configuration \
+             imports its database without this command"
+        ),
+    };
+    let report = read.with_plan(planned);
+    let value = serde_json::from_str(&serde_json::to_string(&report)?)?;
+    context.out.text_or(&report.to_string(), &value)?;
+    if args.dry_run {
+        context.out.note("Dry run: nothing was changed");
+        return Ok(());
+    }
+    let question = format!(
+        "Delete {} objects of an earlier import?",
+        report.deletions()
+    );
+    ensure!(
+        report.deletions() == 0 || context.is_forced() || context.out.confirm(&question)?,
+        "nothing was imported: confirm the deletions, or use --force"
+    );
+    let sent = send("/import", body, context).await;
+    sent.context("the import is not complete; repeat the command")?;
+    context.out.note("Import complete");
+    Ok(())
+}
+
+fn source(
+    args: &ImportArgs,
+    config: Option<&Config>,
+    context: &Context<'_, '_>,
+) -> anyhow::Result<Source> {
+    let database = match &args.db {
+        Some(text) => {
+            HeadscaleDatabase::parse(text, context.environment).context("invalid --db")?
+        }
+        None => config
+            .and_then(|config| config.headscale_database.clone())
+            .context("no database given: use --db, or --config with headscale's configuration")?,
+    };
+    let beside = database
+        .path()
+        .map(|it| it.with_file_name("noise_private.key"));
+    let mut source = Source::new(database, config);
+    let beside = beside.filter(|path| path.exists());
+    source.noise_key = args.noise_key.clone().or(source.noise_key).or(beside);
+    if let Some(path) = &args.policy {
+        source.policy = PolicySource::File(path.clone());
+    }
+    Ok(source)
+}
+
+/// Checks that a replica answers: headscale itself may be listening on the socket.
+async fn find_replica(context: &Context<'_, '_>, dry_run: bool) -> anyhow::Result<()> {
+    let config = context.api_config()?;
+    // The client would wait for the socket to appear.
+    if dry_run && config.addresses.is_empty() {
+        ensure!(config.unix_socket.exists(), "no replica runs on this host");
+    }
+    ApiClient::new(config)?.get("/cluster/status").await?;
+    Ok(())
+}
+
+async fn send(
+    path: &str,
+    body: serde_json::Value,
+    context: &mut Context<'_, '_>,
+) -> anyhow::Result<Report> {
+    let (client, count) = (client(context)?, Count::default());
+    let request = pin!(client.post(path, body));
+    context
+        .out
+        .progress()
+        .run("waiting for the replica", &count, request)
+        .await?
+        .decode()
+}
+
+fn client(context: &Context<'_, '_>) -> anyhow::Result<ApiClient> {
+    let mut config = context.api_config()?;
+    config.timeout = config.timeout.max(TIMEOUT_MIN);
+    Ok(ApiClient::new(config)?)
+}
+
+pub(super) async fn export(args: ExportArgs, context: &mut Context<'_, '_>) -> anyhow::Result<()> {
+    let value = client(context)?.get("/export").await?;
+    let document: Document = value.decode()?;
+    let json = serde_json::to_string_pretty(&value)? + "\n";
+    let mut omitted = document.omitted.clone();
+    let failed = |path: &PathBuf| format!("cannot write {}", path.display());
+    if let Some(folder) = &args.headscale {
+        omitted
+            .extend(migration::write_headscale(&document, folder).with_context(|| failed(folder))?);
+    }
+    if let Some(path) = &args.file {
+        migration::create_private(path, json.as_bytes()).with_context(|| failed(path))?;
+    }
+    for text in omitted {
+        context.out.note(&format!("not exported: {text}"));
+    }
+    let Some(path) = args.headscale.or(args.file) else {
+        return context.out.text_or(&json, &value);
+    };
+    let path = path.display().to_string();
+    let sentence = format!("Exported to {path}; keep it secret, because it contains the Noise key");
+    context
+        .out
+        .result(&sentence, &Value::object(&[("path", &path)]))
+}

@@ -1,0 +1,52 @@
+//! Conversion of the tables of any version to a [`Document`].
+//!
+//! A row is skipped if a value that decides about access cannot be read. Values that the client
+//! reports again are only dropped.
+
+mod keys;
+mod nodes;
+mod policy;
+mod rows;
+mod users;
+
+use std::collections::BTreeSet;
+
+pub(super) use self::policy::stored_policy;
+use super::document::Document;
+use super::error::ImportError;
+use super::report::Report;
+use super::tables::Tables;
+use super::version::Version;
+
+pub(super) fn convert(
+    tables: &Tables,
+    policy: Option<&str>,
+) -> Result<(Document, Report), ImportError> {
+    let version = Version::of(tables)?;
+    let mut report = Report {
+        version: version.name(),
+        ..Report::default()
+    };
+    let users = users::users(tables, &mut report);
+    let user_ids: BTreeSet<u64> = users.iter().map(|user| user.id).collect();
+    let policy = policy.filter(|text| !text.trim().is_empty());
+    let policy = policy.map(|text| policy::policy(text, version, &users, &mut report));
+    let mut document = Document {
+        policy: policy.transpose()?,
+        nodes: nodes::nodes(tables, version, &user_ids, &mut report),
+        pre_auth_keys: keys::pre_auth_keys(tables, &user_ids, &mut report),
+        api_keys: keys::api_keys(tables, &mut report),
+        oauth_clients: keys::oauth_clients(tables, &mut report),
+        oauth_tokens: keys::oauth_tokens(tables, &mut report),
+        users,
+        ..Document::default()
+    };
+    if version < Version(28) {
+        policy::grant_requested_tags(&mut document, &mut report)?;
+    }
+    for node in document.nodes.iter_mut().filter(|it| !it.tags.is_empty()) {
+        node.user_id = None;
+    }
+    users::note_unlinked(&document, &mut report);
+    Ok((document, report))
+}

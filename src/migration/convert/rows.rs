@@ -1,0 +1,34 @@
+//! Treatment that the rows of all tables share.
+
+use std::collections::BTreeSet;
+
+use crate::migration::report::{Kind, Report};
+use crate::migration::tables::Row;
+
+/// Converts rows, and reports those that are deleted or that `convert` refuses.
+pub(super) fn convert_rows<T>(
+    rows: Vec<Row<'_>>,
+    kind: Kind,
+    report: &mut Report,
+    mut convert: impl FnMut(Row<'_>, &str, &mut Report) -> Result<T, String>,
+) -> Vec<T> {
+    let (mut converted, mut ids) = (Vec::new(), BTreeSet::new());
+    for row in rows {
+        let mut subject = format!("{} {}", kind.noun(), row.text("id"));
+        let names = ["given_name", "hostname", "name"].map(|column| row.text(column));
+        if let Some(name) = names.iter().find(|name| !name.is_empty()) {
+            subject = format!("{subject} ({name})");
+        }
+        let result = match row.id() {
+            Err(problem) => Err(problem),
+            Ok(_) if row.is_deleted() => Err("marked as deleted".to_owned()),
+            Ok(id) if !ids.insert(id) => Err("another row has the same id".to_owned()),
+            Ok(_) => convert(row, &subject, report),
+        };
+        match result {
+            Ok(value) => converted.push(value),
+            Err(problem) => report.skip(kind, &subject, problem),
+        }
+    }
+    converted
+}

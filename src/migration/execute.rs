@@ -1,0 +1,107 @@
+//! Execution of an import in a cluster, and its rehearsal without one.
+
+use std::sync::Arc;
+
+use hydrascale_core::state::{ApplyContext, State, required_level};
+use hydrascale_core::types::Timestamp;
+use hydrascale_proto::state::v1::command::Op;
+use hydrascale_proto::state::v1::{Command, ImportRows, InitTailnet, Settings};
+use hydrascale_raft::{FEATURE_LEVELS, SealingKeys};
+
+use super::document::Document;
+use super::error::ImportError;
+use super::plan::{Plan, plan};
+use super::report::Report;
+use crate::cluster::{Cluster, ProposeError};
+use crate::config::Config;
+
+/// Number of plans for one import. A plan is refused if another command changes one of its rows.
+const ATTEMPTS_MAX: usize = 5;
+
+/// Merges the document into the tailnet; with `dry_run` it only returns the report.
+///
+/// # Cancel safety
+/// The next import continues where this one stopped.
+pub(crate) async fn import(
+    cluster: &Cluster,
+    document: Arc<Document>,
+    now: Timestamp,
+    dry_run: bool,
+) -> Result<Report, ImportError> {
+    let level = required_level(&Op::ImportRows(ImportRows::default()));
+    if cluster.status().feature_level.is_some_and(|it| it < level) {
+        return Err(ImportError::Conflict(format!(
+            "an import needs feature level {level}; finish the upgrade"
+        )));
+    }
+    let Plan {
+        mut commands,
+        report,
+    } = current_plan(cluster, &document, now).await?;
+    if dry_run {
+        return Ok(report);
+    }
+    for _ in 1..ATTEMPTS_MAX {
+        match propose(cluster, commands).await {
+            Ok(()) => return Ok(report),
+            Err(error) => tracing::info!(%error, "import interrupted, planning the rest again"),
+        }
+        commands = current_plan(cluster, &document, now).await?.commands;
+    }
+    propose(cluster, commands).await?;
+    Ok(report)
+}
+
+async fn current_plan(
+    cluster: &Cluster,
+    document: &Arc<Document>,
+    now: Timestamp,
+) -> Result<Plan, ImportError> {
+    let state = cluster.linearizable().await?;
+    let (document, keys) = (Arc::clone(document), cluster.sealing_keys());
+    let planned = tokio::task::spawn_blocking(move || plan(&document, &state, &keys, now)).await;
+    planned.map_err(|error| ImportError::read("the tailnet", error))?
+}
+
+async fn propose(cluster: &Cluster, commands: Vec<ImportRows>) -> Result<(), ProposeError> {
+    let parts = commands.len();
+    for (part, command) in (1_usize..).zip(commands) {
+        cluster.propose(Op::ImportRows(command)).await?;
+        tracing::info!(part, parts, "part of the import stored");
+    }
+    Ok(())
+}
+
+/// Returns the report of an import into a new tailnet with this configuration.
+pub(crate) fn rehearse(
+    document: &Document,
+    config: Option<&Config>,
+    now: Timestamp,
+) -> Result<Report, ImportError> {
+    Ok(plan(document, &new_tailnet(config), &SealingKeys::default(), now)?.report)
+}
+
+pub(super) fn new_tailnet(config: Option<&Config>) -> State {
+    let usual = || Settings {
+        ipv4_prefix: "100.64.0.0/10".to_owned(),
+        ipv6_prefix: "fd7a:115c:a1e0::/48".to_owned(),
+        ephemeral_inactivity_ms: 120_000,
+        login_ttl_ms: 900_000,
+        ..Settings::default()
+    };
+    let op = Some(Op::InitTailnet(InitTailnet {
+        settings: Some(config.map_or_else(usual, |it| Settings::from(&it.tailnet.settings()))),
+        noise_private_key: vec![0; 32].into(),
+        secret_pepper: vec![0; 32].into(),
+    }));
+    let ctx = ApplyContext {
+        index: 0,
+        now: Timestamp::default(),
+        level: FEATURE_LEVELS.max,
+    };
+    let mut state = State::default();
+    state
+        .apply(&ctx, &Command { op })
+        .expect("the operation is known");
+    state
+}

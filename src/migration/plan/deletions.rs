@@ -1,0 +1,83 @@
+//! Deletion of objects of an earlier import that headscale no longer has.
+
+use std::collections::BTreeSet;
+
+use hydrascale_core::types::{NodeId, UserId};
+use hydrascale_proto::state::v1::import_step::Change;
+
+use super::nodes::origin_of;
+use super::planner::{Planner, origin_name};
+use super::users::user_origin;
+use crate::migration::report::Kind;
+
+impl Planner<'_> {
+    pub(super) fn delete_missing(&mut self) {
+        let document = self.document;
+        let wanted: BTreeSet<String> = (document.users.iter().map(user_origin))
+            .chain(document.nodes.iter().map(origin_of))
+            .chain(
+                document
+                    .pre_auth_keys
+                    .iter()
+                    .map(|it| origin_name(Kind::PreAuthKeys, &it.prefix)),
+            )
+            .chain(
+                document
+                    .api_keys
+                    .iter()
+                    .map(|it| origin_name(Kind::ApiKeys, &it.prefix)),
+            )
+            .chain(
+                document
+                    .oauth_clients
+                    .iter()
+                    .map(|it| origin_name(Kind::OauthClients, &it.id)),
+            )
+            .collect();
+        let missing = self.state.origins().filter(|it| !wanted.contains(&it.name));
+        let missing: Vec<_> = missing.cloned().collect();
+        for kind in [
+            Kind::Nodes,
+            Kind::PreAuthKeys,
+            Kind::ApiKeys,
+            Kind::OauthClients,
+            Kind::Users,
+        ] {
+            for origin in &missing {
+                let identity = origin.name.strip_prefix(&origin_name(kind, ""));
+                let Some((name, change)) =
+                    identity.and_then(|it| self.deletion(kind, it, origin.id))
+                else {
+                    continue;
+                };
+                let (subject, problem) =
+                    (format!("{} {name}", kind.noun()), "no longer in headscale");
+                if let Err(reason) = self.push(Some(change), None, &origin.name) {
+                    self.pass.note(&subject, problem, format!("kept: {reason}"));
+                } else {
+                    self.report.count(kind).deleted += 1;
+                    self.report.note(&subject, problem, "deleted");
+                }
+            }
+        }
+    }
+
+    /// Returns the name of an object and the change that deletes it, if it still exists.
+    fn deletion(&self, kind: Kind, identity: &str, id: u64) -> Option<(String, Change)> {
+        let state = &self.state;
+        let (name, change) = match kind {
+            Kind::Users => (&state.user(UserId(id))?.name, Change::DeleteUser(id)),
+            Kind::Nodes => (&state.node(NodeId(id))?.given_name, Change::DeleteNode(id)),
+            Kind::PreAuthKeys => (
+                &state.pre_auth_key(id)?.prefix,
+                Change::DeletePreAuthKey(id),
+            ),
+            Kind::ApiKeys => (&state.api_key(id)?.prefix, Change::DeleteApiKey(id)),
+            Kind::OauthClients => {
+                let id = &state.oauth_client(identity)?.id;
+                return Some((id.clone(), Change::DeleteOauthClient(id.clone())));
+            }
+        };
+        Some((format!("{id} ({name})"), change))
+    }
+}

@@ -1,0 +1,131 @@
+//! Report of an import: numbers of objects, and each unusual one with its treatment.
+
+use std::collections::BTreeMap;
+use std::fmt;
+
+use serde::{Deserialize, Serialize};
+
+/// Maximum length of a text in a finding, in characters. It may quote a damaged row.
+const TEXT_CHARS_MAX: usize = 400;
+
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct Report {
+    /// Version of headscale, as far as the database shows it.
+    pub(super) version: String,
+    pub(super) counts: BTreeMap<Kind, Count>,
+    pub(super) approved_routes: usize,
+    pub(super) policy: String,
+    pub(super) noise_key: String,
+    pub(super) findings: Vec<Finding>,
+    /// Text of the policy, if it differs from that of headscale.
+    pub(crate) translated_policy: Option<String>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) enum Kind {
+    Users,
+    Nodes,
+    PreAuthKeys,
+    ApiKeys,
+    OauthClients,
+}
+
+impl Kind {
+    /// Returns the name of one object. It is also the start of the stored name of its origin.
+    pub(super) const fn noun(self) -> &'static str {
+        match self {
+            Self::Users => "user",
+            Self::Nodes => "node",
+            Self::PreAuthKeys => "pre-auth key",
+            Self::ApiKeys => "API key",
+            Self::OauthClients => "OAuth client",
+        }
+    }
+}
+
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
+pub(super) struct Count {
+    pub(super) new: usize,
+    pub(super) changed: usize,
+    pub(super) unchanged: usize,
+    pub(super) deleted: usize,
+    pub(super) skipped: usize,
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(super) struct Finding {
+    subject: String,
+    problem: String,
+    treatment: String,
+}
+
+impl Report {
+    pub(super) fn note(&mut self, subject: &str, problem: impl ToString, treatment: impl ToString) {
+        let shown = |text: &str| {
+            let text = text.replace(char::is_control, " ");
+            text.chars().take(TEXT_CHARS_MAX).collect()
+        };
+        self.findings.push(Finding {
+            subject: shown(subject),
+            problem: shown(&problem.to_string()),
+            treatment: shown(&treatment.to_string()),
+        });
+    }
+
+    pub(super) fn skip(&mut self, kind: Kind, subject: &str, problem: impl ToString) {
+        self.count(kind).skipped += 1;
+        self.note(subject, problem, "skipped");
+    }
+
+    pub(super) fn count(&mut self, kind: Kind) -> &mut Count {
+        self.counts.entry(kind).or_default()
+    }
+
+    /// Combines this report about a database with that of the plan for its content.
+    pub(crate) fn with_plan(&self, mut plan: Self) -> Self {
+        for (kind, count) in &self.counts {
+            plan.count(*kind).skipped += count.skipped;
+        }
+        Self {
+            version: self.version.clone(),
+            findings: [self.findings.clone(), plan.findings].concat(),
+            translated_policy: self.translated_policy.clone(),
+            ..plan
+        }
+    }
+
+    /// Returns the number of objects that the import deletes.
+    pub(crate) fn deletions(&self) -> usize {
+        self.counts.values().map(|count| count.deleted).sum()
+    }
+
+    pub(crate) const fn finding_count(&self) -> usize {
+        self.findings.len()
+    }
+}
+
+impl fmt::Display for Report {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        writeln!(f, "Database of headscale {}\n", self.version)?;
+        writeln!(f, "{:14}    new  changed  unchanged  deleted  skipped", "")?;
+        for (kind, it) in &self.counts {
+            let name = format!("{}s", kind.noun());
+            writeln!(
+                f,
+                "{name:14}{:7}{:9}{:11}{:9}{:9}",
+                it.new, it.changed, it.unchanged, it.deleted, it.skipped
+            )?;
+        }
+        writeln!(f, "\nApproved routes: {}", self.approved_routes)?;
+        writeln!(f, "Policy: {}\nNoise key: {}", self.policy, self.noise_key)?;
+        if !self.findings.is_empty() {
+            writeln!(f, "\nFindings:")?;
+        }
+        for it in &self.findings {
+            writeln!(f, "  {}: {} -> {}", it.subject, it.problem, it.treatment)?;
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,77 @@
+//! Files and database of a headscale installation.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use hydrascale_core::types::MachinePrivateKey;
+
+use super::convert::{convert, stored_policy};
+use super::document::Document;
+use super::error::ImportError;
+use super::read::read;
+use super::report::Report;
+use crate::config::{Config, HeadscaleDatabase, PolicyMode};
+
+#[derive(Clone)]
+pub(crate) struct Source {
+    pub(crate) database: HeadscaleDatabase,
+    pub(crate) policy: PolicySource,
+    pub(crate) noise_key: Option<PathBuf>,
+}
+
+#[derive(Clone)]
+pub(crate) enum PolicySource {
+    Database,
+    File(PathBuf),
+    /// `policy.mode: file` without a path.
+    None,
+}
+
+impl Source {
+    /// Combines a database with the policy and the Noise key that a configuration names.
+    pub(crate) fn new(database: HeadscaleDatabase, config: Option<&Config>) -> Self {
+        let policy = match config.map(|it| (it.policy.mode, it.policy.path.clone())) {
+            Some((PolicyMode::File, path)) => path.map_or(PolicySource::None, PolicySource::File),
+            Some((PolicyMode::Database, _)) | None => PolicySource::Database,
+        };
+        let noise_key = config.and_then(|it| it.noise_key_import.clone());
+        let noise_key = noise_key.filter(|path| path.try_exists().unwrap_or(true));
+        Self {
+            database,
+            policy,
+            noise_key,
+        }
+    }
+
+    /// Reads the tailnet; `None` if the database is empty. Blocks.
+    pub(crate) fn load(&self) -> Result<Option<(Document, Report)>, ImportError> {
+        let tables = read(&self.database)?;
+        if !tables.has_data() {
+            return Ok(None);
+        }
+        let stored = stored_policy(&tables);
+        let policy = match &self.policy {
+            PolicySource::Database => stored.clone().map_err(ImportError::Policy)?,
+            PolicySource::File(path) => Some(read_text(path)?),
+            PolicySource::None => None,
+        };
+        let (mut document, mut report) = convert(&tables, policy.as_deref())?;
+        if stored.is_ok_and(|stored| stored.is_some() && stored != policy) {
+            report.note(
+                "policy in the database",
+                "policy.mode is file, or --policy is given",
+                "ignored",
+            );
+        }
+        if let Some(path) = &self.noise_key {
+            let key = read_text(path)?.trim().parse::<MachinePrivateKey>();
+            let key = key.map_err(|error| ImportError::read(path.display(), error))?;
+            document.noise_private_key = Some(key.expose_text());
+        }
+        Ok(Some((document, report)))
+    }
+}
+
+fn read_text(path: &Path) -> Result<String, ImportError> {
+    fs::read_to_string(path).map_err(|error| ImportError::read(path.display(), error))
+}

@@ -1,0 +1,4 @@
+tagOwners:
+  tag:web: [alice]
+acls:
+  - {action: accept, src: [alice], dst: ["*:*"]}

@@ -1,0 +1,7 @@
+//! Tests from a database file to a state.
+
+mod databases;
+mod repeats;
+mod world;
+
+pub(crate) use self::world::V22;

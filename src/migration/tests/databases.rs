@@ -1,0 +1,172 @@
+//! Databases and policies of each version, and the export.
+
+use std::fs;
+
+use hydrascale_core::policy::Engine;
+use hydrascale_core::state::secret::{SecretKind, SecretText};
+use hydrascale_core::types::{NodeId, UserId};
+use hydrascale_proto::state::v1;
+use hydrascale_proto::state::v1::command::Op;
+
+use super::world::{NOISE_KEY, V22, V25, V30, World};
+use crate::config::HeadscaleDatabase;
+use crate::migration::{export, write_headscale};
+
+#[test]
+fn every_version_yields_the_same_tailnet_and_names_its_odd_rows() {
+    for (name, fixture) in [("0.22", V22), ("0.25", V25), ("0.30", V30)] {
+        let mut world = World::new(fixture);
+        let report = world.import();
+        let path = format!(
+            "{}/src/migration/testdata/{name}.report",
+            env!("CARGO_MANIFEST_DIR")
+        );
+        if std::env::var_os("UPDATE_GOLDENS").is_some() {
+            fs::write(&path, &report).unwrap();
+        }
+        assert_eq!(report, fs::read_to_string(path).unwrap());
+
+        let state = &world.state;
+        assert_eq!(world.node_ids(), [1, 12, 13, 14, 15, 16, 20, 21]);
+        assert_eq!(world.node(12).ipv4, "100.64.0.12".parse().ok());
+        assert_eq!(
+            world.node(12).approved_routes,
+            ["10.1.0.0/16".parse::<ipnet::IpNet>().unwrap()]
+        );
+        assert_eq!(world.node(13).user_id, Some(UserId(3)));
+        assert_eq!(world.node(15).tags, ["tag:web"]);
+        assert!(world.node(20).ephemeral && world.node(1).expires_at.is_none());
+        assert_eq!(
+            state
+                .imported_user("https://idp/17", "bob@example.org")
+                .is_some(),
+            fixture != V22
+        );
+        assert_eq!(state.noise_private_key().unwrap(), NOISE_KEY.expose_bytes());
+        let engine = Engine::of(state);
+        assert!(engine.sees(NodeId(1), NodeId(12)) && !engine.sees(NodeId(15), NodeId(12)));
+
+        let text = "a".repeat(48);
+        let secret = SecretText::parse(SecretKind::PreAuthKey, &text).unwrap();
+        let key = state.pre_auth_key_by_prefix(secret.prefix()).unwrap();
+        assert_eq!(key.secret_hash, secret.hash(state.secret_pepper().unwrap()));
+        assert!(!key.is_expired(world.now) && state.pre_auth_key(2).unwrap().is_expired(world.now));
+        assert_eq!(state.pre_auth_key(6).unwrap().tags, ["tag:web"]);
+        assert!(!String::from_utf8_lossy(&key.encrypted_key).contains(&text));
+    }
+}
+
+#[test]
+fn a_closed_database_is_read_without_new_files() {
+    let World {
+        database,
+        folder,
+        source,
+        ..
+    } = World::new(V30);
+    drop(database);
+    assert!(source.load().unwrap().is_some());
+    assert_eq!(fs::read_dir(folder.path()).unwrap().count(), 2);
+}
+
+#[test]
+fn columns_that_no_migration_has_filled_do_not_hide_routes_and_tags() {
+    let mut world = World::new(V25);
+    world.sql("ALTER TABLE nodes ADD approved_routes text; ALTER TABLE nodes ADD tags text");
+    assert_eq!(world.import(), World::new(V25).import());
+}
+
+#[test]
+fn unknown_versions_are_refused() {
+    for (fixture, change) in [
+        (V30, "INSERT INTO migrations VALUES ('202701010000')"),
+        (V30, "UPDATE database_versions SET version = 'v0.31.0'"),
+        (V30, "ALTER TABLE nodes DROP COLUMN expiry"),
+        (V22, "ALTER TABLE users RENAME TO namespaces"),
+    ] {
+        let world = World::new(fixture);
+        world.sql(change);
+        assert!(world.refusal().contains("0.22.3 to 0.30"), "{change}");
+    }
+}
+
+#[test]
+fn a_damaged_value_costs_at_most_its_node() {
+    let columns = "machine_key node_key disco_key ipv4 hostname given_name user_id tags auth_key_id \
+                   last_seen expiry host_info endpoints approved_routes created_at deleted_at";
+    for column in columns.split(' ') {
+        let copy = format!("(SELECT {column} FROM nodes WHERE id = 21)");
+        for value in ["NULL", "x'ff001b'", "-1", "'[\"x\"]'", &copy] {
+            let mut world = World::new(V30);
+            world.sql(&format!(
+                "UPDATE nodes SET {column} = {value} WHERE id = 16"
+            ));
+            let report = world.import();
+            let mut ids = world.node_ids();
+            assert!(
+                ids.contains(&16) || report.contains("node 16"),
+                "{column} {value}"
+            );
+            ids.retain(|id| *id != 16);
+            assert!(
+                ids.len() == 7 && !report.contains('\x1b'),
+                "{column} {value}"
+            );
+        }
+    }
+}
+
+#[test]
+fn an_old_policy_is_translated_or_refused_but_never_opened() {
+    let mut world = World::new(V22);
+    let sees = |world: &World, peer| Engine::of(&world.state).sees(NodeId(12), NodeId(peer));
+    world.set_policy_file(r#"{"groups": {"group:a": ["bob"]}}"#);
+    assert!(world.import().contains("it has no acls") && !sees(&world, 1));
+
+    world.sql(r#"UPDATE machines SET forced_tags = '["tag:db"]' WHERE id = 21"#);
+    world.set_policy_file(
+        r#"{"groups": {"group:a": ["Bob@example.org"]},
+            "acls": [{"action": "accept", "src": ["group:a"], "dst": ["tag:db:5432"]}]}"#,
+    );
+    assert!(world.import().contains("translated") && sees(&world, 21) && !sees(&world, 1));
+
+    for text in ["{", "[]", "words", r#"{"acls": [{"action": "drop"}]}"#, ""] {
+        world.set_policy_file(text);
+        assert!(
+            world.refusal().contains("the policy cannot be imported"),
+            "{text}"
+        );
+    }
+}
+
+#[test]
+fn an_exported_database_contains_the_same_tailnet() {
+    let mut world = World::new(V22);
+    world.import();
+    let suspend = v1::SetUserSuspended {
+        user_id: 3,
+        by: 3,
+        suspended: true,
+    };
+    assert!(world.apply(Op::SetUserSuspended(suspend)));
+    let first = export(&world.state, &NOISE_KEY, world.now);
+    assert!(first.omitted.concat().contains("exported as expired (2)"));
+    let folder = world.folder.path().join("export");
+    assert!(
+        write_headscale(&first, &folder)
+            .unwrap()
+            .concat()
+            .contains("before 0.25")
+    );
+    assert!(write_headscale(&first, &folder).is_err());
+
+    let mut other = World::new("");
+    other.source.database = HeadscaleDatabase::File(folder.join("db.sqlite"));
+    other.source.noise_key = Some(folder.join("noise_private.key"));
+    other.import();
+    assert!(other.node(12).is_expired(other.now));
+    let mut second = export(&other.state, &NOISE_KEY, other.now);
+    assert!(second.policy.unwrap().contains("\"alice@\""));
+    (second.policy, second.omitted) = (first.policy.clone(), first.omitted.clone());
+    assert_eq!(serde_json::json!(first), serde_json::json!(second));
+}

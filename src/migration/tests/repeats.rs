@@ -1,0 +1,161 @@
+//! Imports into a tailnet that is not empty.
+
+use std::time::Duration;
+
+use hydrascale_core::policy::Engine;
+use hydrascale_core::state::secret::{SecretKind, SecretText};
+use hydrascale_core::types::{NodeId, UserId};
+use hydrascale_proto::state::v1;
+use hydrascale_proto::state::v1::command::Op;
+
+use super::world::{NOISE_KEY, V30, World};
+use crate::config::HeadscaleDatabase;
+use crate::migration::{export, write_headscale};
+
+#[test]
+fn changes_and_deletions_of_both_sides_survive_a_repetition() {
+    let mut world = World::new(V30);
+    world.import();
+    for op in [
+        Op::DeleteNode(v1::DeleteNode { node_id: 14 }),
+        Op::DeleteNode(v1::DeleteNode { node_id: 20 }),
+        Op::RenameNode(v1::RenameNode {
+            node_id: 12,
+            given_name: "gate".into(),
+        }),
+        Op::SetNodeExpiry(v1::SetNodeExpiry {
+            node_id: 12,
+            expires_at_ms: Some(5),
+        }),
+        Op::ExpirePreAuthKey(v1::ExpirePreAuthKey {
+            key_id: 1,
+            revoke: false,
+        }),
+        Op::DeleteApiKey(v1::DeleteApiKey { key_id: 1 }),
+        Op::SetPolicy(v1::SetPolicy {
+            text: "acls: []".into(),
+            ..Default::default()
+        }),
+    ] {
+        assert!(world.apply(op));
+    }
+    world.sql(
+        "DELETE FROM nodes WHERE id = 13; DELETE FROM pre_auth_keys WHERE id = 6;
+         DELETE FROM users WHERE id = 3; UPDATE oauth_clients SET revoked = '2024-01-01 00:00:00';
+         UPDATE nodes SET approved_routes = NULL, user_id = 1 WHERE id = 12;
+         UPDATE nodes SET given_name = iif(id = 1, 'web', 'laptop') WHERE id IN (1, 15)",
+    );
+    assert_eq!(world.plan().unwrap().report.deletions(), 4);
+    world.import();
+    let (state, router) = (&world.state, world.node(12));
+    assert_eq!(world.node_ids(), [1, 12, 15, 16, 21]);
+    assert_eq!(
+        [1, 12, 15].map(|id| world.node(id).given_name.as_str()),
+        ["web", "gate", "laptop"]
+    );
+    assert!(router.approved_routes.is_empty() && router.is_expired(world.now));
+    assert_eq!(state.pre_auth_key(1).unwrap().expires_at, Some(world.now));
+    assert_eq!(state.api_keys().count() + state.oauth_tokens().count(), 0);
+    assert_eq!(state.policy().unwrap().text, "acls: []");
+}
+
+#[test]
+fn an_ephemeral_node_that_timed_out_in_a_rehearsal_returns() {
+    let mut world = World::new(V30);
+    world.import();
+    world.now = world.now.saturating_add(Duration::from_secs(3600));
+    assert!(world.import().contains("has the id 22 here"));
+    assert_eq!(world.node(22).ipv4, "100.64.0.20".parse().ok());
+}
+
+#[test]
+fn objects_that_were_created_here_keep_their_ids_and_addresses() {
+    let mut world = World::new(V30);
+    for name in ["admin", "alice"] {
+        assert!(world.apply(Op::CreateUser(v1::CreateUser {
+            name: name.into(),
+            ..Default::default()
+        })));
+    }
+    world.import();
+    assert_eq!(
+        [1, 12].map(|id| world.node(id).user_id),
+        [2, 3].map(|id| Some(UserId(id)))
+    );
+    register(&mut world);
+    world.sql("UPDATE nodes SET user_id = 1, ipv4 = '100.64.0.21' WHERE id = 22");
+    assert!(world.refusal().contains("nodes delete -i 22"));
+    world.sql(
+        "UPDATE nodes SET ipv4 = '100.64.0.99', ipv6 = NULL, given_name = 'node' WHERE id = 22",
+    );
+    world.import();
+    assert_eq!(world.node(23).given_name, "node-1");
+
+    // After the way back, headscale has the IDs of this tailnet.
+    let (folder, ids) = (world.folder.path().join("export"), world.node_ids());
+    std::fs::write(
+        world.folder.path().join("key"),
+        format!("privkey:{}", "1".repeat(64)),
+    )
+    .unwrap();
+    assert!(world.refusal().contains("Noise key cannot be replaced"));
+    write_headscale(&export(&world.state, &NOISE_KEY, world.now), &folder).unwrap();
+    world.source.database = HeadscaleDatabase::File(folder.join("db.sqlite"));
+    world.source.noise_key = None;
+    world.import();
+    assert_eq!((world.node_ids(), world.state.users().count()), (ids, 4));
+}
+
+#[test]
+fn a_plan_does_not_undo_a_concurrent_change() {
+    let mut world = World::new(V30);
+    world.import();
+    world.sql("UPDATE nodes SET given_name = 'other' WHERE id = 1");
+    let command = world.plan().unwrap().commands.remove(0);
+    world.apply(Op::SetNodeExpiry(v1::SetNodeExpiry {
+        node_id: 1,
+        expires_at_ms: Some(5),
+    }));
+    assert!(!world.apply(Op::ImportRows(command)));
+}
+
+#[test]
+fn an_interrupted_import_allows_no_more_than_the_policy_and_is_continued() {
+    let mut world = World::new(V30);
+    world.sql(&include_str!("../testdata/many.sql").replace("$COUNT", "400"));
+    // The second policy allows bob everything, after his nodes have gone to another user.
+    let handover = "UPDATE nodes SET user_id = 5 WHERE user_id = 3;
+                    UPDATE policies SET data = replace(data, 'alice', 'bob')";
+    for change in ["", handover] {
+        world.sql(change);
+        let (commands, mut results) = (world.plan().unwrap().commands, Vec::new());
+        assert!(commands.len() > 1);
+        for command in commands {
+            assert!(world.apply(Op::ImportRows(command)));
+            let last = world.state.nodes().next_back().unwrap().id;
+            assert!(!Engine::of(&world.state).sees(last, NodeId(15)));
+            let interrupted = world.state.clone();
+            world.import();
+            results.push(std::mem::replace(&mut world.state, interrupted).digest());
+        }
+        assert!(results.iter().all(|it| *it == world.state.digest()));
+    }
+}
+
+/// Registers a node with an imported key.
+fn register(world: &mut World) {
+    let key = SecretText::parse(SecretKind::PreAuthKey, &"a".repeat(48)).unwrap();
+    let op = v1::RegisterNode {
+        machine_key: vec![1; 32].into(),
+        node_key: vec![1; 32].into(),
+        auth_key: Some(v1::PreAuthKeyProof {
+            prefix: key.prefix().to_owned(),
+            secret_hash: key
+                .hash(world.state.secret_pepper().unwrap())
+                .to_vec()
+                .into(),
+        }),
+        ..Default::default()
+    };
+    assert!(world.apply(Op::RegisterNode(op)));
+}

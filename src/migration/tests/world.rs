@@ -1,0 +1,110 @@
+//! A database of headscale, and the state into which it is imported.
+
+use std::fs;
+use std::sync::Arc;
+
+use hydrascale_core::state::{ApplyContext, Node, State, assert_unique};
+use hydrascale_core::types::{MachinePrivateKey, NodeId, Timestamp};
+use hydrascale_proto::state::v1::command::Op;
+use hydrascale_proto::state::v1::{Command, outcome};
+use hydrascale_raft::SealingKeys;
+use rusqlite::Connection;
+use tempfile::TempDir;
+
+use crate::config::HeadscaleDatabase;
+use crate::migration::execute::new_tailnet;
+use crate::migration::plan::{Plan, plan};
+use crate::migration::{ImportError, PolicySource, Source};
+
+pub(crate) const V22: &str = include_str!("../testdata/0.22.sql");
+pub(super) const V25: &str = include_str!("../testdata/0.25.sql");
+pub(super) const V30: &str = include_str!("../testdata/0.30.sql");
+pub(super) const NOISE_KEY: MachinePrivateKey = MachinePrivateKey::from_bytes([7; 32]);
+
+pub(super) struct World {
+    /// Stays open, so that all rows are only in the write-ahead log.
+    pub(super) database: Connection,
+    pub(super) folder: TempDir,
+    pub(super) source: Source,
+    pub(super) state: State,
+    pub(super) now: Timestamp,
+}
+
+impl World {
+    pub(super) fn new(fixture: &str) -> Self {
+        let folder = tempfile::tempdir().unwrap();
+        let [path, key] = ["db 100%.sqlite", "key"].map(|name| folder.path().join(name));
+        fs::write(&key, NOISE_KEY.expose_text()).unwrap();
+        let mut world = Self {
+            database: Connection::open(&path).unwrap(),
+            folder,
+            source: Source {
+                noise_key: Some(key),
+                ..Source::new(HeadscaleDatabase::File(path), None)
+            },
+            state: new_tailnet(None),
+            now: Timestamp::from_unix_ms(1_750_000_000_000),
+        };
+        world.sql("PRAGMA synchronous = OFF; PRAGMA journal_mode = WAL");
+        world.sql(fixture);
+        if fixture == V22 {
+            world.set_policy_file(include_str!("../testdata/0.22.yaml"));
+        }
+        world
+    }
+
+    pub(super) fn sql(&self, statements: &str) {
+        self.database.execute_batch(statements).unwrap();
+    }
+
+    pub(super) fn set_policy_file(&mut self, text: &str) {
+        let path = self.folder.path().join("policy");
+        fs::write(&path, text).unwrap();
+        self.source.policy = PolicySource::File(path);
+    }
+
+    pub(super) fn plan(&self) -> Result<Plan, ImportError> {
+        let (document, read) = self.source.load()?.unwrap_or_default();
+        let Plan { commands, report } =
+            plan(&document, &self.state, &SealingKeys::default(), self.now)?;
+        Ok(Plan {
+            commands,
+            report: read.with_plan(report),
+        })
+    }
+
+    pub(super) fn refusal(&self) -> String {
+        self.plan().err().unwrap().to_string()
+    }
+
+    /// Imports, checks that a repetition would write nothing, and returns the report.
+    pub(super) fn import(&mut self) -> String {
+        let Plan { commands, report } = self.plan().unwrap();
+        for command in commands {
+            assert!(self.apply(Op::ImportRows(command)));
+        }
+        assert_unique(&self.state);
+        assert!(State::load(self.state.rows()).unwrap() == self.state);
+        assert_eq!(self.plan().unwrap().commands, []);
+        report.to_string()
+    }
+
+    /// Returns false if the command is refused.
+    pub(super) fn apply(&mut self, op: Op) -> bool {
+        let ctx = ApplyContext {
+            index: 1,
+            now: self.now,
+            level: 3,
+        };
+        let applied = self.state.apply(&ctx, &Command { op: Some(op) }).unwrap();
+        matches!(applied.outcome.result, Some(outcome::Result::Done(_)))
+    }
+
+    pub(super) fn node(&self, id: u64) -> &Arc<Node> {
+        self.state.node(NodeId(id)).unwrap()
+    }
+
+    pub(super) fn node_ids(&self) -> Vec<u64> {
+        self.state.nodes().map(|node| node.id.0).collect()
+    }
+}

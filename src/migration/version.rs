@@ -1,0 +1,109 @@
+//! Version of headscale that wrote a database.
+
+use super::error::ImportError;
+use super::tables::Tables;
+
+/// Minor version of headscale's main branch, the newest that is known.
+const NEWEST: u32 = 30;
+
+/// IDs of headscale's migrations, by minor version. The first betas of 0.28 count as 0.27, because
+/// they had not stored the requested tags yet.
+#[rustfmt::skip]
+pub(super) const MIGRATIONS: [(u32, &[&str]); 7] = [
+    (23, &["SCHEMA_INIT", "202312101416", "202312101430", "202402151347", "2024041121742", "202406021630"]),
+    (24, &["202407191627", "202408181235", "202409271400", "202501221827", "202501311657", "202502070949"]),
+    (26, &["202502131714", "202502171819", "202505091439", "202505141324"]),
+    (27, &["202507021200", "202510311551", "202511101554-drop-old-idx", "202511011637-preauthkey-bcrypt",
+           "202511122344-remove-newline-index", "202511131445-node-forced-tags-to-tags"]),
+    (28, &["202601121700-migrate-hostinfo-request-tags"]),
+    (29, &["202602201200-clear-tagged-node-user-id", "202605221435-clear-zero-time-node-expiry",
+           "202606181200-recover-null-tags-node-user-id"]),
+    (NEWEST, &["202606191500-api-key-user-id", "202606191501-pre-auth-key-description",
+               "202606201200-pre-auth-key-revoked", "202606211200-oauth-clients-and-tokens"]),
+];
+
+/// Columns, by the minor version that added them.
+const COLUMNS: [(u32, &str, &str); 3] = [
+    (24, "users", "provider_identifier"),
+    (26, "nodes", "approved_routes"),
+    (28, "nodes", "tags"),
+];
+
+/// Minor version of headscale. 0.25 has the database of 0.24.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Version(pub(super) u32);
+
+impl Version {
+    pub(super) fn of(tables: &Tables) -> Result<Self, ImportError> {
+        check_recorded_version(tables)?;
+        // An upgrade that failed leaves an empty table of nodes.
+        let has_machines = tables.has_rows("machines") && !tables.has_rows("nodes");
+        let mut minor = 22;
+        if tables.has_column("nodes", "id") && !has_machines {
+            let present = COLUMNS.iter().filter(|it| tables.has_column(it.1, it.2));
+            minor = present.map(|it| it.0).max().unwrap_or(23);
+        }
+        // Some upgrades added columns before the migration that fills them.
+        let mut migrated = None;
+        for row in tables.rows("migrations") {
+            let id = row.text("id");
+            let unknown = || format!("the migration {} is unknown", id.escape_debug());
+            let known = MIGRATIONS.iter().find(|(_, ids)| ids.contains(&id));
+            migrated = migrated.max(Some(
+                known.ok_or_else(|| ImportError::Version(unknown()))?.0,
+            ));
+        }
+        let minor = migrated.unwrap_or(minor);
+        Self(minor).check_columns(tables)?;
+        Ok(Self(minor))
+    }
+
+    pub(super) const fn node_table(self) -> &'static str {
+        if self.0 == 22 { "machines" } else { "nodes" }
+    }
+
+    pub(super) fn name(self) -> String {
+        match self.0 {
+            24 => "0.24 or 0.25".to_owned(),
+            minor => format!("0.{minor}"),
+        }
+    }
+
+    fn check_columns(self, tables: &Tables) -> Result<(), ImportError> {
+        let of_nodes = [
+            "id",
+            "machine_key",
+            "node_key",
+            "given_name",
+            "user_id",
+            "expiry",
+        ];
+        let of_nodes = of_nodes.map(|column| (self.node_table(), column));
+        for (table, column) in of_nodes.into_iter().chain([("users", "name")]) {
+            if !tables.has_column(table, column) {
+                return Err(ImportError::Version(format!(
+                    "it has no column {table}.{column}"
+                )));
+            }
+        }
+        Ok(())
+    }
+}
+
+fn check_recorded_version(tables: &Tables) -> Result<(), ImportError> {
+    for row in tables.rows("database_versions") {
+        let text = row.text("version");
+        let mut numbers = text
+            .trim_start_matches('v')
+            .split('.')
+            .map(str::parse::<u32>);
+        if let (Some(Ok(major)), Some(Ok(minor))) = (numbers.next(), numbers.next())
+            && (major, minor) > (0, NEWEST)
+        {
+            return Err(ImportError::Version(format!(
+                "it was written by version {major}.{minor}"
+            )));
+        }
+    }
+    Ok(())
+}
