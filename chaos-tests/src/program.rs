@@ -31,6 +31,8 @@ pub enum Program {
     Pebble,
     /// Python library that verifies identity tokens.
     PyJwt,
+    /// Folder with the programs of PostgreSQL.
+    Postgres,
     /// OpenSSH client.
     Ssh,
     /// Folder with `tailscaled` and `tailscale` of the version under test.
@@ -76,6 +78,15 @@ impl Program {
             Self::Pebble => clients.join("pebble-2.10.3/pebble"),
             Self::Haproxy => in_path("haproxy").unwrap_or_else(|| PathBuf::from("haproxy")),
             Self::Ssh => in_path("ssh").unwrap_or_else(|| PathBuf::from("ssh")),
+            Self::Postgres => {
+                let root = PathBuf::from("/usr/lib/postgresql");
+                let versions = root.read_dir().into_iter().flatten().flatten();
+                versions
+                    .map(|it| it.path())
+                    .max()
+                    .unwrap_or(root)
+                    .join("bin")
+            }
             Self::PyJwt => PathBuf::from("/usr/lib/python3/dist-packages/jwt"),
             Self::Tailscale => clients.join(format!("tailscale-{}", tailscale_version())),
             Self::TailscaleOldest => {
@@ -106,7 +117,7 @@ impl Program {
         }
         let remedy = match self {
             Self::Server => "cargo build --bin hydrascale",
-            Self::Haproxy | Self::Ssh | Self::PyJwt => ".ci/packages test",
+            Self::Haproxy | Self::Ssh | Self::PyJwt | Self::Postgres => ".ci/packages test",
             Self::Chromium => ".ci/packages browser",
             Self::Curl | Self::Knot | Self::Kdig => ".ci/packages test",
             Self::Pebble => ".ci/pebble",

@@ -4,6 +4,8 @@
 
 #![allow(missing_docs, reason = "a test")]
 
+mod import;
+
 use std::process::ExitCode;
 
 use hydrascale_chaos_tests::{Scenario, runner};
@@ -13,11 +15,13 @@ type Tables = &'static [fn() -> Vec<Scenario>];
 /// One scenario of each kind.
 #[rustfmt::skip]
 const SHORT: Tables = &[
+    import::scenarios,
 ];
 
 /// Variants and slow scenarios. They run only when selected.
 #[rustfmt::skip]
 const FURTHER: Tables = &[
+    import::further_scenarios,
 ];
 
 fn main() -> ExitCode {
