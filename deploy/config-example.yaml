@@ -48,9 +48,15 @@ prefixes:
   allocation: sequential # or: random
 
 # Noise key of headscale. It is imported once, when the cluster is created, so that its clients can
-# connect. They must log in again: headscale's users and nodes cannot be imported yet.
+# connect.
 # noise:
 #   private_key_path: /var/lib/headscale/noise_private.key
+
+# Database of headscale. The first start of a new cluster imports it (HEADSCALE.md).
+# database:
+#   type: sqlite # or: postgres
+#   sqlite: {path: /var/lib/headscale/db.sqlite}
+#   postgres: {host: localhost, port: 5432, name: headscale, user: headscale, pass: secret, ssl: verify-full}
 
 # DNS settings of the tailnet. Must be the same on all replicas.
 dns:
