@@ -20,6 +20,7 @@ mod caller;
 mod certificate;
 mod clock;
 pub(crate) mod cluster;
+mod credential;
 mod device_approval;
 mod dns;
 mod error;
@@ -49,19 +50,17 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::extract::{MatchedPath, Request, State as AxumState};
-use axum::http::header::AUTHORIZATION;
 use axum::http::request::Parts;
 use axum::http::{HeaderMap, HeaderName, HeaderValue, Uri};
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
-use axum::{Router, middleware};
+use axum::{Extension, Router, middleware};
 use hydrascale_core::state::State;
-use hydrascale_core::state::secret::{SecretKind, SecretText, same_hash};
-use hydrascale_core::types::Timestamp;
 use tracing::Instrument;
 
 use self::caller::Caller;
 pub use self::clock::Clock;
+use self::credential::{AcceptsOauth, Credential};
 use self::error::{ApiError, ErrorKind};
 use self::state::ReadState;
 pub use self::state::{Access, ApiState};
@@ -110,7 +109,8 @@ pub fn router(api: ApiState) -> Router {
     let routes_v2 = protect(v2::routes(&api)).layer(middleware::map_response(v2::render_error));
     Router::new()
         .nest("/api/v1", protect(routes))
-        .nest(v2::PREFIX, routes_v2)
+        .nest(v2::PREFIX, routes_v2.layer(Extension(AcceptsOauth)))
+        .merge(v2::oauth_token::routes())
         .with_state(api)
 }
 
@@ -179,7 +179,7 @@ fn trusted_parent<'a>(api: &ApiState, headers: &'a HeaderMap) -> Option<&'a str>
     let is_known = match api.access {
         Access::LocalTrust => true,
         Access::ApiKey => {
-            let key = BearerKey::from_headers(headers).ok()?;
+            let key = Credential::read(headers, &Default::default()).ok()?;
             key.verify(&api.cluster.state(), api.clock.now()).is_ok()
         }
     };
@@ -195,7 +195,7 @@ async fn identify(
     has_effect: bool,
 ) -> Result<(Arc<State>, Caller), ApiError> {
     let key = match api.access {
-        Access::ApiKey => Some(BearerKey::from_headers(&request.headers)?),
+        Access::ApiKey => Some(Credential::read(&request.headers, &request.extensions)?),
         Access::LocalTrust => None,
     };
     // A write with a revoked key must fail on a replica that lags, too.
@@ -217,7 +217,10 @@ async fn identify(
             return Ok((state, caller));
         }
     }
-    let state = api.cluster.linearizable().await?;
+    let mut state = api.cluster.linearizable().await?;
+    if let Some(Credential(secret)) = &key {
+        state = api.cluster.verify_imported(secret).await?;
+    }
     let caller = verify(&state)?;
     Ok((state, caller))
 }
@@ -261,51 +264,4 @@ async fn wait_applied(cluster: &Cluster, index: u64) -> Result<(), ApiError> {
         cluster.applied_index()
     );
     Err(ApiError::new(ErrorKind::Unavailable, detail))
-}
-
-/// Well-formed API key of a request, not yet verified.
-struct BearerKey(SecretText);
-
-impl BearerKey {
-    /// Reads the key from `Authorization: Bearer <key>`.
-    fn from_headers(headers: &HeaderMap) -> Result<Self, ApiError> {
-        let header = headers.get(AUTHORIZATION).ok_or_else(|| {
-            unauthorized("an API key is required: send it as \"Authorization: Bearer <key>\"")
-        })?;
-        let token = header
-            .to_str()
-            .ok()
-            .and_then(|text| text.strip_prefix("Bearer "));
-        let token = token
-            .ok_or_else(|| unauthorized("the Authorization header must be \"Bearer <key>\""))?;
-        SecretText::parse(SecretKind::ApiKey, token)
-            .map(Self)
-            .map_err(|_| unauthorized("the token does not have the format of an API key"))
-    }
-
-    /// Verifies the key against the stored hash, in a time that does not depend on the secret.
-    fn verify(&self, state: &State, now: Timestamp) -> Result<Caller, ApiError> {
-        let pepper = state.secret_pepper().ok_or_else(invalid_key)?;
-        let stored = state
-            .api_key_by_prefix(self.0.prefix())
-            .ok_or_else(invalid_key)?;
-        if !same_hash(&self.0.hash(pepper), &stored.secret_hash) {
-            return Err(invalid_key());
-        }
-        if stored.is_expired(now) {
-            return Err(unauthorized(match stored.user_id {
-                Some(_) => "the API key has expired: run `hydrascale login` again",
-                None => "the API key has expired: create a new one with `apikeys create`",
-            }));
-        }
-        Ok(Caller::with_key(stored, state))
-    }
-}
-
-fn invalid_key() -> ApiError {
-    unauthorized("the API key is not valid: create one with `apikeys create` on a replica")
-}
-
-fn unauthorized(detail: &str) -> ApiError {
-    ApiError::new(ErrorKind::Unauthorized, detail)
 }

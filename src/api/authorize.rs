@@ -36,7 +36,7 @@ pub(super) async fn run(
         action: action.to_owned(),
         target,
     };
-    let mut allowed = caller.require(need.rights(), action);
+    let mut allowed = caller.require(need.rights_for(caller.rights), action);
     if allowed.is_ok() && need.has_effect() {
         allowed = caller.require(target_rights, "changing a user with this role");
     }
@@ -46,7 +46,7 @@ pub(super) async fn run(
             cluster.audit_request(&event).await;
             next.run(request).await
         }
-        (Ok(()), Need::Any | Need::Read(_) | Need::Write(_)) => {
+        (Ok(()), Need::Any | Need::Read(_) | Need::Write(_) | Need::ReadKeys | Need::WriteKeys) => {
             event.clone().scope(next.run(request)).await
         }
     };

@@ -2,12 +2,14 @@
 
 use std::sync::Arc;
 
+use hydrascale_core::policy::Owner;
 use hydrascale_core::rights::Rights;
 use hydrascale_core::state::{ApiKey, State, User};
+use hydrascale_proto::state::v1::OauthTokenRow;
 
 use super::error::{ApiError, ErrorKind};
 use super::json::role_name;
-use crate::cluster::audit_name;
+use crate::cluster::{Cluster, audit_name};
 
 /// Caller of a request; set by the authentication.
 #[derive(Clone)]
@@ -15,9 +17,11 @@ pub(super) struct Caller {
     /// Name in the audit log and in the policy history.
     pub(super) name: String,
     pub(super) rights: Rights,
-    /// `None` on the local socket.
+    /// `None` on the local socket and for OAuth clients.
     pub(super) key: Option<Arc<ApiKey>>,
     pub(super) user: Option<Arc<User>>,
+    /// Tags to which an OAuth client is limited; `None` allows all.
+    tags: Option<Vec<String>>,
 }
 
 impl Caller {
@@ -27,6 +31,7 @@ impl Caller {
             rights: Rights::UNLIMITED,
             key: None,
             user: None,
+            tags: None,
         }
     }
 
@@ -40,7 +45,64 @@ impl Caller {
             rights: Rights::of_key(key, state),
             key: Some(Arc::clone(key)),
             user,
+            tags: None,
         }
+    }
+
+    /// Returns a caller with those scopes and tags of the token that its client still has. The
+    /// scope `all` includes all tags.
+    pub(super) fn with_token(token: &OauthTokenRow, state: &State) -> Option<Self> {
+        let client = state.oauth_client(&token.client_id)?;
+        let limit = Rights::of_scopes(&client.scopes);
+        let rights = Rights::of_scopes(&token.scopes).within(limit);
+        let mut tags = token.tags.clone();
+        tags.retain(|tag| limit.covers(Rights::ALL) || client.tags.contains(tag));
+        Some(Self {
+            name: format!("OAuth client {}", client.id),
+            rights,
+            key: None,
+            user: None,
+            tags: (!rights.covers(Rights::ALL)).then_some(tags),
+        })
+    }
+
+    /// Returns true if the caller can use only certain tags.
+    pub(super) const fn is_limited_to_tags(&self) -> bool {
+        self.tags.is_some()
+    }
+
+    /// Refuses an OAuth client unless it has these tags, or has tags that own them in the policy.
+    pub(super) async fn require_tags(
+        &self,
+        cluster: &Cluster,
+        state: &State,
+        wanted: &[String],
+    ) -> Result<(), ApiError> {
+        let Some(own) = &self.tags else {
+            return Ok(());
+        };
+        // A policy that this version cannot parse grants no tag.
+        let permissions = cluster
+            .policy(state)
+            .await
+            .permissions()
+            .unwrap_or_default();
+        let granted = permissions.grant(Owner::Tags(own), wanted).tags;
+        for tag in wanted {
+            if !permissions.defines(tag) {
+                let detail = format!("{tag:.64} is not defined: add it to tagOwners in the policy");
+                return Err(ApiError::bad_request(detail));
+            }
+            if !own.contains(tag) && !granted.contains(tag) {
+                let detail = format!(
+                    "the OAuth token cannot use {tag:.64}: list one of its tags [{}] as an owner \
+                     in tagOwners",
+                    own.join(" ")
+                );
+                return Err(ApiError::new(ErrorKind::Forbidden, detail));
+            }
+        }
+        Ok(())
     }
 
     /// Refuses the caller unless it has the rights that `subject` needs.
@@ -56,6 +118,7 @@ impl Caller {
                 "your role is {}; ask an administrator for another role",
                 role_name(user.role)
             ),
+            None if self.key.is_none() => "the OAuth token lacks this scope".to_owned(),
             Some(_) | None => "the API key lacks it; see `apikeys create --scope`".to_owned(),
         };
         let lacking = needed.without(self.rights);

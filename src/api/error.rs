@@ -37,6 +37,8 @@ pub(super) enum ErrorKind {
     TooLarge,
     /// The body does not have the format of this operation.
     Unprocessable,
+    /// A limit was reached; the request can be retried.
+    TooManyRequests,
     /// An internal error occurred.
     Internal,
     /// This server lacks the feature.
@@ -62,6 +64,7 @@ impl ErrorKind {
             Self::PreconditionFailed => (StatusCode::PRECONDITION_FAILED, 9),
             Self::TooLarge => (StatusCode::PAYLOAD_TOO_LARGE, 8),
             Self::Unprocessable => (StatusCode::UNPROCESSABLE_ENTITY, 3),
+            Self::TooManyRequests => (StatusCode::TOO_MANY_REQUESTS, 8),
             Self::Internal => (StatusCode::INTERNAL_SERVER_ERROR, 2),
             Self::NotImplemented => (StatusCode::NOT_IMPLEMENTED, 12),
             Self::BadGateway => (StatusCode::BAD_GATEWAY, 2),
@@ -219,7 +222,10 @@ impl IntoResponse for ApiError {
             CONTENT_TYPE,
             HeaderValue::from_static("application/problem+json"),
         );
-        if self.kind == ErrorKind::Unavailable {
+        if matches!(
+            self.kind,
+            ErrorKind::Unavailable | ErrorKind::TooManyRequests
+        ) {
             let seconds = retry_after(ELECTION, rand::random());
             headers.insert(RETRY_AFTER, HeaderValue::from(seconds));
         }

@@ -108,7 +108,7 @@ async fn create(
 }
 
 /// Describes the access that a key gives, for the audit log.
-fn describe(key: &CreatePreAuthKey) -> String {
+pub(super) fn describe(key: &CreatePreAuthKey) -> String {
     let mut parts = vec![format!("pre-auth key {}", key.prefix)];
     parts.extend(key.user_id.map(|id| format!("user {id}")));
     parts.extend(key.reusable.then(|| "reusable".to_owned()));

@@ -22,6 +22,10 @@ pub(super) enum Need {
     Write(Area),
     /// The effect is not a command, so the request is recorded before it is executed.
     Operate(Area),
+    /// Like `Read` of pre-auth keys or of OAuth clients; the handler requires the one that applies.
+    ReadKeys,
+    /// The same for `Write`.
+    WriteKeys,
 }
 
 impl Need {
@@ -30,11 +34,27 @@ impl Need {
             Any => Rights::NONE,
             Read(area) => Rights::read(area),
             Write(area) | Operate(area) => Rights::write(area),
+            Self::ReadKeys => Rights::read(AuthKeys),
+            Self::WriteKeys => Rights::write(AuthKeys),
+        }
+    }
+
+    /// Returns the rights that the route needs from a caller who has `held`.
+    pub(super) fn rights_for(self, held: Rights) -> Rights {
+        let other = match self {
+            Self::ReadKeys => Rights::read(Area::OauthKeys),
+            Self::WriteKeys => Rights::write(Area::OauthKeys),
+            Any | Read(_) | Write(_) | Operate(_) => return self.rights(),
+        };
+        if held.covers(other) {
+            other
+        } else {
+            self.rights()
         }
     }
 
     pub(super) const fn has_effect(self) -> bool {
-        matches!(self, Write(_) | Operate(_))
+        matches!(self, Write(_) | Operate(_) | Self::WriteKeys)
     }
 }
 

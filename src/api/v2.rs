@@ -5,6 +5,8 @@ mod device_json;
 mod devices;
 mod dns;
 mod error;
+mod keys;
+pub(super) mod oauth_token;
 mod policy;
 mod posture;
 pub(super) mod route_table;
@@ -29,6 +31,7 @@ pub(super) fn routes(api: &ApiState) -> Router<ApiState> {
     let mut routes = Router::new()
         .merge(devices::routes())
         .merge(posture::routes())
+        .merge(keys::routes())
         .merge(policy::routes())
         .merge(dns::routes())
         .merge(users::routes())

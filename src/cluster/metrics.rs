@@ -18,6 +18,8 @@ pub enum Limit {
     AuditDetails,
     /// `VERIFICATION_WAIT_MAX` of imported credentials
     ImportedHashes,
+    /// `TOKENS_PER_MINUTE_MAX` of an OAuth client
+    OauthTokens,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
@@ -48,7 +50,7 @@ impl ClusterMetrics {
         );
     }
 
-    pub(super) fn limit_hit(&self, bound: Limit) {
+    pub(crate) fn limit_hit(&self, bound: Limit) {
         self.limit_hits.get_or_create(&LimitLabel { bound }).inc();
     }
 

@@ -115,12 +115,13 @@ impl Rights {
         if key.scopes.is_empty() {
             return user;
         }
-        // A scope of a newer version grants nothing here.
-        let scopes = key
-            .scopes
-            .iter()
-            .filter_map(|name| Self::of_scope(name).ok());
-        scopes.fold(Self::NONE, Self::with).within(user)
+        Self::of_scopes(&key.scopes).within(user)
+    }
+
+    /// Returns the rights of stored scopes. An unknown scope grants nothing.
+    pub fn of_scopes(names: &[String]) -> Self {
+        let scopes = names.iter().filter_map(|name| Self::of_scope(name).ok());
+        scopes.fold(Self::NONE, Self::with)
     }
 
     /// Returns the rights of a scope.

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use axum::extract::{Path, Query, State as AxumState};
 use axum::response::{IntoResponse, Response};
-use axum::{Json, Router, routing};
+use axum::{Extension, Json, Router, routing};
 use hydrascale_core::state::{Node, State, label_of};
 use hydrascale_core::types::NodeId;
 use hydrascale_proto::state::v1::command::Op;
@@ -19,6 +19,7 @@ use serde_json::{Value, json};
 use super::device_json::{DeviceView, add_routes};
 use crate::api::blocking::run_blocking;
 use crate::api::body::JsonBody;
+use crate::api::caller::Caller;
 use crate::api::error::ApiError;
 use crate::api::json::Empty;
 use crate::api::nodes;
@@ -161,10 +162,13 @@ async fn set_tags(
     AxumState(api): AxumState<ApiState>,
     ReadState(state): ReadState,
     Path(id): Path<String>,
+    Extension(caller): Extension<Caller>,
     JsonBody(body): JsonBody<TagsRequest>,
 ) -> Result<Json<Empty>, ApiError> {
     let node = find(&state, &id)?;
     let tags = body.tags.unwrap_or_default();
+    let allowed = caller.require_tags(&api.cluster, &state, &tags).await;
+    allowed.map_err(|error| error.at("body.tags"))?;
     if node.is_tagged() || !tags.is_empty() {
         nodes::propose_tags(&api, &state, node.id, tags).await?;
     }

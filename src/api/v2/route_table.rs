@@ -5,7 +5,7 @@ use hydrascale_core::rights::Area;
 
 use super::error::unsupported;
 use crate::api::error::ApiError;
-use crate::api::route_table::Need::{Any, Read, Write};
+use crate::api::route_table::Need::{Any, Read, ReadKeys, Write, WriteKeys};
 use crate::api::route_table::{Route, find_in};
 
 #[rustfmt::skip]
@@ -52,6 +52,11 @@ pub(in crate::api) const ROUTES: &[Route] = &[
     ("GET", "/tailnet/{tailnet}/vip-services/{id}", "service.get", Any),
     ("PUT", "/tailnet/{tailnet}/vip-services/{id}", "service.set", Write(Area::Services)),
     ("DELETE", "/tailnet/{tailnet}/vip-services/{id}", "service.delete", Write(Area::Services)),
+    ("GET", "/tailnet/{tailnet}/keys", "key.list", ReadKeys),
+    ("POST", "/tailnet/{tailnet}/keys", "key.create", WriteKeys),
+    ("GET", "/tailnet/{tailnet}/keys/{id}", "key.get", ReadKeys),
+    ("PUT", "/tailnet/{tailnet}/keys/{id}", "key.update", Write(Area::OauthKeys)),
+    ("DELETE", "/tailnet/{tailnet}/keys/{id}", "key.delete", WriteKeys),
 ];
 
 /// Paths of Tailscale's API that respond with 501, and their features.

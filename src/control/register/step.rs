@@ -14,6 +14,9 @@ use hydrascale_core::types::{MachineKey, Timestamp};
 const MACHINE_MISMATCH: &str = "node exists with a different machine key";
 /// Error for an invalid auth key; headscale's text.
 pub(super) const INVALID_KEY: &str = "invalid pre auth key";
+/// Error for the secret of an OAuth client, which the client must exchange for an auth key.
+const CLIENT_SECRET: &str = "this is the secret of an OAuth client: replace hskey- with tskey-, \
+                             append ?baseURL= and the URL of this server, and use --advertise-tags";
 /// Maximum time that this replica's clock may be ahead of the clock that stamps commands.
 const CLOCK_MARGIN: Duration = Duration::from_secs(60);
 
@@ -131,6 +134,9 @@ fn admit(
         },
         // Clients present their old key forever; an admitted node needs none.
         (None, Some(node)) => Step::Known(Arc::clone(node)),
+        (None, None) if text.starts_with(SecretKind::OauthClient.prefix()) => {
+            Step::Refuse(CLIENT_SECRET)
+        }
         (None, None) => Step::Refuse(INVALID_KEY),
     }
 }

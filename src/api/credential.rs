@@ -1,0 +1,96 @@
+//! Credential of a request: an API key, or in API v2 also the access token of an OAuth client.
+
+use axum::http::header::AUTHORIZATION;
+use axum::http::{Extensions, HeaderMap};
+use bytes::Bytes;
+use data_encoding::BASE64;
+use hydrascale_core::state::State;
+use hydrascale_core::state::secret::{SecretKind, SecretText};
+use hydrascale_core::types::Timestamp;
+
+use super::caller::Caller;
+use super::error::{ApiError, ErrorKind};
+
+/// Well-formed credential, not yet verified.
+pub(super) struct Credential(pub(super) SecretText);
+
+impl Credential {
+    /// Reads a bearer token, or in API v2 also the user name of Basic authentication.
+    pub(super) fn read(headers: &HeaderMap, extensions: &Extensions) -> Result<Self, ApiError> {
+        let is_v2 = extensions.get::<AcceptsOauth>().is_some();
+        let header = headers.get(AUTHORIZATION).ok_or_else(|| {
+            unauthorized("an API key is required: send it as \"Authorization: Bearer <key>\"")
+        })?;
+        let basic = read_basic(headers).filter(|_| is_v2);
+        let text = match &basic {
+            Some((user, _)) => Some(user.as_str()),
+            None => header
+                .to_str()
+                .ok()
+                .and_then(|text| text.strip_prefix("Bearer ")),
+        };
+        let text =
+            text.ok_or_else(|| unauthorized("the Authorization header must be \"Bearer <key>\""))?;
+        match SecretText::parse(SecretKind::OauthToken, text) {
+            Ok(token) if is_v2 => Ok(Self(token)),
+            Ok(_) => Err(unauthorized(
+                "an OAuth token is only valid for /api/v2: use an API key",
+            )),
+            Err(_) => SecretText::parse(SecretKind::ApiKey, text)
+                .map(Self)
+                .map_err(|_| unauthorized("the token does not have the format of an API key")),
+        }
+    }
+
+    /// Verifies the credential against the stored hash.
+    pub(super) fn verify(&self, state: &State, now: Timestamp) -> Result<Caller, ApiError> {
+        let prefix = state.has_secret(&self.0).then(|| self.0.prefix());
+        if self.0.kind() == SecretKind::OauthToken {
+            return prefix
+                .and_then(|prefix| state.oauth_token(prefix))
+                .filter(|token| token.expires_at_ms > now.unix_ms())
+                .and_then(|token| Caller::with_token(token, state))
+                .ok_or_else(|| {
+                    unauthorized("the OAuth token is not valid or has expired: request a new one")
+                });
+        }
+        let stored = prefix.and_then(|prefix| state.api_key_by_prefix(prefix));
+        let stored = stored.ok_or_else(|| {
+            unauthorized("the API key is not valid: create one with `apikeys create` on a replica")
+        })?;
+        if stored.is_expired(now) {
+            return Err(unauthorized(match stored.user_id {
+                Some(_) => "the API key has expired: run `hydrascale login` again",
+                None => "the API key has expired: create a new one with `apikeys create`",
+            }));
+        }
+        Ok(Caller::with_key(stored, state))
+    }
+}
+
+/// Marker of the requests to API v2, whose handlers limit a caller to its tags.
+#[derive(Clone)]
+pub(super) struct AcceptsOauth;
+
+/// Returns the user name and the password of Basic authentication.
+pub(super) fn read_basic(headers: &HeaderMap) -> Option<(String, String)> {
+    let encoded = headers
+        .get(AUTHORIZATION)?
+        .as_bytes()
+        .strip_prefix(b"Basic ")?;
+    let text = String::from_utf8(BASE64.decode(encoded).ok()?).ok()?;
+    let (user, password) = text.split_once(':')?;
+    Some((user.to_owned(), password.to_owned()))
+}
+
+/// Returns a random secret and the hash to store.
+pub(super) fn new_secret(kind: SecretKind, state: &State) -> Result<(SecretText, Bytes), ApiError> {
+    let no_tailnet = || ApiError::new(ErrorKind::Unavailable, "the tailnet does not exist yet");
+    let secret = SecretText::from_random(kind, rand::random(), &rand::random());
+    let hash = secret.hash(state.secret_pepper().ok_or_else(no_tailnet)?);
+    Ok((secret, hash.to_vec().into()))
+}
+
+fn unauthorized(detail: &str) -> ApiError {
+    ApiError::new(ErrorKind::Unauthorized, detail)
+}

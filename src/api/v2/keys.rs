@@ -1,0 +1,316 @@
+//! Routes under `/tailnet/-/keys`: pre-auth keys and OAuth clients, which have separate scopes.
+
+mod json;
+
+#[cfg(test)]
+mod tests;
+
+use std::collections::BTreeSet;
+
+use axum::extract::{Path, State as AxumState};
+use axum::{Extension, Json, Router, routing};
+use hydrascale_core::rights::Area::{AuthKeys, OauthKeys};
+use hydrascale_core::rights::{Area, Rights};
+use hydrascale_core::state::secret::SecretKind;
+use hydrascale_core::state::{PreAuthKey, State};
+use hydrascale_proto::state::v1::command::Op;
+use hydrascale_proto::state::v1::{
+    CreateOauthClient, CreatePreAuthKey, DeleteOauthClient, ExpirePreAuthKey, OauthClientRow,
+    UpdateOauthClient,
+};
+use serde::Serialize;
+
+use self::json::{KeyJson, KeyRequest};
+use super::error::unsupported;
+use crate::api::body::JsonBody;
+use crate::api::caller::Caller;
+use crate::api::credential::new_secret;
+use crate::api::error::{ApiError, ErrorKind};
+use crate::api::json::Empty;
+use crate::api::preauthkeys::describe;
+use crate::api::state::{ApiState, ReadState};
+use crate::cluster::AuditEvent;
+
+/// Default lifetime of a pre-auth key, as in Tailscale's API.
+const EXPIRY_SECONDS: u32 = 90 * 24 * 3600;
+/// Maximum length of a description, as in Tailscale's API.
+const DESCRIPTION_CHARS_MAX: usize = 50;
+
+pub(super) fn routes() -> Router<ApiState> {
+    Router::new()
+        .route("/tailnet/{tailnet}/keys", routing::get(list).post(create))
+        .route(
+            "/tailnet/{tailnet}/keys/{id}",
+            routing::get(get).put(update).delete(delete),
+        )
+}
+
+#[derive(Serialize)]
+struct KeysResponse {
+    keys: Vec<KeyJson>,
+}
+
+/// Lists the kinds of keys that the caller may read.
+async fn list(
+    AxumState(api): AxumState<ApiState>,
+    ReadState(state): ReadState,
+    Extension(caller): Extension<Caller>,
+) -> Json<KeysResponse> {
+    let (mut keys, now) = (Vec::new(), api.clock.now());
+    if caller.rights.covers(Rights::read(AuthKeys)) {
+        keys.extend(
+            state
+                .pre_auth_keys()
+                .map(|key| KeyJson::of_auth_key(key, now)),
+        );
+    }
+    if caller.rights.covers(Rights::read(OauthKeys)) {
+        keys.extend(state.oauth_clients().map(KeyJson::of_client));
+    }
+    Json(KeysResponse { keys })
+}
+
+async fn get(
+    AxumState(api): AxumState<ApiState>,
+    ReadState(state): ReadState,
+    Extension(caller): Extension<Caller>,
+    Path((_, id)): Path<(String, String)>,
+) -> Result<Json<KeyJson>, ApiError> {
+    Ok(Json(match find(&state, &caller, &id)? {
+        Key::Auth(key) => KeyJson::of_auth_key(key, api.clock.now()),
+        Key::Client(client) => KeyJson::of_client(client),
+    }))
+}
+
+async fn create(
+    AxumState(api): AxumState<ApiState>,
+    ReadState(state): ReadState,
+    Extension(caller): Extension<Caller>,
+    JsonBody(body): JsonBody<KeyRequest>,
+) -> Result<Json<KeyJson>, ApiError> {
+    let key = if requested_area(&body, AuthKeys)? == AuthKeys {
+        create_auth_key(&api, &state, &caller, body).await?
+    } else {
+        create_client(&api, &state, &caller, body).await?
+    };
+    Ok(Json(key))
+}
+
+async fn create_auth_key(
+    api: &ApiState,
+    state: &State,
+    caller: &Caller,
+    body: KeyRequest,
+) -> Result<KeyJson, ApiError> {
+    caller.require(Rights::write(AuthKeys), "creating an auth key")?;
+    let devices = body.capabilities.unwrap_or_default().devices.create;
+    let tags = devices.tags.unwrap_or_default();
+    let at_tags = |error: ApiError| error.at("body.capabilities.devices.create.tags");
+    caller
+        .require_tags(&api.cluster, state, &tags)
+        .await
+        .map_err(at_tags)?;
+    let user_id = tags.is_empty().then(|| owner(caller).map_err(at_tags));
+    let seconds = body.expiry_seconds.filter(|seconds| *seconds != 0);
+    let (secret, secret_hash) = new_secret(SecretKind::PreAuthKey, state)?;
+    let op = CreatePreAuthKey {
+        prefix: secret.prefix().to_owned(),
+        secret_hash,
+        user_id: user_id.transpose()?,
+        reusable: devices.reusable,
+        ephemeral: devices.ephemeral,
+        preapproved: devices.preauthorized,
+        expires_at_ms: None,
+        // Terraform replaces a key whose lifetime is not exactly the requested one.
+        lifetime_ms: Some(u64::from(seconds.unwrap_or(EXPIRY_SECONDS)) * 1000),
+        description: checked_description(body.description)?,
+        tags,
+    };
+    AuditEvent::set_target(describe(&op));
+    let done = api.cluster.propose(Op::CreatePreAuthKey(op)).await?;
+    let state = api.cluster.state();
+    let stored = state.pre_auth_key(done.id).ok_or_else(not_found)?;
+    let mut key = KeyJson::of_auth_key(stored, api.clock.now());
+    key.key = Some(secret.expose().to_string());
+    Ok(key)
+}
+
+/// Returns the user who owns the caller's keys without tags.
+fn owner(caller: &Caller) -> Result<u64, ApiError> {
+    if caller.is_limited_to_tags() {
+        let detail = "an OAuth client must create auth keys with tags";
+        return Err(ApiError::new(ErrorKind::Forbidden, detail));
+    }
+    let user = caller
+        .key
+        .as_ref()
+        .and_then(|key| key.user_id.or(key.owner_id));
+    let detail = "a key without tags needs the API key of a user: add a tag, or run \
+                  `preauthkeys create --user`";
+    user.map(|id| id.0)
+        .ok_or_else(|| ApiError::bad_request(detail))
+}
+
+async fn create_client(
+    api: &ApiState,
+    state: &State,
+    caller: &Caller,
+    body: KeyRequest,
+) -> Result<KeyJson, ApiError> {
+    caller.require(Rights::write(OauthKeys), "creating an OAuth client")?;
+    let (secret, secret_hash) = new_secret(SecretKind::OauthClient, state)?;
+    let client = checked_client(api, state, caller, secret.prefix(), body).await?;
+    let op = Op::CreateOauthClient(CreateOauthClient {
+        id: client.id,
+        secret_hash,
+        scopes: client.scopes,
+        tags: client.tags,
+        description: client.description,
+        creator_id: owner(caller).ok(),
+    });
+    let mut key = store_client(api, secret.prefix(), op).await?;
+    key.key = Some(secret.expose().to_string());
+    Ok(key)
+}
+
+async fn update(
+    AxumState(api): AxumState<ApiState>,
+    ReadState(state): ReadState,
+    Extension(caller): Extension<Caller>,
+    Path((_, id)): Path<(String, String)>,
+    JsonBody(body): JsonBody<KeyRequest>,
+) -> Result<Json<KeyJson>, ApiError> {
+    let area = requested_area(&body, OauthKeys)?;
+    let (OauthKeys, Key::Client(client)) = (area, find(&state, &caller, &id)?) else {
+        let detail = "only OAuth clients can be changed: create a new auth key instead";
+        return Err(ApiError::bad_request(detail).at("body.keyType"));
+    };
+    require_rights_of(&caller, client)?;
+    let op = Op::UpdateOauthClient(checked_client(&api, &state, &caller, &id, body).await?);
+    store_client(&api, &id, op).await.map(Json)
+}
+
+/// Deletes a client with its tokens, or revokes a pre-auth key, which stays readable.
+async fn delete(
+    AxumState(api): AxumState<ApiState>,
+    ReadState(state): ReadState,
+    Extension(caller): Extension<Caller>,
+    Path((_, id)): Path<(String, String)>,
+) -> Result<Json<Empty>, ApiError> {
+    let op = match find(&state, &caller, &id)? {
+        Key::Auth(key) if key.revoked => {
+            return Err(ApiError::not_found("the key is already revoked"));
+        }
+        Key::Auth(key) => {
+            caller.require(Rights::write(AuthKeys), "revoking an auth key")?;
+            Op::ExpirePreAuthKey(ExpirePreAuthKey {
+                key_id: key.id,
+                revoke: true,
+            })
+        }
+        Key::Client(client) => {
+            caller.require(Rights::write(OauthKeys), "deleting an OAuth client")?;
+            require_rights_of(&caller, client)?;
+            Op::DeleteOauthClient(DeleteOauthClient { id })
+        }
+    };
+    api.cluster.propose(op).await?;
+    Ok(Json(Empty {}))
+}
+
+/// Returns the requested settings of a client, unless they exceed the caller's scopes or tags.
+async fn checked_client(
+    api: &ApiState,
+    state: &State,
+    caller: &Caller,
+    id: &str,
+    body: KeyRequest,
+) -> Result<UpdateOauthClient, ApiError> {
+    let (mut scopes, tags) = (
+        body.scopes.unwrap_or_default(),
+        body.tags.unwrap_or_default(),
+    );
+    let mut seen = BTreeSet::new();
+    scopes.retain(|name| seen.insert(name.clone()));
+    if scopes.is_empty() {
+        let detail = "no scopes given: list at least one, such as all:read";
+        return Err(ApiError::bad_request(detail).at("body.scopes"));
+    }
+    for name in &scopes {
+        let rights = Rights::of_scope(name)
+            .map_err(|error| ApiError::bad_request(error.to_string()).at("body.scopes"))?;
+        caller.require(rights, "giving a client this scope")?;
+        if tags.is_empty() && matches!(name.as_str(), "devices:core" | "auth_keys") {
+            let detail = format!("tags are required with the scope {name}");
+            return Err(ApiError::bad_request(detail).at("body.tags"));
+        }
+    }
+    let allowed = caller.require_tags(&api.cluster, state, &tags).await;
+    allowed.map_err(|error| error.at("body.tags"))?;
+    AuditEvent::set_target(format!(
+        "OAuth client {id}, scopes [{}], tags [{}]",
+        scopes.join(" "),
+        tags.join(" ")
+    ));
+    Ok(UpdateOauthClient {
+        id: id.to_owned(),
+        scopes,
+        tags,
+        description: checked_description(body.description)?,
+    })
+}
+
+async fn store_client(api: &ApiState, id: &str, op: Op) -> Result<KeyJson, ApiError> {
+    api.cluster.propose(op).await?;
+    let state = api.cluster.state();
+    state
+        .oauth_client(id)
+        .map(KeyJson::of_client)
+        .ok_or_else(not_found)
+}
+
+/// Refuses to change a client with rights that the caller lacks, as for API keys.
+fn require_rights_of(caller: &Caller, client: &OauthClientRow) -> Result<(), ApiError> {
+    let rights = Rights::of_scopes(&client.scopes).within(Rights::ALL);
+    caller.require(rights, "changing this OAuth client")
+}
+
+fn requested_area(body: &KeyRequest, default: Area) -> Result<Area, ApiError> {
+    match body.key_type.as_deref().unwrap_or_default() {
+        "" => Ok(default),
+        "auth" => Ok(AuthKeys),
+        "client" => Ok(OauthKeys),
+        "federated" => Err(unsupported("federated identities; use an OAuth client")),
+        _ => Err(ApiError::bad_request("must be auth or client").at("body.keyType")),
+    }
+}
+
+fn checked_description(text: Option<String>) -> Result<String, ApiError> {
+    let text = text.unwrap_or_default();
+    if text.chars().count() > DESCRIPTION_CHARS_MAX {
+        let detail = format!("must have at most {DESCRIPTION_CHARS_MAX} characters");
+        return Err(ApiError::bad_request(detail).at("body.description"));
+    }
+    Ok(text)
+}
+
+enum Key<'a> {
+    Auth(&'a PreAuthKey),
+    Client(&'a OauthClientRow),
+}
+
+/// Finds a key among those that the caller may read.
+fn find<'a>(state: &'a State, caller: &Caller, id: &str) -> Result<Key<'a>, ApiError> {
+    let reads = |area| caller.rights.covers(Rights::read(area));
+    if let Some(client) = state.oauth_client(id).filter(|_| reads(OauthKeys)) {
+        return Ok(Key::Client(client));
+    }
+    let key = id.parse().ok().and_then(|id| state.pre_auth_key(id));
+    Ok(Key::Auth(
+        key.filter(|_| reads(AuthKeys)).ok_or_else(not_found)?,
+    ))
+}
+
+fn not_found() -> ApiError {
+    ApiError::not_found("key not found")
+}

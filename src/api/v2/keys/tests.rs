@@ -1,0 +1,245 @@
+use std::time::Duration;
+
+use axum::Router;
+use axum::body::{Body, to_bytes};
+use axum::http::Request;
+use data_encoding::BASE64;
+use serde_json::{Value, json};
+use tower::ServiceExt;
+
+use crate::api::Access;
+use crate::api::testing::TestTailnet;
+
+const KEYS: &str = "/api/v2/tailnet/-/keys";
+
+/// Tailnet in which `tag:own` owns `tag:owned`, with a client that has `tag:own`.
+struct World {
+    tailnet: TestTailnet,
+    router: Router,
+    /// Path of the client.
+    path: String,
+    secret: String,
+    token: String,
+}
+
+impl World {
+    async fn new(scopes: &[&str]) -> Self {
+        let tailnet = TestTailnet::new().await;
+        tailnet.control.set_feature_level(Some(3));
+        let policy = r#"{"tagOwners": {"tag:own": [], "tag:owned": ["tag:own"], "tag:other": []}}"#;
+        tailnet
+            .ok("PUT", "/policy", json!({"policy": policy}))
+            .await;
+        let made = tailnet.ok("POST", KEYS, client(scopes, "tag:own")).await;
+        let mut world = Self {
+            router: tailnet.router(Access::ApiKey),
+            tailnet,
+            path: path_of(&made),
+            secret: made["key"].as_str().unwrap().to_owned(),
+            token: String::new(),
+        };
+        assert_eq!(world.request_token("").await, "200");
+        world
+    }
+
+    /// Replaces the token; returns the status and the error code.
+    async fn request_token(&mut self, form: &str) -> String {
+        let basic = BASE64.encode(format!("any:{}", self.secret).as_bytes());
+        let request = Request::post("/api/v2/oauth/token")
+            .header("authorization", format!("Basic {basic}"))
+            .header("content-type", "application/x-www-form-urlencoded")
+            .body(Body::from(form.to_owned()));
+        let response = self.router.clone().oneshot(request.unwrap()).await.unwrap();
+        let status = response.status().as_u16();
+        let bytes = to_bytes(response.into_body(), 4096).await.unwrap();
+        let body: Value = serde_json::from_slice(&bytes).unwrap();
+        if let Some(code) = body["error"].as_str() {
+            return format!("{status} {code}");
+        }
+        self.token = body["access_token"].as_str().unwrap().to_owned();
+        status.to_string()
+    }
+
+    /// Sends a request with the token and checks the status.
+    async fn expect(&self, status: u16, method: &str, path: &str, body: Value) -> Value {
+        let bearer = format!("Bearer {}", self.token);
+        let headers = [("authorization", bearer.as_str())];
+        let sent = self
+            .tailnet
+            .send(Access::ApiKey, method, path, &headers, Some(body.clone()));
+        let (response, answer) = sent.await;
+        assert_eq!(
+            response.status(),
+            status,
+            "{method} {path} {body}: {answer}"
+        );
+        answer
+    }
+}
+
+fn client(scopes: &[&str], tag: &str) -> Value {
+    json!({"keyType": "client", "scopes": scopes, "tags": [tag]})
+}
+
+fn auth_key(tags: &[&str]) -> Value {
+    json!({"capabilities": {"devices": {"create": {"tags": tags}}}})
+}
+
+fn path_of(key: &Value) -> String {
+    format!("{KEYS}/{}", key["id"].as_str().unwrap())
+}
+
+#[tokio::test]
+async fn a_token_uses_only_its_tags_and_those_that_they_own() {
+    let mut world = World::new(&["auth_keys", "oauth_keys", "devices:core"]).await;
+    world.tailnet.node("ann", "laptop", &[]).await;
+    for (tag, status) in [
+        ("tag:own", 200),
+        ("tag:owned", 200),
+        ("tag:other", 403),
+        ("tag:unknown", 400),
+    ] {
+        for (path, body) in [
+            (KEYS, auth_key(&["tag:own", tag])),
+            (KEYS, client(&["auth_keys"], tag)),
+            ("/api/v2/device/1/tags", json!({"tags": [tag]})),
+        ] {
+            world.expect(status, "POST", path, body).await;
+        }
+    }
+    world.expect(403, "POST", KEYS, auth_key(&[])).await;
+    world
+        .expect(401, "POST", "/preauthkey", json!({"user": 1}))
+        .await;
+}
+
+#[tokio::test]
+async fn a_token_cannot_gain_rights_through_a_client() {
+    let world = World::new(&["oauth_keys"]).await;
+    for body in [
+        client(&["all"], "tag:own"),
+        client(&["oauth_keys"], "tag:other"),
+    ] {
+        world.expect(403, "POST", KEYS, body.clone()).await;
+        world.expect(403, "PUT", &world.path, body).await;
+    }
+    let stronger = world
+        .tailnet
+        .ok("POST", KEYS, client(&["dns"], "tag:own"))
+        .await;
+    for method in ["PUT", "DELETE"] {
+        world
+            .expect(
+                403,
+                method,
+                &path_of(&stronger),
+                client(&["oauth_keys"], "tag:own"),
+            )
+            .await;
+    }
+}
+
+#[tokio::test]
+async fn the_scope_of_one_kind_of_key_gives_no_access_to_the_other() {
+    for (scope, other) in [
+        ("auth_keys", client(&["auth_keys"], "tag:own")),
+        ("oauth_keys", auth_key(&["tag:own"])),
+    ] {
+        let mut world = World::new(&[scope, "all:read"]).await;
+        world.expect(403, "POST", KEYS, other.clone()).await;
+        let other = world.tailnet.ok("POST", KEYS, other).await;
+        world
+            .expect(403, "DELETE", &path_of(&other), json!({}))
+            .await;
+        world.request_token(&format!("scope={scope}")).await;
+        world.expect(404, "GET", &path_of(&other), json!({})).await;
+        let listed = world.expect(200, "GET", KEYS, json!({})).await;
+        let keys = listed["keys"].as_array().unwrap();
+        assert!(keys.iter().all(|key| key["keyType"] != other["keyType"]));
+    }
+}
+
+#[tokio::test]
+async fn a_token_loses_what_its_client_loses_and_ends_after_an_hour() {
+    let mut world = World::new(&["auth_keys"]).await;
+    for changed in [
+        client(&["auth_keys"], "tag:other"),
+        client(&["auth_keys:read"], "tag:own"),
+    ] {
+        world.tailnet.ok("PUT", &world.path, changed).await;
+        world
+            .expect(403, "POST", KEYS, auth_key(&["tag:own"]))
+            .await;
+    }
+    world.tailnet.control.advance(Duration::from_secs(3600));
+    world.expect(401, "GET", KEYS, json!({})).await;
+    world.request_token("").await;
+    world.expect(200, "GET", KEYS, json!({})).await;
+    world.tailnet.ok("DELETE", &world.path, json!({})).await;
+    world.expect(401, "GET", KEYS, json!({})).await;
+    assert_eq!(world.request_token("").await, "401 invalid_client");
+}
+
+#[tokio::test]
+async fn token_requests_get_the_errors_of_oauth() {
+    let mut world = World::new(&["auth_keys"]).await;
+    let with_options = format!("client_secret=t{}?ephemeral=false", &world.secret[1..]);
+    let forged = format!("client_secret={:.26}{}", world.secret, "0".repeat(64));
+    for (form, result) in [
+        (with_options.as_str(), "200"),
+        ("scope=auth_keys:read&tags=tag:own", "200"),
+        (&forged, "401 invalid_client"),
+        ("grant_type=password", "400 unsupported_grant_type"),
+        ("scope=auth_keys+dns", "400 invalid_scope"),
+        ("tags=tag:other", "400 invalid_target"),
+        (&"a".repeat(9000), "400 invalid_request"),
+    ] {
+        assert_eq!(world.request_token(form).await, result, "{form}");
+    }
+    for _ in 0..1000 {
+        if world.request_token("").await == "429 temporarily_unavailable" {
+            return;
+        }
+    }
+    panic!("the rate of tokens is not limited");
+}
+
+#[tokio::test]
+async fn a_revoked_key_stays_readable_without_its_secret() {
+    let world = World::new(&["all"]).await;
+    let mut key = world
+        .expect(200, "POST", KEYS, auth_key(&["tag:other"]))
+        .await;
+    assert_eq!(key["expirySeconds"], 7_776_000);
+    for status in [200, 404] {
+        world
+            .expect(status, "DELETE", &path_of(&key), json!({}))
+            .await;
+    }
+    key.as_object_mut().unwrap().remove("key").unwrap();
+    key["invalid"] = json!(true);
+    key["revoked"] = key["created"].clone();
+    assert_eq!(
+        world.expect(200, "GET", &path_of(&key), json!({})).await,
+        key
+    );
+}
+
+#[tokio::test]
+async fn invalid_keys_are_refused_with_their_field() {
+    let world = World::new(&["all"]).await;
+    for (body, status, text) in [
+        (auth_key(&[]), 400, "create.tags"),
+        (client(&[], "tag:own"), 400, "body.scopes"),
+        (client(&["nodes"], "tag:own"), 400, "body.scopes"),
+        (client(&["cluster:secrets"], "tag:own"), 403, "permission"),
+        (json!({"keyType": "api"}), 400, "body.keyType"),
+        (json!({"keyType": "federated"}), 501, "does not support"),
+    ] {
+        let answer = world.expect(status, "POST", KEYS, body).await;
+        assert!(
+            answer["message"].as_str().unwrap().contains(text),
+            "{answer}"
+        );
+    }
+}

@@ -1,0 +1,211 @@
+//! `POST /api/v2/oauth/token`: the client credentials grant of RFC 6749, section 4.4.
+
+use std::collections::BTreeSet;
+use std::num::NonZeroU32;
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::extract::{DefaultBodyLimit, FromRequest, Request, State as AxumState};
+use axum::http::StatusCode;
+use axum::http::header::{CACHE_CONTROL, CONTENT_TYPE};
+use axum::response::{IntoResponse, Response};
+use axum::{Extension, Form, Json, Router, routing};
+use governor::{DefaultKeyedRateLimiter, Quota, RateLimiter};
+use hydrascale_core::rights::Rights;
+use hydrascale_core::state::OAUTH_TOKEN_LIFETIME;
+use hydrascale_core::state::secret::{SecretKind, SecretText};
+use hydrascale_proto::state::v1::command::Op;
+use hydrascale_proto::state::v1::{CreateOauthToken, OauthClientRow};
+use serde::Deserialize;
+use serde_json::json;
+use tokio::time::timeout;
+
+use super::error::{render_error, unsupported};
+use crate::api::credential::{new_secret, read_basic};
+use crate::api::error::{ApiError, ErrorKind};
+use crate::api::state::ApiState;
+use crate::cluster::Limit;
+
+/// Maximum size of the form: a secret, scopes and tags.
+const FORM_BYTES_MAX: usize = 8 * 1024;
+/// Maximum time in which the form must arrive; its sender is not authenticated yet.
+const FORM_WAIT_MAX: Duration = Duration::from_secs(10);
+/// Tokens per minute for one client on one replica. Each costs a log entry, even for a client that
+/// can only read.
+const TOKENS_PER_MINUTE_MAX: NonZeroU32 = NonZeroU32::new(300).unwrap();
+
+type Limiter = Arc<DefaultKeyedRateLimiter<String>>;
+
+/// Returns the routes, which authenticate their requests themselves.
+pub(in crate::api) fn routes() -> Router<ApiState> {
+    let limiter: Limiter = Arc::new(RateLimiter::keyed(Quota::per_minute(TOKENS_PER_MINUTE_MAX)));
+    let exchange =
+        || render_error(unsupported("federated identities; use an OAuth client").into_response());
+    Router::new()
+        .route("/api/v2/oauth/token", routing::post(issue))
+        .route("/api/v2/oauth/token-exchange", routing::post(exchange))
+        .route_layer(Extension(limiter))
+        .route_layer(DefaultBodyLimit::max(FORM_BYTES_MAX))
+}
+
+/// `client_id` is ignored: the secret contains it, and `tailscale up` sends a placeholder.
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct TokenRequest {
+    grant_type: String,
+    client_secret: String,
+    scope: String,
+    tags: String,
+}
+
+async fn issue(
+    AxumState(api): AxumState<ApiState>,
+    Extension(limiter): Extension<Limiter>,
+    request: Request,
+) -> Result<Response, TokenError> {
+    let (form, secret) = read(request).await?;
+    api.cluster.linearizable().await.map_err(ApiError::from)?;
+    let state = api
+        .cluster
+        .verify_imported(&secret)
+        .await
+        .map_err(ApiError::from)?;
+    let client = state
+        .oauth_client(secret.prefix())
+        .filter(|_| state.has_secret(&secret));
+    let client = client.ok_or_else(invalid_client)?;
+    let (scopes, tags) = narrow(client, &form)?;
+    limiter.retain_recent();
+    if limiter.check_key(&client.id).is_err() {
+        api.cluster.metrics().limit_hit(Limit::OauthTokens);
+        let detail = "this client requests too many tokens: use each one until it expires";
+        return Err(ApiError::new(ErrorKind::TooManyRequests, detail).into());
+    }
+    let (token, secret_hash) = new_secret(SecretKind::OauthToken, &state)?;
+    let body = json!({
+        "access_token": token.expose().as_str(),
+        "token_type": "Bearer",
+        "expires_in": OAUTH_TOKEN_LIFETIME.as_secs(),
+        "scope": scopes.join(" "),
+    });
+    let op = Op::CreateOauthToken(CreateOauthToken {
+        prefix: token.prefix().to_owned(),
+        secret_hash,
+        client_id: client.id.clone(),
+        scopes,
+        tags,
+    });
+    let stored = api.cluster.propose(op).await.map_err(ApiError::from);
+    stored.map_err(|error| error.with_kind(ErrorKind::NotFound, ErrorKind::Unauthorized))?;
+    tracing::info!(client.id, "oauth token issued");
+    Ok(([(CACHE_CONTROL, "no-store")], Json(body)).into_response())
+}
+
+async fn read(request: Request) -> Result<(TokenRequest, SecretText), TokenError> {
+    let (_, password) = read_basic(request.headers()).unwrap_or_default();
+    let form = timeout(
+        FORM_WAIT_MAX,
+        Form::<TokenRequest>::from_request(request, &()),
+    );
+    let Ok(Ok(Form(form))) = form.await else {
+        let detail =
+            format!("the body must be a URL-encoded form of at most {FORM_BYTES_MAX} bytes");
+        return Err(ApiError::bad_request(detail).into());
+    };
+    if !matches!(form.grant_type.as_str(), "" | "client_credentials") {
+        return Err(refusal(
+            "unsupported_grant_type",
+            "grant_type must be client_credentials",
+        ));
+    }
+    let text = if form.client_secret.is_empty() {
+        &password
+    } else {
+        &form.client_secret
+    };
+    // Options of `tailscale up` or the line break of a file may follow, percent-encoded in a password.
+    let text = text.trim().split(['?', '%']).next().unwrap_or_default();
+    let secret = SecretText::parse(SecretKind::OauthClient, text).map_err(|_| invalid_client())?;
+    Ok((form, secret))
+}
+
+/// Returns the requested scopes and tags, by default those of the client.
+fn narrow(
+    client: &OauthClientRow,
+    form: &TokenRequest,
+) -> Result<(Vec<String>, Vec<String>), TokenError> {
+    let rights = Rights::of_scopes(&client.scopes);
+    let has_scope = |name: &str| Rights::of_scope(name).is_ok_and(|scope| rights.covers(scope));
+    let has_tag = |tag: &str| rights.covers(Rights::ALL) && tag.starts_with("tag:");
+    Ok((
+        select(&form.scope, &client.scopes, has_scope, "invalid_scope")?,
+        select(&form.tags, &client.tags, has_tag, "invalid_target")?,
+    ))
+}
+
+fn select(
+    wanted: &str,
+    own: &[String],
+    is_implied: impl Fn(&str) -> bool,
+    code: &'static str,
+) -> Result<Vec<String>, TokenError> {
+    let wanted: BTreeSet<_> = wanted.split_whitespace().map(str::to_owned).collect();
+    match wanted
+        .iter()
+        .find(|name| !own.contains(name) && !is_implied(name))
+    {
+        Some(name) => Err(refusal(
+            code,
+            format!("the client does not have {name:.64}"),
+        )),
+        None if wanted.is_empty() => Ok(own.to_vec()),
+        None => Ok(wanted.into_iter().collect()),
+    }
+}
+
+/// Error with the body of RFC 6749, section 5.2.
+struct TokenError {
+    /// Error code if the request is invalid.
+    code: &'static str,
+    error: ApiError,
+}
+
+impl From<ApiError> for TokenError {
+    fn from(error: ApiError) -> Self {
+        Self {
+            code: "invalid_request",
+            error,
+        }
+    }
+}
+
+impl IntoResponse for TokenError {
+    fn into_response(self) -> Response {
+        let description = self.error.to_string();
+        let (mut parts, _) = self.error.into_response().into_parts();
+        let code = match parts.status {
+            StatusCode::BAD_REQUEST => self.code,
+            StatusCode::UNAUTHORIZED => "invalid_client",
+            _ => "temporarily_unavailable",
+        };
+        tracing::debug!(reason = code, "oauth token refused");
+        parts.headers.remove(CONTENT_TYPE);
+        (
+            parts,
+            Json(json!({"error": code, "error_description": description})),
+        )
+            .into_response()
+    }
+}
+
+fn refusal(code: &'static str, detail: impl Into<String>) -> TokenError {
+    TokenError {
+        code,
+        error: ApiError::bad_request(detail),
+    }
+}
+
+fn invalid_client() -> ApiError {
+    let detail = "the client secret is missing or not valid: see `oauth-clients create`";
+    ApiError::new(ErrorKind::Unauthorized, detail)
+}
