@@ -113,6 +113,10 @@ node:
       probe_interval: 6s # 0 = off; default: probe_timeout + 1s
       probe_timeout: 5s
 
+preauth_keys:
+  # Time for which a key that was revoked through API v2 is still listed; 0 = forever.
+  revoked_retention: 168h
+
 # Client settings.
 logtail:
   enabled: false # no log upload

@@ -25,6 +25,7 @@ mod policy_file;
 mod reachability;
 mod relay;
 mod reserved_labels;
+mod revoked_keys;
 mod running;
 mod sealing;
 mod storage;

@@ -55,7 +55,7 @@ const REMOVED: [(&str, &str); 8] = [
 ];
 
 /// Keys without effect: a group, its members, and why.
-const IGNORED: [(&str, &[&str], &str); 4] = [
+const IGNORED: [(&str, &[&str], &str); 3] = [
     (
         "database",
         DATABASE_KEYS,
@@ -71,11 +71,6 @@ const IGNORED: [(&str, &[&str], &str); 4] = [
         "grpc_listen_addr",
         &["grpc_listen_addr"],
         "the gRPC port does not exist yet",
-    ),
-    (
-        "other",
-        &["preauth_keys.revoked_retention"],
-        "not supported yet",
     ),
 ];
 

@@ -20,6 +20,8 @@ const LOGIN_TTL: Duration = Duration::from_secs(15 * 60);
 const STREAM_GRACE: Duration = Duration::from_secs(10);
 /// Time for which a node counts as online after its replica died.
 const REPLICA_GRACE: Duration = Duration::from_secs(25);
+/// Default of `preauth_keys.revoked_retention`.
+const REVOKED_RETENTION: Duration = Duration::from_secs(168 * 3600);
 
 /// Address ranges and lifetimes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -36,6 +38,10 @@ pub struct TailnetConfig {
     pub node_expiry: Option<Duration>,
     /// Lifetime of a pending login (`tuning.register_cache_expiration`).
     pub login_ttl: Duration,
+    /// Time for which revoked pre-auth keys are kept (`preauth_keys.revoked_retention`); absent =
+    /// forever. The leader's value is in effect.
+    #[serde(skip)]
+    pub revoked_retention: Option<Duration>,
 }
 
 impl TailnetConfig {
@@ -54,6 +60,7 @@ impl TailnetConfig {
             random_allocation,
             ephemeral_inactivity: read_ephemeral_inactivity(reader),
             node_expiry: read_node_expiry(reader),
+            revoked_retention: read_revoked_retention(reader),
             login_ttl: reader
                 .duration("tuning.register_cache_expiration")
                 .filter(|ttl| !ttl.is_zero())
@@ -127,6 +134,22 @@ fn report_unusual_ranges(reader: &mut Reader<'_>, ipv4: Option<Ipv4Net>, ipv6: O
             "prefixes.v6: {net} is outside fd7a:115c:a1e0::/48: Tailscale clients do not support it"
         ));
     }
+}
+
+/// An invalid value is no error, because earlier versions started with it.
+fn read_revoked_retention(reader: &mut Reader<'_>) -> Option<Duration> {
+    const KEY: &str = "preauth_keys.revoked_retention";
+    let Some(setting) = reader.setting(KEY) else {
+        return Some(REVOKED_RETENTION);
+    };
+    let text = setting.text().unwrap_or_default();
+    let retention = super::duration::parse_go_duration(text).ok();
+    if retention.is_none() && !text.starts_with('-') {
+        reader.notice(format!(
+            "{KEY} must be a duration such as 168h; revoked keys are kept"
+        ));
+    }
+    retention.filter(|retention| !retention.is_zero())
 }
 
 fn read_ephemeral_inactivity(reader: &mut Reader<'_>) -> Duration {

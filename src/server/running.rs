@@ -353,6 +353,7 @@ fn spawn_cluster_tasks(
         tasks,
     );
     spawn_route_approval(cluster.clone(), tasks);
+    super::revoked_keys::spawn(config.tailnet.revoked_retention, cluster.clone(), tasks);
     reserved_labels::spawn(config.dns.clone(), cluster.clone(), tasks);
     spawn_membership_task(cluster.clone(), tasks);
     relay::spawn_drainer(cluster.clone(), relay.clone(), tasks);
