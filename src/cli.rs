@@ -27,6 +27,7 @@ mod local;
 mod login;
 mod migration;
 mod nodes;
+mod oauth_clients;
 mod output;
 mod policy;
 mod preauthkeys;
@@ -171,6 +172,7 @@ fn execute(
         | Command::Auth(_)
         | Command::Policy(_)
         | Command::Apikeys(_)
+        | Command::OauthClients(_)
         | Command::Login(_)
         | Command::Logout
         | Command::Whoami
@@ -203,6 +205,7 @@ fn default_form(command: &Command, program: &str) -> Option<OutputForm> {
             | Command::Nodes(_)
             | Command::Auth(_)
             | Command::Apikeys(_)
+            | Command::OauthClients(_)
             | Command::Debug(_)
             | Command::Health
     );
@@ -222,6 +225,7 @@ async fn run_async(command: Command, context: &mut Context<'_, '_>) -> anyhow::R
         Command::Auth(command) => auth::run(command, context).await,
         Command::Policy(command) => policy::run(command, context).await,
         Command::Apikeys(command) => apikeys::run(command, context).await,
+        Command::OauthClients(command) => oauth_clients::run(command, context).await,
         Command::Audit(command) => audit::run(command, context).await,
         Command::Certificate(command) => certificate::run(command, context).await,
         Command::Dns(command) => dns::run(command, context).await,

@@ -235,9 +235,11 @@ impl ApiClient {
         address: &Address,
         request: &ApiRequest<'_>,
     ) -> Result<Request<Full<Bytes>>, ClientError> {
+        let is_absolute = request.path.starts_with("/api/");
+        let prefix = if is_absolute { "" } else { "/api/v1" };
         let mut builder = Request::builder()
             .method(&request.method)
-            .uri(format!("/api/v1{}", request.path))
+            .uri(format!("{prefix}{}", request.path))
             .header(HOST, address.host_header())
             .header(ACCEPT, "application/json")
             .header(CONTENT_TYPE, "application/json");

@@ -16,6 +16,7 @@ use super::local::GenerateCommand;
 use super::login::LoginArgs;
 use super::migration::{ExportArgs, ImportCommand};
 use super::nodes::NodesCommand;
+use super::oauth_clients::OauthClientsCommand;
 use super::policy::PolicyCommand;
 use super::preauthkeys::PreauthkeysCommand;
 use super::users::UsersCommand;
@@ -66,6 +67,9 @@ pub(super) enum Command {
     /// Manage keys for the REST API
     #[command(subcommand, visible_aliases = ["apikey", "api"])]
     Apikeys(ApikeysCommand),
+    /// Manage OAuth clients, with which programs use API v2
+    #[command(subcommand, visible_aliases = ["oauth-client", "oauthclients", "oauthclient", "oauth"])]
+    OauthClients(OauthClientsCommand),
     /// Read the audit log
     #[command(subcommand)]
     Audit(AuditCommand),
