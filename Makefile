@@ -6,6 +6,7 @@
 # make chaos           inject faults into real clusters for some minutes and check their histories
 # make chaos-long      inject faults for hours; resumes after an interruption and writes the report
 # make scenarios       run all scenarios with all versions of the official client; resumes and writes the report
+# make test-operator   run Tailscale's Kubernetes operator against a cluster; needs micromamba
 # make test-upgrade    upgrade a cluster of the version in use, built from its commit
 # make conformance     compare the policy engine with captures of Tailscale's service
 # make first-run       time the first `make run` of REVISIONS, each with empty caches
@@ -34,7 +35,7 @@ SERVER := $(CARGO_TARGET_DIR)/debug/hydrascale
 IN_USE := 9094f20
 
 .DEFAULT_GOAL := help
-.PHONY: help check test simulate planted chaos chaos-long scenarios test-upgrade conformance run first-run \
+.PHONY: help check test simulate planted chaos chaos-long scenarios test-operator test-upgrade conformance run first-run \
   bench bench-failover bench-snapshot bench-logins bench-policy crash-loop build setup-build setup-test setup-tools
 
 help:
@@ -87,6 +88,10 @@ chaos-long: setup-build
 scenarios: setup-build setup-test
 	@$(STAGE) test-build cargo build --locked --workspace --bins --tests
 	@$(STAGE) scenarios .ci/scenarios
+
+test-operator:
+	@$(STAGE) kubernetes .ci/kubernetes
+	@$(MAKE) --no-print-directory test TEST=headscale FILTER="Kubernetes operator"
 
 test-upgrade: setup-build setup-test
 	@$(STAGE) test-build cargo build --locked --workspace --bins --tests

@@ -5,6 +5,8 @@
 #![allow(missing_docs, reason = "a test")]
 
 mod import;
+mod kubernetes;
+mod oauth;
 
 use std::process::ExitCode;
 
@@ -16,12 +18,14 @@ type Tables = &'static [fn() -> Vec<Scenario>];
 #[rustfmt::skip]
 const SHORT: Tables = &[
     import::scenarios,
+    oauth::scenarios,
 ];
 
 /// Variants and slow scenarios. They run only when selected.
 #[rustfmt::skip]
 const FURTHER: Tables = &[
     import::further_scenarios,
+    kubernetes::further_scenarios,
 ];
 
 fn main() -> ExitCode {
