@@ -1,5 +1,8 @@
 //! First use of a credential that was imported with a slow hash.
 
+#[cfg(test)]
+mod testing;
+
 use std::sync::Arc;
 use std::time::Duration;
 

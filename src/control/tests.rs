@@ -4,6 +4,7 @@ mod c2n;
 mod hostile;
 mod https;
 mod identity;
+mod imported_keys;
 mod lock;
 mod logins;
 mod logs;

@@ -1,3 +1,5 @@
+mod imported;
+
 use std::time::Duration;
 
 use axum::Router;

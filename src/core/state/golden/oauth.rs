@@ -2,7 +2,7 @@
 
 use hydrascale_proto::state::v1::{self, RefusalCode};
 
-use crate::state::testing::oauth::{client, deletion, secret_hash, token, update};
+use crate::state::testing::oauth::{client, deletion, prefix, secret_hash, token, update};
 use crate::state::testing::{World, refusal};
 
 pub(super) fn scenario() -> World {
@@ -30,5 +30,25 @@ pub(super) fn scenario() -> World {
         key_id: key.id,
         revoke: true,
     });
+    use_imported_client(&mut world);
     world
+}
+
+fn use_imported_client(world: &mut World) {
+    let change = Some(v1::import_step::Change::OauthClient(v1::OauthClientRow {
+        id: prefix(3),
+        secret_hash: vec![0; 32].into(),
+        imported_hash: "slow".into(),
+        ..Default::default()
+    }));
+    let steps = vec![v1::ImportStep {
+        change,
+        ..Default::default()
+    }];
+    world.ok(v1::command::Op::ImportRows(v1::ImportRows { steps }));
+    assert_eq!(
+        refusal(&world.apply(secret_hash(3, "other"))).0,
+        RefusalCode::NotFound
+    );
+    world.ok(secret_hash(3, "slow"));
 }
