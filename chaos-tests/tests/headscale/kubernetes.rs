@@ -129,9 +129,10 @@ async fn start_kubernetes(context: &Context) -> Result<[Process; 3]> {
     let folder = context.scratch();
     fs::write(folder.join("kubeconfig"), config.to_string())?;
     fs::write(folder.join("tokens.csv"), "test,test,1,system:masters\n")?;
+    let key = rcgen::KeyPair::generate()?;
     fs::write(
         folder.join("accounts.key"),
-        rcgen::KeyPair::generate()?.serialize_pem(),
+        key.serialize_pem() + &key.public_key_pem(),
     )?;
     let etcd = start(context, "etcd", "")?;
     let flags = "--etcd-servers=http://127.0.0.1:2379 --cert-dir=. --token-auth-file=tokens.csv \
