@@ -97,6 +97,7 @@ pub(super) fn merge(older: &mut pb::UpdateNode, newer: pb::UpdateNode) {
     }
     older.home_derp = newer.home_derp.or(older.home_derp);
     older.capver = newer.capver.or(older.capver);
+    older.ip_forwarding_off = newer.ip_forwarding_off.or(older.ip_forwarding_off);
     older.replica_id = newer.replica_id;
     older.known_stream = newer.known_stream;
 }

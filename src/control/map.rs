@@ -34,6 +34,8 @@ use crate::map_stream::{MapKind, StreamEnd, StreamRequest};
 /// Maximum number of stored endpoints of one node, as in the state, which refuses a longer list
 /// completely.
 const ENDPOINTS_MAX: usize = 256;
+/// Debug flag of a client that advertises routes, but whose host does not forward packets.
+const FORWARDING_OFF: &str = "warn-ip-forwarding-off";
 
 /// Map stream or single map whose node is authenticated and whose start barrier is passed.
 pub(super) struct Stream {
@@ -101,7 +103,7 @@ pub(super) async fn handle(
     };
     if !request.read_only && (is_report || !session.has_updated_separately()) {
         let hostinfo_json = storable_hostinfo(session, &body);
-        let update = build_update(node, &request, hostinfo_json, is_report);
+        let update = build_update(&found, node, &request, hostinfo_json, is_report);
         if let Some(update) = update {
             session.control.cluster().update_node(update);
         }
@@ -196,6 +198,7 @@ async fn pass_barrier(session: &Session) -> Result<bool, Reply> {
 /// the same purpose, a zero or empty value means that the client does not know it yet
 /// (`control/tsp` streams with a zero disco key, tailscale-rs reports there alone).
 fn build_update(
+    state: &State,
     node: &Node,
     request: &MapRequest,
     hostinfo_json: Bytes,
@@ -207,6 +210,7 @@ fn build_update(
     let capver = u16::try_from(request.version)
         .ok()
         .filter(|v| *v != 0 && *v != node.capver);
+    let is_off = request.debug_flags.iter().any(|it| it == FORWARDING_OFF);
     let update = pb::UpdateNode {
         node_id: node.id.0,
         disco_key: disco_key
@@ -219,6 +223,7 @@ fn build_update(
             hostinfo_json
         },
         capver: capver.map(u32::from),
+        ip_forwarding_off: state.webhooks().ip_forwarding_update(node.id, is_off),
         ..pb::UpdateNode::default()
     };
     let unchanged = pb::UpdateNode {

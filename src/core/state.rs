@@ -20,6 +20,7 @@ mod decode;
 mod derp_map;
 mod derp_sources;
 mod dns_challenges;
+mod event_types;
 mod hostinfo;
 mod imported_users;
 mod index;
@@ -44,6 +45,7 @@ mod sign_ins;
 mod ssh_login_limit;
 mod store;
 mod tailnet;
+mod webhooks;
 
 #[cfg(test)]
 mod golden;
@@ -67,6 +69,7 @@ pub use self::change::{Change, NodeChange};
 pub use self::cli_logins::CLI_LOGIN_LIFETIME;
 pub use self::convert::MAX_ENDPOINTS;
 pub use self::derp_sources::{DERP_SOURCE_BYTES_MAX, DERP_SOURCES_MAX, SourceRegions};
+pub use self::event_types::{event_name, subscribed_kinds, subscription_names};
 pub use self::hostinfo::MAX_HOSTINFO_BYTES;
 pub use self::level::required_level;
 pub use self::load::Loader;
@@ -89,3 +92,4 @@ pub use self::store::State;
 pub use self::tailnet::Tailnet;
 #[cfg(any(test, feature = "testing"))]
 pub use self::unique::assert_unique;
+pub use self::webhooks::Webhooks;

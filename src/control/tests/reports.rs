@@ -3,6 +3,8 @@
 use axum::http::StatusCode;
 use hydrascale_core::state::{MAX_HOSTINFO_BYTES, Node};
 use hydrascale_core::types::DiscoKey;
+use hydrascale_proto::state::v1::command::Op;
+use hydrascale_proto::state::v1::{CreateWebhook, EventKind};
 use serde_json::json;
 
 use super::super::Limit;
@@ -50,6 +52,23 @@ async fn a_hostinfo_that_is_too_long_takes_nothing_else_with_it() {
     stored(&server, &client, |node| node.endpoints.len() == 1).await;
     let metrics = server.control.metrics();
     assert_eq!(metrics.limit_hits(Limit::HostinfoBytes), 1);
+}
+
+#[tokio::test]
+async fn a_router_without_ip_forwarding_is_reported_to_webhooks() {
+    let (server, client, session) = registered().await;
+    let op = Op::CreateWebhook(CreateWebhook {
+        subscriptions: vec!["categoryDeviceMisconfigurations".into()],
+        ..CreateWebhook::default()
+    });
+    server.cluster.propose(op).await.unwrap();
+    let hostinfo = json!({ "RoutableIPs": ["10.0.0.0/8"] });
+    let fields = json!({ "Hostinfo": hostinfo, "DebugFlags": ["warn-ip-forwarding-off"] });
+    session.post("/machine/map", &report(&client, fields)).await;
+    stored(&server, &client, |it| it.hostinfo.routable_ips.len() == 1).await;
+    let state = server.cluster.state();
+    let kinds: Vec<_> = state.webhooks().queue(1).map(|it| it.kind()).collect();
+    assert_eq!(kinds, [EventKind::SubnetForwardingOff]);
 }
 
 #[tokio::test]

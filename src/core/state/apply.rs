@@ -18,6 +18,7 @@ mod cli_logins;
 mod deadlines;
 mod derp_sources;
 mod dns_challenges;
+mod events;
 mod extra_records;
 mod identity;
 mod import;
@@ -44,6 +45,7 @@ mod ssh;
 mod txn;
 mod update;
 mod users;
+mod webhooks;
 
 use hydrascale_machine::{RowWrite, levels};
 use hydrascale_proto::state::v1::command::Op;
@@ -96,6 +98,7 @@ impl State {
         let mut txn = Txn::new(self.clone(), ctx);
         txn.process_deadlines();
         txn.elect_primaries(self);
+        txn.queue_events(self, "");
         let result = match &command.op {
             Some(Op::Batch(batch)) => outcome::Result::Batch(txn.batch(&batch.commands)),
             Some(op) => txn.run(op, 0),
@@ -140,6 +143,12 @@ fn is_known(command: &Command) -> bool {
     }
 }
 
+/// Returns the actor in the audit record of an operation; empty if it has none.
+fn actor(op: &Op) -> &str {
+    let Op::Audited(audited) = op else { return "" };
+    audited.entry.as_ref().map_or("", |entry| &entry.actor)
+}
+
 impl Txn<'_> {
     fn batch(&mut self, commands: &[Command]) -> BatchOutcome {
         let run = |(position, command): (u32, &Command)| Outcome {
@@ -157,6 +166,7 @@ impl Txn<'_> {
             Ok(done) => {
                 self.process_deadlines();
                 self.elect_primaries(&before.state);
+                self.queue_events(&before.state, actor(op));
                 self.keep(before);
                 outcome::Result::Done(done)
             }
@@ -258,6 +268,11 @@ impl Txn<'_> {
             Op::UpdateLock(op) => self.update_lock(op),
             Op::DisableLock(op) => self.disable_lock(op),
             Op::SetNodeLock(op) => self.set_node_lock(op.node_id, op.lock.as_ref()),
+            Op::CreateWebhook(op) => self.create_webhook(op),
+            Op::UpdateWebhook(op) => self.update_webhook(op),
+            Op::DeleteWebhook(op) => self.delete_webhook(op),
+            Op::TestWebhook(op) => self.test_webhook(op),
+            Op::DequeueEvents(op) => self.dequeue_events(op),
             Op::StartSshCheck(op) => self.start_ssh_check(op),
             Op::DecideSshCheck(op) => self.decide_ssh_check(op),
             Op::StartWebClientCheck(op) => self.start_web_client_check(op),

@@ -113,6 +113,8 @@ pub struct NodeChange {
     pub attributes: bool,
     /// True if NetInfo changed, which peers do not get; a new home region also sets `home_derp`.
     pub net_info: bool,
+    /// True if facts changed that only the events of webhooks use.
+    pub marks: bool,
     /// True if the node key changed (`tailcfg.PeerChange.Key`).
     pub node_key: bool,
     /// True if the disco key changed (`tailcfg.PeerChange.DiscoKey`).
@@ -162,6 +164,7 @@ impl NodeChange {
         hostinfo: false,
         attributes: false,
         net_info: false,
+        marks: false,
         node_key: false,
         disco_key: false,
         endpoints: false,
@@ -190,6 +193,7 @@ impl NodeChange {
         self.hostinfo |= later.hostinfo;
         self.attributes |= later.attributes;
         self.net_info |= later.net_info;
+        self.marks |= later.marks;
         self.node_key |= later.node_key;
         self.disco_key |= later.disco_key;
         self.endpoints |= later.endpoints;

@@ -17,6 +17,8 @@ pub(super) enum Deadline {
     Ephemeral(NodeId),
     /// An attribute of the node expires.
     Attribute(NodeId),
+    /// The node's key expires in a day: webhooks get an event.
+    ExpiryWarning(NodeId),
     /// The SSH login with this auth ID expires.
     SshCheck(String),
     /// The approval of this SSH login is older than any policy allows.
@@ -65,6 +67,7 @@ impl Deadlines {
             Deadline::Expiry(id) => Some(*id),
             Deadline::Login(_)
             | Deadline::MapStream(_)
+            | Deadline::ExpiryWarning(_)
             | Deadline::Ephemeral(_)
             | Deadline::Attribute(_)
             | Deadline::SignIn(_)

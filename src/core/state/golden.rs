@@ -20,6 +20,7 @@ mod routers;
 mod scim;
 mod sign_ins;
 mod users;
+mod webhooks;
 
 use std::fmt::Write as _;
 use std::fs;
@@ -37,7 +38,7 @@ type Scenario = fn() -> World;
 
 /// Files of the recorded logs, and the scenarios that they contain: up to feature level 2, and the
 /// commands of level 3.
-const LOGS: [(&str, Scenario); 15] = [
+const LOGS: [(&str, Scenario); 16] = [
     ("commands.log", scenario),
     ("commands_admin.log", admin::scenario),
     ("commands_oauth.log", oauth::scenario),
@@ -47,6 +48,7 @@ const LOGS: [(&str, Scenario); 15] = [
     ("commands_import.log", import::scenario),
     ("commands_lock.log", lock::scenario),
     ("commands_users.log", users::scenario),
+    ("commands_webhooks.log", webhooks::scenario),
     ("commands_sign_ins.log", sign_ins::scenario),
     ("commands_scim.log", scim::scenario),
     ("commands_overrides.log", overrides::scenario),

@@ -15,6 +15,7 @@ pub fn required_level(op: &Op) -> u32 {
             let inner = batch.commands.iter().filter_map(|one| one.op.as_ref());
             inner.map(required_level).max().unwrap_or(1)
         }
+        Op::UpdateNode(op) if op.ip_forwarding_off.is_some() => 3,
         Op::RegisterNode(op) if op.lock.is_some() => 3,
         Op::CreatePreAuthKey(op) if op.preapproved || !op.description.is_empty() => 3,
         Op::CreatePreAuthKey(op) if op.lifetime_ms.is_some() => 3,
@@ -34,6 +35,11 @@ pub fn required_level(op: &Op) -> u32 {
         | Op::UpdateLock(_)
         | Op::DisableLock(_)
         | Op::SetNodeLock(_)
+        | Op::CreateWebhook(_)
+        | Op::UpdateWebhook(_)
+        | Op::DeleteWebhook(_)
+        | Op::TestWebhook(_)
+        | Op::DequeueEvents(_)
         | Op::SetRouterHealth(_)
         | Op::SetDerpSources(_)
         | Op::SetExtraRecords(_)

@@ -4,6 +4,7 @@
 
 mod lock;
 mod scim;
+mod webhooks;
 
 use std::sync::Arc;
 
@@ -72,6 +73,9 @@ impl Loader {
             Table::MapStreams => self.map_stream(row),
             Table::Origins => self.origin(row),
             Table::Routers => self.router(row),
+            Table::Webhooks => self.webhook(row),
+            Table::Events => self.event(row),
+            Table::NodeMarks => self.node_marks(row),
             Table::Primaries => self.primary(row),
             Table::Policies => self.policy(row),
             Table::SshChecks => self.ssh_check(row),

@@ -61,6 +61,7 @@ impl State {
             (has_token_key, "a key for identity tokens"),
             (has_acme, "an ACME account"),
             (!self.refresh_tokens.is_empty(), "tokens of single sign-on"),
+            (!self.webhooks.rows.is_empty(), "webhooks"),
         ]
         .into_iter()
         .find_map(|(exists, name)| exists.then_some(name))

@@ -10,6 +10,7 @@ mod overrides;
 mod scim;
 mod sign_ins;
 mod users;
+mod webhooks;
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -362,6 +362,11 @@ impl State {
             .filter_map(|id| self.nodes.get(id))
     }
 
+    /// Returns the webhooks and their queues.
+    pub const fn webhooks(&self) -> &super::Webhooks {
+        &self.webhooks
+    }
+
     /// Returns the earliest deadline, at which the leader proposes a `Tick`; `None` if there is
     /// none.
     pub fn next_deadline(&self) -> Option<Timestamp> {

@@ -5,6 +5,7 @@
 pub(super) mod lock;
 pub(super) mod scim;
 mod table;
+pub(super) mod webhooks;
 
 use hydrascale_machine::Row;
 use hydrascale_proto::state::v1;
@@ -53,6 +54,7 @@ impl State {
             .chain(self.origins().map(origin))
             .chain(self.oauth_clients().map(oauth_client))
             .chain(self.oauth_tokens().map(oauth_token))
+            .chain(webhooks::all(&self.webhooks))
     }
 
     /// Returns a hash over all rows; it is equal on replicas that applied the same commands.

@@ -49,6 +49,10 @@ impl State {
         self.index.deadlines.set(Deadline::Attribute(id), attribute);
         self.index.deadlines.set(Deadline::Ephemeral(id), ephemeral);
         self.index.deadlines.set(Deadline::Expiry(id), expiry);
+        let warning = expiry.and_then(|at| self.webhooks.warning_time(id, at));
+        self.index
+            .deadlines
+            .set(Deadline::ExpiryWarning(id), warning);
     }
 
     pub(super) fn refresh_login_deadline(&mut self, auth_id: &str) {

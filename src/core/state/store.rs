@@ -14,6 +14,7 @@ use super::derp_sources::DerpSources;
 use super::index::Index;
 use super::lock::Lock;
 use super::scim::Directories;
+use super::webhooks::Webhooks;
 use super::{
     ApiKey, ExtraRecords, MapStream, Node, PendingLogin, PolicyVersion, PreAuthKey, Replica,
     SshApproval, SshCheck, SshLogin, Tailnet, User,
@@ -44,6 +45,7 @@ pub struct State {
     pub(super) map_streams: OrdMap<NodeId, MapStream>,
     pub(super) origins: OrdMap<String, OriginRow>,
     pub(super) routers: OrdMap<NodeId, RouterRow>,
+    pub(super) webhooks: Webhooks,
     /// Primary routers of the subnets that have several routers.
     pub(super) primaries: OrdMap<IpNet, NodeId>,
     pub(super) policies: OrdMap<u64, Arc<PolicyVersion>>,

@@ -3,6 +3,7 @@
 
 pub(super) mod oauth;
 pub(super) mod scim;
+pub(super) mod webhooks;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -469,6 +470,7 @@ operations! {
     BeginLock SignNodes EnableLock UpdateLock DisableLock SetNodeLock
     AddDnsRecord DeleteDnsRecords AddDnsChallenge DeleteDnsChallenge
     StartSignIn FinishSignIn RefreshUser
+    CreateWebhook UpdateWebhook DeleteWebhook TestWebhook DequeueEvents
     OpenMapStream CloseMapStream
     SetNodeAttributes StartWebClientCheck InitTokenKey RetireTokenKey
     ReplicaUp ReplicaDown RemoveReplica DrainReplica ReplicaStopping SetPolicy

@@ -24,6 +24,7 @@ impl Txn<'_> {
                 Deadline::MapStream(id) => self.go_offline(id),
                 Deadline::Ephemeral(id) => self.delete_inactive(id),
                 Deadline::Attribute(id) => self.expire_attributes(id),
+                Deadline::ExpiryWarning(id) => self.warn_of_expiry(id),
                 Deadline::SshCheck(auth_id) => self.delete_ssh_check(&auth_id),
                 Deadline::SshApproval(login) => self.delete_ssh_approval(&login),
                 Deadline::SignIn(id) => self.delete_sign_in(&id),

@@ -186,6 +186,7 @@ impl<'a> Txn<'a> {
         let id = node.id;
         self.delete_ssh_logins_from(id);
         self.delete_ssh_checks(|check| check.dst == id);
+        self.delete_marks(id);
         if self.state.lock.nodes.remove(&id).is_some() {
             self.delete(Table::NodeLocks.id_key(id.0));
         }

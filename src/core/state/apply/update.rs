@@ -42,6 +42,9 @@ impl Txn<'_> {
             node.capver = u16::try_from(capver)
                 .map_err(|_| invalid(format!("capver {capver} is above 65535")))?;
         }
+        if let Some(is_off) = op.ip_forwarding_off {
+            self.set_ip_forwarding_off(node.id, is_off);
+        }
         self.replace_localhost(&mut node);
         self.put_node(node);
         Ok(done(op.node_id))

@@ -5,9 +5,9 @@ use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::import_step::Change;
 use prost::Message;
 
-use crate::state::testing::World;
-use crate::state::{ApiKey, PreAuthKey, User, node_origin};
-use crate::types::{MachineKey, UserId};
+use crate::state::testing::{World, refusal};
+use crate::state::{ApiKey, PreAuthKey, User, node_origin, rows};
+use crate::types::{MachineKey, Timestamp, UserId};
 
 pub(super) fn scenario() -> World {
     let mut world = World::new();
@@ -45,6 +45,19 @@ pub(super) fn scenario() -> World {
     assert_eq!(world.register(1, &key).0, 31);
     world.apply(import(&world, Change::NoisePrivateKey(vec![8; 32].into())));
     world
+}
+
+#[test]
+fn a_webhook_keeps_its_key_and_gets_no_expiries_of_the_past() {
+    let mut world = World::new();
+    let id = world.add_webhook("categoryTailnetManagement");
+    let mut expired = crate::state::testing::node();
+    expired.ipv4 = Some([100, 64, 0, 9].into());
+    expired.expires_at = Some(Timestamp::from_unix_ms(1));
+    let refused = world.apply(import(&world, Change::NoisePrivateKey(vec![8; 32].into())));
+    assert!(refusal(&refused).1.ends_with("has webhooks"));
+    world.ok(import(&world, Change::Node(rows::node(&expired).value)));
+    assert_eq!(world.take_events(id), "nodeCreated");
 }
 
 fn node(id: u64, name: &str) -> Change {

@@ -31,6 +31,20 @@ pub(super) fn scenario() -> World {
     world
 }
 
+#[test]
+fn a_webhook_learns_when_a_node_lacks_gets_and_loses_its_signature() {
+    let mut world = World::new();
+    world.add_node(1);
+    let id = world.add_webhook("nodeNeedsSignature nodeSigned");
+    let first = genesis(&[1, 2], VALUE);
+    enable(&mut world, &first);
+    world.add_node(2);
+    world.ok(sign(2, 2));
+    assert_eq!(world.take_events(id), "nodeNeedsSignature nodeSigned");
+    fork(&mut world, &first);
+    assert_eq!(world.take_events(id), "nodeNeedsSignature");
+}
+
 fn enable(world: &mut World, first: &Update) {
     let enable = v1::EnableLock {
         genesis_hash: first.hash().0.to_vec().into(),

@@ -343,6 +343,7 @@ pub(super) fn any_op() -> impl Strategy<Value = Op> {
         3 => super::lock::lock_op(),
         4 => super::scim::scim_op(),
         2 => ssh_op(),
+        2 => super::webhooks::webhook_op(),
         2 => super::sign_ins::sign_in_op(),
         1 => super::acme::acme_op(),
         1 => super::dns::dns_op(),

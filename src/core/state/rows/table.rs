@@ -47,6 +47,9 @@ pub(in crate::state) enum Table {
     Origins = 0xf8,
     OauthClients = 0xf9,
     OauthTokens = 0xfa,
+    Webhooks = 0xfc,
+    Events = 0xfd,
+    NodeMarks = 0xfe,
 }
 
 impl Table {
@@ -86,6 +89,9 @@ impl Table {
         Self::Origins,
         Self::OauthClients,
         Self::OauthTokens,
+        Self::Webhooks,
+        Self::Events,
+        Self::NodeMarks,
     ];
 
     pub(in crate::state) fn from_tag(tag: u8) -> Option<Self> {
@@ -121,6 +127,9 @@ impl Table {
             Self::Origins => "origins",
             Self::Routers => "routers",
             Self::Primaries => "primaries",
+            Self::Webhooks => "webhooks",
+            Self::Events => "events",
+            Self::NodeMarks => "node_marks",
             Self::TokenKeys => "token_keys",
             Self::DerpSources => "derp_sources",
             Self::SignIns => "sign_ins",

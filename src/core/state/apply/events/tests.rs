@@ -1,0 +1,121 @@
+//! Events that commands and deadlines cause.
+
+use hydrascale_proto::state::v1;
+use hydrascale_proto::state::v1::command::Op;
+
+use crate::state::apply::webhooks::QUEUED_EVENTS_MAX;
+use crate::state::testing::webhooks::{DAY_MS, EVERYTHING, webhook};
+use crate::state::testing::{World, refusal};
+use crate::state::{SuspendedBy, UserRole, Webhooks};
+
+#[test]
+fn without_a_webhook_nothing_is_stored_or_scheduled() {
+    let mut world = World::new();
+    let node = world.add_node(1);
+    world.expire_in(node, 1000);
+    world.fail_to_route(node, "10.0.0.0/8");
+    assert_eq!(world.state.webhooks, Webhooks::default());
+}
+
+#[test]
+fn a_webhook_gets_the_events_that_it_subscribes_to() {
+    let mut world = World::new();
+    let [all, few] = [EVERYTHING, "nodeDeleted"].map(|names| world.add_webhook(names));
+    world.ok(v1::SetDeviceApproval { required: true });
+    let node = world.add_node(1);
+    world.ok(v1::ApproveNode { node_id: node.0 });
+    for route in ["10.0.0.0/8", "10.1.0.0/16", "0.0.0.0/0"] {
+        world.fail_to_route(node, route);
+    }
+    world.delete_node(node);
+    world.apply(v1::DeleteNode { node_id: node.0 });
+    assert_eq!(
+        world.take_events(all),
+        "userCreated nodeCreated nodeNeedsApproval nodeApproved subnetIPForwardingNotEnabled \
+         exitNodeIPForwardingNotEnabled nodeDeleted"
+    );
+    world.ok(v1::TestWebhook { id: all });
+    world.ok(v1::DeleteWebhook { id: all });
+    assert_eq!(world.take_events(few), "nodeDeleted webhookDeleted");
+    assert!(world.state.webhooks.marks.is_empty());
+}
+
+#[test]
+fn each_change_of_a_user_is_one_event() {
+    let mut world = World::new();
+    let id = world.add_webhook(EVERYTHING);
+    let user_id = world.create_user("ann").0;
+    for suspended in [true, true, false] {
+        let by = SuspendedBy::Admin.into();
+        world.ok(v1::SetUserSuspended {
+            user_id,
+            by,
+            suspended,
+        });
+        let role = UserRole::Auditor.into();
+        world.ok(v1::SetUserRole { user_id, role });
+    }
+    world.ok(v1::DestroyUser { user_id });
+    assert_eq!(
+        world.take_events(id),
+        "userCreated userSuspended userRoleUpdated userRestored userDeleted"
+    );
+}
+
+#[test]
+fn each_expiry_is_reported_once_a_day_before_and_once_at_its_time() {
+    let mut world = World::new();
+    let node = world.add_node(1);
+    world.expire_in(node, 3 * DAY_MS);
+    let id = world.add_webhook(EVERYTHING);
+    for (ms, expected) in [
+        (2 * DAY_MS - 1, ""),
+        (1, "nodeKeyExpiringInOneDay"),
+        (DAY_MS - 1, ""),
+        (1, "nodeKeyExpired"),
+        (DAY_MS, ""),
+    ] {
+        world.tick_after(ms);
+        assert_eq!(world.take_events(id), expected);
+    }
+    for (ms, expected) in [
+        (0, ""),
+        (9, "nodeKeyExpiringInOneDay"),
+        (0, "nodeKeyExpired"),
+    ] {
+        world.expire_in(node, ms);
+        assert_eq!(world.take_events(id), expected);
+    }
+    assert_eq!(world.state.next_deadline(), None);
+}
+
+#[test]
+fn a_full_queue_drops_its_oldest_events_and_counts_them() {
+    let mut world = World::new();
+    let id = world.add_webhook(EVERYTHING);
+    let op = Some(Op::TestWebhook(v1::TestWebhook { id }));
+    let commands = vec![v1::Command { op }; QUEUED_EVENTS_MAX + 2];
+    world.ok(v1::Batch { commands });
+    let webhooks = world.state.webhooks();
+    assert_eq!(webhooks.queue_len(id), QUEUED_EVENTS_MAX);
+    assert_eq!(webhooks.queue(id).next().unwrap().number, 3);
+    assert_eq!(webhooks.dropped_events(), 2);
+}
+
+#[test]
+fn refusals_keep_their_texts() {
+    let mut world = World::new();
+    let unknown = world.apply(webhook("test"));
+    let missing = world.apply(v1::TestWebhook { id: 1 });
+    for _ in 0..16 {
+        world.add_webhook(EVERYTHING);
+    }
+    assert_eq!(
+        [unknown, missing, world.apply(webhook(EVERYTHING))].map(|it| refusal(&it).1),
+        [
+            "unknown subscription test",
+            "webhook 1 not found",
+            "there can be at most 16 webhooks: delete one first"
+        ]
+    );
+}

@@ -1,0 +1,150 @@
+//! Commands on webhooks, and changes of their queues.
+
+use hydrascale_proto::state::v1::{
+    CreateWebhook, DeleteWebhook, DequeueEvents, EventRow, Refusal, RefusalCode, TestWebhook,
+    UpdateWebhook, WebhookRow,
+};
+
+use super::result::{OpResult, done, invalid, refuse};
+use super::txn::Txn;
+use crate::state::event_types::subscription_names;
+use crate::state::rows::{Table, webhooks as rows};
+
+/// Maximum number of webhooks. Each has a queue, and can have an alarm.
+const WEBHOOKS_MAX: usize = 16;
+/// Maximum length of a queue: two events for each of 10,000 nodes, in about 5 MB.
+pub(super) const QUEUED_EVENTS_MAX: usize = 20_000;
+
+impl Txn<'_> {
+    pub(super) fn create_webhook(&mut self, op: &CreateWebhook) -> OpResult {
+        if self.state.webhooks.rows.len() >= WEBHOOKS_MAX {
+            let text = format!("there can be at most {WEBHOOKS_MAX} webhooks: delete one first");
+            return Err(refuse(RefusalCode::Precondition, text));
+        }
+        self.state.webhooks.counters.last_webhook_id += 1;
+        self.put(rows::counters(&self.state.webhooks.counters));
+        let id = self.state.webhooks.counters.last_webhook_id;
+        self.put_webhook(WebhookRow {
+            id,
+            encrypted_url: op.encrypted_url.to_vec().into(),
+            encrypted_secret: op.encrypted_secret.to_vec().into(),
+            provider: op.provider,
+            subscriptions: checked_subscriptions(&op.subscriptions)?,
+            creator: op.creator.clone(),
+            created_at_ms: self.now().unix_ms(),
+            modified_at_ms: self.now().unix_ms(),
+            last_drop_at_ms: None,
+        });
+        self.state.refresh_all_deadlines();
+        Ok(done(id))
+    }
+
+    pub(super) fn update_webhook(&mut self, op: &UpdateWebhook) -> OpResult {
+        let mut webhook = self.existing_webhook(op.id)?;
+        if !op.subscriptions.is_empty() {
+            webhook.subscriptions = checked_subscriptions(&op.subscriptions)?;
+        }
+        if !op.encrypted_secret.is_empty() {
+            webhook.encrypted_secret = op.encrypted_secret.to_vec().into();
+        }
+        webhook.modified_at_ms = self.now().unix_ms();
+        self.put_webhook(webhook);
+        self.state.refresh_all_deadlines();
+        Ok(done(op.id))
+    }
+
+    pub(super) fn delete_webhook(&mut self, op: &DeleteWebhook) -> OpResult {
+        self.existing_webhook(op.id)?;
+        self.dequeue(op.id, usize::MAX);
+        self.delete(Table::Webhooks.id_key(op.id));
+        self.state.webhooks.rows.remove(&op.id);
+        self.state.webhooks.queues.remove(&op.id);
+        self.state.refresh_all_deadlines();
+        Ok(done(op.id))
+    }
+
+    pub(super) fn test_webhook(&mut self, op: &TestWebhook) -> OpResult {
+        self.existing_webhook(op.id)?;
+        self.enqueue(&EventRow::default(), &[op.id]);
+        Ok(done(op.id))
+    }
+
+    pub(super) fn dequeue_events(&mut self, op: &DequeueEvents) -> OpResult {
+        let queue = self.state.webhooks.queue(op.webhook_id);
+        let count = queue.take_while(|it| it.number <= op.last_number).count();
+        if op.dropped && count > 0 {
+            self.drop_events(op.webhook_id, count);
+        } else {
+            self.dequeue(op.webhook_id, count);
+        }
+        Ok(done(op.webhook_id))
+    }
+
+    /// Gives the event its number and time, and appends it to the queues of these webhooks. A full
+    /// queue loses its oldest event.
+    pub(super) fn enqueue(&mut self, event: &EventRow, webhook_ids: &[u64]) {
+        if webhook_ids.is_empty() {
+            return;
+        }
+        self.state.webhooks.counters.last_event_number += 1;
+        self.put(rows::counters(&self.state.webhooks.counters));
+        for &webhook_id in webhook_ids {
+            if self.state.webhooks.queue_len(webhook_id) >= QUEUED_EVENTS_MAX {
+                self.drop_events(webhook_id, 1);
+            }
+            let event = EventRow {
+                webhook_id,
+                number: self.state.webhooks.counters.last_event_number,
+                at_ms: self.now().unix_ms(),
+                ..event.clone()
+            };
+            self.put(rows::event(&event));
+            self.state.webhooks.push(event);
+        }
+    }
+
+    fn drop_events(&mut self, id: u64, count: usize) {
+        self.dequeue(id, count);
+        self.state.webhooks.counters.dropped_events += count as u64;
+        self.put(rows::counters(&self.state.webhooks.counters));
+        if let Ok(mut webhook) = self.existing_webhook(id) {
+            webhook.last_drop_at_ms = Some(self.now().unix_ms());
+            self.put_webhook(webhook);
+        }
+    }
+
+    fn dequeue(&mut self, id: u64, count: usize) {
+        let oldest = self.state.webhooks.queue(id).take(count);
+        let numbers: Vec<u64> = oldest.map(|event| event.number).collect();
+        for number in numbers {
+            self.delete(rows::event_key(id, number));
+            if let Some(queue) = self.state.webhooks.queues.get_mut(&id) {
+                queue.remove(&number);
+            }
+        }
+    }
+
+    fn existing_webhook(&self, id: u64) -> Result<WebhookRow, Refusal> {
+        let missing = || refuse(RefusalCode::NotFound, format!("webhook {id} not found"));
+        self.state.webhooks.get(id).cloned().ok_or_else(missing)
+    }
+
+    fn put_webhook(&mut self, webhook: WebhookRow) {
+        self.put(rows::webhook(&webhook));
+        self.state.webhooks.insert(webhook);
+    }
+}
+
+/// Removes duplicates and keeps the order.
+fn checked_subscriptions(names: &[String]) -> Result<Vec<String>, Refusal> {
+    let mut unique = Vec::new();
+    for name in names {
+        if !subscription_names().any(|known| known == name) {
+            return Err(invalid(format!("unknown subscription {name:.64}")));
+        }
+        if !unique.contains(name) {
+            unique.push(name.clone());
+        }
+    }
+    Ok(unique)
+}
