@@ -14,6 +14,7 @@
 //! api                   REST API v1 for administrators
 //! migration             import from headscale, and export
 //! oidc                  single sign-on
+//! webhooks              delivery of events
 //! control               HTTP and Noise sessions for clients
 //! acme                  certificate of the cluster: orders, challenges, renewal
 //! dns_challenge         DNS records with which nodes get certificates
@@ -64,5 +65,6 @@ pub mod stun;
 pub mod tasks;
 pub mod telemetry;
 mod unverified_tls;
+pub mod webhooks;
 mod websocket;
 mod write_progress;

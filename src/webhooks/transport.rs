@@ -1,0 +1,139 @@
+//! HTTP requests to endpoints.
+
+use futures::FutureExt;
+use futures::future::BoxFuture;
+use hydrascale_raft::chain;
+use reqwest::dns::{Addrs, Name, Resolve, Resolving};
+use reqwest::header::CONTENT_TYPE;
+use reqwest::{Client, StatusCode, redirect};
+use tokio::net::lookup_host;
+use tokio::sync::OnceCell;
+use tokio::task::spawn_blocking;
+use zeroize::Zeroizing;
+
+use super::destination::{DestinationError, Destinations};
+
+/// Signed request.
+pub(super) struct Post {
+    pub(super) url: Zeroizing<String>,
+    pub(super) signature: String,
+    pub(super) body: String,
+}
+
+/// Network between a replica and the endpoints.
+pub(super) trait Transport: Send + Sync {
+    /// Returns the status of the response, or a reason that does not contain the URL.
+    fn post(&self, post: Post) -> BoxFuture<'_, Result<StatusCode, String>>;
+}
+
+/// Transport that connects only to allowed addresses.
+pub(super) struct Http {
+    destinations: Destinations,
+    /// Clients without and with TLS, created at their first use.
+    clients: [OnceCell<Client>; 2],
+}
+
+impl Http {
+    pub(super) fn new(destinations: Destinations) -> Self {
+        Self {
+            destinations,
+            clients: Default::default(),
+        }
+    }
+
+    async fn send(&self, post: Post) -> Result<StatusCode, String> {
+        let url = self.destinations.parse(&post.url);
+        let url = url.map_err(|error| error.to_string())?;
+        let has_tls = url.scheme() == "https";
+        let client = &self.clients[usize::from(has_tls)];
+        let client = client.get_or_try_init(|| self.client(has_tls)).await?;
+        let request = client
+            .post(url)
+            .header(CONTENT_TYPE, "application/json")
+            .header("Tailscale-Webhook-Signature", post.signature)
+            .body(post.body);
+        Ok(request.send().await.map_err(reason)?.status())
+    }
+
+    async fn client(&self, has_tls: bool) -> Result<Client, String> {
+        // A proxy or a redirect could reach an address that was not checked.
+        let builder = Client::builder()
+            .no_proxy()
+            .redirect(redirect::Policy::none())
+            .dns_resolver(Resolver {
+                destinations: self.destinations.clone(),
+                has_tls,
+            })
+            .user_agent("hydrascale");
+        // Building reads the system's certificate authorities from disk.
+        let client = spawn_blocking(|| builder.build()).await;
+        client.map_err(|error| error.to_string())?.map_err(reason)
+    }
+}
+
+impl Transport for Http {
+    fn post(&self, post: Post) -> BoxFuture<'_, Result<StatusCode, String>> {
+        self.send(post).boxed()
+    }
+}
+
+fn reason(error: reqwest::Error) -> String {
+    chain(&error.without_url())
+}
+
+/// Resolver that returns only allowed addresses, so that a connection uses the checked ones.
+#[derive(Clone)]
+struct Resolver {
+    destinations: Destinations,
+    has_tls: bool,
+}
+
+impl Resolve for Resolver {
+    fn resolve(&self, name: Name) -> Resolving {
+        let Self {
+            destinations,
+            has_tls,
+        } = self.clone();
+        Box::pin(async move {
+            let mut found: Vec<_> = lookup_host((name.as_str(), 0)).await?.collect();
+            found.retain(|address| destinations.allows(address.ip(), has_tls));
+            if found.is_empty() {
+                return Err(DestinationError::NotAllowed.into());
+            }
+            let found: Addrs = Box::new(found.into_iter());
+            Ok(found)
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use axum::Router;
+    use axum::response::Redirect;
+    use tokio::net::TcpListener;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn a_name_is_checked_by_its_addresses_and_a_redirect_is_not_followed() {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let port = listener.local_addr().unwrap().port();
+        let router = Router::new().fallback(async || Redirect::temporary("/other"));
+        tokio::spawn(axum::serve(listener, router).into_future());
+        let post = async |scheme: &str, allowed: &str| {
+            let http = Http::new(Destinations::new(&[allowed.parse().unwrap()]));
+            let post = Post {
+                url: format!("{scheme}://localhost:{port}/token").into(),
+                signature: String::new(),
+                body: String::new(),
+            };
+            http.post(post).await
+        };
+        assert_eq!(post("http", "127.0.0.1/32").await.unwrap(), 307);
+        for scheme in ["http", "https"] {
+            let reason = post(scheme, "10.0.0.0/8").await.unwrap_err();
+            assert!(reason.contains("allowed_networks"), "{reason}");
+            assert!(!reason.contains("token"), "{reason}");
+        }
+    }
+}
