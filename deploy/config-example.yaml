@@ -144,6 +144,11 @@ derp:
   auto_update_enabled: false
   update_frequency: 3h
 
+webhooks:
+  # Networks in which endpoints can have a private address or use plain HTTP, such as
+  # [10.0.0.7/32]. Without an entry, events go only to public addresses, with HTTPS.
+  allowed_networks: []
+
 log:
   level: info # error, warn, info, debug, trace
   format: text # or: json

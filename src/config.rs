@@ -32,6 +32,7 @@ mod scim;
 mod tailnet;
 mod telemetry;
 mod tree;
+mod webhooks;
 
 #[cfg(test)]
 mod tests;
@@ -65,6 +66,7 @@ use self::reader::Reader;
 pub use self::scim::{ScimConfig, read_scim_token};
 pub use self::tailnet::TailnetConfig;
 pub use self::telemetry::{LogConfig, LogFormat, OtlpConfig};
+pub use self::webhooks::WebhooksConfig;
 
 /// Complete, validated configuration of a replica.
 #[derive(Clone, Debug)]
@@ -105,6 +107,8 @@ pub struct Config {
     pub policy: PolicyConfig,
     /// Probes of subnet routers.
     pub probes: ProbeConfig,
+    /// Delivery of events.
+    pub webhooks: WebhooksConfig,
     /// Log output.
     pub log: LogConfig,
     /// Trace export; absent = none.
@@ -175,6 +179,7 @@ impl Config {
         let oidc = OidcConfig::read(&mut reader);
         let policy = PolicyConfig::read(&mut reader);
         let probes = ProbeConfig::read(&mut reader);
+        let webhooks = WebhooksConfig::read(&mut reader);
         let log = LogConfig::read(&mut reader);
         let otlp = OtlpConfig::read(&mut reader);
         let client = ClientConfig::read(&mut reader);
@@ -200,6 +205,7 @@ impl Config {
             oidc,
             policy,
             probes,
+            webhooks,
             log,
             otlp,
             client,

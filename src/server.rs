@@ -31,6 +31,7 @@ mod sealing;
 mod storage;
 mod tls;
 mod version;
+mod webhooks;
 
 use std::sync::Arc;
 

@@ -11,6 +11,7 @@ use super::error::{ApiError, ErrorKind};
 use crate::cluster::Cluster;
 use crate::config::PolicyMode;
 use crate::map_stream::MapStreams;
+use crate::webhooks::WebhookOptions;
 
 /// Callers that may use the API.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -34,28 +35,42 @@ pub struct ApiState {
     pub clock: Clock,
     /// Policy mode; the API can set the policy only in [`PolicyMode::Database`].
     pub policy_mode: PolicyMode,
+    /// Settings for webhooks.
+    pub webhooks: WebhookOptions,
 }
 
 impl ApiState {
     /// Creates the state for the client port, where callers need an API key.
-    pub fn remote(cluster: &Cluster, streams: &MapStreams, policy_mode: PolicyMode) -> Self {
+    pub fn remote(
+        cluster: &Cluster,
+        streams: &MapStreams,
+        policy_mode: PolicyMode,
+        webhooks: &WebhookOptions,
+    ) -> Self {
         Self {
             cluster: cluster.clone(),
             streams: streams.clone(),
             access: Access::ApiKey,
             clock: Clock::system(),
             policy_mode,
+            webhooks: webhooks.clone(),
         }
     }
 
     /// Creates the state for the local socket, where every caller that can open it is trusted.
-    pub fn local(cluster: &Cluster, streams: &MapStreams, policy_mode: PolicyMode) -> Self {
+    pub fn local(
+        cluster: &Cluster,
+        streams: &MapStreams,
+        policy_mode: PolicyMode,
+        webhooks: &WebhookOptions,
+    ) -> Self {
         Self {
             cluster: cluster.clone(),
             streams: streams.clone(),
             access: Access::LocalTrust,
             clock: Clock::system(),
             policy_mode,
+            webhooks: webhooks.clone(),
         }
     }
 }

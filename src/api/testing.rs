@@ -21,6 +21,7 @@ use super::state::{Access, ApiState};
 use crate::cluster::{Cluster, LocalControl};
 use crate::config::PolicyMode;
 use crate::map_stream::MapStreams;
+use crate::webhooks::WebhookOptions;
 
 /// Time at which the tailnet is created.
 const START_MS: i64 = 1_750_000_000_123;
@@ -71,6 +72,7 @@ impl TestTailnet {
             access,
             clock,
             policy_mode: self.policy_mode,
+            webhooks: WebhookOptions::for_tests(),
         })
     }
 

@@ -14,6 +14,7 @@ mod services;
 mod settings;
 mod tailnet;
 mod users;
+mod webhooks;
 
 #[cfg(test)]
 mod tests;
@@ -36,7 +37,8 @@ pub(super) fn routes(api: &ApiState) -> Router<ApiState> {
         .merge(dns::routes())
         .merge(users::routes())
         .merge(settings::routes())
-        .merge(services::routes());
+        .merge(services::routes())
+        .merge(webhooks::routes());
     for (path, _) in route_table::UNSUPPORTED {
         // The route table refuses these paths, once the router has matched them.
         routes = routes.route(path, routing::MethodRouter::new());

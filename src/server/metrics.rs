@@ -27,6 +27,7 @@ use crate::map_stream::MapStreams;
 use crate::oidc::OidcMetrics;
 use crate::scim::ScimMetrics;
 use crate::stun::StunMetrics;
+use crate::webhooks::WebhookMetrics;
 
 /// Function that returns the current values of some metrics.
 type Sampler = Box<dyn Fn() -> Vec<Sample> + Send + Sync>;
@@ -51,6 +52,8 @@ pub(super) struct MetricsSources {
     pub(super) oidc: OidcMetrics,
     /// SCIM requests.
     pub(super) scim: ScimMetrics,
+    /// Delivery of events.
+    pub(super) webhooks: WebhookMetrics,
     /// Control protocol.
     pub(super) control: ControlMetrics,
     /// Challenges for certificates of nodes, if these are on.
@@ -71,6 +74,7 @@ pub(super) fn metrics_router(sources: MetricsSources) -> Router {
         streams,
         oidc,
         scim,
+        webhooks,
         control,
         dns,
         backups,
@@ -78,6 +82,7 @@ pub(super) fn metrics_router(sources: MetricsSources) -> Router {
     let mut own = Registry::with_prefix("hydrascale");
     oidc.register(&mut own);
     scim.register(&mut own);
+    webhooks.register(&mut own);
     control.register(&mut own);
     if let Some(dns) = dns {
         dns.register(&mut own);

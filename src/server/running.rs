@@ -21,7 +21,7 @@ use super::tls::{self, ClientTls};
 use super::version::version;
 use super::{
     backups, boot, bootstrap_dns, derp_sources, dns_challenges, extra_records, http, mesh,
-    noise_key, relay, reserved_labels, sealing,
+    noise_key, relay, reserved_labels, sealing, webhooks,
 };
 use crate::api::{self, ApiState};
 use crate::c2n::Prober;
@@ -38,6 +38,7 @@ use crate::oidc::Sso;
 use crate::scim::{self, ScimMetrics};
 use crate::stun::StunServer;
 use crate::tasks::Tasks;
+use crate::webhooks::WebhookMetrics;
 
 /// Time that nodes get at the start of a shutdown to choose another home relay: they measure all
 /// relays again, which takes up to 5 s, and report the result.
@@ -132,6 +133,7 @@ impl RunningReplica {
                 stun: stun.metrics(),
                 streams: clients.streams.clone(),
                 scim: clients.scim_metrics.clone(),
+                webhooks: clients.webhook_metrics.clone(),
                 control: clients.metrics.clone(),
                 oidc: clients.sso.metrics().clone(),
                 dns: clients.dns_metrics.clone(),
@@ -213,6 +215,7 @@ struct ClientServices {
     sso: Arc<Sso>,
     streams: MapStreams,
     scim_metrics: ScimMetrics,
+    webhook_metrics: WebhookMetrics,
     metrics: ControlMetrics,
     dns_metrics: Option<DnsMetrics>,
 }
@@ -239,8 +242,9 @@ fn serve_clients(
     };
     let sso = Arc::new(Sso::new(cluster.clone(), &config.oidc, &options));
     tasks.spawn(Arc::clone(&sso).run());
+    let (webhooks, webhook_metrics) = webhooks::spawn(config, cluster, &options, tasks);
     let control = Control::new(cluster.clone(), streams.clone(), options, metrics.clone());
-    let remote = ApiState::remote(cluster, &streams, config.policy.mode);
+    let remote = ApiState::remote(cluster, &streams, config.policy.mode, &webhooks);
     let router = sso
         .extend(control::router(control.clone()))
         .merge(api::router(remote));
@@ -263,7 +267,7 @@ fn serve_clients(
         acme.transport(config, tls, &router),
         router,
     ));
-    let local = ApiState::local(cluster, &streams, config.policy.mode);
+    let local = ApiState::local(cluster, &streams, config.policy.mode, &webhooks);
     let local = control::router(control.clone()).merge(api::router(local));
     tasks.spawn(http::serve(listeners.local_socket, local));
     Ok(ClientServices {
@@ -271,6 +275,7 @@ fn serve_clients(
         sso,
         streams,
         scim_metrics,
+        webhook_metrics,
         metrics,
         dns_metrics,
     })

@@ -57,6 +57,13 @@ pub(in crate::api) const ROUTES: &[Route] = &[
     ("GET", "/tailnet/{tailnet}/keys/{id}", "key.get", ReadKeys),
     ("PUT", "/tailnet/{tailnet}/keys/{id}", "key.update", Write(Area::OauthKeys)),
     ("DELETE", "/tailnet/{tailnet}/keys/{id}", "key.delete", WriteKeys),
+    ("GET", "/tailnet/{tailnet}/webhooks", "webhook.list", Read(Area::Webhooks)),
+    ("POST", "/tailnet/{tailnet}/webhooks", "webhook.create", Write(Area::Webhooks)),
+    ("GET", "/webhooks/{id}", "webhook.get", Read(Area::Webhooks)),
+    ("PATCH", "/webhooks/{id}", "webhook.update", Write(Area::Webhooks)),
+    ("DELETE", "/webhooks/{id}", "webhook.delete", Write(Area::Webhooks)),
+    ("POST", "/webhooks/{id}/test", "webhook.test", Write(Area::Webhooks)),
+    ("POST", "/webhooks/{id}/rotate", "webhook.rotate", Write(Area::Webhooks)),
 ];
 
 /// Paths of Tailscale's API that respond with 501, and their features.
