@@ -39,6 +39,7 @@ mod table;
 mod time;
 mod users;
 mod value;
+mod webhooks;
 
 #[cfg(test)]
 mod tests;
@@ -178,6 +179,7 @@ fn execute(
         | Command::Whoami
         | Command::Audit(_)
         | Command::Dns(_)
+        | Command::Webhooks(_)
         | Command::Certificate(_)
         | Command::Cluster(_)
         | Command::Backup(_)
@@ -229,6 +231,7 @@ async fn run_async(command: Command, context: &mut Context<'_, '_>) -> anyhow::R
         Command::Audit(command) => audit::run(command, context).await,
         Command::Certificate(command) => certificate::run(command, context).await,
         Command::Dns(command) => dns::run(command, context).await,
+        Command::Webhooks(command) => webhooks::run(command, context).await,
         Command::Cluster(command) => cluster::run(command, context).await,
         Command::Backup(command) => backup::run(command, context).await,
         Command::Import(command) => migration::import(command, context).await,

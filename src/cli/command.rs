@@ -20,6 +20,7 @@ use super::oauth_clients::OauthClientsCommand;
 use super::policy::PolicyCommand;
 use super::preauthkeys::PreauthkeysCommand;
 use super::users::UsersCommand;
+use super::webhooks::WebhooksCommand;
 
 /// Replicated control plane for Tailscale clients.
 #[derive(Debug, Parser)]
@@ -76,6 +77,9 @@ pub(super) enum Command {
     /// Manage additional DNS records
     #[command(subcommand)]
     Dns(DnsCommand),
+    /// Manage webhooks, which receive events
+    #[command(subcommand, visible_alias = "webhook")]
+    Webhooks(WebhooksCommand),
     /// Manage the certificate from Let's Encrypt or another ACME authority
     #[command(subcommand)]
     Certificate(CertificateCommand),

@@ -181,7 +181,14 @@ fn random_key(text: &str) -> Option<(usize, String)> {
     if text.starts_with('[') && text.find(']') == Some(6) {
         return Some((7, "[xxxxx]".to_owned()));
     }
-    let prefixes = ["hskey-auth-", "hskey-api-", "privkey:", "mkey:", "nodekey:"];
+    let prefixes = [
+        "hskey-auth-",
+        "hskey-api-",
+        "privkey:",
+        "mkey:",
+        "nodekey:",
+        "tskey-webhook-",
+    ];
     let prefix = prefixes.iter().find(|prefix| text.starts_with(**prefix))?;
     let key = |c: char| c.is_ascii_hexdigit() || c == '-';
     let rest = &text[prefix.len()..];
