@@ -33,6 +33,8 @@ pub enum Program {
     PyJwt,
     /// Folder with the programs of PostgreSQL.
     Postgres,
+    /// Python with its standard library.
+    Python,
     /// OpenSSH client.
     Ssh,
     /// Folder with `tailscaled` and `tailscale` of the version under test.
@@ -90,6 +92,7 @@ impl Program {
                     .join("bin")
             }
             Self::PyJwt => PathBuf::from("/usr/lib/python3/dist-packages/jwt"),
+            Self::Python => PathBuf::from("/usr/bin/python3"),
             Self::Tailscale => clients.join(format!("tailscale-{}", tailscale_version())),
             Self::TailscaleOldest => {
                 let oldest = tailscale_versions().next().unwrap_or_default();
@@ -121,6 +124,7 @@ impl Program {
         let remedy = match self {
             Self::Server => "cargo build --bin hydrascale",
             Self::Haproxy | Self::Ssh | Self::PyJwt | Self::Postgres => ".ci/packages test",
+            Self::Python => ".ci/packages test",
             Self::Chromium => ".ci/packages browser",
             Self::Curl | Self::Knot | Self::Kdig => ".ci/packages test",
             Self::Pebble => ".ci/pebble",

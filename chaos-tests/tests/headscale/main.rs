@@ -7,6 +7,7 @@
 mod import;
 mod kubernetes;
 mod oauth;
+mod webhooks;
 
 use std::process::ExitCode;
 
@@ -19,6 +20,7 @@ type Tables = &'static [fn() -> Vec<Scenario>];
 const SHORT: Tables = &[
     import::scenarios,
     oauth::scenarios,
+    webhooks::scenarios,
 ];
 
 /// Variants and slow scenarios. They run only when selected.
