@@ -4,6 +4,7 @@
 
 #![allow(missing_docs, reason = "a test")]
 
+mod go_client;
 mod import;
 mod kubernetes;
 mod oauth;
@@ -21,6 +22,7 @@ const SHORT: Tables = &[
     import::scenarios,
     oauth::scenarios,
     webhooks::scenarios,
+    go_client::short,
 ];
 
 /// Variants and slow scenarios. They run only when selected.

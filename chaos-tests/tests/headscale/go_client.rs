@@ -1,0 +1,91 @@
+//! Tailscale's Go client of API v2 (`api-clients/cmd/client-v2`), and its effects on real clients.
+
+use std::process::Stdio;
+use std::time::Duration;
+
+use anyhow::{Context as _, Result, ensure};
+use hydrascale_chaos_tests::cluster::Options;
+use hydrascale_chaos_tests::program::Program;
+use hydrascale_chaos_tests::tailnet::Tailnet;
+use hydrascale_chaos_tests::{Context, Scenario, scenarios};
+use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
+use tokio::process::{Child, Command};
+
+const CLIENT: Program = Program::ApiClient("client-v2");
+const NEEDS: &[Program] = &[
+    Program::Server,
+    Program::Haproxy,
+    Program::Tailscale,
+    CLIENT,
+];
+
+pub(crate) fn short() -> Vec<Scenario> {
+    scenarios! {
+        Duration::from_secs(240), NEEDS;
+        "every method of the Go client is served or refused as unsupported" => every_method,
+    }
+}
+
+async fn every_method(context: Context) -> Result<()> {
+    let options = Options {
+        blocks: "\nwebhooks: {allowed_networks: [127.0.0.0/8]}",
+        ..Options::default()
+    };
+    let mut tailnet = Tailnet::start_with(&context, options).await?;
+    let laptop = tailnet.join("laptop", "").await?;
+    let server = tailnet
+        .join("server", "--advertise-routes=10.7.0.0/24")
+        .await?;
+    let mut client = start_client(&tailnet).await?;
+    let mut input = client.stdin.take().context("no input")?;
+    let mut steps = BufReader::new(client.stdout.take().context("no output")?).lines();
+    while let Some(step) = steps.next_line().await? {
+        context.step(&step);
+        match step.as_str() {
+            "dns" => {
+                for text in ["127.0.0.53", "split.test", "search.test"] {
+                    laptop.expect("dns status --all", text).await?;
+                }
+            }
+            "settings" => {
+                let updates = "\"default-auto-update\": [\n        true";
+                laptop.expect("status --json", updates).await?;
+                tailnet.kill_leader().await?;
+            }
+            "unauthorized" => {
+                server.expect_state("NeedsMachineAuth").await?;
+                laptop.expect("status --json", "\"Peer\": null").await?;
+            }
+            "authorized" => laptop.reach("server").await?,
+            "changed" => {
+                server.expect("ip -4", "100.64.7.7").await?;
+                laptop.expect("status --json", "10.7.0.0/24").await?;
+                laptop.resolve("db.tail.test", "100.64.7.7").await?;
+                laptop.reach("db").await?;
+            }
+            summary => {
+                context.measured("methods", summary);
+                break;
+            }
+        }
+        input.write_all(b"\n").await?;
+    }
+    drop(input);
+    let output = client.wait_with_output().await?;
+    let errors = String::from_utf8_lossy(&output.stderr);
+    ensure!(output.status.success(), "the Go client failed: {errors}");
+    server.expect_state("NeedsLogin").await
+}
+
+async fn start_client(tailnet: &Tailnet) -> Result<Child> {
+    let replicas = tailnet.cluster.replicas().iter();
+    let child = Command::new(CLIENT.path())
+        .args(replicas.map(|replica| replica.client_address().to_string()))
+        .env("API_KEY", tailnet.cluster.create_api_key().await?)
+        .stdin(Stdio::piped())
+        .stdout(Stdio::piped())
+        .stderr(Stdio::piped())
+        .kill_on_drop(true)
+        .spawn()?;
+    Ok(child)
+}
