@@ -37,6 +37,12 @@ tls_key_path: ""
 # Listen address for metrics and debug pages. Do not expose it to the internet. "" disables it.
 metrics_listen_addr: 127.0.0.1:9090
 
+# Listen address for gRPC and REST, for tools of headscale up to 0.29. The port is open if this
+# replica has a certificate, or with grpc_allow_insecure, which sends API keys unencrypted.
+# "" disables it.
+# grpc_listen_addr: ":50443"
+# grpc_allow_insecure: false
+
 # Local socket for the command line. Every user who can open it can administer the tailnet.
 unix_socket: /var/run/hydrascale/hydrascale.sock
 unix_socket_permission: "0770"

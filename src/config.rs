@@ -22,6 +22,7 @@ mod duration;
 mod error;
 mod extra_records;
 mod file;
+mod grpc;
 mod headscale_database;
 mod listeners;
 mod oidc;

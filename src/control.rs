@@ -12,6 +12,7 @@
 mod c2n;
 mod context;
 mod diagnostics;
+mod grpc_port;
 mod http2;
 mod https;
 mod identity;
@@ -39,6 +40,7 @@ mod testing;
 mod tests;
 
 pub use self::context::Control;
+pub use self::grpc_port::serve_grpc;
 pub use self::listener::{Connection, Transport, serve, serve_connection};
 pub use self::metrics::{ControlMetrics, Limit};
 pub use self::options::{

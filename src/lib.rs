@@ -25,6 +25,7 @@
 //! derp                  relay
 //! backup, config        backup files; configuration
 //! page                  web pages
+//! http2                 transport of gRPC
 //! noise                 encrypted transport of the sessions
 //! certificate, encryption, imported_hash, retry_after, tasks, unverified_tls, websocket, write_progress
 //!                       helpers for secrets, tasks and transports
@@ -52,6 +53,7 @@ pub mod demo;
 pub mod derp;
 pub mod dns_challenge;
 pub mod encryption;
+mod http2;
 pub mod imported_hash;
 pub mod map_stream;
 mod migration;

@@ -9,8 +9,14 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::task::{Context, Poll, ready};
+use std::time::Duration;
 
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::time::timeout;
+
+/// Time without a sent byte after which an older connection with a request in progress is aborted,
+/// because the client does not read the response. No response takes longer to compute.
+pub(crate) const STALL_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Number of bytes written so far, shared by all clones.
 #[derive(Clone, Debug, Default)]
@@ -25,6 +31,21 @@ impl WriteProgress {
     fn add(&self, bytes: usize) {
         self.0
             .fetch_add(u64::try_from(bytes).unwrap_or(u64::MAX), Ordering::Relaxed);
+    }
+}
+
+/// Runs `serving` to completion; `None` if the connection sends nothing for [`STALL_TIMEOUT`].
+pub(crate) async fn while_progressing<F: Future>(
+    mut serving: Pin<&mut F>,
+    progress: &WriteProgress,
+) -> Option<F::Output> {
+    loop {
+        let before = progress.bytes();
+        match timeout(STALL_TIMEOUT, serving.as_mut()).await {
+            Ok(served) => return Some(served),
+            Err(_) if progress.bytes() == before => return None,
+            Err(_) => {}
+        }
     }
 }
 

@@ -14,6 +14,9 @@
     reason = "generated code; the .proto files are the documentation"
 )]
 
+/// Encoded `FileDescriptorSet` of the gRPC API `headscale.v1`.
+pub const HEADSCALE_DESCRIPTORS: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/headscale.bin"));
+
 /// Messages between replicas about requests to clients.
 pub mod c2n {
     /// Version 1.

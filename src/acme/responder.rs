@@ -124,13 +124,7 @@ impl Responder {
             .alpn()
             .is_some_and(|it| it.eq([CHALLENGE_PROTOCOL]));
         if !is_challenge {
-            let config = self
-                .presented
-                .lock()
-                .as_ref()
-                .map(|it| Arc::clone(&it.config));
-            let config = config.ok_or_else(|| io::Error::other("ACME is off"))?;
-            return start.into_stream(config).await.map(Some);
+            return start.into_stream(self.tls_config()?).await.map(Some);
         }
         // The request has no token that would reveal an outdated challenge.
         let state = self.confirmed_state().await.unwrap_or_else(|| self.state());
@@ -140,6 +134,13 @@ impl Responder {
             .await?;
         self.metrics.challenges.inc();
         stream.shutdown().await.map(|()| None)
+    }
+
+    /// Returns the TLS settings with the current certificate, unless ACME is off.
+    pub(crate) fn tls_config(&self) -> io::Result<Arc<ServerConfig>> {
+        let presented = self.presented.lock();
+        let config = presented.as_ref().map(|it| Arc::clone(&it.config));
+        config.ok_or_else(|| io::Error::other("ACME is off"))
     }
 
     pub(super) fn state(&self) -> Arc<State> {

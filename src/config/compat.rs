@@ -25,9 +25,8 @@ const RENAMED: [(&str, &str); 11] = [
 ];
 
 /// Keys of headscale 0.22 without a successor, and why they have no effect.
-const REMOVED: [(&str, &str); 8] = [
+const REMOVED: [(&str, &str); 7] = [
     ("private_key_path", "clients that need it are not supported"),
-    ("grpc_allow_insecure", "the gRPC port does not exist yet"),
     (
         "node_update_check_interval",
         "changes are pushed to nodes without polling",
@@ -55,7 +54,7 @@ const REMOVED: [(&str, &str); 8] = [
 ];
 
 /// Keys without effect: a group, its members, and why.
-const IGNORED: [(&str, &[&str], &str); 3] = [
+const IGNORED: [(&str, &[&str], &str); 2] = [
     (
         "database",
         DATABASE_KEYS,
@@ -66,11 +65,6 @@ const IGNORED: [(&str, &[&str], &str); 3] = [
         "tuning",
         TUNING_KEYS,
         "the tuned component does not exist here",
-    ),
-    (
-        "grpc_listen_addr",
-        &["grpc_listen_addr"],
-        "the gRPC port does not exist yet",
     ),
 ];
 

@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use ipnet::IpNet;
 
 use super::address::parse_listen_addr;
+use super::grpc;
 use super::reader::Reader;
 
 const UNIX_SOCKET: &str = "/var/run/headscale/headscale.sock";
@@ -18,6 +19,8 @@ pub struct Listeners {
     pub client: SocketAddr,
     /// Metrics and debug port (`metrics_listen_addr`), default 127.0.0.1:9090; absent = off.
     pub metrics: Option<SocketAddr>,
+    /// gRPC port (`grpc_listen_addr`); absent = off.
+    pub grpc: Option<SocketAddr>,
     /// Socket for the local CLI, without authentication (`unix_socket`).
     pub unix_socket: PathBuf,
     /// File mode of that socket (`unix_socket_permission`).
@@ -44,6 +47,7 @@ impl Listeners {
         Self {
             client,
             metrics: read_metrics(reader, local(9090)),
+            grpc: grpc::read(reader),
             unix_socket: reader
                 .path("unix_socket")
                 .unwrap_or_else(|| PathBuf::from(UNIX_SOCKET)),

@@ -6,6 +6,8 @@ use std::time::Duration;
 /// Maximum number of connections to the client port, upgraded ones included: below common limits on
 /// open files.
 pub const CONNECTIONS_MAX: usize = 60_000;
+/// Maximum number of connections to the gRPC port, which only the tools of administrators use.
+pub const GRPC_CONNECTIONS_MAX: usize = 512;
 /// Maximum size of a request head on the client port, in bytes: real ones stay below 1 KiB.
 pub const HEAD_BYTES_MAX: usize = 16 * 1024;
 /// Timeout for a request head, as in headscale: no legitimate client is slower.

@@ -65,13 +65,48 @@ impl Connection {
             _slot: None,
         }
     }
+
+    /// Adds the connection and the address of its client to a request.
+    pub(super) fn extend(&self, control: &Control, request: &mut Request) {
+        request.extensions_mut().insert(self.clone());
+        let proxies = &control.options().trusted_proxies;
+        let address = ClientAddress::of(self.remote.ip(), request.headers(), proxies);
+        request.extensions_mut().insert(address);
+    }
 }
 
 /// Accepts connections until the replica drains; each connection is served in its own task.
 ///
 /// `router` is [`super::router`], merged with all other routes of the client port.
 pub async fn serve(control: Control, listener: TcpListener, transport: Transport, router: Router) {
-    let slots = Arc::new(Semaphore::new(CONNECTIONS_MAX));
+    let serve = |tcp, connection| {
+        serve_tcp(
+            control.clone(),
+            tcp,
+            transport.clone(),
+            connection,
+            router.clone(),
+        )
+    };
+    accept(
+        &control,
+        listener,
+        (CONNECTIONS_MAX, Limit::Connections),
+        serve,
+    )
+    .await;
+}
+
+/// Runs `serve` for at most `max` connections at once, until the replica drains.
+pub(super) async fn accept<F>(
+    control: &Control,
+    listener: TcpListener,
+    (max, limit): (usize, Limit),
+    serve: impl Fn(TcpStream, Connection) -> F,
+) where
+    F: Future<Output = ()> + Send + 'static,
+{
+    let slots = Arc::new(Semaphore::new(max));
     loop {
         let accepted = tokio::select! {
             () = control.drain().cancelled() => return,
@@ -86,21 +121,14 @@ pub async fn serve(control: Control, listener: TcpListener, transport: Transport
             }
         };
         let Ok(slot) = Arc::clone(&slots).try_acquire_owned() else {
-            control.metrics().limit_hit(Limit::Connections);
+            control.metrics().limit_hit(limit);
             continue;
         };
         let connection = Connection {
             remote,
             _slot: Some(Arc::new(slot)),
         };
-        let task = serve_tcp(
-            control.clone(),
-            tcp,
-            transport.clone(),
-            connection,
-            router.clone(),
-        );
-        control.tasks().spawn(task);
+        control.tasks().spawn(serve(tcp, connection));
     }
 }
 
@@ -166,10 +194,7 @@ where
     let remote = connection.remote;
     let service = hyper::service::service_fn(move |request: hyper::Request<_>| {
         let mut request: Request = request.map(axum::body::Body::new);
-        request.extensions_mut().insert(connection.clone());
-        let proxies = &control.options().trusted_proxies;
-        let address = ClientAddress::of(remote.ip(), request.headers(), proxies);
-        request.extensions_mut().insert(address);
+        connection.extend(control, &mut request);
         let router = router.clone();
         async move { Ok::<_, Infallible>(router.oneshot(request).await.unwrap_or_else(never)) }
     });

@@ -11,6 +11,8 @@ use prometheus_client::registry::Registry;
 pub enum Limit {
     /// `CONNECTIONS_MAX`
     Connections,
+    /// `GRPC_CONNECTIONS_MAX`
+    GrpcConnections,
     /// `HANDSHAKES_MAX`
     Handshakes,
     /// `HANDSHAKE_TIMEOUT`

@@ -4,7 +4,7 @@
 //! cluster is downloaded here.
 
 use std::convert::Infallible;
-use std::pin::{Pin, pin};
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -13,23 +13,22 @@ use axum::extract::Request;
 use axum::serve::Listener;
 use hyper::server::conn::http1;
 use hyper_util::rt::{TokioIo, TokioTimer};
-use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::io::{AsyncRead, AsyncWrite, BufReader};
 use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 use tower::util::ServiceExt;
 
+use super::socket_authority;
 use crate::control::limits::{HEAD_BYTES_MAX, HEAD_TIMEOUT};
-use crate::write_progress::{CountingIo, WriteProgress};
+use crate::http2;
+use crate::write_progress::{CountingIo, while_progressing};
 
 /// Maximum number of open connections, enough for some scrapers or a script of commands. Further
 /// ones wait to be accepted.
 const CONNECTIONS_MAX: usize = 64;
 /// Age at which a connection is closed, between two requests; the client can reconnect.
 const CONNECTION_LIFE: Duration = Duration::from_secs(300);
-/// Time without a sent byte after which an older connection with a request in progress is aborted,
-/// because the client does not read the response. No response takes longer to compute.
-const STALL_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Serves `router` on the connections of `listener`. Never returns; dropping the future closes the
 /// connections.
@@ -55,6 +54,21 @@ where
 }
 
 async fn serve_connection<T>(io: T, router: Router)
+where
+    T: AsyncRead + AsyncWrite + Unpin + Send + 'static,
+{
+    let mut io = BufReader::new(io);
+    let Ok(Ok(is_http2)) = timeout(HEAD_TIMEOUT, http2::detect(&mut io)).await else {
+        return;
+    };
+    if !is_http2 {
+        serve_http1(io, router).await;
+    } else if let Ok(Ok(io)) = timeout(HEAD_TIMEOUT, socket_authority::replace(io)).await {
+        http2::serve(io, router, |_| (), sleep(CONNECTION_LIFE)).await;
+    }
+}
+
+async fn serve_http1<T>(io: T, router: Router)
 where
     T: AsyncRead + AsyncWrite + Unpin + Send + 'static,
 {
@@ -87,21 +101,6 @@ where
     }
 }
 
-/// Runs `serving` to completion; `None` if the connection sends nothing for [`STALL_TIMEOUT`].
-async fn while_progressing<F: Future>(
-    mut serving: Pin<&mut F>,
-    progress: &WriteProgress,
-) -> Option<F::Output> {
-    loop {
-        let before = progress.bytes();
-        match timeout(STALL_TIMEOUT, serving.as_mut()).await {
-            Ok(served) => return Some(served),
-            Err(_) if progress.bytes() == before => return None,
-            Err(_) => {}
-        }
-    }
-}
-
 fn never<T>(impossible: Infallible) -> T {
     match impossible {}
 }
@@ -116,6 +115,7 @@ mod tests {
     use tokio::time::Instant;
 
     use super::*;
+    use crate::write_progress::STALL_TIMEOUT;
 
     const REQUEST: &[u8] = b"GET / HTTP/1.1\r\nhost: x\r\n\r\n";
     const PIPE_BYTES: usize = 1024;

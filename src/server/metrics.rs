@@ -19,6 +19,7 @@ use prometheus_client::registry::Registry;
 use super::backups::BackupMetrics;
 use super::derp_sources::DerpSourceMetrics;
 use crate::acme::AcmeMetrics;
+use crate::api::grpc::GrpcMetrics;
 use crate::cluster::Cluster;
 use crate::control::ControlMetrics;
 use crate::derp::{RelayMetrics, Sample};
@@ -50,6 +51,8 @@ pub(super) struct MetricsSources {
     pub(super) streams: MapStreams,
     /// Single sign-on.
     pub(super) oidc: OidcMetrics,
+    /// gRPC calls.
+    pub(super) grpc: GrpcMetrics,
     /// SCIM requests.
     pub(super) scim: ScimMetrics,
     /// Delivery of events.
@@ -73,6 +76,7 @@ pub(super) fn metrics_router(sources: MetricsSources) -> Router {
         stun,
         streams,
         oidc,
+        grpc,
         scim,
         webhooks,
         control,
@@ -81,6 +85,7 @@ pub(super) fn metrics_router(sources: MetricsSources) -> Router {
     } = sources;
     let mut own = Registry::with_prefix("hydrascale");
     oidc.register(&mut own);
+    grpc.register(&mut own);
     scim.register(&mut own);
     webhooks.register(&mut own);
     control.register(&mut own);

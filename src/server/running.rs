@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use axum::Router;
 use hydrascale_proto::state::v1 as pb;
 use hydrascale_raft::{FEATURE_LEVELS, Keyring, Replica, SealingKeys, UnsealError};
 use tokio::sync::{Notify, oneshot};
@@ -20,9 +21,10 @@ use super::policy_file::{self, PolicyFile, PolicyFileError};
 use super::tls::{self, ClientTls};
 use super::version::version;
 use super::{
-    backups, boot, bootstrap_dns, derp_sources, dns_challenges, extra_records, http, mesh,
+    backups, boot, bootstrap_dns, derp_sources, dns_challenges, extra_records, grpc, http, mesh,
     noise_key, relay, reserved_labels, sealing, webhooks,
 };
+use crate::api::grpc::GrpcMetrics;
 use crate::api::{self, ApiState};
 use crate::c2n::Prober;
 use crate::cluster::{
@@ -132,6 +134,7 @@ impl RunningReplica {
                 acme: acme.metrics,
                 stun: stun.metrics(),
                 streams: clients.streams.clone(),
+                grpc: clients.grpc_metrics.clone(),
                 scim: clients.scim_metrics.clone(),
                 webhooks: clients.webhook_metrics.clone(),
                 control: clients.metrics.clone(),
@@ -216,6 +219,7 @@ struct ClientServices {
     streams: MapStreams,
     scim_metrics: ScimMetrics,
     webhook_metrics: WebhookMetrics,
+    grpc_metrics: GrpcMetrics,
     metrics: ControlMetrics,
     dns_metrics: Option<DnsMetrics>,
 }
@@ -244,10 +248,15 @@ fn serve_clients(
     tasks.spawn(Arc::clone(&sso).run());
     let (webhooks, webhook_metrics) = webhooks::spawn(config, cluster, &options, tasks);
     let control = Control::new(cluster.clone(), streams.clone(), options, metrics.clone());
-    let remote = ApiState::remote(cluster, &streams, config.policy.mode, &webhooks);
+    let remote = api::router(ApiState::remote(
+        cluster,
+        &streams,
+        config.policy.mode,
+        &webhooks,
+    ));
     let router = sso
         .extend(control::router(control.clone()))
-        .merge(api::router(remote));
+        .merge(remote.clone());
     let scim_metrics = ScimMetrics::default();
     let router = router.merge(scim::router(config, cluster, &scim_metrics));
     let prober = Prober {
@@ -261,14 +270,27 @@ fn serve_clients(
     let client_port = client_port.map_err(|source| cannot_listen("clients", addr, source))?;
     let router = control::with_security_headers(router.merge(acme.routes()));
     acme.spawn_listener(config, &control, tasks);
+    let transport = acme.transport(config, tls, &router);
+    let grpc_metrics = GrpcMetrics::default();
+    let with_grpc = |rest: Router| api::grpc::router(rest.clone(), &grpc_metrics).merge(rest);
+    if let Some(addr) = config.listeners.grpc {
+        tasks.spawn(grpc::listen(
+            addr,
+            control.clone(),
+            transport.clone(),
+            with_grpc(remote),
+        ));
+    }
     tasks.spawn(control::serve(
         control.clone(),
         client_port,
-        acme.transport(config, tls, &router),
+        transport,
         router,
     ));
     let local = ApiState::local(cluster, &streams, config.policy.mode, &webhooks);
-    let local = control::router(control.clone()).merge(api::router(local));
+    let local = control::router(control.clone())
+        .merge(with_grpc(api::router(local)))
+        .merge(api::grpc::reflection());
     tasks.spawn(http::serve(listeners.local_socket, local));
     Ok(ClientServices {
         control,
@@ -276,6 +298,7 @@ fn serve_clients(
         streams,
         scim_metrics,
         webhook_metrics,
+        grpc_metrics,
         metrics,
         dns_metrics,
     })

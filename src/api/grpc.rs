@@ -1,0 +1,237 @@
+//! gRPC service `headscale.v1.HeadscaleService`.
+//!
+//! A call is translated into a request to the router of the REST API v1, and the response back.
+//! Both APIs therefore have the same credentials, rights, limits, audit records and refusals.
+
+mod methods;
+#[cfg(test)]
+mod tests;
+mod wire;
+
+use std::sync::Arc;
+
+use axum::Router;
+use axum::body::to_bytes;
+use axum::extract::{Path, Request, State};
+use axum::http::HeaderValue;
+use axum::http::header::{CONTENT_LENGTH, CONTENT_TYPE, RETRY_AFTER};
+use axum::http::request::Parts;
+use axum::response::{IntoResponse, Response};
+use axum::routing::post;
+use bytes::Bytes;
+use hydrascale_proto::HEADSCALE_DESCRIPTORS;
+use prometheus_client::encoding::EncodeLabelSet;
+use prometheus_client::metrics::counter::Counter;
+use prometheus_client::metrics::family::Family;
+use prometheus_client::registry::Registry;
+use prost_reflect::{DescriptorPool, MessageDescriptor, ServiceDescriptor};
+use serde_json::Value;
+use tokio::sync::Semaphore;
+use tonic::Code;
+use tower::ServiceExt;
+
+use self::methods::{Fields, METHODS, build_request};
+use super::APPLIED_INDEX;
+use super::blocking::run_blocking;
+use super::error::{ApiError, ErrorKind};
+use crate::control::ClientAddress;
+
+const SERVICE: &str = "headscale.v1.HeadscaleService";
+/// Maximum number of authenticated calls in progress on a listener; further ones wait. Each may
+/// hold a list of all nodes.
+const CALLS_MAX: usize = 32;
+/// Size of a JSON response above which it is converted on a blocking thread.
+const LARGE_BYTES: usize = 16 * 1024;
+/// Maximum number of these threads; a conversion needs several times the memory of its input.
+const CONVERSIONS_MAX: usize = 2;
+
+/// Returns the routes of the service. `rest` is the listener's [`super::router`].
+pub fn router(rest: Router, metrics: &GrpcMetrics) -> Router {
+    let service = Service {
+        rest,
+        descriptor: descriptor(),
+        metrics: metrics.clone(),
+        calls: Semaphore::new(CALLS_MAX),
+        conversions: Arc::new(Semaphore::new(CONVERSIONS_MAX)),
+    };
+    Router::new()
+        .route(&format!("/{SERVICE}/{{method}}"), post(handle))
+        .with_state(Arc::new(service))
+}
+
+/// Returns the routes of server reflection, which have no authentication.
+pub fn reflection() -> Router {
+    let builder = || {
+        tonic_reflection::server::Builder::configure()
+            .register_encoded_file_descriptor_set(HEADSCALE_DESCRIPTORS)
+    };
+    let path =
+        |version| format!("/grpc.reflection.{version}.ServerReflection/ServerReflectionInfo");
+    let valid = "the build has compiled the descriptors";
+    Router::new()
+        .route_service(&path("v1"), builder().build_v1().expect(valid))
+        .route_service(&path("v1alpha"), builder().build_v1alpha().expect(valid))
+}
+
+fn descriptor() -> ServiceDescriptor {
+    let pool = DescriptorPool::decode(HEADSCALE_DESCRIPTORS).ok();
+    pool.and_then(|pool| pool.get_service_by_name(SERVICE))
+        .expect("the build has compiled the service")
+}
+
+struct Service {
+    rest: Router,
+    descriptor: ServiceDescriptor,
+    metrics: GrpcMetrics,
+    calls: Semaphore,
+    conversions: Arc<Semaphore>,
+}
+
+/// Error response of the REST API.
+struct Refused(Box<Response>);
+
+impl From<ApiError> for Refused {
+    fn from(error: ApiError) -> Self {
+        Self(Box::new(error.into_response()))
+    }
+}
+
+async fn handle(
+    State(service): State<Arc<Service>>,
+    Path(name): Path<String>,
+    request: Request,
+) -> Response {
+    let (code, response) = match service.call(&name, request).await {
+        Ok(response) => (Code::Ok, response),
+        Err(Refused(refusal)) => {
+            let (head, body) = refusal.into_parts();
+            let mut status = wire::status(&to_bytes(body, usize::MAX).await.unwrap_or_default());
+            if let Some(wait) = head.headers.get(RETRY_AFTER) {
+                status
+                    .metadata_mut()
+                    .as_mut()
+                    .insert(RETRY_AFTER, wait.clone());
+            }
+            (status.code(), status.into_http())
+        }
+    };
+    let known = METHODS.iter().find(|entry| entry.0 == name);
+    service
+        .metrics
+        .calls(known.map_or("unknown", |entry| entry.0), code)
+        .inc();
+    response
+}
+
+impl Service {
+    async fn call(&self, name: &str, request: Request) -> Result<Response, Refused> {
+        let entry = METHODS.iter().find(|entry| entry.0 == name);
+        let method = self.descriptor.methods().find(|it| it.name() == name);
+        let Some(((_, verb, path), method)) = entry.zip(method) else {
+            let detail = "there is no such method: this server has the gRPC API of headscale 0.29";
+            return Err(ApiError::new(ErrorKind::MethodNotAllowed, detail).into());
+        };
+        let (call, body) = request.into_parts();
+        // Before the message is read, so that unknown callers occupy no memory. The unread response
+        // counts as an open request of the caller.
+        let session = self
+            .start(&call, "GET", "/session?consistency=stale", Fields::new())
+            .await?;
+        let mut fields = wire::read(method.input(), body).await?;
+        let _slot = self.calls.acquire().await;
+        drop(session);
+        if name == "DeleteApiKey"
+            && !fields.contains_key("prefix")
+            && let Some(id) = fields.remove("id")
+        {
+            fields.insert("prefix".to_owned(), self.key_prefix(&call, &id).await?);
+        }
+        let (head, json) = self.send(&call, verb, path, fields).await?.into_parts();
+        let mut response = wire::response(self.convert(method.output(), json).await?);
+        if let Some(index) = head.headers.get(APPLIED_INDEX) {
+            response.headers_mut().insert(APPLIED_INDEX, index.clone());
+        }
+        Ok(response)
+    }
+
+    /// Sends a REST request with the metadata and the address of `call`.
+    async fn start(
+        &self,
+        call: &Parts,
+        verb: &str,
+        path: &str,
+        fields: Fields,
+    ) -> Result<Response, Refused> {
+        let mut request = build_request(verb, path, fields)?;
+        let headers = request.headers_mut();
+        headers.clone_from(&call.headers);
+        headers.remove(CONTENT_LENGTH);
+        headers.insert(CONTENT_TYPE, HeaderValue::from_static("application/json"));
+        if let Some(address) = call.extensions.get::<ClientAddress>() {
+            request.extensions_mut().insert(*address);
+        }
+        let Ok(response) = self.rest.clone().oneshot(request).await;
+        if !response.status().is_success() {
+            return Err(Refused(Box::new(response)));
+        }
+        Ok(response)
+    }
+
+    /// Like [`Self::start`], and reads the response.
+    async fn send(
+        &self,
+        call: &Parts,
+        verb: &str,
+        path: &str,
+        fields: Fields,
+    ) -> Result<Response<Bytes>, Refused> {
+        let (head, body) = self.start(call, verb, path, fields).await?.into_parts();
+        let json = to_bytes(body, usize::MAX).await.map_err(wire::internal)?;
+        Ok(Response::from_parts(head, json))
+    }
+
+    /// Returns the prefix of an API key: REST cannot delete a key by its id.
+    async fn key_prefix(&self, call: &Parts, id: &Value) -> Result<Value, Refused> {
+        let list = self.send(call, "GET", "/apikey", Fields::new()).await?;
+        let list: Value = serde_json::from_slice(list.body()).map_err(wire::internal)?;
+        let mut keys = list["apiKeys"].as_array().into_iter().flatten();
+        let unknown = || ApiError::not_found(format!("API key not found: no id {id}"));
+        Ok(keys.find(|key| key["id"] == *id).ok_or_else(unknown)?["prefix"].clone())
+    }
+
+    async fn convert(&self, kind: MessageDescriptor, json: Bytes) -> Result<Bytes, ApiError> {
+        if json.len() <= LARGE_BYTES {
+            return wire::encode(kind, &json);
+        }
+        let slot = Arc::clone(&self.conversions).acquire_owned().await;
+        run_blocking(move || {
+            let _slot = slot;
+            wire::encode(kind, &json)
+        })
+        .await?
+    }
+}
+
+/// Counters of calls. Clones share them.
+#[derive(Clone, Debug, Default)]
+pub struct GrpcMetrics(Family<CallLabels, Counter>);
+
+#[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
+struct CallLabels {
+    method: &'static str,
+    code: String,
+}
+
+impl GrpcMetrics {
+    /// Registers the counters in `registry`, which adds the prefix `hydrascale`.
+    pub fn register(&self, registry: &mut Registry) {
+        // A family without a series is not exported.
+        self.calls("Health", Code::Ok);
+        registry.register("grpc_calls", "Answered gRPC calls", self.0.clone());
+    }
+
+    fn calls(&self, method: &'static str, code: Code) -> Counter {
+        let code = format!("{code:?}");
+        self.0.get_or_create_owned(&CallLabels { method, code })
+    }
+}

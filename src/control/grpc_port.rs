@@ -1,0 +1,84 @@
+//! gRPC port: like the client port and with its certificate, but also with HTTP/2.
+
+use std::io;
+use std::sync::Arc;
+
+use axum::Router;
+use axum::extract::Request;
+use tokio::io::{AsyncRead, AsyncWrite, BufReader};
+use tokio::net::{TcpListener, TcpStream};
+use tokio::time::timeout;
+use tokio_rustls::TlsAcceptor;
+use tokio_util::either::Either;
+
+use super::context::Control;
+use super::limits::{GRPC_CONNECTIONS_MAX, HANDSHAKE_TIMEOUT};
+use super::listener::{Connection, Transport, accept, serve_connection};
+use super::metrics::Limit;
+use crate::http2;
+
+/// Accepts connections until the replica drains. `transport` is that of the client port.
+pub async fn serve_grpc(
+    control: Control,
+    listener: TcpListener,
+    transport: Transport,
+    router: Router,
+) {
+    let limit = (GRPC_CONNECTIONS_MAX, Limit::GrpcConnections);
+    let serve = |tcp, connection| {
+        Box::pin(serve_tcp(
+            control.clone(),
+            tcp,
+            transport.clone(),
+            connection,
+            router.clone(),
+        ))
+    };
+    accept(&control, listener, limit, serve).await;
+}
+
+async fn serve_tcp(
+    control: Control,
+    tcp: TcpStream,
+    transport: Transport,
+    connection: Connection,
+    router: Router,
+) {
+    let opening = timeout(HANDSHAKE_TIMEOUT, Box::pin(handshake(tcp, transport)));
+    match control.drain().run_until_cancelled(opening).await {
+        None => {}
+        Some(Err(_)) => control.metrics().limit_hit(Limit::HandshakeTime),
+        Some(Ok(Err(error))) => {
+            tracing::debug!(remote.addr = %connection.remote, %error, "grpc handshake failed");
+        }
+        Some(Ok(Ok((io, false)))) => serve_connection(&control, io, connection, router).await,
+        Some(Ok(Ok((io, true)))) => {
+            let extend = |request: &mut Request| connection.extend(&control, request);
+            http2::serve(io, router, extend, control.drain().cancelled()).await;
+        }
+    }
+}
+
+/// Returns the stream, and true if the client uses HTTP/2.
+async fn handshake(
+    tcp: TcpStream,
+    transport: Transport,
+) -> io::Result<(impl AsyncRead + AsyncWrite + Unpin, bool)> {
+    tcp.set_nodelay(true)?;
+    let config = match transport {
+        Transport::Plain => None,
+        Transport::Tls(acceptor) => Some(Arc::clone(acceptor.config())),
+        Transport::Acme { responder, .. } => Some(responder.tls_config()?),
+    };
+    let mut io = BufReader::new(match config {
+        None => Either::Left(tcp),
+        Some(mut config) => {
+            Arc::make_mut(&mut config)
+                .alpn_protocols
+                .insert(0, b"h2".to_vec());
+            Either::Right(Box::new(TlsAcceptor::from(config).accept(tcp).await?))
+        }
+    });
+    let is_http2 = http2::detect(&mut io).await?;
+    Ok((io, is_http2))
+}

@@ -1,0 +1,51 @@
+//! Listener of `grpc_listen_addr`.
+
+use std::future::pending;
+use std::io::{self, ErrorKind};
+use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::time::Duration;
+
+use axum::Router;
+use tokio::net::TcpListener;
+use tokio::time::sleep;
+
+use crate::control::{Control, Transport, serve_grpc, with_security_headers};
+
+const BIND_INTERVAL: Duration = Duration::from_secs(2);
+
+/// Serves `router` as soon as the address is free. An address in use does not stop the replica:
+/// replicas on one host have the same default.
+pub(super) async fn listen(
+    addr: SocketAddr,
+    control: Control,
+    transport: Transport,
+    router: Router,
+) {
+    let mut bound = bind(addr).await;
+    if let Err(error) = &bound {
+        tracing::warn!(%addr, %error, "cannot listen for grpc, retrying; free the address or change grpc_listen_addr");
+    }
+    let listener = loop {
+        if let Ok(listener) = bound {
+            break listener;
+        }
+        sleep(BIND_INTERVAL).await;
+        bound = bind(addr).await;
+    };
+    tracing::info!(%addr, "listening for grpc");
+    serve_grpc(control, listener, transport, with_security_headers(router)).await;
+    // The replica drains.
+    pending().await
+}
+
+async fn bind(addr: SocketAddr) -> io::Result<TcpListener> {
+    match TcpListener::bind(addr).await {
+        // The host has no IPv6.
+        Err(error)
+            if addr.ip() == Ipv6Addr::UNSPECIFIED && error.kind() != ErrorKind::AddrInUse =>
+        {
+            TcpListener::bind((Ipv4Addr::UNSPECIFIED, addr.port())).await
+        }
+        bound => bound,
+    }
+}
