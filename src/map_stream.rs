@@ -14,6 +14,7 @@ mod compute_limit;
 mod driver;
 mod feed;
 mod full_maps;
+mod headscale_metrics;
 mod metrics;
 mod once_map;
 mod one_shots;
@@ -38,6 +39,7 @@ use self::driver::{Driver, StreamContext};
 pub use self::driver::{FrameSink, SinkError};
 use self::feed::Feed;
 use self::full_maps::FullMaps;
+pub use self::headscale_metrics::HeadscaleMetrics;
 pub use self::metrics::{Bound, MapMetrics, StreamEnd};
 use self::one_shots::OneShots;
 use self::recorder::Recorder;
@@ -65,9 +67,9 @@ impl MapStreams {
     /// Connects map streams to the cluster's changes.
     pub fn new(cluster: Cluster, config: NetmapConfig, clock: fn() -> Timestamp) -> Self {
         let mut tasks = JoinSet::new();
-        let feed = Feed::spawn(&cluster, clock, &mut tasks);
-        let registry = Arc::new(Registry::default());
         let metrics = MapMetrics::default();
+        let feed = Feed::spawn(&cluster, clock, metrics.headscale.clone(), &mut tasks);
+        let registry = Arc::new(Registry::default());
         let recorder = Recorder::new(cluster.clone(), Arc::clone(&registry), metrics.clone());
         tasks.spawn(recorder.run());
         let context = StreamContext {

@@ -38,6 +38,8 @@ pub struct ClusterMetrics {
 impl ClusterMetrics {
     /// Registers all metrics in `registry`, which adds the prefix `hydrascale`.
     pub fn register(&self, registry: &mut Registry) {
+        // A family without a series is not exported; reading creates one.
+        self.limit_hits(Limit::Queue);
         registry.register(
             "proposal_bound_hits",
             "Proposals refused because a limit was reached",

@@ -109,6 +109,7 @@ pub(super) async fn handle(
         }
     }
     if is_report {
+        session.control.streams().metrics().headscale.reported();
         return Ok(None);
     }
     let request = StreamRequest {

@@ -138,6 +138,8 @@ pub struct ControlMetrics {
 impl ControlMetrics {
     /// Registers all metrics in `registry`, which adds the prefix `hydrascale`.
     pub fn register(&self, registry: &mut Registry) {
+        // A family without a series is not exported; reading creates one.
+        self.limit_hits(Limit::Connections);
         registry.register(
             "client_limit_hits",
             "Requests or connections that reached a limit",

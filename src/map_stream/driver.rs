@@ -16,6 +16,7 @@ use tokio::time::{Instant, sleep_until, timeout};
 use super::compute_limit::ComputeLimit;
 use super::feed::{Feed, Item};
 use super::full_maps::{FullMaps, SLOT_TIME_MAX, Slot};
+use super::headscale_metrics::MessageKind;
 use super::metrics::{Bound, MapMetrics, StreamEnd};
 use super::service_state::ServiceState;
 use super::shared_delta::SharedDelta;
@@ -136,6 +137,11 @@ impl<'a> Driver<'a> {
     }
 
     async fn handle(&mut self, event: Event, sink: &mut impl FrameSink) -> Result<(), StreamEnd> {
+        let kind = match event {
+            Event::Item(_) | Event::ServiceState => MessageKind::Delta,
+            Event::Request(_) => MessageKind::Request,
+            Event::KeepAlive => MessageKind::KeepAlive,
+        };
         let step = match event {
             Event::Item(Ok(Item::Delta(_, delta))) if self.stream.has_sent(delta.basis().index) => {
                 Step::Idle
@@ -167,11 +173,11 @@ impl<'a> Driver<'a> {
         };
         if let Step::SendFullMap(first) = step {
             if let Some(frame) = first {
-                self.send(frame, sink).await?;
+                self.send(kind, frame, sink).await?;
             }
             return self.send_full_map(sink).await;
         }
-        self.perform(step, sink).await
+        self.perform(kind, step, sink).await
     }
 
     /// Computes the step that a delta requires, for a heavy delta on a blocking thread.
@@ -224,7 +230,7 @@ impl<'a> Driver<'a> {
         let built = self.wait_with_keep_alives(building, sink).await?;
         let (stream, step) = built.ok_or(StreamEnd::Stopped)?;
         self.stream = stream;
-        let mut sending = std::pin::pin!(self.perform(step, sink));
+        let mut sending = std::pin::pin!(self.perform(MessageKind::Full, step, sink));
         if let Ok(sent) = timeout(SLOT_TIME_MAX, &mut sending).await {
             return sent;
         }
@@ -251,30 +257,43 @@ impl<'a> Driver<'a> {
                 prepared = &mut preparation => return Ok(prepared),
                 () = sink.closed() => return Err(StreamEnd::Closed),
                 Some(request) = self.requests.next() => {
-                    self.send(self.stream.request_frame(*request), sink).await?;
+                    let frame = self.stream.request_frame(*request);
+                    self.send(MessageKind::Request, frame, sink).await?;
                 }
                 () = sleep_until(self.keep_alive_at), if self.kind == MapKind::Stream => {
                     let frame = self.context.keep_alive.frame(self.stream.encoding());
-                    self.send(frame, sink).await?;
+                    self.send(MessageKind::KeepAlive, frame, sink).await?;
                 }
             }
         }
     }
 
-    async fn perform(&mut self, step: Step, sink: &mut impl FrameSink) -> Result<(), StreamEnd> {
+    async fn perform(
+        &mut self,
+        kind: MessageKind,
+        step: Step,
+        sink: &mut impl FrameSink,
+    ) -> Result<(), StreamEnd> {
         match step {
             Step::Idle | Step::SendFullMap(_) => Ok(()),
-            Step::Send(frame) => self.send(frame, sink).await,
+            Step::Send(frame) => self.send(kind, frame, sink).await,
             Step::SendLast(frame) => {
-                self.send(frame, sink).await?;
+                self.send(kind, frame, sink).await?;
                 Err(StreamEnd::Gone)
             }
             Step::End => Err(StreamEnd::Gone),
         }
     }
 
-    async fn send(&mut self, frame: Bytes, sink: &mut impl FrameSink) -> Result<(), StreamEnd> {
-        sink.send(frame).await.map_err(|error| match error {
+    async fn send(
+        &mut self,
+        kind: MessageKind,
+        frame: Bytes,
+        sink: &mut impl FrameSink,
+    ) -> Result<(), StreamEnd> {
+        let sent = sink.send(frame).await;
+        self.context.metrics.headscale.sent(kind, sent.is_ok());
+        sent.map_err(|error| match error {
             SinkError::Closed => StreamEnd::Closed,
             SinkError::Stalled => StreamEnd::Stalled,
         })?;

@@ -11,6 +11,7 @@ use tokio::sync::{broadcast, watch};
 use tokio::task::{JoinSet, spawn_blocking};
 use tokio::time::{Instant, sleep_until, timeout_at};
 
+use super::headscale_metrics::HeadscaleMetrics;
 use super::service_state::ServiceState;
 use super::shared_delta::SharedDelta;
 use crate::cluster::{Applied, AppliedChange, Cluster};
@@ -45,6 +46,7 @@ impl Feed {
     pub(super) fn spawn(
         cluster: &Cluster,
         clock: fn() -> Timestamp,
+        metrics: HeadscaleMetrics,
         tasks: &mut JoinSet<()>,
     ) -> Self {
         let items = broadcast::channel(DELTAS_KEPT).0;
@@ -61,6 +63,7 @@ impl Feed {
             published,
             items: items.clone(),
             clock,
+            metrics,
         };
         tasks.spawn(batcher.run(changes));
         let (sender, service) = watch::channel(ServiceState::Normal);
@@ -104,6 +107,7 @@ struct Batcher {
     published: watch::Sender<Arc<Basis>>,
     items: broadcast::Sender<Item>,
     clock: fn() -> Timestamp,
+    metrics: HeadscaleMetrics,
 }
 
 /// Changes that the next item contains.
@@ -170,9 +174,11 @@ impl Batcher {
         let reset = std::mem::take(&mut self.batch.reset) || change.settings;
         let before = Arc::clone(&self.basis);
         let now = (self.clock)();
+        let (nodes, start) = (change.nodes.len(), Instant::now());
         // On a blocking thread: a policy with many rules takes long, and heartbeats must not wait.
         let compute = move || compute_delta(before, &newest, change, reset, now);
         let delta = joined(spawn_blocking(compute).await)?;
+        self.metrics.batch(nodes, start.elapsed());
         self.basis = Arc::clone(delta.basis());
         log_policy_error(&self.basis);
         self.published.send_replace(Arc::clone(&self.basis));

@@ -5,6 +5,8 @@ use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::registry::Registry;
 
+use super::headscale_metrics::HeadscaleMetrics;
+
 /// Limits of map streams, as label values; dashboards depend on the names.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, EncodeLabelValue)]
 pub enum Bound {
@@ -64,11 +66,16 @@ pub struct MapMetrics {
     ends: Family<EndLabel, Counter>,
     resent: Counter,
     pages: Counter,
+    /// Metrics under headscale's names, which are registered separately.
+    pub headscale: HeadscaleMetrics,
 }
 
 impl MapMetrics {
     /// Registers all metrics in `registry`, which adds the prefix `hydrascale`.
     pub fn register(&self, registry: &mut Registry) {
+        // A family without a series is not exported; reading creates one.
+        self.bound_hits(Bound::Deltas);
+        self.ends(StreamEnd::Closed);
         registry.register(
             "map_bound_hits",
             "Map streams that reached a limit",
@@ -97,6 +104,9 @@ impl MapMetrics {
 
     pub(super) fn ended(&self, reason: StreamEnd) {
         self.ends.get_or_create(&EndLabel { reason }).inc();
+        if reason != StreamEnd::Sent {
+            self.headscale.ended(reason == StreamEnd::Closed);
+        }
     }
 
     pub(super) fn resent_full_map(&self) {

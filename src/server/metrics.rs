@@ -1,23 +1,26 @@
-//! `/metrics`: the metrics of all parts of the replica, in the OpenMetrics text format.
+//! `/metrics`: the metrics of all parts of the replica, in Prometheus's text format or OpenMetrics.
 
 use std::fmt;
 use std::sync::Arc;
 
 use axum::Router;
 use axum::extract::State as AxumState;
-use axum::http::{StatusCode, header};
+use axum::http::{HeaderMap, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use hydrascale_raft::{Replica, Role, Status};
 use prometheus_client::collector::Collector;
-use prometheus_client::encoding::{DescriptorEncoder, EncodeMetric};
+use prometheus_client::encoding::{DescriptorEncoder, EncodeMetric, text};
 use prometheus_client::metrics::MetricType;
 use prometheus_client::metrics::counter::ConstCounter;
 use prometheus_client::metrics::gauge::ConstGauge;
 use prometheus_client::registry::Registry;
+use tokio::task::spawn_blocking;
 
 use super::backups::BackupMetrics;
 use super::derp_sources::DerpSourceMetrics;
+use super::http_metrics::HttpMetrics;
+use super::process_metrics::ProcessMetrics;
 use crate::acme::AcmeMetrics;
 use crate::api::grpc::GrpcMetrics;
 use crate::cluster::Cluster;
@@ -53,6 +56,8 @@ pub(super) struct MetricsSources {
     pub(super) oidc: OidcMetrics,
     /// gRPC calls.
     pub(super) grpc: GrpcMetrics,
+    /// Requests on the client port.
+    pub(super) http: HttpMetrics,
     /// SCIM requests.
     pub(super) scim: ScimMetrics,
     /// Delivery of events.
@@ -77,12 +82,14 @@ pub(super) fn metrics_router(sources: MetricsSources) -> Router {
         streams,
         oidc,
         grpc,
+        http,
         scim,
         webhooks,
         control,
         dns,
         backups,
     } = sources;
+    let mut plain = headscale_registry(cluster.clone(), &streams, http);
     let mut own = Registry::with_prefix("hydrascale");
     oidc.register(&mut own);
     grpc.register(&mut own);
@@ -110,30 +117,78 @@ pub(super) fn metrics_router(sources: MetricsSources) -> Router {
     register(raft, Box::new(move || raft_samples(&replica)));
     // Relay metrics have the names of derper's, which existing dashboards use, so they get no
     // prefix.
-    let mut derp = Registry::default();
-    register(&mut derp, Box::new(move || relay.samples()));
-    register(&mut derp, Box::new(move || stun.samples()));
+    register(&mut plain, Box::new(move || relay.samples()));
+    register(&mut plain, Box::new(move || stun.samples()));
     Router::new()
         .route("/metrics", get(scrape))
-        .with_state(Arc::new([own, derp]))
+        .with_state(Arc::new([own, plain]))
+}
+
+/// Returns the metrics that have the same names in headscale.
+fn headscale_registry(cluster: Cluster, streams: &MapStreams, http: HttpMetrics) -> Registry {
+    let mut registry = Registry::default();
+    http.register(&mut registry);
+    registry.register_collector(Box::new(ProcessMetrics));
+    let headscale = registry.sub_registry_with_prefix("headscale");
+    streams.metrics().headscale.register(headscale);
+    let nodes = move || {
+        let nodes = count(cluster.state().node_count());
+        vec![gauge("nodestore_nodes", "Nodes of the tailnet", nodes)]
+    };
+    register(headscale, Box::new(nodes));
+    registry
 }
 
 fn register(registry: &mut Registry, sampler: Sampler) {
     registry.register_collector(Box::new(Sampled(sampler)));
 }
 
-async fn scrape(AxumState(registries): AxumState<Arc<[Registry; 2]>>) -> Response {
-    let [own, sampled] = &*registries;
-    let mut text = String::new();
-    let encoded = prometheus_client::encoding::text::encode_registry(&mut text, own)
-        .and_then(|()| prometheus_client::encoding::text::encode(&mut text, sampled));
-    match encoded {
-        Ok(()) => {
-            let kind = "application/openmetrics-text; version=1.0.0; charset=utf-8";
-            ([(header::CONTENT_TYPE, kind)], text).into_response()
+async fn scrape(
+    AxumState(registries): AxumState<Arc<[Registry; 2]>>,
+    headers: HeaderMap,
+) -> Response {
+    // Counting the open files of a busy replica takes milliseconds.
+    let encoding = spawn_blocking(move || {
+        let ([own, plain], mut body) = (&*registries, String::new());
+        text::encode_registry(&mut body, own)?;
+        text::encode(&mut body, plain).map(|()| body)
+    });
+    let Ok(Ok(body)) = encoding.await else {
+        return (
+            StatusCode::INTERNAL_SERVER_ERROR,
+            "cannot encode the metrics",
+        )
+            .into_response();
+    };
+    let accept = headers.get(header::ACCEPT).and_then(|it| it.to_str().ok());
+    let (kind, body) = if accept.is_some_and(|it| it.contains("application/openmetrics-text")) {
+        (
+            "application/openmetrics-text; version=1.0.0; charset=utf-8",
+            body,
+        )
+    } else {
+        (
+            "text/plain; version=0.0.4; charset=utf-8",
+            to_prometheus_text(&body),
+        )
+    };
+    ([(header::CONTENT_TYPE, kind)], body).into_response()
+}
+
+/// Converts OpenMetrics to the older format, which describes a counter by its name with `_total`.
+fn to_prometheus_text(open_metrics: &str) -> String {
+    let convert = |family: &str| {
+        let name = family.split(' ').next().unwrap_or_default();
+        match family.split_once(&format!("\n# TYPE {name} counter\n")) {
+            Some((first, samples)) => {
+                let help = first.strip_prefix(name).unwrap_or_default();
+                format!("{name}_total{help}\n# TYPE {name}_total counter\n{samples}")
+            }
+            None => family.to_owned(),
         }
-        Err(error) => (StatusCode::INTERNAL_SERVER_ERROR, error.to_string()).into_response(),
-    }
+    };
+    let families = open_metrics.trim_end_matches("# EOF\n").split("# HELP ");
+    families.map(convert).collect::<Vec<_>>().join("# HELP ")
 }
 
 fn raft_samples(replica: &Replica) -> Vec<Sample> {

@@ -15,6 +15,7 @@ use super::acme::Acme;
 use super::boot::BootError;
 use super::clock::now;
 use super::error::ServeError;
+use super::http_metrics::HttpMetrics;
 use super::listeners::{ClientListeners, Listeners, cannot_listen};
 use super::metrics::{MetricsSources, metrics_router};
 use super::policy_file::{self, PolicyFile, PolicyFileError};
@@ -135,6 +136,7 @@ impl RunningReplica {
                 stun: stun.metrics(),
                 streams: clients.streams.clone(),
                 grpc: clients.grpc_metrics.clone(),
+                http: clients.http_metrics.clone(),
                 scim: clients.scim_metrics.clone(),
                 webhooks: clients.webhook_metrics.clone(),
                 control: clients.metrics.clone(),
@@ -220,6 +222,7 @@ struct ClientServices {
     scim_metrics: ScimMetrics,
     webhook_metrics: WebhookMetrics,
     grpc_metrics: GrpcMetrics,
+    http_metrics: HttpMetrics,
     metrics: ControlMetrics,
     dns_metrics: Option<DnsMetrics>,
 }
@@ -269,6 +272,8 @@ fn serve_clients(
     let client_port = listeners.port.listen();
     let client_port = client_port.map_err(|source| cannot_listen("clients", addr, source))?;
     let router = control::with_security_headers(router.merge(acme.routes()));
+    let http_metrics = HttpMetrics::new();
+    let router = http_metrics.observe(router);
     acme.spawn_listener(config, &control, tasks);
     let transport = acme.transport(config, tls, &router);
     let grpc_metrics = GrpcMetrics::default();
@@ -299,6 +304,7 @@ fn serve_clients(
         scim_metrics,
         webhook_metrics,
         grpc_metrics,
+        http_metrics,
         metrics,
         dns_metrics,
     })
