@@ -19,6 +19,19 @@ pub(super) async fn robots() -> &'static str {
     "User-agent: *\nDisallow: /\n"
 }
 
+pub(super) async fn favicon() -> impl IntoResponse {
+    (
+        [(header::CONTENT_TYPE, "image/png")],
+        include_bytes!("favicon.png"),
+    )
+}
+
+/// Answers the paths of headscale's embedded relay.
+pub(super) async fn no_relay() -> Response {
+    let reason = "the relay has its own port: see cluster.derp.listen_addr";
+    text(StatusCode::NOT_FOUND, reason)
+}
+
 /// Serves the page that a client opens for an interactive login: the command for an administrator.
 pub(super) async fn register(Path(auth_id): Path<String>) -> Page {
     let Ok(auth_id) = auth_id.parse::<AuthId>() else {
@@ -69,6 +82,21 @@ pub(super) async fn windows(State(control): State<Control>) -> Page {
     Page::new("Connect a Windows device")
         .text("Install Tailscale, then run in a terminal:")
         .command(format!("tailscale login --login-server {url}"))
+}
+
+/// Serves the registry file of headscale 0.22, which sets this server and keeps the client running
+/// without a signed-in user.
+pub(super) async fn windows_registry(State(control): State<Control>) -> impl IntoResponse {
+    let file = format!(
+        "Windows Registry Editor Version 5.00\r\n\r\n\
+         [HKEY_LOCAL_MACHINE\\SOFTWARE\\Tailscale IPN]\r\n\
+         \"LoginURL\"={:?}\r\n\"UnattendedMode\"=\"always\"\r\n",
+        control.options().server_url
+    );
+    (
+        [(header::CONTENT_TYPE, "text/x-ms-regedit; charset=utf-8")],
+        file,
+    )
 }
 
 pub(super) async fn apple(State(control): State<Control>) -> Page {
