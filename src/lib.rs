@@ -10,6 +10,7 @@
 //! demo                  a small cluster on one host
 //! cli                   command line
 //! server                composition root: starts the parts of a replica, and stops them in order
+//! debug                 debug pages
 //! scim                  provisioning of users and groups by identity providers
 //! api                   REST API v1 for administrators
 //! migration             import from headscale, and export
@@ -49,6 +50,7 @@ pub mod cli;
 pub mod cluster;
 pub mod config;
 pub mod control;
+pub mod debug;
 pub mod demo;
 pub mod derp;
 pub mod dns_challenge;

@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use ipnet::IpNet;
 
 use super::address::parse_listen_addr;
+use super::debug_access::DebugAccess;
 use super::grpc;
 use super::reader::Reader;
 
@@ -19,6 +20,8 @@ pub struct Listeners {
     pub client: SocketAddr,
     /// Metrics and debug port (`metrics_listen_addr`), default 127.0.0.1:9090; absent = off.
     pub metrics: Option<SocketAddr>,
+    /// Access to the debug pages on that port.
+    pub debug: DebugAccess,
     /// gRPC port (`grpc_listen_addr`); absent = off.
     pub grpc: Option<SocketAddr>,
     /// Socket for the local CLI, without authentication (`unix_socket`).
@@ -47,6 +50,7 @@ impl Listeners {
         Self {
             client,
             metrics: read_metrics(reader, local(9090)),
+            debug: DebugAccess::read(reader),
             grpc: grpc::read(reader),
             unix_socket: reader
                 .path("unix_socket")

@@ -84,6 +84,7 @@ pub use self::names::{label_of, tags_not_permitted};
 pub use self::oauth::OAUTH_TOKEN_LIFETIME;
 pub use self::origins::{LastIds, free_label, node_origin, storable_text};
 pub use self::provider::{USER_GROUPS_MAX, provider_group, provider_id};
+pub use self::query::MAX_PENDING_LOGINS;
 pub(crate) use self::routers::RouterRank;
 pub use self::scim::{Directories, Directory, ScimKey};
 pub use self::sign_ins::SIGN_IN_LIFE;

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::Router;
-use axum::extract::Request;
+use axum::extract::{ConnectInfo, Request};
 use axum::serve::Listener;
 use hyper::server::conn::http1;
 use hyper_util::rt::{TokioIo, TokioTimer};
@@ -35,6 +35,7 @@ const CONNECTION_LIFE: Duration = Duration::from_secs(300);
 pub(super) async fn serve<L>(mut listener: L, router: Router)
 where
     L: Listener,
+    L::Addr: Clone + Sync + 'static,
 {
     let slots = Arc::new(Semaphore::new(CONNECTIONS_MAX));
     let mut connections = JoinSet::new();
@@ -43,17 +44,20 @@ where
             return;
         };
         // The listener retries after an error.
-        let (io, _) = listener.accept().await;
+        let (io, remote) = listener.accept().await;
         while connections.try_join_next().is_some() {}
         let router = router.clone();
         connections.spawn(async move {
-            serve_connection(io, router).await;
+            let extend = |request: &mut Request| {
+                request.extensions_mut().insert(ConnectInfo(remote.clone()));
+            };
+            serve_connection(io, router, extend).await;
             drop(slot);
         });
     }
 }
 
-async fn serve_connection<T>(io: T, router: Router)
+async fn serve_connection<T>(io: T, router: Router, extend: impl Fn(&mut Request))
 where
     T: AsyncRead + AsyncWrite + Unpin + Send + 'static,
 {
@@ -62,18 +66,19 @@ where
         return;
     };
     if !is_http2 {
-        serve_http1(io, router).await;
+        serve_http1(io, router, extend).await;
     } else if let Ok(Ok(io)) = timeout(HEAD_TIMEOUT, socket_authority::replace(io)).await {
-        http2::serve(io, router, |_| (), sleep(CONNECTION_LIFE)).await;
+        http2::serve(io, router, extend, sleep(CONNECTION_LIFE)).await;
     }
 }
 
-async fn serve_http1<T>(io: T, router: Router)
+async fn serve_http1<T>(io: T, router: Router, extend: impl Fn(&mut Request))
 where
     T: AsyncRead + AsyncWrite + Unpin + Send + 'static,
 {
     let service = hyper::service::service_fn(move |request: hyper::Request<_>| {
-        let request: Request = request.map(axum::body::Body::new);
+        let mut request: Request = request.map(axum::body::Body::new);
+        extend(&mut request);
         let router = router.clone();
         async move { Ok::<_, Infallible>(router.oneshot(request).await.unwrap_or_else(never)) }
     });

@@ -34,6 +34,7 @@ use crate::cluster::{
 };
 use crate::config::Config;
 use crate::control::{self, Control, ControlMetrics, ControlOptions};
+use crate::debug;
 use crate::derp::{BootstrapDns, RelayHandle, RelayServer, ResolvedNames};
 use crate::dns_challenge::DnsMetrics;
 use crate::map_stream::MapStreams;
@@ -144,7 +145,9 @@ impl RunningReplica {
                 dns: clients.dns_metrics.clone(),
                 backups,
             };
-            tasks.spawn(http::serve(listener, metrics_router(sources)));
+            let pages = debug::router(&cluster, &clients.streams, Arc::new(config.clone()), now);
+            let router = control::with_security_headers(metrics_router(sources).merge(pages));
+            tasks.spawn(http::serve(listener, router));
         }
         tracing::info!("replica started");
         let tasks = Tasks::new("the replica", tasks);

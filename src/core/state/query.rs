@@ -17,7 +17,7 @@ use crate::types::{MachineKey, NodeId, NodeKey, RegionId, ReplicaId, Timestamp, 
 /// Maximum number of pending interactive logins in the tailnet; a new login replaces the oldest.
 /// Every client that reaches the server can start a login, so their memory is limited (headscale
 /// has the same limit).
-pub(super) const MAX_PENDING_LOGINS: usize = 1024;
+pub const MAX_PENDING_LOGINS: usize = 1024;
 
 /// Maximum number of SSH logins in the tailnet that are pending or were decided recently; a new
 /// login replaces the oldest decided one. Equal to the limit of interactive logins.
