@@ -1,0 +1,132 @@
+# promtool test rules alerts-test.yaml
+# Each alert fires for the job `bad`, and not for the job `good`.
+rule_files: [alerts.yaml]
+tests:
+  - interval: 1m
+    input_series:
+      - {series: 'up{job="bad",instance="a"}', values: 1 0x60}
+      - {series: 'up{job="good",instance="a"}', values: 1x60}
+      - {series: 'hydrascale_raft_term{job="bad",instance="a"}', values: 1 stale}
+      - {series: 'hydrascale_raft_term{job="good",instance="a"}', values: 1x60}
+    promql_expr_test:
+      - expr: count by (job) (ALERTS{alertname="HydrascaleReplicaDown",alertstate="firing"})
+        eval_time: 30m
+        exp_samples: [{labels: '{job="bad"}', value: 1}]
+  - interval: 1m
+    input_series:
+      - {series: 'up{job="bad",instance="a"}', values: 1 0x60}
+      - {series: 'up{job="good",instance="a"}', values: 1x60}
+      - {series: 'hydrascale_raft_term{job="bad",instance="a"}', values: 1 stale}
+      - {series: 'hydrascale_raft_term{job="good",instance="a"}', values: 1x60}
+    promql_expr_test:
+      - expr: count by (job) (ALERTS{alertname="HydrascaleClusterDown",alertstate="firing"})
+        eval_time: 30m
+        exp_samples: [{labels: '{job="bad"}', value: 1}]
+  - interval: 1m
+    input_series:
+      - {series: 'hydrascale_raft_has_leader{job="bad",instance="a"}', values: 0x60}
+      - {series: 'hydrascale_raft_has_leader{job="good",instance="a"}', values: 1x28 0 1x30}
+    promql_expr_test:
+      - expr: count by (job) (ALERTS{alertname="HydrascaleNoLeader",alertstate="firing"})
+        eval_time: 30m
+        exp_samples: [{labels: '{job="bad"}', value: 1}]
+  - interval: 1m
+    input_series:
+      - {series: 'hydrascale_raft_tolerated_failures{job="bad",instance="a"}', values: 0x60}
+      - {series: 'hydrascale_raft_tolerated_failures{job="good",instance="a"}', values: 1x60}
+      - {series: 'hydrascale_raft_is_leader{job="bad",instance="a"}', values: 1x60}
+      - {series: 'hydrascale_raft_is_leader{job="good",instance="a"}', values: 1x60}
+    promql_expr_test:
+      - expr: count by (job) (ALERTS{alertname="HydrascaleNoFailureTolerated",alertstate="firing"})
+        eval_time: 30m
+        exp_samples: [{labels: '{job="bad"}', value: 1}]
+  - interval: 1m
+    input_series:
+      - {series: 'hydrascale_raft_leaderships_total{job="bad",instance="a"}', values: 0+1x60}
+      - {series: 'hydrascale_raft_leaderships_total{job="good",instance="a"}', values: 0x20 3x40}
+    promql_expr_test:
+      - expr: count by (job) (ALERTS{alertname="HydrascaleFrequentElections",alertstate="firing"})
+        eval_time: 30m
+        exp_samples: [{labels: '{job="bad"}', value: 1}]
+  - interval: 1m
+    input_series:
+      - {series: 'hydrascale_raft_applied_index{job="bad",instance="a"}', values: 5x60}
+      - {series: 'hydrascale_raft_applied_index{job="good",instance="a"}', values: 0+60x60}
+      - {series: 'hydrascale_raft_committed_index{job="bad",instance="a"}', values: 0+60x60}
+      - {series: 'hydrascale_raft_committed_index{job="good",instance="a"}', values: 30+60x60}
+    promql_expr_test:
+      - expr: count by (job) (ALERTS{alertname="HydrascaleReplicaLags",alertstate="firing"})
+        eval_time: 30m
+        exp_samples: [{labels: '{job="bad"}', value: 1}]
+  - interval: 1m
+    input_series:
+      - {series: 'hydrascale_raft_log_sync_micros_total{job="bad",instance="a"}', values: 0+12000000x60}
+      - {series: 'hydrascale_raft_log_sync_micros_total{job="good",instance="a"}', values: 0+60000x60}
+      - {series: 'hydrascale_raft_log_syncs_total{job="bad",instance="a"}', values: 0+60x60}
+      - {series: 'hydrascale_raft_log_syncs_total{job="good",instance="a"}', values: 0+60x60}
+    promql_expr_test:
+      - expr: count by (job) (ALERTS{alertname="HydrascaleSlowDisk",alertstate="firing"})
+        eval_time: 30m
+        exp_samples: [{labels: '{job="bad"}', value: 1}]
+  - interval: 1m
+    input_series:
+      - {series: 'hydrascale_raft_proposals_failed_total{job="bad",instance="a"}', values: 0+60x60}
+      - {series: 'hydrascale_raft_proposals_failed_total{job="good",instance="a"}', values: 0x25 9x35}
+      - {series: 'hydrascale_raft_proposals_unknown_total{job="bad",instance="a"}', values: 5x60}
+      - {series: 'hydrascale_raft_proposals_unknown_total{job="good",instance="a"}', values: 5x60}
+    promql_expr_test:
+      - expr: count by (job) (ALERTS{alertname="HydrascaleWritesFail",alertstate="firing"})
+        eval_time: 30m
+        exp_samples: [{labels: '{job="bad"}', value: 1}]
+  - interval: 1m
+    input_series:
+      - {series: 'hydrascale_alarms{job="bad",instance="a"}', values: 1x60}
+      - {series: 'hydrascale_alarms{job="good",instance="a"}', values: 0x60}
+    promql_expr_test:
+      - expr: count by (job) (ALERTS{alertname="HydrascaleOutsideServiceFails",alertstate="firing"})
+        eval_time: 30m
+        exp_samples: [{labels: '{job="bad"}', value: 1}]
+  - interval: 1m
+    input_series:
+      - {series: 'hydrascale_routers_failing{job="bad",instance="a"}', values: 1x60}
+      - {series: 'hydrascale_routers_failing{job="good",instance="a"}', values: 0x60}
+    promql_expr_test:
+      - expr: count by (job) (ALERTS{alertname="HydrascaleRouterFails",alertstate="firing"})
+        eval_time: 30m
+        exp_samples: [{labels: '{job="bad"}', value: 1}]
+  - interval: 1m
+    input_series:
+      - {series: 'hydrascale_acme_renewal_timestamp_seconds{job="bad",instance="a"}', values: 1x90}
+      - {series: 'hydrascale_acme_renewal_timestamp_seconds{job="good",instance="a"}', values: 0x90}
+    promql_expr_test:
+      - expr: count by (job) (ALERTS{alertname="HydrascaleCertificateNotRenewed",alertstate="firing"})
+        eval_time: 80m
+        exp_samples: [{labels: '{job="bad"}', value: 1}]
+  - interval: 1m
+    input_series:
+      - {series: 'hydrascale_backups_failed_total{job="bad",instance="a"}', values: 0x10 1x50}
+      - {series: 'hydrascale_backups_failed_total{job="good",instance="a"}', values: 5x60}
+    promql_expr_test:
+      - expr: count by (job) (ALERTS{alertname="HydrascaleBackupFails",alertstate="firing"})
+        eval_time: 30m
+        exp_samples: [{labels: '{job="bad"}', value: 1}]
+  - interval: 1m
+    input_series:
+      - {series: 'hydrascale_client_limit_hits_total{job="bad",instance="a"}', values: 0+120x60}
+      - {series: 'hydrascale_client_limit_hits_total{job="good",instance="a"}', values: 0+5x60}
+    promql_expr_test:
+      - expr: count by (job) (ALERTS{alertname="HydrascaleClientsLimited",alertstate="firing"})
+        eval_time: 30m
+        exp_samples: [{labels: '{job="bad"}', value: 1}]
+  - interval: 1m
+    input_series:
+      - {series: 'process_open_fds{job="bad",instance="a"}', values: 90x60}
+      - {series: 'process_open_fds{job="good",instance="a"}', values: 10x60}
+      - {series: 'process_max_fds{job="bad",instance="a"}', values: 100x60}
+      - {series: 'process_max_fds{job="good",instance="a"}', values: 100x60}
+      - {series: 'hydrascale_raft_term{job="bad",instance="a"}', values: 5x60}
+      - {series: 'hydrascale_raft_term{job="good",instance="a"}', values: 5x60}
+    promql_expr_test:
+      - expr: count by (job) (ALERTS{alertname="HydrascaleFewFilesLeft",alertstate="firing"})
+        eval_time: 30m
+        exp_samples: [{labels: '{job="bad"}', value: 1}]

@@ -1,0 +1,89 @@
+# Alert rules for Prometheus. All replicas of a cluster must have the same label `job`.
+# Each `expr` is one line, from which the tests read the names of metrics.
+groups:
+  - name: hydrascale
+    rules:
+      - alert: HydrascaleReplicaDown
+        expr: up == 0 and on (job, instance) last_over_time(hydrascale_raft_term[1d])
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: The replica does not answer. Start it, or replace it.
+      - alert: HydrascaleClusterDown
+        expr: max by (job) (up) == 0 and on (job) last_over_time(hydrascale_raft_term[1d])
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: No replica answers. Start a majority of them.
+      - alert: HydrascaleNoLeader
+        expr: hydrascale_raft_has_leader == 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: The replica has no leader and refuses changes. Check the other replicas and the network.
+      - alert: HydrascaleNoFailureTolerated
+        expr: hydrascale_raft_tolerated_failures == 0 and hydrascale_raft_is_leader == 1
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: One more failure stops all changes. Restore or add a replica.
+      - alert: HydrascaleFrequentElections
+        expr: sum by (job) (increase(hydrascale_raft_leaderships_total[15m])) > 5
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: The leader changes often. Check disks and network, or raise cluster.raft.timing_multiplier.
+      - alert: HydrascaleReplicaLags
+        expr: hydrascale_raft_applied_index < on (job) group_left() max by (job) (hydrascale_raft_committed_index offset 2m)
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: The replica is more than two minutes behind. Check its disk and network.
+      - alert: HydrascaleSlowDisk
+        expr: rate(hydrascale_raft_log_sync_micros_total[5m]) / rate(hydrascale_raft_log_syncs_total[5m]) / 1e6 > 0.1
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: Syncing the log takes more than 100 ms. Move the data folder to a faster disk.
+      - alert: HydrascaleWritesFail
+        expr: rate(hydrascale_raft_proposals_failed_total[5m]) + rate(hydrascale_raft_proposals_unknown_total[5m]) > 0
+        for: 10m
+        labels: {severity: critical}
+        annotations:
+          summary: Changes keep failing. Run `hydrascale cluster status`.
+      - alert: HydrascaleOutsideServiceFails
+        expr: max by (job) (hydrascale_alarms) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: A service outside the cluster fails. `hydrascale cluster status` names it.
+      - alert: HydrascaleRouterFails
+        expr: max by (job) (hydrascale_routers_failing) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: A subnet router does not answer probes. `hydrascale cluster status` names it.
+      - alert: HydrascaleCertificateNotRenewed
+        expr: time() - max by (job) (hydrascale_acme_renewal_timestamp_seconds > 0) > 3600
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: The renewal of the certificate is overdue. Run `hydrascale certificate status`.
+      - alert: HydrascaleBackupFails
+        expr: increase(hydrascale_backups_failed_total[1h]) > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: A scheduled backup failed. The log of the replica has the reason.
+      - alert: HydrascaleClientsLimited
+        expr: sum by (job, instance) (rate(hydrascale_client_limit_hits_total[5m])) > 1
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: Clients keep reaching a limit. The tailnet dashboard shows which one.
+      - alert: HydrascaleFewFilesLeft
+        expr: process_open_fds / process_max_fds > 0.8 and on (job, instance) hydrascale_raft_term
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: The replica is near its limit on open files. Raise the limit.
