@@ -162,6 +162,8 @@ setup-build:
 setup-test:
 	@.ci/packages test
 	@.ci/clients
+	@.ci/grpc-tools
+	@.ci/promtool
 	@$(STAGE) tailscale .ci/tailscale
 	@$(STAGE) pebble .ci/pebble
 	@$(STAGE) api-clients .ci/api-clients

@@ -17,6 +17,8 @@ pub const CLIENT_PORT: u16 = 8080;
 pub const REDIRECT_PORT: u16 = 80;
 /// Port of every replica for metrics.
 pub const METRICS_PORT: u16 = 9090;
+/// gRPC port of a replica.
+pub const GRPC_PORT: u16 = 50443;
 /// Port of every replica for other replicas.
 pub const PEER_PORT: u16 = 7443;
 /// Port of every replica's relay.

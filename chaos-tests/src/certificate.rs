@@ -54,7 +54,7 @@ fn write(folder: &Path, names: Vec<String>) -> Result<()> {
 }
 
 /// Returns the path of the certificate.
-pub(crate) fn certificate(scratch: &Path) -> PathBuf {
+pub fn certificate(scratch: &Path) -> PathBuf {
     scratch.join(CERTIFICATE)
 }
 

@@ -35,6 +35,10 @@ pub enum Program {
     Postgres,
     /// Python with its standard library.
     Python,
+    /// Folder with gRPC for Python and its code generator.
+    GrpcTools,
+    /// Checker of Prometheus.
+    Promtool,
     /// OpenSSH client.
     Ssh,
     /// Folder with `tailscaled` and `tailscale` of the version under test.
@@ -79,6 +83,8 @@ impl Program {
             Self::Curl => in_path("curl").unwrap_or_else(|| PathBuf::from("curl")),
             Self::Knot => in_path("knotd").unwrap_or_else(|| PathBuf::from("knotd")),
             Self::Kdig => in_path("kdig").unwrap_or_else(|| PathBuf::from("kdig")),
+            Self::GrpcTools => clients.join("grpc-1.86.0"),
+            Self::Promtool => clients.join("promtool"),
             Self::Pebble => clients.join("pebble-2.10.3/pebble"),
             Self::Haproxy => in_path("haproxy").unwrap_or_else(|| PathBuf::from("haproxy")),
             Self::Ssh => in_path("ssh").unwrap_or_else(|| PathBuf::from("ssh")),
@@ -127,6 +133,8 @@ impl Program {
             Self::Python => ".ci/packages test",
             Self::Chromium => ".ci/packages browser",
             Self::Curl | Self::Knot | Self::Kdig => ".ci/packages test",
+            Self::GrpcTools => ".ci/grpc-tools",
+            Self::Promtool => ".ci/promtool",
             Self::Pebble => ".ci/pebble",
             Self::Tailscale | Self::TailscaleOldest | Self::Derper => ".ci/tailscale",
             Self::Etcd => ".ci/packages bench",

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use crate::{
     address::{
-        CLIENT_PORT, CONTROL_NAME, METRICS_PORT, PEER_PORT, RELAY_PORT, STUN_PORT,
+        CLIENT_PORT, CONTROL_NAME, GRPC_PORT, METRICS_PORT, PEER_PORT, RELAY_PORT, STUN_PORT,
         balancer_address, replica_ip,
     },
     certificate, links,
@@ -144,6 +144,10 @@ pub(super) fn text(index: usize, name: &str, folder: &Path, options: &Options) -
         ),
         false => format!("{address}:{RELAY_PORT}"),
     };
+    let grpc = match options.tls {
+        Tls::Replicas | Tls::Acme => format!("\ngrpc_listen_addr: {address}:{GRPC_PORT}"),
+        Tls::Off | Tls::Balancer => String::new(),
+    };
     let nameservers = match options.global_nameserver {
         true => "true\n  nameservers:\n    global: [127.0.0.1]",
         false => "false",
@@ -172,7 +176,7 @@ pub(super) fn text(index: usize, name: &str, folder: &Path, options: &Options) -
     };
     format!(
         "server_url: {url}
-listen_addr: {address}:{CLIENT_PORT}{certificate}
+listen_addr: {address}:{CLIENT_PORT}{certificate}{grpc}
 metrics_listen_addr: {address}:{METRICS_PORT}
 unix_socket: {folder}/replica.sock
 unix_socket_permission: \"0700\"

@@ -5,8 +5,10 @@
 #![allow(missing_docs, reason = "a test")]
 
 mod go_client;
+mod grpc;
 mod import;
 mod kubernetes;
+mod monitoring;
 mod oauth;
 mod webhooks;
 
@@ -23,6 +25,8 @@ const SHORT: Tables = &[
     oauth::scenarios,
     webhooks::scenarios,
     go_client::short,
+    grpc::short,
+    monitoring::short,
 ];
 
 /// Variants and slow scenarios. They run only when selected.

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
-use hydrascale_chaos_tests::address::{CLIENT_PORT, CONTROL_NAME, RELAY_PORT};
+use hydrascale_chaos_tests::address::{CLIENT_PORT, CONTROL_NAME, GRPC_PORT, RELAY_PORT};
 use hydrascale_chaos_tests::cluster::Cluster;
 use hydrascale_chaos_tests::{Context, wait};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
@@ -35,11 +35,11 @@ pub(crate) async fn connect(
         .await?)
 }
 
-/// Waits until client port and relay of every running replica present this chain.
+/// Waits until all TLS ports of every running replica present this chain.
 pub(crate) async fn wait_served(context: &Context, cluster: &Cluster, chain: &str) -> Result<()> {
     let leaf = CertificateDer::from_pem_slice(chain.as_bytes())?;
     for (_, replica) in cluster.running() {
-        for port in [CLIENT_PORT, RELAY_PORT] {
+        for port in [CLIENT_PORT, GRPC_PORT, RELAY_PORT] {
             let address = SocketAddr::from((replica.ip(), port));
             let look = async || {
                 let stream = connect(context, address).await.ok()?;
