@@ -130,3 +130,11 @@ tests:
       - expr: count by (job) (ALERTS{alertname="HydrascaleFewFilesLeft",alertstate="firing"})
         eval_time: 30m
         exp_samples: [{labels: '{job="bad"}', value: 1}]
+  - interval: 1m
+    input_series:
+      - {series: 'hydrascale_webhook_events_dropped_total{job="bad",instance="a"}', values: 0x20 1x40}
+      - {series: 'hydrascale_webhook_events_dropped_total{job="good",instance="a"}', values: 5x20 0 5x40}
+    promql_expr_test:
+      - expr: count by (job) (ALERTS{alertname="HydrascaleWebhookEventsLost",alertstate="firing"})
+        eval_time: 30m
+        exp_samples: [{labels: '{job="bad"}', value: 1}]

@@ -87,3 +87,9 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: The replica is near its limit on open files. Raise the limit.
+      - alert: HydrascaleWebhookEventsLost
+        expr: max by (job) (hydrascale_webhook_events_dropped_total) > max by (job) (hydrascale_webhook_events_dropped_total offset 15m)
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: Events were dropped because an endpoint failed for too long. Repair or delete the webhook.
