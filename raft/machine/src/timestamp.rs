@@ -59,8 +59,12 @@ impl Timestamp {
         Duration::from_millis(u64::try_from(self.0.saturating_sub(earlier.0)).unwrap_or(0))
     }
 
+    /// Returns the nearest time in the years 1 to 9999. An offset can move a parsed time out of
+    /// them, and RFC 3339 has no form for it in UTC.
     fn to_offset(self) -> OffsetDateTime {
-        OffsetDateTime::from_unix_timestamp_nanos(i128::from(self.0) * 1_000_000)
+        const END_OF_9999_MS: i64 = 253_402_300_799_999;
+        let ms = self.0.clamp(Self::GO_ZERO.0, END_OF_9999_MS);
+        OffsetDateTime::from_unix_timestamp_nanos(i128::from(ms) * 1_000_000)
             .unwrap_or(OffsetDateTime::UNIX_EPOCH)
     }
 }
