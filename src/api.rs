@@ -24,6 +24,7 @@ mod credential;
 mod device_approval;
 mod dns;
 mod error;
+mod fields;
 pub mod grpc;
 mod health;
 mod json;

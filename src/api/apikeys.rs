@@ -65,7 +65,7 @@ async fn create(
     Extension(caller): Extension<Caller>,
     JsonBody(body): JsonBody<CreateRequest>,
 ) -> Result<Json<KeyResponse>, ApiError> {
-    let no_tailnet = || ApiError::new(ErrorKind::Internal, "the tailnet does not exist yet");
+    let no_tailnet = || ApiError::new(ErrorKind::Unavailable, "the tailnet does not exist yet");
     let pepper = state.secret_pepper().ok_or_else(no_tailnet)?;
     let secret = SecretText::from_random(SecretKind::ApiKey, rand::random(), &rand::random());
     let scopes = new_scopes(&caller, body.scopes.unwrap_or_default())?;

@@ -11,6 +11,7 @@ use hydrascale_core::types::{NodeId, UserId};
 
 use super::caller::Caller;
 use super::error::ApiError;
+use super::fields::name_field;
 use super::route_table::{Need, Route};
 use crate::cluster::{AuditEvent, Cluster, audit_name};
 use crate::control::ClientAddress;
@@ -23,7 +24,7 @@ pub(super) async fn run(
     cluster: &Cluster,
     state: &State,
     caller: &Caller,
-    (_, _, action, need): Route,
+    (_, path, action, need): Route,
     mut request: Request,
     next: Next,
 ) -> Response {
@@ -39,6 +40,9 @@ pub(super) async fn run(
     let mut allowed = caller.require(need.rights_for(caller.rights), action);
     if allowed.is_ok() && need.has_effect() {
         allowed = caller.require(target_rights, "changing a user with this role");
+    }
+    if allowed.is_ok() && parameters.is_none() {
+        allowed = Err(ApiError::bad_request("the path is not encoded in UTF-8").at("path"));
     }
     let response = match (allowed, need) {
         (Err(error), _) => error.into_response(),
@@ -61,7 +65,7 @@ pub(super) async fn run(
         }
         _ => {}
     }
-    response
+    name_field(path, response)
 }
 
 /// Describes the parameters of the path. If they name a user, also returns the rights of its role:

@@ -12,7 +12,6 @@ use axum::extract::{FromRequest, FromRequestParts, Query, Request};
 use axum::http::request::Parts;
 use hydrascale_core::state::POLICY_BYTES_MAX;
 use serde::de::{Deserialize, DeserializeOwned, Deserializer, Error, Visitor};
-use serde_json::error::Category;
 
 use super::error::{ApiError, ErrorKind};
 
@@ -55,13 +54,31 @@ async fn read_json<T: DeserializeOwned>(request: Request, limit: usize) -> Resul
     } else {
         &bytes
     };
-    serde_json::from_slice(bytes).map_err(|error| {
-        let kind = match error.classify() {
-            Category::Data => ErrorKind::Unprocessable,
-            Category::Io | Category::Syntax | Category::Eof => ErrorKind::BadRequest,
-        };
-        ApiError::new(kind, format!("invalid body: {error}")).at("body")
-    })
+    // serde would also take an array for a struct.
+    if !bytes.trim_ascii_start().starts_with(b"{") {
+        return Err(ApiError::bad_request("invalid body: must be a JSON object").at("body"));
+    }
+    let mut reader = serde_json::Deserializer::from_slice(bytes);
+    let value = serde_path_to_error::deserialize(&mut reader)
+        .map_err(|error| invalid_body(error.inner(), &error.path().to_string()))?;
+    reader.end().map_err(|error| invalid_body(&error, "."))?;
+    Ok(value)
+}
+
+/// Creates the error for the value at `path`, which is a dot for the whole body.
+fn invalid_body(error: &serde_json::Error, path: &str) -> ApiError {
+    let text = error.to_string();
+    let missing = text
+        .strip_prefix("missing field `")
+        .and_then(|rest| rest.split('`').next());
+    let path = Some(path).filter(|path| *path != "." && error.is_data());
+    let parts: Vec<&str> = [Some("body"), path, missing]
+        .into_iter()
+        .flatten()
+        .collect();
+    // Both can contain text of the caller, and the location is logged.
+    let location = format!("{:.128}", parts.join("."));
+    ApiError::bad_request(format!("invalid body: {text:.512}")).at(location)
 }
 
 /// Query parameters of a request; of a repeated name, the first value counts.
@@ -123,8 +140,7 @@ pub(super) fn parse_id(text: &str, location: &str) -> Result<u64, ApiError> {
     })
 }
 
-/// Id in a body: text, or a number as sent by older clients. [`parse_id`] validates it, so that an
-/// invalid one results in 400 and not 422, as in headscale.
+/// Id in a body: text, or a number as sent by older clients. [`parse_id`] validates it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct IdText(String);
 

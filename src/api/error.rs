@@ -35,8 +35,6 @@ pub(super) enum ErrorKind {
     PreconditionFailed,
     /// The body is larger than allowed.
     TooLarge,
-    /// The body does not have the format of this operation.
-    Unprocessable,
     /// A limit was reached; the request can be retried.
     TooManyRequests,
     /// An internal error occurred.
@@ -63,7 +61,6 @@ impl ErrorKind {
             Self::Conflict => (StatusCode::CONFLICT, 6),
             Self::PreconditionFailed => (StatusCode::PRECONDITION_FAILED, 9),
             Self::TooLarge => (StatusCode::PAYLOAD_TOO_LARGE, 8),
-            Self::Unprocessable => (StatusCode::UNPROCESSABLE_ENTITY, 3),
             Self::TooManyRequests => (StatusCode::TOO_MANY_REQUESTS, 8),
             Self::Internal => (StatusCode::INTERNAL_SERVER_ERROR, 2),
             Self::NotImplemented => (StatusCode::NOT_IMPLEMENTED, 12),
@@ -81,6 +78,8 @@ pub(super) struct ApiError {
     kind: ErrorKind,
     detail: String,
     location: Option<String>,
+    /// True if the values are valid, but the state forbids the change.
+    is_precondition: bool,
 }
 
 impl ApiError {
@@ -90,6 +89,7 @@ impl ApiError {
             kind,
             detail: detail.into(),
             location: None,
+            is_precondition: false,
         }
     }
 
@@ -113,6 +113,11 @@ impl ApiError {
             Some(location) => format!("{location}: {self}"),
             None => self.to_string(),
         }
+    }
+
+    /// Returns true if the error is about an invalid value, but does not name its field.
+    pub(super) fn lacks_field(&self) -> bool {
+        self.kind == ErrorKind::BadRequest && self.location.is_none() && !self.is_precondition
     }
 
     /// Logs the error of a handler. Texts about invalid requests are omitted: they repeat the
@@ -141,7 +146,9 @@ impl From<Refusal> for ApiError {
     fn from(refusal: Refusal) -> Self {
         let kind = match refusal.code() {
             RefusalCode::NotFound | RefusalCode::LoginNotFound => ErrorKind::NotFound,
-            RefusalCode::AlreadyExists | RefusalCode::MachineMismatch => ErrorKind::Conflict,
+            RefusalCode::AlreadyExists
+            | RefusalCode::MachineMismatch
+            | RefusalCode::AddressesExhausted => ErrorKind::Conflict,
             RefusalCode::Invalid
             | RefusalCode::Precondition
             | RefusalCode::AuthKeyInvalid
@@ -150,9 +157,12 @@ impl From<Refusal> for ApiError {
             | RefusalCode::AuthKeyRevoked
             | RefusalCode::NodeExpired
             | RefusalCode::LoginRejected => ErrorKind::BadRequest,
-            RefusalCode::Unspecified | RefusalCode::AddressesExhausted => ErrorKind::Internal,
+            RefusalCode::Unspecified => ErrorKind::Internal,
         };
-        Self::new(kind, refusal.message)
+        Self {
+            is_precondition: refusal.code() == RefusalCode::Precondition,
+            ..Self::new(kind, refusal.message)
+        }
     }
 }
 

@@ -21,7 +21,7 @@ struct HealthResponse {
 async fn get(ReadState(state): ReadState) -> Result<Json<HealthResponse>, ApiError> {
     if state.tailnet().is_none() {
         let detail = "the tailnet does not exist yet: run `hydrascale cluster init`";
-        return Err(ApiError::new(ErrorKind::Internal, detail));
+        return Err(ApiError::new(ErrorKind::Unavailable, detail));
     }
     Ok(Json(HealthResponse {
         database_connectivity: true,

@@ -88,11 +88,11 @@ async fn current(
     AxumState(api): AxumState<ApiState>,
     ReadState(state): ReadState,
 ) -> Result<PolicyWithEtag, ApiError> {
-    // headscale responds with 500, and its clients search for this text.
+    // headscale responds with 500; its clients search for this text.
     let missing = || {
         let detail = "acl policy not found: no policy is set, and all nodes can reach each other; \
                       set one with `policy set --file FILE`";
-        ApiError::new(ErrorKind::Internal, detail)
+        ApiError::not_found(detail)
     };
     let policy = state.policy().ok_or_else(missing)?;
     let reading = api.cluster.policy(&state).await;

@@ -27,7 +27,7 @@ fn etag(response: &Response<()>) -> String {
 async fn a_policy_is_kept_word_for_word_with_author_time_and_history() {
     let tailnet = TestTailnet::new().await;
     let (status, body) = tailnet.call("GET", "/policy", None).await;
-    assert_eq!(status, 500);
+    assert_eq!(status, 404);
     assert!(
         body["detail"]
             .as_str()

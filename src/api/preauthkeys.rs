@@ -79,7 +79,7 @@ async fn create(
         .map(|text| parse_id(text, "body.user"))
         .transpose()?
         .filter(|id| *id != 0);
-    let no_tailnet = || ApiError::new(ErrorKind::Internal, "the tailnet does not exist yet");
+    let no_tailnet = || ApiError::new(ErrorKind::Unavailable, "the tailnet does not exist yet");
     let pepper = state.secret_pepper().ok_or_else(no_tailnet)?;
     let secret = SecretText::from_random(SecretKind::PreAuthKey, rand::random(), &rand::random());
     let op = CreatePreAuthKey {

@@ -1,5 +1,6 @@
 //! Tests beyond the golden cases: API keys, consistency, unusual bodies, cluster routes.
 
+mod bad_input;
 mod headplane;
 mod permissions;
 mod stale;
@@ -216,9 +217,9 @@ async fn odd_bodies_are_accepted_or_explained() {
         .await;
     assert_eq!(
         (status, &body["errors"][0]["location"]),
-        (422, &json!("body"))
+        (400, &json!("body.name"))
     );
-    assert_eq!(tailnet.call("POST", "/user", None).await.0, 422);
+    assert_eq!(tailnet.call("POST", "/user", None).await.0, 400);
     let huge = json!({"name": "x".repeat(300 * 1024)});
     assert_eq!(tailnet.call("POST", "/user", Some(huge)).await.0, 413);
     assert_eq!(tailnet.call("GET", "/nonsense", None).await.0, 404);

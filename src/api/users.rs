@@ -3,7 +3,7 @@
 use axum::extract::{Path, State as AxumState};
 use axum::{Extension, Json, Router, routing};
 use hydrascale_core::rights::Rights;
-use hydrascale_core::state::{State, UserRole};
+use hydrascale_core::state::{State, UserRole, profile_text_problem};
 use hydrascale_core::types::UserId;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{
@@ -84,8 +84,16 @@ async fn create(
     AxumState(api): AxumState<ApiState>,
     JsonBody(body): JsonBody<CreateRequest>,
 ) -> Result<Json<UserResponse>, ApiError> {
-    let missing =
-        || ApiError::new(ErrorKind::Unprocessable, "the user has no name").at("body.name");
+    let missing = || ApiError::bad_request("the user has no name").at("body.name");
+    for (text, field) in [
+        (&body.display_name, "body.displayName"),
+        (&body.email, "body.email"),
+        (&body.picture_url, "body.pictureUrl"),
+    ] {
+        if let Some(problem) = text.as_deref().and_then(profile_text_problem) {
+            return Err(ApiError::bad_request(problem).at(field));
+        }
+    }
     let op = Op::CreateUser(CreateUser {
         name: body
             .name

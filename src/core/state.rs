@@ -80,7 +80,7 @@ pub use self::model::{
     PreAuthKey, RegisterMethod, Relay, Replica, Settings, SshApproval, SshCheck, SshLogin,
     SuspendedBy, User, UserRole,
 };
-pub use self::names::{label_of, tags_not_permitted};
+pub use self::names::{label_of, profile_text_problem, tags_not_permitted};
 pub use self::oauth::OAUTH_TOKEN_LIFETIME;
 pub use self::origins::{LastIds, free_label, node_origin, storable_text};
 pub use self::provider::{USER_GROUPS_MAX, provider_group, provider_id};

@@ -20,7 +20,7 @@ use super::device_json::{DeviceView, add_routes};
 use crate::api::blocking::run_blocking;
 use crate::api::body::JsonBody;
 use crate::api::caller::Caller;
-use crate::api::error::ApiError;
+use crate::api::error::{ApiError, ErrorKind};
 use crate::api::json::Empty;
 use crate::api::nodes;
 use crate::api::state::{ApiState, ReadState};
@@ -147,7 +147,8 @@ async fn set_name(
         node_id: node.id.0,
         given_name,
     });
-    api.cluster.propose(op).await?;
+    let renamed = api.cluster.propose(op).await.map_err(ApiError::from);
+    renamed.map_err(|error| error.with_kind(ErrorKind::Conflict, ErrorKind::BadRequest))?;
     Ok(Json(Empty {}))
 }
 

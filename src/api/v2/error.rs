@@ -1,7 +1,6 @@
 //! Errors in the format of Tailscale's API.
 
 use axum::Json;
-use axum::http::StatusCode;
 use axum::http::header::{CONTENT_LENGTH, CONTENT_TYPE};
 use axum::response::{IntoResponse, Response};
 use serde_json::json;
@@ -11,15 +10,13 @@ use crate::api::error::{ApiError, ErrorKind};
 /// Replaces the body of an error response. Clients ignore the status of a response whose body is
 /// not JSON.
 pub(in crate::api) async fn render_error(response: Response) -> Response {
-    let status = match response.status() {
-        StatusCode::UNPROCESSABLE_ENTITY => StatusCode::BAD_REQUEST,
-        status if status.is_client_error() || status.is_server_error() => status,
-        _ => return response,
-    };
+    let status = response.status();
+    if !status.is_client_error() && !status.is_server_error() {
+        return response;
+    }
     let (mut parts, _) = response.into_parts();
     let error = parts.extensions.get::<ApiError>();
     let message = error.map_or_else(|| status.to_string(), ApiError::with_location);
-    parts.status = status;
     parts.headers.remove(CONTENT_TYPE);
     parts.headers.remove(CONTENT_LENGTH);
     let body = json!({"message": message, "status": status.as_u16()});

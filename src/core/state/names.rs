@@ -159,6 +159,11 @@ pub(super) fn check_user_name(name: &str) -> Result<(), FieldError> {
     Ok(())
 }
 
+/// Returns the reason why a text in the profile of a user would be refused.
+pub fn profile_text_problem(text: &str) -> Option<String> {
+    check_text(text).err().map(|error| error.0)
+}
+
 /// Validates a text that is shown to users: no quotes, backslashes or control characters, and at
 /// most [`MAX_TEXT_BYTES`].
 pub(super) fn check_text(text: &str) -> Result<(), FieldError> {

@@ -1,0 +1,58 @@
+//! Answers to invalid requests.
+
+use serde_json::json;
+
+use crate::api::fields::FIELDS;
+use crate::api::testing::TestTailnet;
+use crate::api::{route_table, v2};
+
+#[tokio::test]
+async fn an_invalid_value_gets_400_with_its_field_and_changes_nothing() {
+    let mut tailnet = TestTailnet::new().await;
+    tailnet.node("ann", "web", &[]).await;
+    let before = tailnet.cluster.state();
+    #[rustfmt::skip]
+    let cases = [
+        ("/user", json!({"name": "a b"}), "body.name"),
+        ("/user", json!({"name": "bob", "email": "\""}), "body.email"),
+        ("/user", json!(["bob", null, null, null]), "body"),
+        ("/user/1/rename/a%20b", json!({}), "path.newName"),
+        ("/user/1/rename/%ff", json!({}), "path"),
+        ("/preauthkey", json!({"aclTags": ["tag:a", 1]}), "body.aclTags[1]"),
+        ("/preauthkey", json!({"aclTags": ["a"]}), "body.aclTags"),
+        ("/apikey", json!({"expiration": "soon"}), "body.expiration"),
+        ("/node/1/rename/-", json!({}), "path.newName"),
+        ("/node/1/approve_routes", json!({"routes": ["10.0.0.0/8", "x"]}), "body.routes"),
+        ("/node/1/debug/log", json!({"component": "a"}), "body.seconds"),
+    ];
+    for (path, body, field) in cases {
+        let (status, answer) = tailnet.call("POST", path, Some(body)).await;
+        assert_eq!(status, 400, "{path}: {answer}");
+        assert_eq!(answer["errors"][0]["location"], field, "{path}");
+    }
+    let after = tailnet.cluster.state();
+    assert!(after.nodes().eq(before.nodes()) && after.users().eq(before.users()));
+}
+
+#[tokio::test]
+async fn a_time_outside_the_years_of_rfc_3339_leaves_the_lists_readable() {
+    for (given, shown) in [
+        ("0000-01-01T00:00:00+01:00", "0001-01-01T00:00:00Z"),
+        ("9999-12-31T23:59:59-01:00", "9999-12-31T23:59:59.999Z"),
+    ] {
+        let tailnet = TestTailnet::new().await;
+        tailnet
+            .ok("POST", "/apikey", json!({"expiration": given}))
+            .await;
+        let (_, list) = tailnet.call("GET", "/apikey", None).await;
+        assert_eq!(list["apiKeys"][0]["expiration"], shown);
+    }
+}
+
+#[test]
+fn all_fields_belong_to_routes() {
+    let routes = [route_table::ROUTES, v2::route_table::ROUTES].concat();
+    for (path, _) in FIELDS {
+        assert!(routes.iter().any(|route| route.1 == *path), "{path}");
+    }
+}
