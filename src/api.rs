@@ -28,6 +28,7 @@ mod fields;
 pub mod grpc;
 mod health;
 mod json;
+mod limits;
 mod logins;
 mod migration;
 mod nodes;
@@ -64,6 +65,7 @@ use self::caller::Caller;
 pub use self::clock::Clock;
 use self::credential::{AcceptsOauth, Credential};
 use self::error::{ApiError, ErrorKind};
+pub use self::limits::ApiLimits;
 use self::state::ReadState;
 pub use self::state::{Access, ApiState};
 use crate::cluster::Cluster;
@@ -147,7 +149,10 @@ async fn authenticate(
                 let request = Request::from_parts(parts, body);
                 let response = match route {
                     Ok(route) => {
-                        authorize::run(&cluster, &state, &caller, route, request, next).await
+                        let run = authorize::run(&cluster, &state, &caller, route, request, next);
+                        api.limits
+                            .run(&caller.name, limits::is_expensive(route), Box::pin(run))
+                            .await
                     }
                     Err(error) => error.into_response(),
                 };
@@ -203,14 +208,18 @@ async fn identify(
     // A write with a revoked key must fail on a replica that lags, too.
     let is_write = has_effect && !request.method.is_safe();
     let stale = is_stale_read(&request.uri)? && !is_write;
-    if let Some(index) = min_index(request)? {
-        wait_applied(&api.cluster, index).await?;
-    }
     let now = api.clock.now();
     let verify = |state: &State| match &key {
         Some(key) => key.verify(state, now),
         None => Ok(Caller::local()),
     };
+    if let Some(Credential(secret)) = &key {
+        api.limits
+            .count_unknown(&api.cluster.state(), secret, request.extensions.get())?;
+    }
+    if let Some(index) = min_index(request)? {
+        wait_applied(&api.cluster, index).await?;
+    }
     if stale {
         let state = api.cluster.state();
         if let Ok(caller) = verify(&state)

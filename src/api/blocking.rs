@@ -1,11 +1,17 @@
 //! Work that takes too long for the threads that serve requests.
 
 use super::error::{ApiError, ErrorKind};
+use super::limits::Admission;
 
-/// Runs work on a blocking thread.
+/// Runs work on a blocking thread. The request counts towards its caller's limits until it ends.
 pub(super) async fn run_blocking<T: Send + 'static>(
     work: impl FnOnce() -> T + Send + 'static,
 ) -> Result<T, ApiError> {
     let failed = |_| ApiError::new(ErrorKind::Internal, "processing the request failed");
+    let admission = Admission::current();
+    let work = move || {
+        let _kept = admission;
+        work()
+    };
     tokio::task::spawn_blocking(work).await.map_err(failed)
 }

@@ -15,6 +15,7 @@ use data_encoding::HEXLOWER;
 use serde::Serialize;
 
 use self::json::{CreateJoinToken, CreatedJoinToken, JoinTokens};
+use super::blocking::run_blocking;
 use super::body::JsonBody;
 use super::error::ApiError;
 use super::json::Empty;
@@ -60,10 +61,9 @@ struct Digest {
 
 /// Returns a hash of the whole state, to compare replicas: equal if they have applied the same
 /// commands.
-async fn digest(ReadState(state): ReadState) -> Json<Digest> {
-    Json(Digest {
-        digest: HEXLOWER.encode(&state.digest()),
-    })
+async fn digest(ReadState(state): ReadState) -> Result<Json<Digest>, ApiError> {
+    let digest = run_blocking(move || HEXLOWER.encode(&state.digest())).await?;
+    Ok(Json(Digest { digest }))
 }
 
 /// Creates a one-time token for a new replica. Only this response contains the token.

@@ -8,6 +8,7 @@ use hydrascale_core::state::State;
 
 use super::clock::Clock;
 use super::error::{ApiError, ErrorKind};
+use super::limits::ApiLimits;
 use crate::cluster::Cluster;
 use crate::config::PolicyMode;
 use crate::map_stream::MapStreams;
@@ -37,6 +38,8 @@ pub struct ApiState {
     pub policy_mode: PolicyMode,
     /// Settings for webhooks.
     pub webhooks: WebhookOptions,
+    /// Limits of the callers.
+    pub limits: Arc<ApiLimits>,
 }
 
 impl ApiState {
@@ -54,23 +57,15 @@ impl ApiState {
             clock: Clock::system(),
             policy_mode,
             webhooks: webhooks.clone(),
+            limits: Arc::default(),
         }
     }
 
     /// Creates the state for the local socket, where every caller that can open it is trusted.
-    pub fn local(
-        cluster: &Cluster,
-        streams: &MapStreams,
-        policy_mode: PolicyMode,
-        webhooks: &WebhookOptions,
-    ) -> Self {
+    pub fn local(&self) -> Self {
         Self {
-            cluster: cluster.clone(),
-            streams: streams.clone(),
             access: Access::LocalTrust,
-            clock: Clock::system(),
-            policy_mode,
-            webhooks: webhooks.clone(),
+            ..self.clone()
         }
     }
 }

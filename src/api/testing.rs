@@ -67,12 +67,14 @@ impl TestTailnet {
         let control = self.control.clone();
         let clock = Clock::new(move || control.now());
         router(ApiState {
-            cluster: self.cluster.clone(),
-            streams: self.streams.clone(),
             access,
             clock,
-            policy_mode: self.policy_mode,
-            webhooks: WebhookOptions::for_tests(),
+            ..ApiState::remote(
+                &self.cluster,
+                &self.streams,
+                self.policy_mode,
+                &WebhookOptions::for_tests(),
+            )
         })
     }
 

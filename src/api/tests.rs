@@ -2,6 +2,7 @@
 
 mod bad_input;
 mod headplane;
+mod limits;
 mod permissions;
 mod stale;
 mod tags;

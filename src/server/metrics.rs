@@ -22,6 +22,7 @@ use super::derp_sources::DerpSourceMetrics;
 use super::http_metrics::HttpMetrics;
 use super::process_metrics::ProcessMetrics;
 use crate::acme::AcmeMetrics;
+use crate::api::ApiLimits;
 use crate::api::grpc::GrpcMetrics;
 use crate::cluster::Cluster;
 use crate::control::ControlMetrics;
@@ -62,6 +63,8 @@ pub(super) struct MetricsSources {
     pub(super) scim: ScimMetrics,
     /// Delivery of events.
     pub(super) webhooks: WebhookMetrics,
+    /// Limits of the APIs.
+    pub(super) api: Arc<ApiLimits>,
     /// Control protocol.
     pub(super) control: ControlMetrics,
     /// Challenges for certificates of nodes, if these are on.
@@ -85,6 +88,7 @@ pub(super) fn metrics_router(sources: MetricsSources) -> Router {
         http,
         scim,
         webhooks,
+        api,
         control,
         dns,
         backups,
@@ -95,6 +99,7 @@ pub(super) fn metrics_router(sources: MetricsSources) -> Router {
     grpc.register(&mut own);
     scim.register(&mut own);
     webhooks.register(&mut own);
+    api.register(&mut own);
     control.register(&mut own);
     if let Some(dns) = dns {
         dns.register(&mut own);

@@ -140,6 +140,7 @@ impl RunningReplica {
                 http: clients.http_metrics.clone(),
                 scim: clients.scim_metrics.clone(),
                 webhooks: clients.webhook_metrics.clone(),
+                api: Arc::clone(&clients.api_limits),
                 control: clients.metrics.clone(),
                 oidc: clients.sso.metrics().clone(),
                 dns: clients.dns_metrics.clone(),
@@ -224,6 +225,7 @@ struct ClientServices {
     streams: MapStreams,
     scim_metrics: ScimMetrics,
     webhook_metrics: WebhookMetrics,
+    api_limits: Arc<api::ApiLimits>,
     grpc_metrics: GrpcMetrics,
     http_metrics: HttpMetrics,
     metrics: ControlMetrics,
@@ -254,12 +256,8 @@ fn serve_clients(
     tasks.spawn(Arc::clone(&sso).run());
     let (webhooks, webhook_metrics) = webhooks::spawn(config, cluster, &options, tasks);
     let control = Control::new(cluster.clone(), streams.clone(), options, metrics.clone());
-    let remote = api::router(ApiState::remote(
-        cluster,
-        &streams,
-        config.policy.mode,
-        &webhooks,
-    ));
+    let api_state = ApiState::remote(cluster, &streams, config.policy.mode, &webhooks);
+    let remote = api::router(api_state.clone());
     let router = sso
         .extend(control::router(control.clone()))
         .merge(remote.clone());
@@ -295,9 +293,8 @@ fn serve_clients(
         transport,
         router,
     ));
-    let local = ApiState::local(cluster, &streams, config.policy.mode, &webhooks);
     let local = control::router(control.clone())
-        .merge(with_grpc(api::router(local)))
+        .merge(with_grpc(api::router(api_state.local())))
         .merge(api::grpc::reflection());
     tasks.spawn(http::serve(listeners.local_socket, local));
     Ok(ClientServices {
@@ -306,6 +303,7 @@ fn serve_clients(
         streams,
         scim_metrics,
         webhook_metrics,
+        api_limits: api_state.limits,
         grpc_metrics,
         http_metrics,
         metrics,

@@ -63,7 +63,10 @@ async fn issue(
     Extension(limiter): Extension<Limiter>,
     request: Request,
 ) -> Result<Response, TokenError> {
+    let source = request.extensions().get().copied();
     let (form, secret) = read(request).await?;
+    api.limits
+        .count_unknown(&api.cluster.state(), &secret, source.as_ref())?;
     api.cluster.linearizable().await.map_err(ApiError::from)?;
     let state = api
         .cluster

@@ -1,0 +1,207 @@
+//! Limits that result in status 429. Those of valid credentials apply to each caller alone, so that
+//! no caller can lock out another.
+
+use std::collections::HashMap;
+use std::net::IpAddr;
+use std::num::NonZeroU32;
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+
+use axum::body::Body;
+use axum::response::{IntoResponse, Response};
+use governor::{DefaultKeyedRateLimiter, Quota, RateLimiter};
+use http_body_util::BodyExt;
+use hydrascale_core::state::State;
+use hydrascale_core::state::secret::SecretText;
+use parking_lot::Mutex;
+use prometheus_client::encoding::{EncodeLabelSet, EncodeLabelValue};
+use prometheus_client::metrics::counter::Counter;
+use prometheus_client::metrics::family::Family;
+use prometheus_client::registry::Registry;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio::time::timeout;
+
+use super::error::{ApiError, ErrorKind};
+use super::route_table::Route;
+use crate::control::ClientAddress;
+
+/// Maximum number of unfinished requests of a caller, each of which holds a body in memory.
+/// Terraform sends 10 at once.
+pub(super) const REQUESTS_MAX: usize = 256;
+/// Maximum number of running [`EXPENSIVE`] requests of a caller, each of which occupies a core.
+pub(super) const EXPENSIVE_MAX: usize = 4;
+/// Maximum time for which a further one waits: a third of the time limit of a request.
+const EXPENSIVE_WAIT: Duration = Duration::from_secs(10);
+/// Actions or paths of the route tables that evaluate a policy or read the whole state.
+pub(super) const EXPENSIVE: &[&str] = &[
+    "audit.list",
+    "cluster.backup",
+    "cluster.digest",
+    "policy.check",
+    "policy.explain",
+    "policy.roll_back",
+    "policy.set",
+    "tailnet.export",
+    "tailnet.import",
+    "/tailnet/{tailnet}/devices",
+];
+/// Rate and burst of the requests of a source with a credential that this replica does not know.
+/// Each causes a request to the leader, because the credential may be new.
+const UNKNOWN_CREDENTIALS: Quota = Quota::per_second(NonZeroU32::new(10).expect("not zero"))
+    .allow_burst(NonZeroU32::new(200).expect("not zero"));
+/// Maximum number of sources with a rate of their own; further ones share one.
+const SOURCES_MAX: usize = 4096;
+
+pub(super) fn is_expensive((_, path, action, _): Route) -> bool {
+    EXPENSIVE.contains(&action) || EXPENSIVE.contains(&path)
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, EncodeLabelValue)]
+enum Limit {
+    Requests,
+    ExpensiveRequests,
+    UnknownCredentials,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
+struct LimitLabel {
+    bound: Limit,
+}
+
+struct Slots {
+    requests: Arc<Semaphore>,
+    expensive: Arc<Semaphore>,
+}
+
+/// Share of a request in the limits of its caller, until it is dropped.
+pub(super) struct Admission {
+    _slots: Arc<Slots>,
+    _request: OwnedSemaphorePermit,
+    _expensive: Option<OwnedSemaphorePermit>,
+}
+
+tokio::task_local! {
+    static ADMISSION: Arc<Admission>;
+}
+
+impl Admission {
+    /// Returns that of the running request, for work that continues if the caller disconnects.
+    pub(super) fn current() -> Option<Arc<Self>> {
+        ADMISSION.try_with(Arc::clone).ok()
+    }
+}
+
+/// Limits of the APIs of a replica.
+pub struct ApiLimits {
+    callers: Mutex<HashMap<String, Weak<Slots>>>,
+    sources: DefaultKeyedRateLimiter<Option<IpAddr>>,
+    hits: Family<LimitLabel, Counter>,
+}
+
+impl Default for ApiLimits {
+    fn default() -> Self {
+        Self {
+            callers: Mutex::default(),
+            sources: RateLimiter::keyed(UNKNOWN_CREDENTIALS),
+            hits: Family::default(),
+        }
+    }
+}
+
+impl ApiLimits {
+    /// Registers the counter of refusals in `registry`, which adds the prefix `hydrascale`.
+    pub fn register(&self, registry: &mut Registry) {
+        let help = "API requests refused because a limit was reached";
+        registry.register("api_bound_hits", help, self.hits.clone());
+    }
+
+    /// Runs a request within the limits of its caller. It counts until its response is sent.
+    pub(super) async fn run(
+        &self,
+        caller: &str,
+        is_expensive: bool,
+        request: impl Future<Output = Response>,
+    ) -> Response {
+        let admission = match self.admit(caller, is_expensive).await {
+            Ok(admission) => Arc::new(admission),
+            Err(error) => return error.into_response(),
+        };
+        let response = ADMISSION.scope(Arc::clone(&admission), request).await;
+        let keep_admission = move |error| {
+            let _kept = &admission;
+            error
+        };
+        response.map(|body| Body::new(body.map_err(keep_admission)))
+    }
+
+    async fn admit(&self, caller: &str, is_expensive: bool) -> Result<Admission, ApiError> {
+        let slots = self.slots(caller);
+        let request = Arc::clone(&slots.requests).try_acquire_owned();
+        let request = request.map_err(|_| self.refuse(Limit::Requests))?;
+        let mut expensive = None;
+        if is_expensive {
+            let turn = timeout(EXPENSIVE_WAIT, Arc::clone(&slots.expensive).acquire_owned()).await;
+            expensive = turn
+                .map_err(|_| self.refuse(Limit::ExpensiveRequests))?
+                .ok();
+        }
+        Ok(Admission {
+            _slots: slots,
+            _request: request,
+            _expensive: expensive,
+        })
+    }
+
+    fn slots(&self, caller: &str) -> Arc<Slots> {
+        let mut callers = self.callers.lock();
+        if let Some(slots) = callers.get(caller).and_then(Weak::upgrade) {
+            return slots;
+        }
+        callers.retain(|_, slots| slots.strong_count() > 0);
+        let slots = Arc::new(Slots {
+            requests: Arc::new(Semaphore::new(REQUESTS_MAX)),
+            expensive: Arc::new(Semaphore::new(EXPENSIVE_MAX)),
+        });
+        callers.insert(caller.to_owned(), Arc::downgrade(&slots));
+        slots
+    }
+
+    /// Counts a request unless the local state knows its credential. The first use of an imported
+    /// credential has a limit of its own.
+    pub(super) fn count_unknown(
+        &self,
+        state: &State,
+        secret: &SecretText,
+        source: Option<&ClientAddress>,
+    ) -> Result<(), ApiError> {
+        if state.has_secret(secret) || state.unverified_hash(secret).is_some() {
+            return Ok(());
+        }
+        let has_room = self.sources.len() < SOURCES_MAX;
+        let network = source
+            .and_then(|address| address.network())
+            .filter(|_| has_room);
+        let counted = self.sources.check_key(&network);
+        counted.map_err(|_| self.refuse(Limit::UnknownCredentials))?;
+        if !has_room {
+            self.sources.retain_recent();
+        }
+        Ok(())
+    }
+
+    fn refuse(&self, bound: Limit) -> ApiError {
+        self.hits.get_or_create(&LimitLabel { bound }).inc();
+        let detail = match bound {
+            Limit::Requests => {
+                format!("{REQUESTS_MAX} of your requests are unfinished; send fewer at once")
+            }
+            Limit::ExpensiveRequests => {
+                format!("{EXPENSIVE_MAX} of your expensive requests still run; wait for them")
+            }
+            Limit::UnknownCredentials => {
+                "too many invalid credentials; check yours and try again later".to_owned()
+            }
+        };
+        ApiError::new(ErrorKind::TooManyRequests, detail)
+    }
+}

@@ -1,0 +1,72 @@
+//! Limits that result in status 429.
+
+use axum::body::Body;
+use axum::http::Request;
+use axum::response::Response;
+use tower::ServiceExt;
+
+use crate::api::limits::{EXPENSIVE, EXPENSIVE_MAX, REQUESTS_MAX};
+use crate::api::state::Access;
+use crate::api::testing::TestTailnet;
+use crate::api::{route_table, v2};
+
+/// Returns a function that sends a GET with a key and leaves the body of the response unread.
+fn client(tailnet: &TestTailnet) -> impl AsyncFn(&str, &str) -> Response {
+    let router = tailnet.router(Access::ApiKey);
+    async move |path, key| {
+        let request =
+            Request::get(format!("/api/v1{path}")).header("authorization", format!("Bearer {key}"));
+        let request = request.body(Body::empty()).unwrap();
+        router.clone().oneshot(request).await.unwrap()
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_caller_with_too_many_unfinished_requests_is_refused_alone() {
+    let tailnet = TestTailnet::new().await;
+    let (key, other) = (
+        tailnet.api_key(1, None).await,
+        tailnet.api_key(2, None).await,
+    );
+    let get = client(&tailnet);
+    for (path, limit) in [("/node", REQUESTS_MAX), ("/audit", EXPENSIVE_MAX)] {
+        let mut unread = Vec::new();
+        for _ in 0..limit {
+            unread.push(get(path, &key).await);
+        }
+        assert!(unread.iter().all(|response| response.status() == 200));
+        let refused = get(path, &key).await;
+        assert_eq!(refused.status(), 429);
+        assert!(refused.headers().contains_key("retry-after"));
+        assert_eq!(get(path, &other).await.status(), 200);
+        unread.pop();
+        assert_eq!(get(path, &key).await.status(), 200);
+    }
+}
+
+#[tokio::test]
+async fn guesses_are_limited_and_do_not_lock_out_the_guessed_key() {
+    let tailnet = TestTailnet::new().await;
+    let key = tailnet.api_key(1, None).await;
+    let guess = format!("{}f", &key[..key.len() - 1]);
+    let get = client(&tailnet);
+    let mut statuses = Vec::new();
+    for _ in 0..500 {
+        statuses.push(get("/health", &guess).await.status().as_u16());
+        assert_eq!(get("/health", &key).await.status(), 200);
+    }
+    assert!(statuses[0] == 401 && statuses.contains(&429));
+}
+
+#[test]
+fn all_expensive_actions_belong_to_routes() {
+    let routes = [route_table::ROUTES, v2::route_table::ROUTES].concat();
+    for action in EXPENSIVE {
+        assert!(
+            routes
+                .iter()
+                .any(|route| [route.1, route.2].contains(action)),
+            "{action}"
+        );
+    }
+}
