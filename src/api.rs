@@ -31,6 +31,7 @@ mod json;
 mod limits;
 mod logins;
 mod migration;
+mod node_list;
 mod nodes;
 mod policy;
 mod preauthkeys;

@@ -259,7 +259,8 @@ pub(super) struct NodeJson {
 
 impl NodeJson {
     /// Creates the object of a node. A connected node was last seen now, not when its previous map
-    /// stream ended: scripts expire nodes by this time.
+    /// stream ended: scripts expire nodes by this time. The list of nodes is cached, so
+    /// [`State::differing_nodes`] must compare all that this function reads from the state.
     pub(super) fn new(state: &State, node: &Node, view: NodeView<'_>, now: Timestamp) -> Self {
         let online = state.is_online(node.id);
         let last_seen = if online { Some(now) } else { node.last_seen };

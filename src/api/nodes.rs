@@ -3,7 +3,8 @@
 use std::sync::Arc;
 
 use axum::extract::{Path, State as AxumState};
-use axum::{Json, Router, routing};
+use axum::response::{IntoResponse, Response};
+use axum::{Extension, Json, Router, routing};
 use hydrascale_core::netmap::RouteTable;
 use hydrascale_core::policy::PolicyErrors;
 use hydrascale_core::state::{Node, State, tags_not_permitted};
@@ -15,7 +16,9 @@ use hydrascale_proto::state::v1::{
 };
 use serde::{Deserialize, Serialize};
 
+use super::blocking::run_blocking;
 use super::body::{IdText, JsonBody, Params, parse_id};
+use super::caller::Caller;
 use super::error::{ApiError, ErrorKind};
 use super::json::{Empty, NodeJson, NodeView};
 use super::state::{ApiState, ReadState};
@@ -95,8 +98,9 @@ struct RoutesRequest {
 async fn list(
     AxumState(api): AxumState<ApiState>,
     ReadState(state): ReadState,
+    Extension(caller): Extension<Caller>,
     params: Params,
-) -> Result<Json<NodesResponse>, ApiError> {
+) -> Result<Response, ApiError> {
     let user = match params.text("user") {
         Some(name) => {
             let unknown = || ApiError::not_found(format!("there is no user {name:?}"));
@@ -105,15 +109,22 @@ async fn list(
         None => None,
     };
     let waiting: Option<bool> = params.parsed("waiting", "true or false")?;
-    let routes = RouteTable::of(&state);
-    let now = api.clock.now();
-    let nodes = state
-        .nodes()
-        .filter(|node| user.is_none() || node.user_id == user)
-        .filter(|node| waiting.is_none_or(|waiting| node.awaits_approval == waiting))
-        .map(|node| NodeJson::new(&state, node, NodeView::List(&routes), now))
-        .collect();
-    Ok(Json(NodesResponse { nodes }))
+    if user.is_none() && waiting.is_none() {
+        return api.node_list.respond(&api.cluster, &api.clock).await;
+    }
+    let list = run_blocking(move || {
+        let routes = RouteTable::of(&state);
+        let now = api.clock.now();
+        let nodes = state
+            .nodes()
+            .filter(|node| user.is_none() || node.user_id == user)
+            .filter(|node| waiting.is_none_or(|waiting| node.awaits_approval == waiting))
+            .map(|node| NodeJson::new(&state, node, NodeView::List(&routes), now))
+            .collect();
+        Json(NodesResponse { nodes }).into_response()
+    });
+    let list = async { list.await.into_response() };
+    Ok(api.limits.run(&caller.name, true, list).await)
 }
 
 async fn get(

@@ -9,6 +9,7 @@ use hydrascale_core::state::State;
 use super::clock::Clock;
 use super::error::{ApiError, ErrorKind};
 use super::limits::ApiLimits;
+use super::node_list::NodeList;
 use crate::cluster::Cluster;
 use crate::config::PolicyMode;
 use crate::map_stream::MapStreams;
@@ -40,6 +41,7 @@ pub struct ApiState {
     pub webhooks: WebhookOptions,
     /// Limits of the callers.
     pub limits: Arc<ApiLimits>,
+    pub(super) node_list: NodeList,
 }
 
 impl ApiState {
@@ -58,6 +60,7 @@ impl ApiState {
             policy_mode,
             webhooks: webhooks.clone(),
             limits: Arc::default(),
+            node_list: NodeList::default(),
         }
     }
 

@@ -19,6 +19,7 @@ mod deadline;
 mod decode;
 mod derp_map;
 mod derp_sources;
+mod difference;
 mod dns_challenges;
 mod event_types;
 mod hostinfo;

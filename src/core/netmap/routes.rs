@@ -36,12 +36,18 @@ impl RouteTable {
     /// change.
     pub(super) fn follow(&mut self, state: &State, change: &mut Change) {
         let next = Self::of(state);
-        for id in self.primary.keys().chain(next.primary.keys()) {
-            if self.primary(*id) != next.primary(*id) && state.node(*id).is_some() {
-                change.nodes.entry(*id).or_default().routes = true;
+        for id in self.differing_nodes(&next) {
+            if state.node(id).is_some() {
+                change.nodes.entry(id).or_default().routes = true;
             }
         }
         *self = next;
+    }
+
+    /// Returns the nodes that have other routes in the other table, some of them twice.
+    pub fn differing_nodes<'a>(&'a self, other: &'a Self) -> impl Iterator<Item = NodeId> {
+        let ids = self.primary.keys().chain(other.primary.keys()).copied();
+        ids.filter(move |id| self.primary(*id) != other.primary(*id))
     }
 
     /// Returns the subnet routes for which the node is primary, sorted.

@@ -1,0 +1,65 @@
+//! Comparison of two states, for caches that do not follow every change.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use imbl::OrdMap;
+
+use super::store::State;
+use crate::types::NodeId;
+
+impl State {
+    /// Returns the nodes that may differ in their row, owner or pre-auth key (with its owner), or
+    /// that exist or are online in only one of the states.
+    pub fn differing_nodes(&self, other: &Self) -> BTreeSet<NodeId> {
+        let mut ids = differing(&self.nodes, &other.nodes, Arc::ptr_eq);
+        ids.extend(differing(&self.map_streams, &other.map_streams, |_, _| {
+            true
+        }));
+        let users = differing(&self.users, &other.users, Arc::eq);
+        let mut keys = differing(&self.pre_auth_keys, &other.pre_auth_keys, Arc::eq);
+        if !users.is_empty() {
+            let nodes = users.iter().flat_map(|id| self.nodes_by_user(*id));
+            ids.extend(nodes.map(|node| node.id));
+            let owned = self
+                .pre_auth_keys()
+                .filter(|key| key.user_id.is_some_and(|id| users.contains(&id)));
+            keys.extend(owned.map(|key| key.id));
+        }
+        if !keys.is_empty() {
+            let nodes = self
+                .nodes()
+                .filter(|node| node.pre_auth_key_id.is_some_and(|id| keys.contains(&id)));
+            ids.extend(nodes.map(|node| node.id));
+        }
+        ids
+    }
+}
+
+/// Returns the keys that only one map has, or whose values are not the same.
+fn differing<K: Copy + Ord, V>(
+    one: &OrdMap<K, V>,
+    other: &OrdMap<K, V>,
+    is_same: impl Fn(&V, &V) -> bool,
+) -> BTreeSet<K> {
+    let mut keys = BTreeSet::new();
+    if one.ptr_eq(other) {
+        return keys;
+    }
+    let mut others = other.iter().peekable();
+    for (key, value) in one {
+        let mut has_same = false;
+        while let Some((other_key, other_value)) = others.next_if(|(next, _)| *next <= key) {
+            if other_key == key {
+                has_same = is_same(value, other_value);
+                break;
+            }
+            keys.insert(*other_key);
+        }
+        if !has_same {
+            keys.insert(*key);
+        }
+    }
+    keys.extend(others.map(|(key, _)| *key));
+    keys
+}
