@@ -33,9 +33,11 @@ mod logins;
 mod migration;
 mod node_list;
 mod nodes;
+mod openapi;
 mod policy;
 mod preauthkeys;
 mod route_table;
+mod schema;
 mod session;
 mod state;
 mod users;
@@ -117,6 +119,7 @@ pub fn router(api: ApiState) -> Router {
         .nest(v2::PREFIX, routes_v2.layer(Extension(AcceptsOauth)))
         .merge(v2::oauth_token::routes())
         .with_state(api)
+        .merge(openapi::routes())
 }
 
 /// Authenticates a request and passes it to its handler, or responds with an error.

@@ -11,11 +11,13 @@ use hydrascale_core::types::Timestamp;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{CreateApiKey, DeleteApiKey, ExpireApiKey};
 use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
 
 use super::body::{IdText, JsonBody, Params, parse_id};
 use super::caller::Caller;
 use super::error::{ApiError, ErrorKind};
 use super::json::{ApiKeyJson, Empty};
+use super::schema::Time;
 use super::state::{ApiState, ReadState};
 use crate::cluster::AuditEvent;
 
@@ -27,26 +29,27 @@ pub(super) fn routes() -> Router<ApiState> {
         .route("/apikey/{prefix}", routing::delete(delete))
 }
 
-#[derive(Serialize)]
+#[derive(Serialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
-struct KeyResponse {
+pub(super) struct KeyResponse {
     api_key: String,
 }
 
-#[derive(Serialize)]
+#[derive(Serialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
-struct KeysResponse {
+pub(super) struct KeysResponse {
     api_keys: Vec<ApiKeyJson>,
 }
 
-#[derive(Deserialize)]
-struct CreateRequest {
+#[derive(Deserialize, ToSchema)]
+pub(super) struct CreateRequest {
+    #[schema(value_type = Option<Time>)]
     expiration: Option<Timestamp>,
     scopes: Option<BTreeSet<String>>,
 }
 
-#[derive(Deserialize)]
-struct ExpireRequest {
+#[derive(Deserialize, ToSchema)]
+pub(super) struct ExpireRequest {
     prefix: Option<String>,
     id: Option<IdText>,
 }

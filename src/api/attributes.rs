@@ -9,6 +9,7 @@ use hydrascale_proto::state::v1::SetNodeAttributes;
 use hydrascale_proto::state::v1::command::Op;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
+use utoipa::ToSchema;
 
 use super::body::{JsonBody, parse_id};
 use super::error::{ApiError, ErrorKind};
@@ -24,17 +25,19 @@ pub(super) fn routes() -> Router<ApiState> {
         .route("/node/{id}/attributes", attributes)
 }
 
-#[derive(Deserialize)]
-struct SetRequest {
+#[derive(Deserialize, ToSchema)]
+pub(super) struct SetRequest {
+    #[schema(value_type = Object)]
     attributes: Map<String, Value>,
 }
 
-#[derive(Default, Serialize)]
-struct ListResponse {
+#[derive(Default, Serialize, ToSchema)]
+pub(super) struct ListResponse {
     attributes: Vec<AttributeJson>,
 }
 
-#[derive(Serialize)]
+#[derive(Serialize, ToSchema)]
+#[schema(as = Attribute)]
 struct AttributeJson {
     name: String,
     value: Value,

@@ -5,10 +5,12 @@ use hydrascale_core::state::State;
 use hydrascale_core::types::{ReplicaId, Timestamp};
 use hydrascale_proto::state::v1::{AuditEntry, AuditRow};
 use serde::Serialize;
+use utoipa::ToSchema;
 
 use super::blocking::run_blocking;
 use super::body::Params;
 use super::error::ApiError;
+use super::schema::Time;
 use super::state::{ApiState, ReadState};
 
 /// Default number of records in a page.
@@ -20,17 +22,19 @@ pub(super) fn routes() -> Router<ApiState> {
     Router::new().route("/audit", routing::get(list))
 }
 
-#[derive(Serialize)]
-struct RecordsResponse {
+#[derive(Serialize, ToSchema)]
+pub(super) struct RecordsResponse {
     records: Vec<RecordJson>,
     /// Value of `before` for the next page; absent on the last one.
     #[serde(skip_serializing_if = "Option::is_none")]
     next: Option<String>,
 }
 
-#[derive(Serialize)]
+#[derive(Serialize, ToSchema)]
+#[schema(as = AuditRecord)]
 struct RecordJson {
     id: String,
+    #[schema(value_type = Time)]
     time: Timestamp,
     actor: String,
     source: String,

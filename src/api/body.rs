@@ -12,6 +12,7 @@ use axum::extract::{FromRequest, FromRequestParts, Query, Request};
 use axum::http::request::Parts;
 use hydrascale_core::state::POLICY_BYTES_MAX;
 use serde::de::{Deserialize, DeserializeOwned, Deserializer, Error, Visitor};
+use utoipa::ToSchema;
 
 use super::error::{ApiError, ErrorKind};
 
@@ -141,7 +142,8 @@ pub(super) fn parse_id(text: &str, location: &str) -> Result<u64, ApiError> {
 }
 
 /// Id in a body: text, or a number as sent by older clients. [`parse_id`] validates it.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, ToSchema)]
+#[schema(as = Id, description = "Whole number as text.", pattern = "^[0-9]+$", examples("1"))]
 pub(super) struct IdText(String);
 
 impl IdText {

@@ -8,6 +8,7 @@ use hydrascale_core::state::{Node, State};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use tokio::time::Instant;
+use utoipa::ToSchema;
 
 use super::body::JsonBody;
 use super::error::{ApiError, ErrorKind};
@@ -42,9 +43,9 @@ pub(super) fn routes() -> Router<ApiState> {
         .route("/node/{id}/debug/log", routing::post(set_log))
 }
 
-#[derive(Serialize)]
+#[derive(Serialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
-struct ClientAnswer {
+pub(super) struct ClientAnswer {
     node_id: String,
     name: String,
     latency_ms: u64,
@@ -52,8 +53,8 @@ struct ClientAnswer {
     text: String,
 }
 
-#[derive(Deserialize)]
-struct LogRequest {
+#[derive(Deserialize, ToSchema)]
+pub(super) struct LogRequest {
     component: String,
     /// Duration of the verbose log; 0 ends it.
     seconds: u32,

@@ -8,9 +8,11 @@ use hydrascale_core::types::Timestamp;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{AcmeChallengeType, AcmeMode, RenewAcmeCertificate, SetAcmeMode};
 use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
 
 use super::body::JsonBody;
 use super::error::ApiError;
+use super::schema::Time;
 use super::state::{ApiState, ReadState};
 
 pub(super) fn routes() -> Router<ApiState> {
@@ -21,15 +23,15 @@ pub(super) fn routes() -> Router<ApiState> {
         .route("/certificate/renew", post(renew))
 }
 
-#[derive(Default, Deserialize)]
+#[derive(Default, Deserialize, ToSchema)]
 #[serde(default, rename_all = "camelCase")]
-struct EnableRequest {
+pub(super) struct EnableRequest {
     tls_only: bool,
 }
 
-#[derive(Serialize)]
+#[derive(Serialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
-struct StatusJson {
+pub(super) struct StatusJson {
     mode: &'static str,
     hostname: Option<String>,
     directory_url: Option<String>,
@@ -37,8 +39,11 @@ struct StatusJson {
     challenge_type: Option<&'static str>,
     account_url: Option<String>,
     order_url: Option<String>,
+    #[schema(value_type = Option<Time>)]
     not_after: Option<Timestamp>,
+    #[schema(value_type = Option<Time>)]
     renew_at: Option<Timestamp>,
+    #[schema(value_type = Option<Time>)]
     next_attempt: Option<Timestamp>,
     /// Certificate chain in PEM.
     chain: Option<String>,

@@ -13,6 +13,7 @@ use axum::routing::{delete, get, post};
 use axum::{Json, Router};
 use data_encoding::HEXLOWER;
 use serde::Serialize;
+use utoipa::ToSchema;
 
 use self::json::{CreateJoinToken, CreatedJoinToken, JoinTokens};
 use super::blocking::run_blocking;
@@ -54,8 +55,8 @@ async fn status(AxumState(api): AxumState<ApiState>) -> Json<ClusterReport> {
     Json(api.cluster.report())
 }
 
-#[derive(Serialize)]
-struct Digest {
+#[derive(Serialize, ToSchema)]
+pub(super) struct Digest {
     digest: String,
 }
 

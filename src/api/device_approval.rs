@@ -6,6 +6,7 @@ use hydrascale_core::types::NodeId;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{ApproveNode, SetDeviceApproval};
 use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
 
 use super::body::{JsonBody, parse_id};
 use super::error::ApiError;
@@ -20,8 +21,8 @@ pub(super) fn routes() -> Router<ApiState> {
         .route("/node/{id}/approve", routing::post(approve))
 }
 
-#[derive(Deserialize, Serialize)]
-struct Setting {
+#[derive(Deserialize, Serialize, ToSchema)]
+pub(super) struct Setting {
     required: bool,
 }
 

@@ -9,6 +9,7 @@ use hydrascale_core::tailcfg::DnsRecord;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{AddDnsRecord, DeleteDnsRecords};
 use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
 
 use super::body::{JsonBody, Params};
 use super::error::{ApiError, ErrorKind};
@@ -24,15 +25,17 @@ pub(super) fn routes() -> Router<ApiState> {
 }
 
 /// Place in which a record is defined and can be changed.
-#[derive(Clone, Copy, Serialize)]
+#[derive(Clone, Copy, Serialize, ToSchema)]
 #[serde(rename_all = "lowercase")]
+#[schema(as = DnsRecordSource)]
 enum Source {
     Config,
     File,
     Api,
 }
 
-#[derive(Serialize)]
+#[derive(Serialize, ToSchema)]
+#[schema(as = DnsRecord)]
 struct RecordJson {
     name: String,
     r#type: String,
@@ -51,19 +54,19 @@ impl RecordJson {
     }
 }
 
-#[derive(Serialize)]
-struct RecordResponse {
+#[derive(Serialize, ToSchema)]
+pub(super) struct RecordResponse {
     record: RecordJson,
 }
 
-#[derive(Serialize)]
-struct RecordsResponse {
+#[derive(Serialize, ToSchema)]
+pub(super) struct RecordsResponse {
     records: Vec<RecordJson>,
 }
 
-#[derive(Default, Deserialize)]
+#[derive(Default, Deserialize, ToSchema)]
 #[serde(default)]
-struct CreateRequest {
+pub(super) struct CreateRequest {
     name: String,
     r#type: Option<String>,
     value: String,

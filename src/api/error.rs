@@ -12,6 +12,7 @@ use axum::{Extension, Json};
 use hydrascale_proto::state::v1::{Refusal, RefusalCode};
 use serde::Serialize;
 use serde_json::Value;
+use utoipa::ToSchema;
 
 use crate::cluster::{ProposeError, ReadError};
 use crate::retry_after::retry_after;
@@ -185,8 +186,8 @@ impl From<ReadError> for ApiError {
 }
 
 /// Body of an error response.
-#[derive(Serialize)]
-struct Problem {
+#[derive(Serialize, ToSchema)]
+pub(super) struct Problem {
     title: &'static str,
     status: u16,
     detail: String,
@@ -196,7 +197,8 @@ struct Problem {
     details: [Value; 0],
 }
 
-#[derive(Serialize)]
+#[derive(Serialize, ToSchema)]
+#[schema(as = InvalidField)]
 struct ErrorDetail {
     message: String,
     location: String,

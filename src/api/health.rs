@@ -2,6 +2,7 @@
 
 use axum::{Json, Router, routing};
 use serde::Serialize;
+use utoipa::ToSchema;
 
 use super::error::{ApiError, ErrorKind};
 use super::state::{ApiState, ReadState};
@@ -10,9 +11,9 @@ pub(super) fn routes() -> Router<ApiState> {
     Router::new().route("/health", routing::get(get))
 }
 
-#[derive(Serialize)]
+#[derive(Serialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
-struct HealthResponse {
+pub(super) struct HealthResponse {
     /// True if the state can be read; the name is headscale's.
     database_connectivity: bool,
 }

@@ -8,11 +8,13 @@ use hydrascale_core::state::{
 };
 use hydrascale_core::types::{DiscoKey, MachineKey, NodeKey, Timestamp};
 use serde::{Serialize, Serializer};
+use utoipa::ToSchema;
 
 use super::error::ApiError;
+use super::schema::Time;
 
 /// Empty object: the response of operations without a result.
-#[derive(Serialize)]
+#[derive(Serialize, ToSchema)]
 pub(super) struct Empty {}
 
 /// Serializes an id as text.
@@ -24,12 +26,15 @@ fn as_text<S: Serializer>(id: &u64, serializer: S) -> Result<S::Ok, S::Error> {
     serializer.collect_str(id)
 }
 
-#[derive(Serialize)]
+#[derive(Serialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
+#[schema(as = User)]
 pub(super) struct UserJson {
     #[serde(serialize_with = "as_text")]
+    #[schema(value_type = String)]
     id: u64,
     name: String,
+    #[schema(value_type = Time)]
     created_at: Timestamp,
     display_name: String,
     email: String,
@@ -139,17 +144,21 @@ fn shown_name(user: &User) -> String {
         .map_or_else(|| user.id.to_string(), Clone::clone)
 }
 
-#[derive(Serialize)]
+#[derive(Serialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
+#[schema(as = PreAuthKey)]
 pub(super) struct PreAuthKeyJson {
     user: Option<UserJson>,
     #[serde(serialize_with = "as_text")]
+    #[schema(value_type = String)]
     id: u64,
     key: String,
     reusable: bool,
     ephemeral: bool,
     used: bool,
+    #[schema(value_type = Option<Time>)]
     expiration: Option<Timestamp>,
+    #[schema(value_type = Time)]
     created_at: Timestamp,
     acl_tags: Vec<String>,
     #[serde(skip_serializing_if = "std::ops::Not::not")]
@@ -188,15 +197,20 @@ impl PreAuthKeyJson {
     }
 }
 
-#[derive(Serialize)]
+#[derive(Serialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
+#[schema(as = ApiKey)]
 pub(super) struct ApiKeyJson {
     #[serde(serialize_with = "as_text")]
+    #[schema(value_type = String)]
     id: u64,
     prefix: String,
+    #[schema(value_type = Option<Time>)]
     expiration: Option<Timestamp>,
+    #[schema(value_type = Time)]
     created_at: Timestamp,
     /// Always null, as in headscale.
+    #[schema(value_type = Option<Time>)]
     last_seen: Option<Timestamp>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     scopes: Vec<String>,
@@ -231,20 +245,28 @@ pub(super) enum NodeView<'a> {
     ApprovedRoutes(&'a RouteTable),
 }
 
-#[derive(Serialize)]
+#[derive(Serialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
+#[schema(as = Node)]
 pub(super) struct NodeJson {
     #[serde(serialize_with = "as_text")]
+    #[schema(value_type = String)]
     id: u64,
+    #[schema(value_type = String)]
     machine_key: MachineKey,
+    #[schema(value_type = String)]
     node_key: NodeKey,
+    #[schema(value_type = String)]
     disco_key: DiscoKey,
     ip_addresses: Vec<String>,
     name: String,
     user: Option<UserJson>,
+    #[schema(value_type = Option<Time>)]
     last_seen: Option<Timestamp>,
+    #[schema(value_type = Option<Time>)]
     expiry: Option<Timestamp>,
     pre_auth_key: Option<PreAuthKeyJson>,
+    #[schema(value_type = Time)]
     created_at: Timestamp,
     register_method: &'static str,
     given_name: String,

@@ -15,6 +15,7 @@ use hydrascale_proto::state::v1::{
 };
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
+use utoipa::ToSchema;
 
 use super::body::{JsonBody, Params};
 use super::error::ApiError;
@@ -35,23 +36,23 @@ pub(super) fn routes() -> Router<ApiState> {
         .route("/debug/node", routing::post(debug_node))
 }
 
-#[derive(Deserialize)]
+#[derive(Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
-struct RegisterRequest {
+pub(super) struct RegisterRequest {
     user: Option<String>,
     #[serde(alias = "auth_id")]
     auth_id: Option<String>,
 }
 
-#[derive(Deserialize)]
+#[derive(Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
-struct DecisionRequest {
+pub(super) struct DecisionRequest {
     #[serde(alias = "auth_id")]
     auth_id: Option<String>,
 }
 
-#[derive(Deserialize)]
-struct DebugNodeRequest {
+#[derive(Deserialize, ToSchema)]
+pub(super) struct DebugNodeRequest {
     user: Option<String>,
     key: Option<String>,
     name: Option<String>,
@@ -164,8 +165,10 @@ async fn decide_ssh_check(
     Ok(Json(Empty {}))
 }
 
-#[derive(Serialize)]
-struct DebugNodeResponse {
+#[derive(Serialize, ToSchema)]
+pub(super) struct DebugNodeResponse {
+    /// Fields of a node; the id is 0 and the times are null.
+    #[schema(value_type = Object)]
     node: Value,
 }
 

@@ -15,12 +15,14 @@ use hydrascale_proto::state::v1::{
     SetNodeTags,
 };
 use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
 
 use super::blocking::run_blocking;
 use super::body::{IdText, JsonBody, Params, parse_id};
 use super::caller::Caller;
 use super::error::{ApiError, ErrorKind};
 use super::json::{Empty, NodeJson, NodeView};
+use super::schema::Time;
 use super::state::{ApiState, ReadState};
 use crate::cluster::AuditEvent;
 
@@ -36,7 +38,7 @@ pub(super) fn routes() -> Router<ApiState> {
         .route("/node/backfillips", routing::post(backfill_addresses))
 }
 
-#[derive(Serialize)]
+#[derive(Serialize, ToSchema)]
 pub(super) struct NodeResponse {
     node: NodeJson,
 }
@@ -62,36 +64,37 @@ impl NodeResponse {
     }
 }
 
-#[derive(Serialize)]
-struct NodesResponse {
+#[derive(Serialize, ToSchema)]
+pub(super) struct NodesResponse {
     nodes: Vec<NodeJson>,
 }
 
-#[derive(Serialize)]
-struct BackfillResponse {
+#[derive(Serialize, ToSchema)]
+pub(super) struct BackfillResponse {
     changes: Vec<String>,
 }
 
-#[derive(Deserialize)]
-struct MoveRequest {
+#[derive(Deserialize, ToSchema)]
+pub(super) struct MoveRequest {
     user: Option<IdText>,
 }
 
-#[derive(Deserialize)]
+#[derive(Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
-struct ExpireRequest {
+pub(super) struct ExpireRequest {
+    #[schema(value_type = Option<Time>)]
     expiry: Option<Timestamp>,
     #[serde(alias = "disable_expiry")]
     disable_expiry: Option<bool>,
 }
 
-#[derive(Deserialize)]
-struct TagsRequest {
+#[derive(Deserialize, ToSchema)]
+pub(super) struct TagsRequest {
     tags: Option<Vec<String>>,
 }
 
-#[derive(Deserialize)]
-struct RoutesRequest {
+#[derive(Deserialize, ToSchema)]
+pub(super) struct RoutesRequest {
     routes: Option<Vec<String>>,
 }
 

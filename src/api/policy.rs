@@ -20,11 +20,13 @@ use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{RefusalCode, SetPolicy};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
+use utoipa::ToSchema;
 
 use super::blocking::run_blocking;
 use super::body::{IdText, JsonBody, LargeJsonBody, parse_id};
 use super::caller::Caller;
 use super::error::{ApiError, ErrorKind};
+use super::schema::Time;
 use super::state::{ApiState, ReadState};
 use crate::cluster::{Cluster, ProposeError};
 use crate::config::PolicyMode;
@@ -51,10 +53,11 @@ pub(super) fn routes() -> Router<ApiState> {
         .route("/policy/explain", get(explain::explain))
 }
 
-#[derive(Serialize)]
+#[derive(Serialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
-struct PolicyResponse {
+pub(super) struct PolicyResponse {
     policy: String,
+    #[schema(value_type = Time)]
     updated_at: Timestamp,
     /// Parts of the policy that have no effect.
     #[serde(skip_serializing_if = "Vec::is_empty")]
@@ -100,11 +103,13 @@ async fn current(
     Ok(with_etag(policy, warnings))
 }
 
-#[derive(Serialize)]
+#[derive(Serialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
+#[schema(as = PolicyVersion)]
 struct PolicyVersionJson {
     version: u64,
     author: String,
+    #[schema(value_type = Time)]
     updated_at: Timestamp,
     bytes: usize,
     etag: String,
@@ -122,8 +127,8 @@ impl PolicyVersionJson {
     }
 }
 
-#[derive(Serialize)]
-struct HistoryResponse {
+#[derive(Serialize, ToSchema)]
+pub(super) struct HistoryResponse {
     versions: Vec<PolicyVersionJson>,
 }
 
@@ -160,16 +165,16 @@ fn find_version<'a>(
     state.policy_version(number).ok_or_else(missing)
 }
 
-#[derive(Deserialize)]
-struct PolicyRequest {
+#[derive(Deserialize, ToSchema)]
+pub(super) struct PolicyRequest {
     #[serde(default)]
     policy: String,
     /// Name of the author, as given by the caller.
     author: Option<String>,
 }
 
-#[derive(Serialize)]
-struct CheckResponse {
+#[derive(Serialize, ToSchema)]
+pub(super) struct CheckResponse {
     #[serde(skip_serializing_if = "Vec::is_empty")]
     warnings: Vec<String>,
 }
@@ -211,8 +216,8 @@ async fn replace(
     Ok(with_etag(&policy, warnings))
 }
 
-#[derive(Deserialize)]
-struct RollbackRequest {
+#[derive(Deserialize, ToSchema)]
+pub(super) struct RollbackRequest {
     version: IdText,
     author: Option<String>,
 }

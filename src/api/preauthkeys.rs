@@ -7,10 +7,12 @@ use hydrascale_core::types::Timestamp;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{CreatePreAuthKey, DeletePreAuthKey, ExpirePreAuthKey};
 use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
 
 use super::body::{IdText, JsonBody, Params, parse_id};
 use super::error::{ApiError, ErrorKind};
 use super::json::{Empty, PreAuthKeyJson};
+use super::schema::Time;
 use super::state::{ApiState, ReadState};
 use crate::cluster::AuditEvent;
 
@@ -23,32 +25,33 @@ pub(super) fn routes() -> Router<ApiState> {
         .route("/preauthkey/expire", routing::post(expire))
 }
 
-#[derive(Serialize)]
+#[derive(Serialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
-struct KeyResponse {
+pub(super) struct KeyResponse {
     pre_auth_key: PreAuthKeyJson,
 }
 
-#[derive(Serialize)]
+#[derive(Serialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
-struct KeysResponse {
+pub(super) struct KeysResponse {
     pre_auth_keys: Vec<PreAuthKeyJson>,
 }
 
-#[derive(Deserialize)]
+#[derive(Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
-struct CreateRequest {
+pub(super) struct CreateRequest {
     user: Option<IdText>,
     reusable: Option<bool>,
     ephemeral: Option<bool>,
     preapproved: Option<bool>,
+    #[schema(value_type = Option<Time>)]
     expiration: Option<Timestamp>,
     #[serde(alias = "acl_tags")]
     acl_tags: Option<Vec<String>>,
 }
 
-#[derive(Deserialize)]
-struct ExpireRequest {
+#[derive(Deserialize, ToSchema)]
+pub(super) struct ExpireRequest {
     id: Option<IdText>,
 }
 

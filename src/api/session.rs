@@ -6,23 +6,26 @@ use hydrascale_core::types::Timestamp;
 use hydrascale_proto::state::v1::DeleteApiKey;
 use hydrascale_proto::state::v1::command::Op;
 use serde::Serialize;
+use utoipa::ToSchema;
 
 use super::caller::Caller;
 use super::error::ApiError;
 use super::json::{Empty, UserJson, role_name};
+use super::schema::Time;
 use super::state::ApiState;
 
 pub(super) fn routes() -> Router<ApiState> {
     Router::new().route("/session", routing::get(get).delete(delete))
 }
 
-#[derive(Serialize)]
-struct SessionResponse {
+#[derive(Serialize, ToSchema)]
+pub(super) struct SessionResponse {
     actor: String,
     user: Option<UserJson>,
     role: Option<&'static str>,
     /// Current rights, as scopes.
     permissions: Vec<String>,
+    #[schema(value_type = Option<Time>)]
     expiration: Option<Timestamp>,
 }
 

@@ -10,6 +10,7 @@ use hydrascale_proto::state::v1::{
     CreateUser, DestroyUser, RenameUser, SetUserRole, SetUserSuspended, SuspendedBy,
 };
 use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
 
 use super::body::{JsonBody, Params, parse_id};
 use super::caller::Caller;
@@ -28,29 +29,30 @@ pub(super) fn routes() -> Router<ApiState> {
         .route("/user/{id}/restore", routing::post(set_suspended::<false>))
 }
 
-#[derive(Serialize)]
-struct UserResponse {
+#[derive(Serialize, ToSchema)]
+pub(super) struct UserResponse {
     user: UserJson,
     /// Parts of the policy that lost their effect through this change.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     warnings: Vec<String>,
 }
 
-#[derive(Serialize)]
-struct DestroyResponse {
+#[derive(Serialize, ToSchema)]
+pub(super) struct DestroyResponse {
     /// Parts of the policy that lost their effect through this change.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     warnings: Vec<String>,
 }
 
-#[derive(Serialize)]
-struct UsersResponse {
+#[derive(Serialize, ToSchema)]
+pub(super) struct UsersResponse {
     users: Vec<UserJson>,
 }
 
-#[derive(Deserialize)]
+#[derive(Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
-struct CreateRequest {
+pub(super) struct CreateRequest {
+    #[schema(value_type = String, required = true)]
     name: Option<String>,
     #[serde(alias = "display_name")]
     display_name: Option<String>,

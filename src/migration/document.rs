@@ -8,6 +8,7 @@ use hydrascale_core::state::RegisterMethod;
 use hydrascale_core::types::{DiscoKey, MachineKey, NodeKey, Timestamp};
 use ipnet::IpNet;
 use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
 
 /// Stored expiry of a pre-auth key that never expires: 9999-01-01.
 pub(super) const NEVER: Timestamp = Timestamp::from_unix_ms(253_370_764_800_000);
@@ -19,7 +20,7 @@ pub(super) const METHODS: [(&str, RegisterMethod); 3] = [
     ("oidc", RegisterMethod::Oidc),
 ];
 
-#[derive(Clone, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Default, PartialEq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct Document {
     pub(super) format: Format,
@@ -54,15 +55,17 @@ impl Document {
     }
 }
 
-#[derive(Clone, Copy, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Default, PartialEq, Serialize, Deserialize, ToSchema)]
+#[schema(as = ExportedFormat)]
 pub(super) enum Format {
     #[default]
     #[serde(rename = "hydrascale-tailnet/1")]
     V1,
 }
 
-#[derive(Clone, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
+#[schema(as = ExportedUser)]
 pub(super) struct User {
     pub(super) id: u64,
     pub(super) name: String,
@@ -71,31 +74,43 @@ pub(super) struct User {
     pub(super) picture_url: String,
     /// Empty for a local user.
     pub(super) provider_id: String,
+    #[schema(value_type = String, format = DateTime)]
     pub(super) created_at: Timestamp,
 }
 
-#[derive(Clone, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
+#[schema(as = ExportedNode)]
 pub(super) struct Node {
     pub(super) id: u64,
     pub(super) name: String,
     pub(super) hostname: String,
+    #[schema(value_type = String)]
     pub(super) machine_key: MachineKey,
+    #[schema(value_type = String)]
     pub(super) node_key: NodeKey,
+    #[schema(value_type = Option<String>)]
     pub(super) disco_key: Option<DiscoKey>,
     pub(super) user_id: Option<u64>,
     pub(super) tags: BTreeSet<String>,
+    #[schema(value_type = Option<String>)]
     pub(super) ipv4: Option<Ipv4Addr>,
+    #[schema(value_type = Option<String>)]
     pub(super) ipv6: Option<Ipv6Addr>,
+    #[schema(value_type = Vec<String>)]
     pub(super) approved_routes: BTreeSet<IpNet>,
+    #[schema(value_type = Vec<String>)]
     pub(super) endpoints: Vec<SocketAddr>,
     /// JSON text of `tailcfg.Hostinfo`.
     pub(super) hostinfo: String,
     pub(super) register_method: String,
     pub(super) pre_auth_key_id: Option<u64>,
     pub(super) ephemeral: bool,
+    #[schema(value_type = String, format = DateTime)]
     pub(super) created_at: Timestamp,
+    #[schema(value_type = Option<String>, format = DateTime)]
     pub(super) last_seen: Option<Timestamp>,
+    #[schema(value_type = Option<String>, format = DateTime)]
     pub(super) expires_at: Option<Timestamp>,
 }
 
@@ -112,8 +127,9 @@ impl Node {
     }
 }
 
-#[derive(Clone, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
+#[schema(as = ExportedPreAuthKey)]
 pub(super) struct PreAuthKey {
     pub(super) id: u64,
     pub(super) prefix: String,
@@ -126,8 +142,11 @@ pub(super) struct PreAuthKey {
     pub(super) reusable: bool,
     pub(super) ephemeral: bool,
     pub(super) used: bool,
+    #[schema(value_type = String, format = DateTime)]
     pub(super) created_at: Timestamp,
+    #[schema(value_type = Option<String>, format = DateTime)]
     pub(super) expires_at: Option<Timestamp>,
+    #[schema(value_type = Option<String>, format = DateTime)]
     pub(super) revoked_at: Option<Timestamp>,
 }
 
@@ -136,19 +155,23 @@ pub(super) fn plaintext_label(prefix: &str) -> String {
     format!("imported pre-auth key {prefix}")
 }
 
-#[derive(Clone, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
+#[schema(as = ExportedApiKey)]
 pub(super) struct ApiKey {
     pub(super) id: u64,
     pub(super) prefix: String,
     pub(super) hash: String,
     pub(super) user_id: Option<u64>,
+    #[schema(value_type = String, format = DateTime)]
     pub(super) created_at: Timestamp,
+    #[schema(value_type = Option<String>, format = DateTime)]
     pub(super) expires_at: Option<Timestamp>,
 }
 
-#[derive(Clone, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
+#[schema(as = ExportedOauthClient)]
 pub(super) struct OauthClient {
     pub(super) id: String,
     pub(super) hash: String,
@@ -156,16 +179,19 @@ pub(super) struct OauthClient {
     pub(super) tags: BTreeSet<String>,
     pub(super) description: String,
     pub(super) user_id: Option<u64>,
+    #[schema(value_type = String, format = DateTime)]
     pub(super) created_at: Timestamp,
 }
 
-#[derive(Clone, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
+#[schema(as = ExportedOauthToken)]
 pub(super) struct OauthToken {
     pub(super) prefix: String,
     pub(super) hash: String,
     pub(super) client_id: String,
     pub(super) scopes: Vec<String>,
     pub(super) tags: BTreeSet<String>,
+    #[schema(value_type = String, format = DateTime)]
     pub(super) expires_at: Timestamp,
 }

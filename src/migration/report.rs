@@ -4,15 +4,17 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
 
 /// Maximum length of a text in a finding, in characters. It may quote a damaged row.
 const TEXT_CHARS_MAX: usize = 400;
 
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct Report {
     /// Version of headscale, as far as the database shows it.
     pub(super) version: String,
+    #[schema(value_type = BTreeMap<String, Count>)]
     pub(super) counts: BTreeMap<Kind, Count>,
     pub(super) approved_routes: usize,
     pub(super) policy: String,
@@ -45,7 +47,8 @@ impl Kind {
     }
 }
 
-#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize, ToSchema)]
+#[schema(as = ImportCount)]
 pub(super) struct Count {
     pub(super) new: usize,
     pub(super) changed: usize,
@@ -54,7 +57,8 @@ pub(super) struct Count {
     pub(super) skipped: usize,
 }
 
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+#[schema(as = ImportFinding)]
 pub(super) struct Finding {
     subject: String,
     problem: String,

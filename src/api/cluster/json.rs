@@ -4,9 +4,12 @@
 use hydrascale_core::types::{ReplicaId, Timestamp};
 use hydrascale_raft::{JoinTokenStatus, KeyId};
 use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+use crate::api::schema::Time;
 
 /// Request to promote, demote or remove a replica.
-#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct ChangeMember {
     /// Value of `membershipIndex` in the status on which the caller based the change.
@@ -14,50 +17,56 @@ pub(crate) struct ChangeMember {
 }
 
 /// Request to replace a replica.
-#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct ReplaceMember {
     /// Replica that takes the place.
+    #[schema(value_type = u64)]
     pub(crate) with: ReplicaId,
     /// Value of `membershipIndex` in the status on which the caller based the change.
     pub(crate) expected_membership: Option<u64>,
 }
 
 /// Request to transfer leadership.
-#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Serialize, Deserialize, ToSchema)]
 pub(crate) struct TransferLeadership {
     /// New leader; if absent, the current leader selects it, and a repeated request transfers
     /// leadership again.
+    #[schema(value_type = Option<u64>)]
     pub(crate) to: Option<ReplicaId>,
 }
 
 /// Leader and membership after a change.
-#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct MembershipChanged {
     /// Leader; 0 if there is none.
+    #[schema(value_type = u64)]
     pub(crate) leader: ReplicaId,
     /// Log index of the membership.
     pub(crate) membership_index: u64,
 }
 
 /// Request for a join token.
-#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct CreateJoinToken {
     /// Expiry time; if absent, one hour from now.
+    #[schema(value_type = Option<Time>)]
     pub(crate) expiration: Option<Timestamp>,
     /// Replica that the new one replaces.
+    #[schema(value_type = Option<u64>)]
     pub(crate) replaces: Option<ReplicaId>,
 }
 
 /// New join token.
-#[derive(Clone, Serialize, Deserialize)]
+#[derive(Clone, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct CreatedJoinToken {
     /// Text of the token, with its secret.
     pub(crate) join_token: String,
     /// Expiry time.
+    #[schema(value_type = Time)]
     pub(crate) expiration: Timestamp,
 }
 
@@ -70,7 +79,7 @@ pub(crate) struct JoinTokens {
 }
 
 /// Request to seal the secrets with the first key of the replica's key file.
-#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize, ToSchema)]
 pub(crate) struct RotateSealingKey {
     /// True to store the secrets unsealed.
     #[serde(default)]
@@ -78,29 +87,31 @@ pub(crate) struct RotateSealingKey {
 }
 
 /// Key that seals the secrets.
-#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct ActiveSealingKey {
     /// Id of the key; null if the secrets are not sealed.
+    #[schema(value_type = Option<String>)]
     pub(crate) sealing_key: Option<KeyId>,
 }
 
 /// Request for new certificates.
-#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize, ToSchema)]
 pub(crate) struct RenewCertificates {
     /// Replica that gets a new certificate; if absent, all replicas.
+    #[schema(value_type = Option<u64>)]
     pub(crate) replica: Option<ReplicaId>,
 }
 
 /// Request to replace the certificate authority.
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub(crate) struct RotateAuthority {
     /// Value of `authority.id` in the status that the caller has read.
     pub(crate) replaces: String,
 }
 
 /// Feature level after an upgrade was finalized.
-#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct UpgradeFinalized {
     /// Level of the cluster.
@@ -108,7 +119,7 @@ pub(crate) struct UpgradeFinalized {
 }
 
 /// Request to replace the key of identity tokens.
-#[derive(Serialize, Deserialize)]
+#[derive(Serialize, Deserialize, ToSchema)]
 pub(crate) struct RotateTokenKey {
     /// True if the old key is no longer published.
     #[serde(default)]

@@ -1,0 +1,117 @@
+//! Schemas of responses whose types are in packages without a dependency on utoipa. They name the
+//! fields for scripts; the responses have further ones for diagnosis.
+
+#![expect(dead_code, reason = "only the schemas of these types are used")]
+
+use utoipa::ToSchema;
+
+use super::super::schema::Time;
+
+/// Status as one replica knows it.
+#[derive(ToSchema)]
+#[schema(rename_all = "camelCase")]
+pub(super) struct ClusterStatus {
+    cluster_id: String,
+    replica_id: u64,
+    role: String,
+    leader: Option<u64>,
+    term: u64,
+    committed_index: u64,
+    applied_index: u64,
+    /// True if enough voters are reachable to commit.
+    quorum: bool,
+    tolerated_failures: u64,
+    /// Value for `expectedMembership`.
+    membership_index: u64,
+    members: Vec<Member>,
+    removed: Vec<u64>,
+    sealing_key: Option<String>,
+    authority: Option<Authority>,
+    feature_level: Option<u32>,
+    upgrade: Upgrade,
+    warnings: Vec<String>,
+}
+
+#[derive(ToSchema)]
+#[schema(rename_all = "camelCase")]
+struct Member {
+    id: u64,
+    name: String,
+    addr: String,
+    voter: bool,
+    non_voting: bool,
+    leaving: bool,
+    reachable: bool,
+    applied_index: Option<u64>,
+    announced: Option<Announcement>,
+}
+
+#[derive(ToSchema)]
+#[schema(rename_all = "camelCase")]
+struct Announcement {
+    version: String,
+    config_digest: String,
+    streams: u64,
+    drained: bool,
+    dead: bool,
+}
+
+#[derive(ToSchema)]
+struct Authority {
+    id: String,
+}
+
+#[derive(ToSchema)]
+#[schema(rename_all = "camelCase")]
+struct Upgrade {
+    phase: String,
+    /// True if any one replica can be restarted now.
+    safe: bool,
+    waits_for: Vec<String>,
+    /// Next step for the operator.
+    next: String,
+}
+
+#[derive(ToSchema)]
+#[schema(rename_all = "camelCase")]
+pub(super) struct JoinTokens {
+    join_tokens: Vec<JoinToken>,
+}
+
+#[derive(ToSchema)]
+#[schema(rename_all = "camelCase")]
+struct JoinToken {
+    id: String,
+    expiration: Time,
+    revoked: bool,
+    used_by: Option<u64>,
+    used_at: Option<Time>,
+    replaces: Option<u64>,
+}
+
+#[derive(ToSchema)]
+#[schema(rename_all = "camelCase")]
+pub(super) struct Explanation {
+    src: String,
+    dst: String,
+    port: Option<u16>,
+    protocol: Option<String>,
+    policy_version: Option<u64>,
+    /// `allowed`, `denied` or `mixed`.
+    verdict: String,
+    pairs: u64,
+    allowed_pairs: u64,
+    answers: Vec<ExplainedPairs>,
+    more_answers: u64,
+}
+
+#[derive(ToSchema)]
+struct ExplainedPairs {
+    allowed: bool,
+    pairs: Vec<serde_json::Value>,
+    /// Rules that allow the connection.
+    rules: Vec<serde_json::Value>,
+    /// Rules that fail one condition only.
+    close: Vec<serde_json::Value>,
+    notes: Vec<String>,
+}
