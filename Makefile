@@ -8,7 +8,7 @@
 # make scenarios       run all scenarios with all versions of the official client; resumes and writes the report
 # make test-operator   run Tailscale's Kubernetes operator against a cluster; needs micromamba
 # make test-upgrade    upgrade a cluster of the version in use, built from its commit
-# make conformance     compare the policy engine with captures of Tailscale's service
+# make conformance     compare the policy engine with captures of Tailscale's service, and the API with headscale's
 # make first-run       time the first `make run` of REVISIONS, each with empty caches
 # make bench           measure a release build: joins, map updates, memory
 # make bench-failover  measure how faults delay writers, compared with etcd; 35 minutes
@@ -101,7 +101,10 @@ test-upgrade: setup-build setup-test
 
 # Reads the captures in HYDRASCALE_CONFORMANCE_DIR (default ../shared/conformance); passes with a note if there are none.
 conformance: setup-build
-	@cargo test --locked --workspace --lib policy::conformance -- --nocapture
+	@cargo test --locked --workspace --lib -- policy::conformance api::conformance --nocapture
+	@.ci/packages test
+	@$(STAGE) test-build cargo build --locked --workspace --bins --tests
+	@cargo test --locked --workspace --test headscale -- "golden responses"
 
 run: setup-build build
 	@exec $(SERVER) demo

@@ -34,6 +34,7 @@ pub mod process;
 pub mod program;
 pub mod proxy;
 pub mod requests;
+pub mod rest;
 pub mod run;
 pub mod runner;
 pub mod ssh;

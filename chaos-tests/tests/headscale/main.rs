@@ -11,6 +11,7 @@ mod kubernetes;
 mod monitoring;
 mod oauth;
 mod webhooks;
+mod conformance;
 
 use std::process::ExitCode;
 
@@ -34,6 +35,7 @@ const SHORT: Tables = &[
 const FURTHER: Tables = &[
     import::further_scenarios,
     kubernetes::further_scenarios,
+    conformance::further_scenarios,
 ];
 
 fn main() -> ExitCode {

@@ -1,0 +1,112 @@
+//! Client of the REST API v1 that sends each request to the next replica.
+
+use std::cell::Cell;
+use std::net::SocketAddr;
+
+use anyhow::{Context as _, Result, ensure};
+use hydrascale_benches::client::{CAPVER, Connection, Identity, Registration, fetch_server_key};
+use serde_json::{Value, json};
+
+use crate::cluster::{Cluster, Replica};
+
+/// Client with an API key of its own.
+pub struct Rest {
+    /// API key.
+    pub key: String,
+    /// Addresses of the replicas.
+    pub servers: Vec<SocketAddr>,
+    http: reqwest::Client,
+    turn: Cell<usize>,
+}
+
+impl Rest {
+    /// Creates an API key and a client for it.
+    ///
+    /// # Errors
+    /// Returns an error if the key cannot be created.
+    pub async fn new(cluster: &Cluster) -> Result<Self> {
+        Ok(Self {
+            key: cluster.create_api_key().await?,
+            servers: cluster
+                .replicas()
+                .iter()
+                .map(Replica::client_address)
+                .collect(),
+            http: reqwest::Client::builder()
+                .no_proxy()
+                .pool_max_idle_per_host(0)
+                .build()?,
+            turn: Cell::new(0),
+        })
+    }
+
+    fn next_server(&self) -> SocketAddr {
+        self.turn.update(|turn| turn + 1);
+        self.servers[self.turn.get() % self.servers.len()]
+    }
+
+    /// Sends a request for a path below `/api/v1`, and returns the status and the body.
+    ///
+    /// # Errors
+    /// Returns an error if there is no response in JSON.
+    pub async fn call(
+        &self,
+        method: &str,
+        path: &str,
+        body: Option<Value>,
+    ) -> Result<(u16, Value)> {
+        let url = format!("http://{}/api/v1{path}", self.next_server());
+        let request = self
+            .http
+            .request(method.parse()?, url)
+            .bearer_auth(&self.key);
+        let body = body.map(|body| body.to_string()).unwrap_or_default();
+        let response = request.body(body).send().await?;
+        Ok((response.status().as_u16(), response.text().await?.parse()?))
+    }
+
+    /// Like [`Self::call`], for a request that must succeed.
+    ///
+    /// # Errors
+    /// Returns an error unless the status is 200.
+    pub async fn ok(&self, method: &str, path: &str, body: Value) -> Result<Value> {
+        let (status, answer) = self.call(method, path, Some(body)).await?;
+        ensure!(status == 200, "{method} {path}: {answer}");
+        Ok(answer)
+    }
+
+    /// Creates a user and a pre-auth key with the fields of `key`. Returns the key's text.
+    ///
+    /// # Errors
+    /// Returns an error if a request fails.
+    pub async fn user_with_key(&self, name: &str, mut key: Value) -> Result<String> {
+        let mut made = self.ok("POST", "/user", json!({"name": name})).await?;
+        key["user"] = made["user"]["id"].take();
+        key["expiration"] = "2999-01-01T00:00:00Z".into();
+        let made = self.ok("POST", "/preauthkey", key).await?;
+        Ok(made["preAuthKey"]["key"]
+            .as_str()
+            .context("no key")?
+            .to_owned())
+    }
+
+    /// Registers a node as a client does.
+    ///
+    /// # Errors
+    /// Returns an error if the registration is refused.
+    pub async fn register(&self, auth_key: &str, hostname: &str, routes: &[&str]) -> Result<()> {
+        let server = self.next_server();
+        let key = fetch_server_key(server).await?;
+        let identity = Identity::generate(&mut rand::rng());
+        let registration = Registration {
+            auth_key: auth_key.to_owned(),
+            hostname: hostname.to_owned(),
+            routes: routes.iter().map(ToString::to_string).collect(),
+            ..Registration::default()
+        };
+        let mut connection = Connection::open(server, &key, &identity, CAPVER).await?;
+        let answer = connection.register(&registration).await?;
+        ensure!(answer.authorized, "registration refused: {}", answer.error);
+        Ok(())
+    }
+}
