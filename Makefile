@@ -167,6 +167,7 @@ setup-test:
 	@.ci/clients
 	@.ci/grpc-tools
 	@.ci/promtool
+	@.ci/schemathesis
 	@$(STAGE) tailscale .ci/tailscale
 	@$(STAGE) pebble .ci/pebble
 	@$(STAGE) api-clients .ci/api-clients

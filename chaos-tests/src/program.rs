@@ -39,6 +39,8 @@ pub enum Program {
     GrpcTools,
     /// Checker of Prometheus.
     Promtool,
+    /// Python of the environment that has schemathesis.
+    Schemathesis,
     /// OpenSSH client.
     Ssh,
     /// Folder with `tailscaled` and `tailscale` of the version under test.
@@ -99,6 +101,7 @@ impl Program {
             }
             Self::PyJwt => PathBuf::from("/usr/lib/python3/dist-packages/jwt"),
             Self::Python => PathBuf::from("/usr/bin/python3"),
+            Self::Schemathesis => clients.join("schemathesis/bin/python"),
             Self::Tailscale => clients.join(format!("tailscale-{}", tailscale_version())),
             Self::TailscaleOldest => {
                 let oldest = tailscale_versions().next().unwrap_or_default();
@@ -135,6 +138,7 @@ impl Program {
             Self::Curl | Self::Knot | Self::Kdig => ".ci/packages test",
             Self::GrpcTools => ".ci/grpc-tools",
             Self::Promtool => ".ci/promtool",
+            Self::Schemathesis => ".ci/schemathesis",
             Self::Pebble => ".ci/pebble",
             Self::Tailscale | Self::TailscaleOldest | Self::Derper => ".ci/tailscale",
             Self::Etcd => ".ci/packages bench",

@@ -4,14 +4,15 @@
 
 #![allow(missing_docs, reason = "a test")]
 
+mod conformance;
 mod go_client;
 mod grpc;
 mod import;
 mod kubernetes;
 mod monitoring;
 mod oauth;
+mod schemathesis;
 mod webhooks;
-mod conformance;
 
 use std::process::ExitCode;
 
@@ -28,6 +29,7 @@ const SHORT: Tables = &[
     go_client::short,
     grpc::short,
     monitoring::short,
+    schemathesis::scenarios,
 ];
 
 /// Variants and slow scenarios. They run only when selected.
@@ -36,6 +38,7 @@ const FURTHER: Tables = &[
     import::further_scenarios,
     kubernetes::further_scenarios,
     conformance::further_scenarios,
+    schemathesis::further_scenarios,
 ];
 
 fn main() -> ExitCode {
