@@ -14,6 +14,7 @@
 # make bench-failover  measure how faults delay writers, compared with etcd; 35 minutes
 # make bench-snapshot  measure a snapshot of 100,000 nodes; 5 minutes
 # make bench-logins    measure 500 logins at once at a slow identity provider
+# make bench-api       measure the list of 10,000 nodes, compared with a copy of its bytes
 # make bench-policy    measure time, instructions and memory of the policy engine
 #
 # Every target first installs missing packages, on Debian as root; elsewhere it prints the line to run.
@@ -36,7 +37,7 @@ IN_USE := 9094f20
 
 .DEFAULT_GOAL := help
 .PHONY: help check test simulate planted chaos chaos-long scenarios test-operator test-upgrade conformance run first-run \
-  bench bench-failover bench-snapshot bench-logins bench-policy crash-loop build setup-build setup-test setup-tools
+  bench bench-failover bench-snapshot bench-logins bench-api bench-policy crash-loop build setup-build setup-test setup-tools
 
 help:
 	@sed -n '/^$$/q;s/^# \{0,1\}//p' Makefile
@@ -139,18 +140,23 @@ bench-snapshot: setup-build
 
 # PROFILE=dev measures the build of the tests instead of a release build.
 ifeq ($(PROFILE),dev)
-LOGINS_BUILD := --workspace --bins --tests
-LOGINS_FOLDER := debug
+PROFILE_BUILD := --workspace --bins --tests
+PROFILE_FOLDER := debug
 else
-LOGINS_BUILD := --release --bin hydrascale -p hydrascale -p hydrascale-chaos-tests --bin hs-logins
-LOGINS_FOLDER := release
-bench-logins: export ROCKSDB_STATIC = 1
+PROFILE_BUILD := --release --bin hydrascale -p hydrascale -p hydrascale-chaos-tests --bin hs-logins --bin hs-api
+PROFILE_FOLDER := release
+bench-logins bench-api: export ROCKSDB_STATIC = 1
 endif
 bench-logins: setup-build
 	@.ci/packages test
 	@.ci/providers
-	@$(STAGE) bench-build cargo build --locked $(LOGINS_BUILD)
-	@ulimit -Sn hard; $(STAGE) bench $(CARGO_TARGET_DIR)/$(LOGINS_FOLDER)/hs-logins
+	@$(STAGE) bench-build cargo build --locked $(PROFILE_BUILD)
+	@ulimit -Sn hard; $(STAGE) bench $(CARGO_TARGET_DIR)/$(PROFILE_FOLDER)/hs-logins
+
+bench-api: setup-build
+	@.ci/packages test
+	@$(STAGE) bench-build cargo build --locked $(PROFILE_BUILD)
+	@ulimit -Sn hard; $(STAGE) bench $(CARGO_TARGET_DIR)/$(PROFILE_FOLDER)/hs-api
 
 bench-policy: setup-build
 	@.ci/bench-policy

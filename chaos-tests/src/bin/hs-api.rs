@@ -1,0 +1,231 @@
+//! Measurement for `benches/README.md`: `GET /api/v1/node` on a follower, compared with a copy.
+//!
+//! The copy comes from a thread that answers each request with one write of the same bytes, on the
+//! same address. The same client reads both over open connections, in turns, and discards the bytes.
+
+use std::io::{BufRead as _, BufReader, Write as _};
+use std::net::{IpAddr, SocketAddr, TcpListener, TcpStream};
+use std::process::ExitCode;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use anyhow::{Context as _, Result, ensure};
+use futures::future::try_join_all;
+use hydrascale_benches::load::{Streams, millis, quantile};
+use hydrascale_chaos_tests::cluster::{Cluster, Options};
+use hydrascale_chaos_tests::program::Program;
+use hydrascale_chaos_tests::rest::Rest;
+use hydrascale_chaos_tests::{Context, runner, scenarios};
+use serde_json::{Value, json};
+use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _};
+use tokio::time::sleep;
+
+const LIMIT: Duration = Duration::from_secs(1800);
+const NODES: usize = 10_000;
+const NODES_PER_USER: usize = 50;
+const CONNECTED_PER_USER: usize = 5;
+const ROUNDS: usize = 21;
+const READERS: usize = 64;
+const REQUESTS_PER_READER: usize = 30;
+const BUFFER_BYTES: usize = 256 * 1024;
+/// Pause before a single request, in which the replicas finish other work.
+const SHORT_PAUSE: Duration = Duration::from_millis(50);
+/// Pause after which `lastSeen` of all connected nodes has changed.
+const LONG_PAUSE: Duration = Duration::from_secs(1);
+
+fn main() -> ExitCode {
+    runner::main(
+        "api",
+        &scenarios! { LIMIT, &[Program::Server]; "the list of nodes" => measure, },
+    )
+}
+
+async fn measure(context: Context) -> Result<()> {
+    let options = Options {
+        log_level: "info",
+        ..Options::default()
+    };
+    let cluster = Cluster::start_with(&context, 3, options).await?;
+    let rest = Rest::new(&cluster).await?;
+    let _streams = fill(&context, &rest).await?;
+    let api = rest.servers[(cluster.leader().await? + 1) % cluster.size()];
+    let first = Reader::open(api, &rest).await?.get(|_| {}).await?;
+    let mut body = Vec::new();
+    Reader::open(api, &rest)
+        .await?
+        .get(|bytes| body.extend_from_slice(bytes))
+        .await?;
+    context.measured("list", describe(&body)?);
+    context.measured("first request of a replica", millis(first));
+    let copy = serve_copies(api.ip(), &body)?;
+    for (what, changes, pause) in [
+        ("unchanged", 0, SHORT_PAUSE),
+        ("in a new second", 0, LONG_PAUSE),
+        ("first after a change of 1 node", 1, SHORT_PAUSE),
+        ("first after changes of 20 nodes", 20, SHORT_PAUSE),
+    ] {
+        context.measured(what, in_turns(&rest, [api, copy], changes, pause).await?);
+    }
+    context.measured("64 readers of the copy", in_parallel(&rest, copy).await?);
+    context.measured("64 readers", in_parallel(&rest, api).await?);
+    tokio::select! {
+        figure = in_parallel(&rest, api) => context.measured("64 readers beside changes", figure?),
+        failed = keep_changing(&rest) => failed?,
+    }
+    Ok(())
+}
+
+/// Registers the nodes. The policy gives them no peers, so that the load generator stays idle.
+async fn fill(context: &Context, rest: &Rest) -> Result<Vec<Streams>> {
+    rest.ok("PUT", "/policy", json!({"policy": r#"{"acls": []}"#}))
+        .await?;
+    let mut streams = Vec::new();
+    for user in 0..NODES / NODES_PER_USER {
+        let key = rest
+            .user_with_key(&format!("user{user}"), json!({"reusable": true}))
+            .await?;
+        let register = async |number| {
+            rest.register(&key, &format!("node-{user}-{number}"), &[])
+                .await
+        };
+        try_join_all((CONNECTED_PER_USER..NODES_PER_USER).map(&register)).await?;
+        streams.push(Streams::open(&rest.servers, &key, CONNECTED_PER_USER, rand::random()).await?);
+        if streams.len().is_multiple_of(20) {
+            context.step(&format!("{} nodes", streams.len() * NODES_PER_USER));
+        }
+    }
+    Ok(streams)
+}
+
+fn describe(body: &[u8]) -> Result<String> {
+    let list: Value = serde_json::from_slice(body)?;
+    let nodes = list["nodes"].as_array().context("no list of nodes")?;
+    ensure!(nodes.len() == NODES, "{} nodes are listed", nodes.len());
+    let connected = nodes.iter().filter(|node| node["online"] == true).count();
+    Ok(format!(
+        "{NODES} nodes, {connected} connected, {} bytes",
+        body.len()
+    ))
+}
+
+async fn rename_a_node(rest: &Rest) -> Result<()> {
+    let (id, name) = (rand::random_range(1..=NODES), rand::random::<u64>());
+    rest.ok("POST", &format!("/node/{id}/rename/n{name:x}"), json!({}))
+        .await
+        .map(drop)
+}
+
+async fn keep_changing(rest: &Rest) -> Result<()> {
+    loop {
+        rename_a_node(rest).await?;
+        sleep(SHORT_PAUSE).await;
+    }
+}
+
+async fn in_turns(
+    rest: &Rest,
+    servers: [SocketAddr; 2],
+    changes: usize,
+    pause: Duration,
+) -> Result<String> {
+    let mut readers = try_join_all(servers.map(|server| Reader::open(server, rest))).await?;
+    let mut times = [Vec::new(), Vec::new()];
+    for _ in 0..ROUNDS {
+        try_join_all((0..changes).map(|_| rename_a_node(rest))).await?;
+        for (reader, times) in readers.iter_mut().zip(&mut times) {
+            sleep(pause).await;
+            times.push(reader.get(|_| {}).await?);
+        }
+    }
+    let [api, copy] = times.map(|mut times| {
+        times.sort();
+        quantile(&times, 0.5)
+    });
+    let (ratio, api, copy) = (api.div_duration_f64(copy), millis(api), millis(copy));
+    Ok(format!(
+        "median {api}, copy {copy}, ratio {ratio:.2} (goal 2)"
+    ))
+}
+
+async fn in_parallel(rest: &Rest, server: SocketAddr) -> Result<String> {
+    let mut tasks = tokio::task::JoinSet::new();
+    for mut reader in try_join_all((0..READERS).map(|_| Reader::open(server, rest))).await? {
+        tasks.spawn(async move {
+            let mut times = Vec::new();
+            for _ in 0..REQUESTS_PER_READER {
+                times.push(reader.get(|_| {}).await?);
+            }
+            anyhow::Ok(times)
+        });
+    }
+    let mut times = Vec::new();
+    while let Some(done) = tasks.join_next().await {
+        times.extend(done??);
+    }
+    times.sort();
+    let (p50, p99) = (quantile(&times, 0.5), quantile(&times, 0.99));
+    let (ratio, p50, p99) = (p99.div_duration_f64(p50), millis(p50), millis(p99));
+    Ok(format!("p50 {p50}, p99 {p99}, ratio {ratio:.2} (goal 4)"))
+}
+
+struct Reader {
+    stream: tokio::io::BufReader<tokio::net::TcpStream>,
+    request: String,
+}
+
+impl Reader {
+    async fn open(server: SocketAddr, rest: &Rest) -> Result<Self> {
+        let stream = tokio::net::TcpStream::connect(server).await?;
+        let headers = format!("Host: {server}\r\nAuthorization: Bearer {}", rest.key);
+        Ok(Self {
+            stream: tokio::io::BufReader::with_capacity(BUFFER_BYTES, stream),
+            request: format!("GET /api/v1/node HTTP/1.1\r\n{headers}\r\n\r\n"),
+        })
+    }
+
+    /// Returns the time from the request to the last byte of the body, which goes to `sink`.
+    async fn get(&mut self, mut sink: impl FnMut(&[u8])) -> Result<Duration> {
+        let begin = Instant::now();
+        self.stream.write_all(self.request.as_bytes()).await?;
+        let mut head = String::new();
+        while self.stream.read_line(&mut head).await? > "\r\n".len() {}
+        ensure!(head.starts_with("HTTP/1.1 200"), "response {head:?}");
+        let length = head
+            .lines()
+            .find_map(|line| line.strip_prefix("content-length: "));
+        let mut left: usize = length.context("the response has no length")?.parse()?;
+        while left > 0 {
+            let bytes = self.stream.fill_buf().await?;
+            let read = bytes.len();
+            ensure!((1..=left).contains(&read), "the body has another length");
+            sink(bytes);
+            self.stream.consume(read);
+            left -= read;
+        }
+        Ok(begin.elapsed())
+    }
+}
+
+fn serve_copies(ip: IpAddr, body: &[u8]) -> Result<SocketAddr> {
+    let head = format!("HTTP/1.1 200 OK\r\ncontent-length: {}\r\n\r\n", body.len());
+    let response = Arc::new([head.as_bytes(), body].concat());
+    let listener = TcpListener::bind((ip, 0))?;
+    let address = listener.local_addr()?;
+    std::thread::spawn(move || {
+        for stream in listener.incoming().flatten() {
+            let response = Arc::clone(&response);
+            std::thread::spawn(move || answer_all(&stream, &response));
+        }
+    });
+    Ok(address)
+}
+
+fn answer_all(mut stream: &TcpStream, response: &[u8]) -> Result<()> {
+    stream.set_nodelay(true)?;
+    for line in BufReader::new(stream).lines() {
+        if line?.is_empty() {
+            stream.write_all(response)?;
+        }
+    }
+    Ok(())
+}
