@@ -1,3 +1,5 @@
+mod same_refusal;
+
 use axum::body::Body;
 use serde_json::json;
 use tonic::Status;

@@ -72,15 +72,30 @@ pub(super) fn status(json: &[u8]) -> Status {
     struct Problem {
         code: i32,
         message: String,
+        #[serde(default)]
+        errors: serde_json::Value,
     }
-    let Ok(Problem { code, mut message }) = serde_json::from_slice(json) else {
+    let Ok(Problem {
+        code,
+        mut message,
+        errors,
+    }) = serde_json::from_slice(json)
+    else {
         return Status::internal("the refusal has no gRPC code");
     };
     if message.len() > TEXT_BYTES_MAX {
         message.truncate(message.floor_char_boundary(TEXT_BYTES_MAX));
         message.push_str("...");
     }
-    Status::new(Code::from_i32(code), message)
+    let mut status = Status::new(Code::from_i32(code), message);
+    let location = errors[0]["location"].as_str().unwrap_or_default();
+    if let Some(field) = location
+        .split_once('.')
+        .and_then(|(_, name)| name.parse().ok())
+    {
+        status.metadata_mut().insert("invalid-field", field);
+    }
+    status
 }
 
 fn invalid(error: impl Display) -> ApiError {
