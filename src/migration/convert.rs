@@ -41,12 +41,19 @@ pub(super) fn convert(
         users,
         ..Document::default()
     };
+    if version == Version(22) {
+        // That version accepted an ephemeral key any number of times.
+        for key in &mut document.pre_auth_keys {
+            key.reusable |= key.ephemeral;
+        }
+    }
     if version < Version(28) {
         policy::grant_requested_tags(&mut document, &mut report)?;
     }
     for node in document.nodes.iter_mut().filter(|it| !it.tags.is_empty()) {
         node.user_id = None;
     }
+    document.unreadable = std::mem::take(&mut report.unreadable);
     users::note_unlinked(&document, &mut report);
     Ok((document, report))
 }

@@ -10,6 +10,8 @@ use ipnet::IpNet;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
+use super::report::Kind;
+
 /// Stored expiry of a pre-auth key that never expires: 9999-01-01.
 pub(super) const NEVER: Timestamp = Timestamp::from_unix_ms(253_370_764_800_000);
 
@@ -35,6 +37,10 @@ pub(crate) struct Document {
     /// Data of the tailnet that an export lacks, as sentences.
     #[serde(default)]
     pub(crate) omitted: Vec<String>,
+    /// Kinds and IDs of damaged rows. A repeated import does not delete their objects.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    #[schema(ignore, value_type = Object)]
+    pub(super) unreadable: BTreeSet<(Kind, u64)>,
 }
 
 impl Document {

@@ -25,7 +25,7 @@ pub(crate) fn export(state: &State, noise_key: &MachinePrivateKey, now: Timestam
         api_keys: state.api_keys().filter_map(|it| api_key(it)).collect(),
         oauth_clients: state.oauth_clients().filter_map(oauth_client).collect(),
         oauth_tokens: state.oauth_tokens().filter_map(oauth_token).collect(),
-        omitted: Vec::new(),
+        ..Document::default()
     };
     document.omitted = omitted(state, &document);
     document
@@ -182,6 +182,12 @@ fn omitted(state: &State, document: &Document) -> Vec<String> {
         (
             "DNS records added by command",
             state.added_dns_records().len(),
+        ),
+        ("webhooks", state.webhooks().iter().count()),
+        ("settings from the API", state.overridden_keys().len()),
+        (
+            "users from SCIM",
+            state.scim().iter().map(|(_, it)| it.users().count()).sum(),
         ),
         ("device approval", state.requires_device_approval().into()),
         (

@@ -1,6 +1,6 @@
 //! Report of an import: numbers of objects, and each unusual one with its treatment.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
@@ -22,6 +22,9 @@ pub(crate) struct Report {
     pub(super) findings: Vec<Finding>,
     /// Text of the policy, if it differs from that of headscale.
     pub(crate) translated_policy: Option<String>,
+    /// Rows that were skipped because of a damaged value, until the document takes them.
+    #[serde(skip)]
+    pub(super) unreadable: BTreeSet<(Kind, u64)>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]

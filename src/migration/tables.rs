@@ -148,8 +148,15 @@ impl<'a> Row<'a> {
     }
 }
 
+const UNREADABLE: &str = "cannot be read";
+
 pub(super) fn unreadable(column: &str) -> String {
-    format!("the column {column} cannot be read")
+    format!("the column {column} {UNREADABLE}")
+}
+
+/// Returns true for a problem from [`unreadable`].
+pub(super) fn is_unreadable(problem: &str) -> bool {
+    problem.ends_with(UNREADABLE)
 }
 
 fn parse_time(text: &str) -> Option<Timestamp> {

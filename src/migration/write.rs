@@ -140,7 +140,10 @@ fn write_database(document: &Document, policy: Option<&str>, path: &Path) -> rus
         "pre_auth_keys",
         document.pre_auth_keys.iter().map(pre_auth_key),
     )?;
-    insert(&database, "nodes", document.nodes.iter().map(node))?;
+    let ephemeral_keys = document.pre_auth_keys.iter().filter(|key| key.ephemeral);
+    let ephemeral_keys = ephemeral_keys.map(|key| key.id).collect();
+    let nodes = document.nodes.iter().map(|it| node(it, &ephemeral_keys));
+    insert(&database, "nodes", nodes)?;
     let api_keys = document.api_keys.iter().map(|key| {
         json!({
             "id": key.id,
@@ -225,7 +228,9 @@ fn pre_auth_key(key: &PreAuthKey) -> Value {
     })
 }
 
-fn node(node: &Node) -> Value {
+/// headscale deletes every node of an ephemeral key, so a permanent node is written without that key.
+fn node(node: &Node, ephemeral_keys: &BTreeSet<u64>) -> Value {
+    let fits = |id: &u64| node.ephemeral || !ephemeral_keys.contains(id);
     json!({
         "id": node.id,
         "machine_key": node.machine_key,
@@ -240,7 +245,7 @@ fn node(node: &Node) -> Value {
         "user_id": node.user_id,
         "register_method": node.register_method,
         "tags": node.tags,
-        "auth_key_id": node.pre_auth_key_id,
+        "auth_key_id": node.pre_auth_key_id.filter(fits),
         "last_seen": node.last_seen.map(time),
         "expiry": node.expires_at.map(time),
         "approved_routes": node.approved_routes,

@@ -7,6 +7,17 @@ use serde_json::{Map, Value};
 use super::error::PolicyErrors;
 use super::{hujson, yaml};
 
+/// Sections that headscale read up to 0.26.
+const OLD_SECTIONS: [&str; 7] = [
+    "acls",
+    "autoApprovers",
+    "groups",
+    "hosts",
+    "ssh",
+    "tagOwners",
+    "tests",
+];
+
 /// Policy as plain JSON, without its comments. The methods return true if they changed it.
 #[derive(Clone, Debug)]
 pub struct Translation(Map<String, Value>);
@@ -38,10 +49,18 @@ impl Translation {
         self.0.keys()
     }
 
+    /// Removes the sections that headscale ignored up to 0.26, and returns their names.
+    pub fn remove_newer_sections(&mut self) -> Vec<String> {
+        let is_old = |name: &str| OLD_SECTIONS.iter().any(|it| it.eq_ignore_ascii_case(name));
+        let newer = self.sections().filter(|name| !is_old(name));
+        let newer = newer.cloned().collect();
+        self.0.retain(|name, _| is_old(name));
+        newer
+    }
+
     /// Adds an empty list of rules if there is none: up to 0.26 such a policy allowed nothing.
     pub fn deny_without_rules(&mut self) -> bool {
-        let lacks_rules =
-            member(&mut self.0, "acls").is_none() && member(&mut self.0, "grants").is_none();
+        let lacks_rules = member(&mut self.0, "acls").is_none();
         if lacks_rules {
             self.0.insert("acls".to_owned(), Value::Array(Vec::new()));
         }

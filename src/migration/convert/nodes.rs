@@ -39,6 +39,10 @@ pub(super) fn nodes(
             let mut node = node(row)?;
             let key = node.pre_auth_key_id.and_then(|id| keys.get(&id));
             node.ephemeral = key.is_some_and(|key| key.flag("ephemeral") == Ok(true));
+            if let (Some(key), Version(26 | 27)) = (key, version) {
+                // These versions added the tags of the key at each use.
+                node.tags.extend(key.json::<BTreeSet<String>>("tags")?);
+            }
             if node.user_id.is_none() && node.tags.is_empty() {
                 // The upgrade to 0.29.0 deleted the users of some nodes; 0.29.1 repairs it this way.
                 let user = key.and_then(|key| key.reference("user_id").ok()?);

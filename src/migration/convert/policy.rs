@@ -36,8 +36,24 @@ pub(super) fn policy(
     let mut translation = Translation::parse(text).map_err(invalid)?;
     let names: BTreeSet<&str> = users.iter().map(|user| user.name.as_str()).collect();
     let mut reasons = Vec::new();
-    if version < Version(27) && translation.deny_without_rules() {
-        reasons.push("it has no acls, which allowed nothing in that version");
+    let ignored;
+    if version < Version(27) {
+        let removed = translation.remove_newer_sections();
+        ignored = format!("that version ignored {}", removed.join(", "));
+        if !removed.is_empty() {
+            reasons.push(ignored.as_str());
+        }
+        if translation.deny_without_rules() {
+            reasons.push("it has no acls, which allowed nothing in that version");
+        }
+    }
+    if version == Version(22)
+        && translation
+            .sections()
+            .any(|it| it.eq_ignore_ascii_case("ssh"))
+    {
+        let problem = "0.22 applied its ssh rules only with HEADSCALE_EXPERIMENTAL_FEATURE_SSH";
+        report.note("policy", problem, "they apply here");
     }
     if version < Version(24) && translation.rename_members(|member| old_user_name(member, &names)) {
         reasons.push("members of groups differ from the names of their users");

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use crate::migration::report::{Kind, Report};
-use crate::migration::tables::Row;
+use crate::migration::tables::{Row, is_unreadable};
 
 /// Converts rows, and reports those that are deleted or that `convert` refuses.
 pub(super) fn convert_rows<T>(
@@ -27,7 +27,12 @@ pub(super) fn convert_rows<T>(
         };
         match result {
             Ok(value) => converted.push(value),
-            Err(problem) => report.skip(kind, &subject, problem),
+            Err(problem) => {
+                if let (Ok(id), true) = (row.id(), is_unreadable(&problem)) {
+                    report.unreadable.insert((kind, id));
+                }
+                report.skip(kind, &subject, problem);
+            }
         }
     }
     converted

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use hydrascale_core::types::{NodeId, UserId};
+use hydrascale_proto::state::v1::OriginRow;
 use hydrascale_proto::state::v1::import_step::Change;
 
 use super::nodes::origin_of;
@@ -52,7 +53,10 @@ impl Planner<'_> {
                 };
                 let (subject, problem) =
                     (format!("{} {name}", kind.noun()), "no longer in headscale");
-                if let Err(reason) = self.push(Some(change), None, &origin.name) {
+                if self.is_damaged(kind, origin) {
+                    self.report
+                        .note(&subject, "its row is damaged", "kept as it is here");
+                } else if let Err(reason) = self.push(Some(change), None, &origin.name) {
                     self.pass.note(&subject, problem, format!("kept: {reason}"));
                 } else {
                     self.report.count(kind).deleted += 1;
@@ -60,6 +64,20 @@ impl Planner<'_> {
                 }
             }
         }
+    }
+
+    /// Returns true if the row of an origin exists, but cannot be read.
+    fn is_damaged(&self, kind: Kind, origin: &OriginRow) -> bool {
+        // The origin of a node ends with its ID in headscale, which may differ from the one here.
+        let id = match kind {
+            Kind::Nodes => origin
+                .name
+                .rsplit('/')
+                .next()
+                .and_then(|id| id.parse().ok()),
+            Kind::Users | Kind::PreAuthKeys | Kind::ApiKeys | Kind::OauthClients => Some(origin.id),
+        };
+        id.is_some_and(|id| self.document.unreadable.contains(&(kind, id)))
     }
 
     /// Returns the name of an object and the change that deletes it, if it still exists.

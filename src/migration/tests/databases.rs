@@ -170,3 +170,48 @@ fn an_exported_database_contains_the_same_tailnet() {
     (second.policy, second.omitted) = (first.policy.clone(), first.omitted.clone());
     assert_eq!(serde_json::json!(first), serde_json::json!(second));
 }
+
+#[test]
+fn a_section_that_headscale_ignored_grants_nothing() {
+    let mut world = World::new(V25);
+    world.set_policy_file(r#"{"grants": [{"src": ["*"], "dst": ["*"], "ip": ["*"]}]}"#);
+    assert!(world.import().contains("that version ignored grants"));
+    assert!(!Engine::of(&world.state).sees(NodeId(12), NodeId(1)));
+}
+
+#[test]
+fn a_node_of_0_26_keeps_the_tags_of_its_key() {
+    let mut world = World::new(V25);
+    world.sql(
+        r#"INSERT INTO migrations VALUES ('202505141324'); ALTER TABLE nodes ADD approved_routes text;
+           UPDATE pre_auth_keys SET tags = '["tag:web"]' WHERE id = 6;
+           UPDATE nodes SET auth_key_id = 6 WHERE id = 1"#,
+    );
+    world.import();
+    assert_eq!(world.node(1).tags, ["tag:web"]);
+}
+
+#[test]
+fn a_used_ephemeral_key_of_0_22_still_works() {
+    let mut world = World::new(V22);
+    world.sql("UPDATE pre_auth_keys SET ephemeral = true, used = true WHERE id = 6");
+    world.import();
+    assert!(world.state.pre_auth_key(6).unwrap().reusable);
+}
+
+#[test]
+fn a_permanent_node_is_not_exported_as_ephemeral() {
+    let mut world = World::new(V30);
+    world.import();
+    let mut document = export(&world.state, &NOISE_KEY, world.now);
+    document
+        .nodes
+        .iter_mut()
+        .for_each(|it| it.ephemeral = false);
+    let folder = world.folder.path().join("export");
+    write_headscale(&document, &folder).unwrap();
+    let mut other = World::new("");
+    other.source.database = HeadscaleDatabase::File(folder.join("db.sqlite"));
+    other.import();
+    assert!(!other.node(20).ephemeral);
+}

@@ -60,12 +60,23 @@ fn changes_and_deletions_of_both_sides_survive_a_repetition() {
 }
 
 #[test]
+fn a_node_whose_row_is_damaged_later_is_not_deleted() {
+    let mut world = World::new(V30);
+    world.import();
+    world.sql("UPDATE nodes SET expiry = 'garbage' WHERE id = 1");
+    assert!(world.import().contains("its row is damaged"));
+    assert!(world.node_ids().contains(&1));
+}
+
+#[test]
 fn an_ephemeral_node_that_timed_out_in_a_rehearsal_returns() {
     let mut world = World::new(V30);
     world.import();
     world.now = world.now.saturating_add(Duration::from_secs(3600));
     assert!(world.import().contains("has the id 22 here"));
     assert_eq!(world.node(22).ipv4, "100.64.0.20".parse().ok());
+    world.sql("UPDATE nodes SET expiry = 'garbage' WHERE id = 20");
+    assert!(world.import().contains("its row is damaged"));
 }
 
 #[test]
