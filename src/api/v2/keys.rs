@@ -185,7 +185,7 @@ async fn update(
         let detail = "only OAuth clients can be changed: create a new auth key instead";
         return Err(ApiError::bad_request(detail).at("body.keyType"));
     };
-    require_rights_of(&caller, client)?;
+    require_rights_of(&api, &state, &caller, client).await?;
     let op = Op::UpdateOauthClient(checked_client(&api, &state, &caller, &id, body).await?);
     store_client(&api, &id, op).await.map(Json)
 }
@@ -210,7 +210,7 @@ async fn delete(
         }
         Key::Client(client) => {
             caller.require(Rights::write(OauthKeys), "deleting an OAuth client")?;
-            require_rights_of(&caller, client)?;
+            require_rights_of(&api, &state, &caller, client).await?;
             Op::DeleteOauthClient(DeleteOauthClient { id })
         }
     };
@@ -269,10 +269,16 @@ async fn store_client(api: &ApiState, id: &str, op: Op) -> Result<KeyJson, ApiEr
         .ok_or_else(not_found)
 }
 
-/// Refuses to change a client with rights that the caller lacks, as for API keys.
-fn require_rights_of(caller: &Caller, client: &OauthClientRow) -> Result<(), ApiError> {
+/// Refuses to change a client with scopes or tags that the caller lacks.
+async fn require_rights_of(
+    api: &ApiState,
+    state: &State,
+    caller: &Caller,
+    client: &OauthClientRow,
+) -> Result<(), ApiError> {
     let rights = Rights::of_scopes(&client.scopes).within(Rights::ALL);
-    caller.require(rights, "changing this OAuth client")
+    caller.require(rights, "changing this OAuth client")?;
+    caller.require_tags(&api.cluster, state, &client.tags).await
 }
 
 fn requested_area(body: &KeyRequest, default: Area) -> Result<Area, ApiError> {

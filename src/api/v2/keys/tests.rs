@@ -142,6 +142,16 @@ async fn a_token_cannot_gain_rights_through_a_client() {
 }
 
 #[tokio::test]
+async fn a_token_cannot_take_over_or_delete_a_client_with_other_tags() {
+    let world = World::new(&["oauth_keys", "auth_keys"]).await;
+    let other = client(&["auth_keys"], "tag:other");
+    let path = path_of(&world.tailnet.ok("POST", KEYS, other).await);
+    let own = client(&["auth_keys"], "tag:own");
+    world.expect(403, "PUT", &path, own).await;
+    world.expect(403, "DELETE", &path, json!({})).await;
+}
+
+#[tokio::test]
 async fn the_scope_of_one_kind_of_key_gives_no_access_to_the_other() {
     for (scope, other) in [
         ("auth_keys", client(&["auth_keys"], "tag:own")),
