@@ -11,7 +11,7 @@ mod wire;
 use std::sync::Arc;
 
 use axum::Router;
-use axum::body::to_bytes;
+use axum::body::{Body, to_bytes};
 use axum::extract::{Path, Request, State};
 use axum::http::HeaderValue;
 use axum::http::header::{CONTENT_LENGTH, CONTENT_TYPE, RETRY_AFTER};
@@ -34,11 +34,12 @@ use self::methods::{Fields, METHODS, build_request};
 use super::APPLIED_INDEX;
 use super::blocking::run_blocking;
 use super::error::{ApiError, ErrorKind};
+use super::limits::Admission;
 use crate::control::ClientAddress;
 
 const SERVICE: &str = "headscale.v1.HeadscaleService";
-/// Maximum number of authenticated calls in progress on a listener; further ones wait. Each may
-/// hold a list of all nodes.
+/// Maximum number of responses of a listener that are being converted; further ones wait. Each may
+/// be a list of all nodes.
 const CALLS_MAX: usize = 32;
 /// Size of a JSON response above which it is converted on a blocking thread.
 const LARGE_BYTES: usize = 16 * 1024;
@@ -138,7 +139,6 @@ impl Service {
             .start(&call, "GET", "/session?consistency=stale", Fields::new())
             .await?;
         let mut fields = wire::read(method.input(), body).await?;
-        let _slot = self.calls.acquire().await;
         drop(session);
         if name == "DeleteApiKey"
             && !fields.contains_key("prefix")
@@ -146,8 +146,16 @@ impl Service {
         {
             fields.insert("prefix".to_owned(), self.key_prefix(&call, &id).await?);
         }
-        let (head, json) = self.send(&call, verb, path, fields).await?.into_parts();
-        let mut response = wire::response(self.convert(method.output(), json).await?);
+        let (head, body) = self.start(&call, verb, path, fields).await?.into_parts();
+        // Not earlier: a call that waits for a limit of its caller must not delay other callers.
+        let _slot = self.calls.acquire().await;
+        let mut message = self
+            .convert(method.output(), read_json(body).await?)
+            .await?;
+        if let Some(admission) = head.extensions.get::<Arc<Admission>>() {
+            message = admission.attach(message);
+        }
+        let mut response = wire::response(message);
         if let Some(index) = head.headers.get(APPLIED_INDEX) {
             response.headers_mut().insert(APPLIED_INDEX, index.clone());
         }
@@ -177,23 +185,11 @@ impl Service {
         Ok(response)
     }
 
-    /// Like [`Self::start`], and reads the response.
-    async fn send(
-        &self,
-        call: &Parts,
-        verb: &str,
-        path: &str,
-        fields: Fields,
-    ) -> Result<Response<Bytes>, Refused> {
-        let (head, body) = self.start(call, verb, path, fields).await?.into_parts();
-        let json = to_bytes(body, usize::MAX).await.map_err(wire::internal)?;
-        Ok(Response::from_parts(head, json))
-    }
-
     /// Returns the prefix of an API key: REST cannot delete a key by its id.
     async fn key_prefix(&self, call: &Parts, id: &Value) -> Result<Value, Refused> {
-        let list = self.send(call, "GET", "/apikey", Fields::new()).await?;
-        let list: Value = serde_json::from_slice(list.body()).map_err(wire::internal)?;
+        let list = self.start(call, "GET", "/apikey", Fields::new()).await?;
+        let list = read_json(list.into_body()).await?;
+        let list: Value = serde_json::from_slice(&list).map_err(wire::internal)?;
         let mut keys = list["apiKeys"].as_array().into_iter().flatten();
         let unknown = || ApiError::not_found(format!("API key not found: no id {id}"));
         Ok(keys.find(|key| key["id"] == *id).ok_or_else(unknown)?["prefix"].clone())
@@ -210,6 +206,10 @@ impl Service {
         })
         .await?
     }
+}
+
+async fn read_json(body: Body) -> Result<Bytes, ApiError> {
+    to_bytes(body, usize::MAX).await.map_err(wire::internal)
 }
 
 /// Counters of calls. Clones share them.

@@ -7,12 +7,15 @@ use std::num::NonZeroU32;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use axum::body::Body;
+use axum::body::{Body, HttpBody as _};
+use axum::http::header::CONTENT_LENGTH;
 use axum::response::{IntoResponse, Response};
+use bytes::Bytes;
 use governor::{DefaultKeyedRateLimiter, Quota, RateLimiter};
 use http_body_util::BodyExt;
 use hydrascale_core::state::State;
 use hydrascale_core::state::secret::SecretText;
+use hyper::body::Frame;
 use parking_lot::Mutex;
 use prometheus_client::encoding::{EncodeLabelSet, EncodeLabelValue};
 use prometheus_client::metrics::counter::Counter;
@@ -89,6 +92,26 @@ impl Admission {
     pub(super) fn current() -> Option<Arc<Self>> {
         ADMISSION.try_with(Arc::clone).ok()
     }
+
+    /// Returns `bytes`, which now keep this admission. hyper drops a body as soon as it has queued
+    /// the last frame, so only the bytes live until they are sent.
+    pub(super) fn attach(self: &Arc<Self>, bytes: Bytes) -> Bytes {
+        Bytes::from_owner(AdmittedBytes {
+            bytes,
+            _admission: Arc::clone(self),
+        })
+    }
+}
+
+struct AdmittedBytes {
+    bytes: Bytes,
+    _admission: Arc<Admission>,
+}
+
+impl AsRef<[u8]> for AdmittedBytes {
+    fn as_ref(&self) -> &[u8] {
+        &self.bytes
+    }
 }
 
 /// Limits of the APIs of a replica.
@@ -115,7 +138,8 @@ impl ApiLimits {
         registry.register("api_bound_hits", help, self.hits.clone());
     }
 
-    /// Runs a request within the limits of its caller. It counts until its response is sent.
+    /// Runs a request within the limits of its caller. It counts until its response is sent. The
+    /// response has the [`Admission`] as an extension.
     pub(super) async fn run(
         &self,
         caller: &str,
@@ -126,12 +150,14 @@ impl ApiLimits {
             Ok(admission) => Arc::new(admission),
             Err(error) => return error.into_response(),
         };
-        let response = ADMISSION.scope(Arc::clone(&admission), request).await;
-        let keep_admission = move |error| {
-            let _kept = &admission;
-            error
-        };
-        response.map(|body| Body::new(body.map_err(keep_admission)))
+        let mut response = ADMISSION.scope(Arc::clone(&admission), request).await;
+        // `map_frame` hides the length.
+        if let Some(length) = response.body().size_hint().exact() {
+            response.headers_mut().insert(CONTENT_LENGTH, length.into());
+        }
+        response.extensions_mut().insert(Arc::clone(&admission));
+        let attach = move |frame: Frame<Bytes>| frame.map_data(|bytes| admission.attach(bytes));
+        response.map(|body| Body::new(body.map_frame(attach)))
     }
 
     async fn admit(&self, caller: &str, is_expensive: bool) -> Result<Admission, ApiError> {

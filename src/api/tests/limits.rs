@@ -3,6 +3,7 @@
 use axum::body::Body;
 use axum::http::Request;
 use axum::response::Response;
+use http_body_util::BodyExt;
 use tower::ServiceExt;
 
 use crate::api::limits::{EXPENSIVE, EXPENSIVE_MAX, REQUESTS_MAX};
@@ -42,6 +43,20 @@ async fn a_caller_with_too_many_unfinished_requests_is_refused_alone() {
         unread.pop();
         assert_eq!(get(path, &key).await.status(), 200);
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_response_that_waits_in_the_send_queue_still_counts() {
+    let tailnet = TestTailnet::new().await;
+    let (key, get) = (tailnet.api_key(1, None).await, client(&tailnet));
+    let mut queued = Vec::new();
+    for _ in 0..REQUESTS_MAX {
+        let mut body = get("/user", &key).await.into_body();
+        queued.push(body.frame().await.unwrap().unwrap());
+    }
+    assert_eq!(get("/user", &key).await.status(), 429);
+    queued.pop();
+    assert_eq!(get("/user", &key).await.status(), 200);
 }
 
 #[tokio::test]
