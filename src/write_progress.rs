@@ -28,7 +28,8 @@ impl WriteProgress {
         self.0.load(Ordering::Relaxed)
     }
 
-    fn add(&self, bytes: usize) {
+    /// Counts sent bytes.
+    pub(crate) fn add(&self, bytes: usize) {
         self.0
             .fetch_add(u64::try_from(bytes).unwrap_or(u64::MAX), Ordering::Relaxed);
     }
