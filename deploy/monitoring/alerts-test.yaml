@@ -4,6 +4,14 @@ rule_files: [alerts.yaml]
 tests:
   - interval: 1m
     input_series:
+      - {series: 'up{job="hydrascale",instance="a"}', values: 1 0x1600}
+      - {series: 'hydrascale_raft_term{job="hydrascale",instance="a"}', values: 1 stale}
+    promql_expr_test:
+      - expr: count by (job) (ALERTS{alertstate="firing"})
+        eval_time: 26h
+        exp_samples: [{labels: '{job="hydrascale"}', value: 2}]
+  - interval: 1m
+    input_series:
       - {series: 'up{job="bad",instance="a"}', values: 1 0x60}
       - {series: 'up{job="good",instance="a"}', values: 1x60}
       - {series: 'hydrascale_raft_term{job="bad",instance="a"}', values: 1 stale}

@@ -1,16 +1,17 @@
 # Alert rules for Prometheus. All replicas of a cluster must have the same label `job`.
+# If it does not start with `hydrascale`, the first two alerts end after a day.
 # Each `expr` is one line, from which the tests read the names of metrics.
 groups:
   - name: hydrascale
     rules:
       - alert: HydrascaleReplicaDown
-        expr: up == 0 and on (job, instance) last_over_time(hydrascale_raft_term[1d])
+        expr: up == 0 and on (job, instance) (up{job=~"hydrascale.*"} or last_over_time(hydrascale_raft_term[1d]))
         for: 2m
         labels: {severity: warning}
         annotations:
           summary: The replica does not answer. Start it, or replace it.
       - alert: HydrascaleClusterDown
-        expr: max by (job) (up) == 0 and on (job) last_over_time(hydrascale_raft_term[1d])
+        expr: max by (job) (up) == 0 and on (job) (up{job=~"hydrascale.*"} or last_over_time(hydrascale_raft_term[1d]))
         for: 1m
         labels: {severity: critical}
         annotations:
