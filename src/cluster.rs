@@ -15,6 +15,7 @@ mod audit_queue;
 mod catch_up;
 #[cfg(test)]
 mod concurrent_proposals;
+mod config_report;
 mod consensus;
 mod error;
 mod handle;

@@ -30,16 +30,20 @@ mod oidc;
 mod policy;
 mod probes;
 mod reader;
+mod reload;
 mod scim;
+mod summary;
 mod tailnet;
 mod telemetry;
 mod tree;
+mod values;
 mod webhooks;
 
 #[cfg(test)]
 mod tests;
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use hydrascale_core::dns::DnsConfig;
 use hydrascale_core::netmap::{FeatureConfig, NetmapConfig};
@@ -69,6 +73,7 @@ use self::reader::Reader;
 pub use self::scim::{ScimConfig, read_scim_token};
 pub use self::tailnet::TailnetConfig;
 pub use self::telemetry::{LogConfig, LogFormat, OtlpConfig};
+use self::values::Values;
 pub use self::webhooks::WebhooksConfig;
 
 /// Complete, validated configuration of a replica.
@@ -126,6 +131,11 @@ pub struct Config {
     /// True if a new cluster may be created although that loses data, access or names. Set by the
     /// flag `--new-tailnet`, not by the file.
     pub new_tailnet: bool,
+    /// Keys whose changes in the file need a restart; set by [`Self::reload`].
+    pub pending_keys: Vec<String>,
+    /// Errors of the last reload, if it failed.
+    pub reload_error: Option<String>,
+    values: Arc<Values>,
 }
 
 impl Config {
@@ -135,10 +145,7 @@ impl Config {
     ///
     /// # Errors
     /// All errors that were found, one line each.
-    pub fn load(
-        environment: &Environment,
-        explicit: Option<&std::path::Path>,
-    ) -> Result<Self, ConfigErrors> {
+    pub fn load(environment: &Environment, explicit: Option<&Path>) -> Result<Self, ConfigErrors> {
         let source = file::read(environment, explicit)?;
         Self::check(Reader::new(environment, source))
     }
@@ -149,7 +156,7 @@ impl Config {
     /// All errors that were found, one line each.
     pub fn from_text(
         environment: &Environment,
-        path: &std::path::Path,
+        path: &Path,
         text: &str,
     ) -> Result<Self, ConfigErrors> {
         let source = file::Source::parse(path, text)?;
@@ -188,6 +195,7 @@ impl Config {
         let client = ClientConfig::read(&mut reader);
         compat::check_ignored(&mut reader);
         let unsupported = reader.take_unsupported();
+        let values = Arc::new(reader.values());
         let notices = reader.finish()?;
         Ok(Self {
             server_url,
@@ -215,7 +223,21 @@ impl Config {
             notices,
             unsupported,
             new_tailnet: false,
+            pending_keys: Vec::new(),
+            reload_error: None,
+            values,
         })
+    }
+
+    /// Returns the path of the file; `None` if none was found.
+    pub fn path(&self) -> Option<&Path> {
+        self.values.source.path.as_deref()
+    }
+
+    /// Returns the keys that the file and the environment set, as nested objects and without
+    /// credentials.
+    pub fn dump(&self) -> serde_json::Value {
+        self.values.redacted()
     }
 
     /// Returns the part that netmaps are made from.
@@ -236,29 +258,5 @@ impl Config {
             && (self.tls.is_some() || self.acme.is_some())
             && listener.port() == self.server_url.port()
             && !listener.ip().is_loopback()
-    }
-
-    /// Returns a digest (32 hex digits) of the settings that must be equal on all replicas.
-    /// Replicas announce it, so that a replica with different settings is detected.
-    pub fn shared_digest(&self) -> String {
-        #[derive(serde::Serialize)]
-        struct Shared<'a> {
-            server_url: &'a str,
-            tailnet: &'a TailnetConfig,
-            features: &'a FeatureConfig,
-            dns: &'a DnsConfig,
-            verify_clients: bool,
-            policy_mode: PolicyMode,
-        }
-        let shared = Shared {
-            server_url: self.server_url.as_str(),
-            tailnet: &self.tailnet,
-            features: &self.features,
-            dns: &self.dns,
-            verify_clients: self.derp.verify_clients,
-            policy_mode: self.policy.mode,
-        };
-        let bytes = serde_json::to_vec(&shared).expect("all map keys are strings");
-        blake3::hash(&bytes).to_hex().chars().take(32).collect()
     }
 }

@@ -31,6 +31,7 @@ use crate::cluster::Cluster;
 use crate::config::Config;
 use crate::map_stream::MapStreams;
 use crate::page::Page;
+use crate::reloadable::Reloadable;
 use crate::retry_after::retry_after;
 
 type Render = fn(&View) -> Rendered;
@@ -39,6 +40,7 @@ type Render = fn(&View) -> Rendered;
 #[rustfmt::skip]
 const PAGES: &[(&str, &str, Render)] = &[
     ("overview", "numbers of nodes, users, regions and routes", tailnet::overview),
+    ("config", "keys that the file and the environment set", tailnet::config),
     ("policy", "text of the policy", policy::text),
     ("filter", "rules of the packet filters", policy::filter),
     ("ssh", "SSH policy of each node", policy::ssh),
@@ -69,7 +71,7 @@ const WAIT_MAX: Duration = Duration::from_secs(10);
 struct Sources {
     cluster: Cluster,
     streams: MapStreams,
-    config: Arc<Config>,
+    config: Reloadable<Config>,
     clock: fn() -> Timestamp,
     /// One page is rendered at a time, so that clients keep the other cores.
     rendering: Arc<Semaphore>,
@@ -79,10 +81,10 @@ struct Sources {
 pub fn router(
     cluster: &Cluster,
     streams: &MapStreams,
-    config: Arc<Config>,
+    config: Reloadable<Config>,
     clock: fn() -> Timestamp,
 ) -> Router {
-    let access = Arc::new(config.listeners.debug.clone());
+    let access = Arc::new(config.get().listeners.debug.clone());
     let ping = get(ping::page).post(ping::page);
     let mut router = Router::new()
         .route("/debug", get(index))
@@ -148,7 +150,7 @@ async fn show(
     let accept = headers.get(ACCEPT).and_then(|it| it.to_str().ok());
     let view = View {
         basis,
-        config: Arc::clone(&sources.config),
+        config: sources.config.get(),
         now: (sources.clock)(),
         selection,
         wants_json: accept.is_some_and(|it| it.contains("application/json")),

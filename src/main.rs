@@ -73,8 +73,8 @@ fn run_to_end<T>(runtime: Runtime, work: impl Future<Output = T>, shutdown_timeo
     outcome
 }
 
-/// Returns a future that notifies `reload` on SIGHUP, to read the sealing keys, certificates and the
-/// policy file again, and cancels `stop` on SIGTERM, SIGINT or SIGQUIT.
+/// Returns a future that notifies `reload` on SIGHUP, to read the configuration and the files that
+/// it names again, and cancels `stop` on SIGTERM, SIGINT or SIGQUIT.
 fn handle_signals(
     stop: CancellationToken,
     reload: Arc<Notify>,

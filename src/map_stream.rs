@@ -28,7 +28,6 @@ mod tests;
 
 use std::sync::Arc;
 
-use hydrascale_core::dns::DnsConfig;
 use hydrascale_core::netmap::{Basis, KeepAlive, NetmapConfig};
 use hydrascale_core::state::State;
 use hydrascale_core::types::Timestamp;
@@ -48,6 +47,7 @@ pub use self::service_state::ServiceState;
 pub use self::stream::{MapKind, StreamRequest};
 use crate::c2n::C2n;
 use crate::cluster::Cluster;
+use crate::reloadable::Reloadable;
 use crate::tasks::Tasks;
 
 /// All map streams of this replica. Cloning is cheap.
@@ -64,8 +64,12 @@ struct Inner {
 }
 
 impl MapStreams {
-    /// Connects map streams to the cluster's changes.
-    pub fn new(cluster: Cluster, config: NetmapConfig, clock: fn() -> Timestamp) -> Self {
+    /// Connects map streams to the cluster's changes. When `config` changes, each gets a full map.
+    pub fn new(
+        cluster: Cluster,
+        config: Reloadable<NetmapConfig>,
+        clock: fn() -> Timestamp,
+    ) -> Self {
         let mut tasks = JoinSet::new();
         let metrics = MapMetrics::default();
         let feed = Feed::spawn(&cluster, clock, metrics.headscale.clone(), &mut tasks);
@@ -171,18 +175,13 @@ impl MapStreams {
     }
 
     /// Returns the configuration from which netmaps are built.
-    pub fn config(&self) -> &NetmapConfig {
-        &self.inner.context.config
+    pub fn config(&self) -> Arc<NetmapConfig> {
+        self.inner.context.config.get()
     }
 
     /// Returns the number of open streams.
     pub fn count(&self) -> usize {
         self.inner.registry.count()
-    }
-
-    /// Returns the DNS settings from which netmaps are built.
-    pub fn dns(&self) -> &DnsConfig {
-        &self.inner.context.config.dns
     }
 
     /// Returns the counters of map streams.

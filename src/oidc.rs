@@ -32,4 +32,4 @@ mod tests;
 
 pub use self::context::Sso;
 pub use self::metrics::OidcMetrics;
-pub(crate) use self::provider::check_available;
+pub(crate) use self::provider::{check_available, check_client_secret};

@@ -18,4 +18,4 @@ mod users;
 mod tests;
 
 pub use self::limits::ScimMetrics;
-pub use self::service::router;
+pub use self::service::{Providers, router};

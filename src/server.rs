@@ -27,6 +27,7 @@ mod policy_file;
 mod process_metrics;
 mod reachability;
 mod relay;
+mod reload;
 mod reserved_labels;
 mod revoked_keys;
 mod running;

@@ -15,6 +15,7 @@ mod traces;
 
 #[cfg(test)]
 pub(crate) use self::log_lines::LogLines;
+pub(crate) use self::logs::set_log_level;
 pub use self::logs::{Telemetry, TelemetryError, init};
 pub(crate) use self::replica_id::set_replica_id;
 #[cfg(test)]

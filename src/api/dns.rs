@@ -76,7 +76,7 @@ async fn list(
     AxumState(api): AxumState<ApiState>,
     ReadState(state): ReadState,
 ) -> Json<RecordsResponse> {
-    let dns = api.streams.dns();
+    let dns = &api.streams.config().dns;
     let source = if dns.extra_records_in_state {
         Source::File
     } else {
@@ -97,7 +97,7 @@ async fn create(
     JsonBody(body): JsonBody<CreateRequest>,
 ) -> Result<Json<RecordResponse>, ApiError> {
     let record = parse_record(body)?;
-    if let Some(node) = node_by_name(&state, &record.name, &api.streams.dns().base_domain) {
+    if let Some(node) = node_by_name(&state, &record.name, &api.streams.config().dns.base_domain) {
         let (name, id) = (&record.name, node.id);
         let detail = format!("{name} is the name of node {id}: choose another or rename the node");
         return Err(ApiError::new(ErrorKind::Conflict, detail).at("body.name"));

@@ -245,7 +245,7 @@ pub(super) async fn set_policy(
     text: String,
     author: String,
 ) -> Result<(Arc<PolicyVersion>, Vec<String>), ApiError> {
-    if api.policy_mode != PolicyMode::Database {
+    if *api.policy_mode.get() != PolicyMode::Database {
         let detail = "update is disabled for modes other than 'database': the policy comes from \
                       the file policy.path; change it there and send SIGHUP, or set policy.mode \
                       to database";

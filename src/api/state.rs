@@ -13,6 +13,7 @@ use super::node_list::NodeList;
 use crate::cluster::Cluster;
 use crate::config::PolicyMode;
 use crate::map_stream::MapStreams;
+use crate::reloadable::Reloadable;
 use crate::webhooks::WebhookOptions;
 
 /// Callers that may use the API.
@@ -36,7 +37,7 @@ pub struct ApiState {
     /// Wall clock for expiries.
     pub clock: Clock,
     /// Policy mode; the API can set the policy only in [`PolicyMode::Database`].
-    pub policy_mode: PolicyMode,
+    pub policy_mode: Reloadable<PolicyMode>,
     /// Settings for webhooks.
     pub webhooks: WebhookOptions,
     /// Limits of the callers.
@@ -49,7 +50,7 @@ impl ApiState {
     pub fn remote(
         cluster: &Cluster,
         streams: &MapStreams,
-        policy_mode: PolicyMode,
+        policy_mode: Reloadable<PolicyMode>,
         webhooks: &WebhookOptions,
     ) -> Self {
         Self {

@@ -53,7 +53,7 @@ impl TestTailnet {
         let start = Timestamp::from_unix_ms(START_MS);
         let (cluster, control) = Cluster::local(init, start).await.unwrap();
         let clock = || Timestamp::from_unix_ms(START_MS);
-        let streams = MapStreams::new(cluster.clone(), NetmapConfig::default(), clock);
+        let streams = MapStreams::new(cluster.clone(), NetmapConfig::default().into(), clock);
         Self {
             cluster,
             streams,
@@ -72,7 +72,7 @@ impl TestTailnet {
             ..ApiState::remote(
                 &self.cluster,
                 &self.streams,
-                self.policy_mode,
+                self.policy_mode.into(),
                 &WebhookOptions::for_tests(),
             )
         })

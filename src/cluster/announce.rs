@@ -1,10 +1,12 @@
 //! Announces a starting replica: creates the tailnet if there is none, then records the replica's
 //! incarnation and relay. It announces the replica again when the cluster has declared it dead or
-//! the relay has a new certificate. Once after each start it replaces the tailnet's settings by
-//! those of the replica's configuration.
+//! the relay has a new certificate or the configuration has changed. It replaces the tailnet's
+//! settings by those of the replica's configuration after each start, and when a reload changes them.
 
+use std::pin::pin;
 use std::time::Duration;
 
+use hydrascale_core::state::required_level;
 use hydrascale_core::types::ReplicaId;
 use hydrascale_proto::state::v1 as pb;
 use hydrascale_proto::state::v1::command::Op;
@@ -12,17 +14,21 @@ use hydrascale_raft::Role;
 use tokio::sync::broadcast::error::RecvError;
 use tokio::sync::{oneshot, watch};
 use tokio::task::JoinSet;
+use tokio::time::sleep;
 
 use super::error::ProposeError;
 use super::handle::Cluster;
+use crate::reloadable::Reloadable;
 
 /// Initial delay between attempts, doubled each time: an election may be about to end.
 const RETRY_AFTER: Duration = Duration::from_millis(200);
 /// Maximum delay: a replica serves no clients before it is announced.
 const RETRY_AFTER_MAX: Duration = Duration::from_secs(3);
+/// Interval at which the feature level is checked while it is too low for the whole announcement.
+const LEVEL_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Data that a replica announces about itself.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq)]
 pub struct Announcement {
     /// Creates the tailnet if it does not exist yet.
     pub init: pb::InitTailnet,
@@ -67,7 +73,7 @@ pub struct AnnouncementRefused {
 /// when the cluster refuses the replica; the returned channel delivers that error.
 pub fn spawn_announcer(
     cluster: Cluster,
-    announcement: Announcement,
+    announcement: Reloadable<Announcement>,
     cert_name: watch::Receiver<Option<String>>,
     tasks: &mut JoinSet<()>,
 ) -> oneshot::Receiver<AnnouncementRefused> {
@@ -88,27 +94,41 @@ pub fn spawn_announcer(
 
 async fn keep_announced(
     cluster: &Cluster,
-    mut announcement: Announcement,
+    wanted: Reloadable<Announcement>,
     mut cert_name: watch::Receiver<Option<String>>,
 ) -> Result<(), AnnouncementRefused> {
-    let mut changes = cluster.subscribe();
-    let mut settings_due = true;
+    let (mut changes, mut versions) = (cluster.subscribe(), wanted.subscribe());
+    let mut settings = None;
     loop {
+        let mut announcement = Announcement::clone(&versions.borrow_and_update());
         announcement.pin(cert_name.borrow_and_update().clone());
-        announce(cluster, &announcement, &mut settings_due).await?;
-        tokio::select! {
-            received = changes.recv() => match received {
-                Ok(_) | Err(RecvError::Lagged(_)) => {}
-                Err(RecvError::Closed) => return Ok(()),
-            },
-            // Without a relay the certificate never changes.
-            Ok(()) = cert_name.changed() => {}
+        let level = required_level(&Op::ReplicaUp(announcement.up.clone()));
+        let is_partial = level > 1 && cluster.status().feature_level < Some(level);
+        if is_partial {
+            announcement.up.config = None;
+        }
+        // Unchanged settings must not replace those that another replica has set since.
+        let mut settings_due = settings != announcement.init.settings;
+        settings.clone_from(&announcement.init.settings);
+        let mut next_check = pin!(sleep(LEVEL_CHECK_INTERVAL));
+        loop {
+            announce(cluster, &announcement, &mut settings_due).await?;
+            tokio::select! {
+                received = changes.recv() => match received {
+                    Ok(_) | Err(RecvError::Lagged(_)) => {}
+                    Err(RecvError::Closed) => return Ok(()),
+                },
+                // Without a relay the certificate never changes.
+                Ok(()) = cert_name.changed() => break,
+                Ok(()) = versions.changed() => break,
+                () = &mut next_check, if is_partial => break,
+            }
         }
     }
 }
 
 /// Returns true if the newest state contains this incarnation as alive, with its relay's
-/// certificate.
+/// certificate and its configuration.
 fn is_announced(cluster: &Cluster, up: &pb::ReplicaUp) -> bool {
     let state = cluster.state();
     let Some(replica) = state.replica(ReplicaId(up.replica_id)) else {
@@ -117,11 +137,13 @@ fn is_announced(cluster: &Cluster, up: &pb::ReplicaUp) -> bool {
     let pin = replica.relay.as_ref().map(|relay| &relay.cert_name);
     replica.incarnation == up.incarnation
         && replica.down_since.is_none()
+        && replica.config_digest == up.config_digest
+        && (up.config.is_none() || replica.config == up.config)
         && pin == up.relay.as_ref().map(|relay| &relay.cert_name)
 }
 
-/// Announces the replica unless the state already contains it, and once after a start also the
-/// settings of its configuration.
+/// Announces the replica unless the state already contains it, and the settings of its
+/// configuration if they are due.
 async fn announce(
     cluster: &Cluster,
     announcement: &Announcement,
@@ -134,7 +156,7 @@ async fn announce(
             Err(Failure::Refused(refused)) => return Err(refused),
             Err(Failure::Retry(error)) => {
                 tracing::debug!(%error, "replica not announced yet");
-                tokio::time::sleep(pause).await;
+                sleep(pause).await;
                 pause = RETRY_AFTER_MAX.min(pause * 2);
             }
         }
@@ -293,7 +315,12 @@ mod tests {
         announcement: Announcement,
         tasks: &mut JoinSet<()>,
     ) -> oneshot::Receiver<AnnouncementRefused> {
-        spawn_announcer(cluster.clone(), announcement, watch::channel(None).1, tasks)
+        spawn_announcer(
+            cluster.clone(),
+            announcement.into(),
+            watch::channel(None).1,
+            tasks,
+        )
     }
 
     #[tokio::test]
@@ -324,10 +351,10 @@ mod tests {
             up: up(1),
         };
         let _answer = announce_in(&cluster, announcement, &mut tasks);
-        tokio::time::sleep(Duration::from_secs(60)).await;
+        sleep(Duration::from_secs(60)).await;
         log.set_available(true);
         assert!(cluster.state().replica(ReplicaId(2)).is_none());
-        tokio::time::sleep(RETRY_AFTER_MAX + RETRY_AFTER).await;
+        sleep(RETRY_AFTER_MAX + RETRY_AFTER).await;
         assert!(cluster.state().replica(ReplicaId(2)).is_some());
     }
 
@@ -356,6 +383,47 @@ mod tests {
         assert!(waited.is_ok(), "{:?}", committed());
     }
 
+    #[tokio::test(start_paused = true)]
+    async fn a_reload_is_announced_as_far_as_the_feature_level_allows() {
+        let (cluster, _log) = Cluster::local(plain_tailnet(), now()).await.unwrap();
+        let with_notice = |notice: &str| Announcement {
+            init: plain_tailnet(),
+            init_check: InitCheck::Passed,
+            up: pb::ReplicaUp {
+                config: Some(pb::ConfigSummary {
+                    notices: vec![notice.to_owned()],
+                    ..Default::default()
+                }),
+                ..up(1)
+            },
+        };
+        let stored = || {
+            cluster
+                .state()
+                .replica(ReplicaId(2))
+                .unwrap()
+                .config
+                .clone()
+        };
+        let (wanted, mut tasks) = (Reloadable::from(with_notice("first")), JoinSet::new());
+        let pin = watch::channel(None).1;
+        let _answer = spawn_announcer(cluster.clone(), wanted.clone(), pin, &mut tasks);
+        sleep(PATIENCE).await;
+        assert_eq!(stored(), None);
+        cluster.finalize_upgrade().await.unwrap();
+        sleep(PATIENCE).await;
+        assert_eq!(stored(), wanted.get().up.config);
+
+        let mut settings = plain_tailnet().settings;
+        settings.as_mut().unwrap().node_expiry_ms = 1000;
+        let of_another_replica = Op::UpdateSettings(pb::UpdateSettings { settings });
+        cluster.propose(of_another_replica).await.unwrap();
+        wanted.set(with_notice("second"));
+        sleep(PATIENCE).await;
+        assert_eq!(stored(), wanted.get().up.config);
+        assert!(cluster.state().node_expiry().is_some());
+    }
+
     #[tokio::test]
     async fn a_renewed_relay_certificate_is_announced() {
         let (cluster, _log) = Cluster::local(plain_tailnet(), now()).await.unwrap();
@@ -375,7 +443,7 @@ mod tests {
             init_check: InitCheck::Passed,
             up,
         };
-        let _answer = spawn_announcer(cluster.clone(), announcement, cert_name, &mut tasks);
+        let _answer = spawn_announcer(cluster.clone(), announcement.into(), cert_name, &mut tasks);
         wait_for_pin(&cluster, "sha256-raw:old").await;
         renew.send_replace(Some("sha256-raw:new".to_owned()));
         wait_for_pin(&cluster, "sha256-raw:new").await;

@@ -1,7 +1,7 @@
 //! Handle to the cluster: the methods that the rest of the server calls.
 
+use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
-use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use hydrascale_core::policy::ParsedPolicy;
@@ -25,6 +25,7 @@ use super::metrics::ClusterMetrics;
 use super::policy::PolicyReader;
 use super::proposals::Proposals;
 use super::soft::SoftState;
+use crate::reloadable::Reloadable;
 use crate::tasks::Tasks;
 
 /// Handle to the cluster, from this replica. Cloning is cheap.
@@ -45,7 +46,7 @@ pub(super) struct Inner {
     replica: ReplicaId,
     incarnation: u64,
     pub(super) has_acme_settings: AtomicBool,
-    own_warnings: OnceLock<Vec<String>>,
+    own_config: Reloadable<pb::ConfigSummary>,
     /// Background tasks; they end with the last handle.
     tasks: Tasks,
 }
@@ -88,7 +89,7 @@ impl Cluster {
             replica,
             incarnation,
             has_acme_settings: AtomicBool::new(false),
-            own_warnings: OnceLock::new(),
+            own_config: Reloadable::default(),
             tasks: Tasks::new("the cluster", tasks),
         };
         Self {
@@ -257,16 +258,10 @@ impl Cluster {
         self.inner.consensus.status()
     }
 
-    /// Sets the warnings about this replica alone, which its report contains. Only the first call
-    /// has an effect.
-    pub fn set_own_warnings(&self, warnings: Vec<String>) {
-        let _ = self.inner.own_warnings.set(warnings);
-    }
-
-    /// Returns the warnings about this replica alone.
-    pub(super) fn own_warnings(&self) -> &[String] {
-        let warnings = self.inner.own_warnings.get();
-        warnings.map(Vec::as_slice).unwrap_or_default()
+    /// Returns the summary of this replica's configuration. The report contains it also while the
+    /// cluster cannot store it.
+    pub fn own_config(&self) -> &Reloadable<pb::ConfigSummary> {
+        &self.inner.own_config
     }
 
     /// Returns the counters of this handle.

@@ -5,6 +5,7 @@ use hydrascale_core::state::State;
 use hydrascale_core::types::ReplicaId;
 use hydrascale_raft::{KeyId, Levels, MemberStatus, Status};
 
+use super::config_report::Configs;
 use super::handle::Cluster;
 use super::status::{AnnouncedStatus, ClusterReport, MemberReport};
 use super::stopping::count_home_nodes;
@@ -19,26 +20,25 @@ impl Cluster {
     /// Returns [`Self::status`] with the data announced by the replicas and with warnings for
     /// operators.
     pub fn report(&self) -> ClusterReport {
-        let mut report = report(self.status(), &self.state());
-        report.warnings.extend(self.acme_warnings(&self.state()));
-        let own = self.own_warnings().iter();
-        let own = own.map(|text| format!("replica {}: {text}", self.replica_id()));
-        report.warnings.extend(own);
+        let (status, state) = (self.status(), self.state());
+        let own = self.own_config().get();
+        let stored = |member: &MemberStatus| {
+            let config = state.replica(member.id)?.config.as_ref()?;
+            Some((member.id, config))
+        };
+        let mut configs = Configs(status.members.iter().filter_map(stored).collect());
+        configs.0.insert(self.replica_id(), &own);
+        let mut report = report(status, &state);
+        report.warnings.extend(self.acme_warnings(&state));
+        report.warnings.extend(configs.warnings());
+        report.notices = configs.notices();
         report
     }
 }
 
 fn report(status: Status, state: &State) -> ClusterReport {
     let status = status.map_members(|member| report_member(member, state));
-    let settings = differing(&status.members, "configuration digest", |announced| {
-        &announced.config_digest
-    });
-    let settings = settings.map(|text| {
-        format!(
-            "{text}: set server_url, prefixes, dns, derp.server.verify_clients and the other \
-             tailnet settings to the same values on all replicas, and restart those that you changed"
-        )
-    });
+    let settings = differing_digests(&status.members, state);
     let versions = differing(&status.members, "version", |announced| &announced.version);
     let versions = versions.map(|text| {
         format!("{text}: expected during an upgrade; finish it soon (`cluster upgrade status`)")
@@ -57,8 +57,20 @@ fn report(status: Status, state: &State) -> ClusterReport {
     ClusterReport {
         upgrade: upgrade_status(&status),
         warnings: warnings.chain(sealing(&status, state)).collect(),
+        notices: Vec::new(),
         status,
     }
+}
+
+/// Compares the settings of replicas that have not announced them key by key.
+fn differing_digests(members: &[MemberReport], state: &State) -> Option<String> {
+    let mut replicas = members.iter().filter_map(|it| state.replica(it.status.id));
+    replicas.find(|replica| replica.config.is_none())?;
+    let text = differing(members, "configuration digest", |it| &it.config_digest)?;
+    Some(format!(
+        "{text}: set server_url, prefixes, dns, derp.server.verify_clients and the other tailnet \
+         settings to the same values on all replicas, and restart those that you changed"
+    ))
 }
 
 /// Returns a warning that names the keys whose values in the configuration file have no effect.
@@ -280,7 +292,7 @@ mod tests {
             level_min: 1,
             level_max: 1,
             config_digest: config_digest.to_owned(),
-            relay: None,
+            ..pb::ReplicaUp::default()
         })
     }
 
@@ -336,7 +348,10 @@ mod tests {
         let (cluster, _control) = Cluster::local(plain_tailnet(), Timestamp::default())
             .await
             .unwrap();
-        cluster.set_own_warnings(vec!["oidc.issuer: no effect".to_owned()]);
+        cluster.own_config().replace(pb::ConfigSummary {
+            warnings: vec!["oidc.issuer: no effect".to_owned()],
+            ..Default::default()
+        });
         let expected = format!("replica {}: oidc.issuer: no effect", cluster.replica_id());
         assert!(cluster.report().warnings.contains(&expected));
     }

@@ -18,6 +18,8 @@ pub struct ClusterReport {
     pub upgrade: UpgradeStatus,
     /// Conditions that need an operator's attention, one sentence each.
     pub warnings: Vec<String>,
+    /// Configuration keys that have no effect or another name, each with the reason.
+    pub notices: Vec<String>,
 }
 
 impl ClusterReport {

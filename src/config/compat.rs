@@ -24,8 +24,20 @@ const RENAMED: [(&str, &str); 11] = [
     ("log.level", "log_level"),
 ];
 
+/// The same for the database, whose reader accepts both names without a notice.
+const RENAMED_DATABASE: [(&str, &str); 8] = [
+    ("database.type", "db_type"),
+    ("database.sqlite.path", "db_path"),
+    ("database.postgres.host", "db_host"),
+    ("database.postgres.port", "db_port"),
+    ("database.postgres.name", "db_name"),
+    ("database.postgres.user", "db_user"),
+    ("database.postgres.pass", "db_pass"),
+    ("database.postgres.ssl", "db_ssl"),
+];
+
 /// Keys of headscale 0.22 without a successor, and why they have no effect.
-const REMOVED: [(&str, &str); 7] = [
+pub(super) const REMOVED: [(&str, &str); 7] = [
     ("private_key_path", "clients that need it are not supported"),
     (
         "node_update_check_interval",
@@ -54,7 +66,7 @@ const REMOVED: [(&str, &str); 7] = [
 ];
 
 /// Keys without effect: a group, its members, and why.
-const IGNORED: [(&str, &[&str], &str); 2] = [
+const IGNORED: [(&str, &[&str], &str); 3] = [
     (
         "database",
         DATABASE_KEYS,
@@ -64,7 +76,12 @@ const IGNORED: [(&str, &[&str], &str); 2] = [
     (
         "tuning",
         TUNING_KEYS,
-        "the tuned component does not exist here",
+        "changes are sent at once and batched by load, without settings",
+    ),
+    (
+        "tuning",
+        &["tuning.register_cache_max_entries"],
+        "pending logins are replicated, and their limit is fixed",
     ),
 ];
 
@@ -89,7 +106,6 @@ const TUNING_KEYS: &[&str] = &[
     "tuning.batch_change_delay",
     "tuning.node_mapsession_buffered_chan_size",
     "tuning.batcher_workers",
-    "tuning.register_cache_max_entries",
     "tuning.node_store_batch_size",
     "tuning.node_store_batch_timeout",
 ];
@@ -102,6 +118,19 @@ const COSTLY: [(&str, &str); 2] = [
 ];
 const USER_NAMES_IN_DNS: &str =
     "names such as NODE.USER.base_domain do not resolve; use NODE.base_domain, and remove the key";
+
+/// Returns the current and the former name of each renamed key.
+pub(super) fn renamed() -> impl Iterator<Item = (&'static str, &'static str)> {
+    RENAMED.into_iter().chain(RENAMED_DATABASE)
+}
+
+pub(super) fn newer_name(older: &str) -> Option<&'static str> {
+    renamed().find(|pair| pair.1 == older).map(|pair| pair.0)
+}
+
+pub(super) fn is_costly(key: &str) -> bool {
+    COSTLY.iter().any(|(costly, _)| *costly == key)
+}
 
 /// Accepts the key names of headscale 0.22 and adds a notice for each.
 pub(super) fn translate(reader: &mut Reader<'_>) {
@@ -117,7 +146,7 @@ pub(super) fn translate(reader: &mut Reader<'_>) {
             ));
         } else {
             reader.notice(format!(
-                "{older} is the former name of {newer}: please rename it"
+                "{older} is the former name of {newer}: `config migrate` renames it"
             ));
         }
     }
@@ -132,8 +161,9 @@ pub(super) fn translate(reader: &mut Reader<'_>) {
             report(reader, key, is_on, format!("{key} has no effect: {why}"));
         }
     }
-    // Setting of headscale's check for new releases, which does not exist here.
-    let _ = reader.bool("disable_check_updates");
+    if reader.bool("disable_check_updates") == Some(false) {
+        reader.notice("disable_check_updates: no effect: this program never checks for releases");
+    }
 }
 
 /// Validates keys that have no effect as headscale does, and adds notices that they have none.

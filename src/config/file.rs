@@ -53,7 +53,7 @@ impl Environment {
 }
 
 /// Parsed content of the configuration file; empty if there is no file.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct Source {
     pub(super) path: Option<PathBuf>,
     pub(super) tree: Tree,

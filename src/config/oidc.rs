@@ -41,14 +41,14 @@ const RESERVED_PARAMS: [&str; 8] = [
 ];
 
 /// Settings of single sign-on.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct OidcConfig {
     /// Providers in the order of the login page; empty = no single sign-on.
     pub providers: Vec<ProviderConfig>,
 }
 
 /// Identity provider: the keys directly under `oidc`, or under `oidc.providers.NAME`.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ProviderConfig {
     /// `NAME`, or `default`.
     pub name: String,
@@ -96,7 +96,7 @@ pub enum ClientSecret {
 }
 
 /// Form of the PKCE challenge (RFC 7636).
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize)]
 pub enum PkceMethod {
     /// The verifier itself.
     Plain,
@@ -128,6 +128,14 @@ impl OidcConfig {
 }
 
 impl ProviderConfig {
+    /// Returns the path of the provider's keys in the file.
+    pub fn block(&self) -> String {
+        match self.name.as_str() {
+            DEFAULT_NAME => "oidc".to_owned(),
+            name => format!("oidc.providers.{name}"),
+        }
+    }
+
     /// Returns the settings from which commands derive the groups, role and suspension of a user.
     pub fn scim_provider(&self) -> ScimProvider {
         let qualify = |name: &String| provider_group(name, &self.name);

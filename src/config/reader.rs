@@ -6,10 +6,12 @@ use std::fmt::Display;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use super::compat::newer_name;
 use super::duration::parse_go_duration;
 use super::error::{ConfigError, ConfigErrors, Notice, Origin};
 use super::file::{Environment, Source};
 use super::tree::{Tree, Value};
+use super::values::{Values, to_json};
 
 /// Prefixes of environment variables that override the file; the first one that is set wins.
 const VARIABLE_PREFIXES: [&str; 2] = ["HYDRASCALE_", "HEADSCALE_"];
@@ -270,6 +272,30 @@ impl<'a> Reader<'a> {
         values
     }
 
+    /// Returns the input, with the values of the keys that were read so far.
+    pub(super) fn values(&self) -> Values {
+        let mut by_key = BTreeMap::new();
+        for key in self.known.iter().filter(|key| !self.is_group(key)) {
+            let newer = newer_name(key);
+            let is_replaced = newer.is_some_and(|newer| self.lookup(newer).is_some());
+            if let Some(setting) = self.lookup(key).filter(|_| !is_replaced) {
+                by_key.insert(newer.unwrap_or(key).to_owned(), to_json(&setting.value));
+            }
+        }
+        Values {
+            environment: self.environment.clone(),
+            source: self.source.clone(),
+            by_key,
+        }
+    }
+
+    /// Returns true if there are known keys below `key`.
+    fn is_group(&self, key: &str) -> bool {
+        let below = format!("{key}.");
+        let next = self.known.range(below.clone()..).next();
+        next.is_some_and(|known| known.starts_with(&below))
+    }
+
     /// Returns the notices, or the errors, after only some keys were read.
     pub(super) fn finish_part(self) -> Result<Vec<Notice>, ConfigErrors> {
         if self.errors.is_empty() {
@@ -342,13 +368,7 @@ impl<'a> Reader<'a> {
             if self.known.contains(&key) {
                 continue;
             }
-            let below = format!("{key}.");
-            if self
-                .known
-                .range(below.clone()..)
-                .next()
-                .is_some_and(|k| k.starts_with(&below))
-            {
+            if self.is_group(&key) {
                 self.find_unknown(&entry.tree, &key, unknown, not_mappings);
             } else {
                 unknown.push((key, entry.line));

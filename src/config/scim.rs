@@ -8,7 +8,7 @@ use super::reader::Reader;
 const TOKEN_BYTES_MIN: usize = 32;
 
 /// SCIM settings of a provider.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ScimConfig {
     /// File with the bearer token (`token_path`).
     pub token_path: PathBuf,

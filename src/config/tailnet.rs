@@ -63,7 +63,7 @@ impl TailnetConfig {
             revoked_retention: read_revoked_retention(reader),
             login_ttl: reader
                 .duration("tuning.register_cache_expiration")
-                .filter(|ttl| !ttl.is_zero())
+                .filter(|ttl| ttl.as_millis() > 0)
                 .unwrap_or(LOGIN_TTL),
         }
     }

@@ -4,6 +4,7 @@ mod acme;
 mod dns_provider;
 mod headscale;
 mod oidc;
+mod reload;
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -309,7 +310,7 @@ fn a_configuration_of_headscale_0_22_is_translated_with_notices() {
     let notices = notices(&config);
     for expected in [
         "ip_prefixes is the former name of prefixes.v4 and prefixes.v6",
-        "dns_config.base_domain is the former name of dns.base_domain: please rename it",
+        "dns_config.base_domain is the former name of dns.base_domain: `config migrate` renames it",
         "db_type, db_path: no effect: only a new cluster imports",
         "dns.override_local_dns: off",
         "randomize_client_port has no effect",

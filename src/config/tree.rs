@@ -91,6 +91,31 @@ impl Tree {
         }
         (tree.value != Value::Null).then_some(tree)
     }
+
+    /// Replaces the value at `path`; `None` removes it.
+    pub(super) fn set(&mut self, path: &str, new: Option<Self>) {
+        if self.value == Value::Null {
+            *self = Self::empty();
+        }
+        let Value::Map(entries) = &mut self.value else {
+            return;
+        };
+        let (key, rest) = path.split_once('.').unwrap_or((path, ""));
+        let position = entries.iter().position(|entry| entry.key == key);
+        let old = position.map(|position| entries.remove(position).tree);
+        let tree = if rest.is_empty() || (old.is_none() && new.is_none()) {
+            new
+        } else {
+            let mut tree = old.unwrap_or_else(Self::empty);
+            tree.set(rest, new);
+            Some(tree)
+        };
+        entries.extend(tree.map(|tree| Entry {
+            key: key.to_owned(),
+            line: tree.line,
+            tree,
+        }));
+    }
 }
 
 fn to_line(line: u64) -> usize {

@@ -69,7 +69,7 @@ impl Connection {
     /// Adds the connection and the address of its client to a request.
     pub(super) fn extend(&self, control: &Control, request: &mut Request) {
         request.extensions_mut().insert(self.clone());
-        let proxies = &control.options().trusted_proxies;
+        let proxies = &control.options().trusted_proxies.get();
         let address = ClientAddress::of(self.remote.ip(), request.headers(), proxies);
         request.extensions_mut().insert(address);
     }

@@ -11,6 +11,7 @@ use ipnet::IpNet;
 use serde::Serialize;
 
 use crate::dns_challenge::Publisher;
+use crate::reloadable::Reloadable;
 
 /// Function that returns the wall-clock time.
 pub type Clock = Arc<dyn Fn() -> Timestamp + Send + Sync>;
@@ -38,7 +39,7 @@ pub struct ControlOptions {
     /// URL that clients are configured with, without a trailing slash.
     pub server_url: String,
     /// Name of the tailnet and suffix of its node names, for identity tokens.
-    pub base_domain: String,
+    pub base_domain: Reloadable<String>,
     /// Version of this program; `/version` contains it as a headscale version.
     pub version: VersionInfo,
     /// Clock that decides if keys and nodes are expired before the state machine does.
@@ -51,7 +52,7 @@ pub struct ControlOptions {
     pub challenges: Option<Arc<Publisher>>,
     /// Trusted load balancers and proxies: their own addresses do not identify a client, but the
     /// addresses that they forward do.
-    pub trusted_proxies: Vec<IpNet>,
+    pub trusted_proxies: Reloadable<Vec<IpNet>>,
 }
 
 impl ControlOptions {
@@ -59,13 +60,13 @@ impl ControlOptions {
     pub fn new(server_url: &str, version: VersionInfo) -> Self {
         Self {
             server_url: server_url.trim_end_matches('/').to_owned(),
-            base_domain: String::new(),
+            base_domain: Reloadable::default(),
             version,
             clock: Arc::new(system_clock),
             noise_key: Arc::new(raw_noise_key),
             bootstrap_names: Arc::new(BTreeMap::new),
             challenges: None,
-            trusted_proxies: Vec::new(),
+            trusted_proxies: Reloadable::default(),
         }
     }
 }

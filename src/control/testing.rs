@@ -91,7 +91,7 @@ impl TestServer {
             ..VersionInfo::default()
         };
         let options = ControlOptions {
-            base_domain: "tail.example".to_owned(),
+            base_domain: "tail.example".to_owned().into(),
             clock: Arc::new(move || clock.now()),
             ..ControlOptions::new(SERVER_URL, version)
         };
@@ -203,7 +203,7 @@ impl TestServer {
 }
 
 fn test_streams(cluster: &Cluster) -> MapStreams {
-    MapStreams::new(cluster.clone(), NetmapConfig::default(), || NOW)
+    MapStreams::new(cluster.clone(), NetmapConfig::default().into(), || NOW)
 }
 
 /// Awaits `future`; fails the test after a timeout.

@@ -75,7 +75,7 @@ fn accept(
         .map(|accepted| {
             let connection = parts.extensions.get::<Connection>().cloned();
             let source = connection.as_ref().and_then(|connection| {
-                let proxies = &control.options().trusted_proxies;
+                let proxies = &control.options().trusted_proxies.get();
                 Source::of(connection.remote.ip(), &parts.headers, proxies)
             });
             Ready {

@@ -54,7 +54,7 @@ pub struct FeatureConfig {
 }
 
 /// Configuration of netmaps; equal on all replicas.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct NetmapConfig {
     /// DNS configuration, including the base domain of the node names.
     pub dns: DnsConfig,

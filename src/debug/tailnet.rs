@@ -56,6 +56,11 @@ pub(super) fn overview(view: &View) -> Rendered {
     Ok(view.either(&value, text))
 }
 
+/// Shows the configuration in effect, without credentials.
+pub(super) fn config(view: &View) -> Rendered {
+    Ok(pretty(&view.config.dump()))
+}
+
 pub(super) fn derp(view: &View) -> Rendered {
     let regions = view.basis.derp_map().regions.unwrap_or_default();
     let mut text = format!("Total Regions: {}\n", regions.len());

@@ -110,11 +110,15 @@ fn pages(tailnet: &TestTailnet, variables: &[(&str, &str)]) -> Router {
                 dns: {base_domain: t.test, override_local_dns: false}";
     let environment = Environment::new(variables, None);
     let config = Config::from_text(&environment, Path::new("/c.yaml"), text).unwrap();
-    let streams = MapStreams::new(tailnet.cluster.clone(), config.netmap(), Timestamp::default);
+    let streams = MapStreams::new(
+        tailnet.cluster.clone(),
+        config.netmap().into(),
+        Timestamp::default,
+    );
     router(
         &tailnet.cluster,
         &streams,
-        Arc::new(config),
+        config.into(),
         Timestamp::default,
     )
 }

@@ -23,6 +23,7 @@ use super::shared_delta::SharedDelta;
 use super::stream::{MapKind, MapStream, Step, StreamRequest};
 use crate::c2n::{C2n, Inbox};
 use crate::cluster::Cluster;
+use crate::reloadable::Reloadable;
 
 /// Minimum idle time before a keep-alive; clients give up after 120 s.
 const KEEP_ALIVE_MIN: Duration = Duration::from_secs(50);
@@ -59,7 +60,7 @@ pub enum SinkError {
 pub(super) struct StreamContext {
     pub(super) cluster: Cluster,
     pub(super) c2n: Arc<C2n>,
-    pub(super) config: NetmapConfig,
+    pub(super) config: Reloadable<NetmapConfig>,
     pub(super) clock: fn() -> Timestamp,
     pub(super) feed: Feed,
     pub(super) full_maps: FullMaps,
@@ -77,6 +78,7 @@ pub(super) struct Driver<'a> {
     stream: MapStream,
     items: broadcast::Receiver<Item>,
     service: watch::Receiver<ServiceState>,
+    config: watch::Receiver<Arc<NetmapConfig>>,
     requests: Inbox<'a>,
     kind: MapKind,
     /// True if the first map could not be confirmed as current: it contains the warning in any
@@ -98,6 +100,7 @@ impl<'a> Driver<'a> {
             // Subscribes before the state is read, so that no later change is missed.
             items: context.feed.subscribe(),
             service: context.feed.service(),
+            config: context.config.subscribe(),
             requests: context.c2n.inbox(request.node_id),
             kind: request.kind,
             assume_degraded: request.stale,
@@ -128,6 +131,7 @@ impl<'a> Driver<'a> {
                 Some(request) = self.requests.next() => Event::Request(request),
                 item = self.items.recv() => Event::Item(item),
                 Ok(()) = self.service.changed() => Event::ServiceState,
+                Ok(()) = self.config.changed() => Event::Config,
                 () = sleep_until(self.keep_alive_at) => Event::KeepAlive,
             };
             if let Err(end) = self.handle(event, sink).await {
@@ -138,7 +142,7 @@ impl<'a> Driver<'a> {
 
     async fn handle(&mut self, event: Event, sink: &mut impl FrameSink) -> Result<(), StreamEnd> {
         let kind = match event {
-            Event::Item(_) | Event::ServiceState => MessageKind::Delta,
+            Event::Item(_) | Event::ServiceState | Event::Config => MessageKind::Delta,
             Event::Request(_) => MessageKind::Request,
             Event::KeepAlive => MessageKind::KeepAlive,
         };
@@ -165,6 +169,7 @@ impl<'a> Driver<'a> {
                 self.schedule_leave(service.should_move_clients());
                 self.stream.service(service)
             }
+            Event::Config => Step::SendFullMap(None),
             Event::Request(request) => Step::Send(self.stream.request_frame(*request)),
             Event::KeepAlive => {
                 let encoding = self.stream.encoding();
@@ -189,11 +194,11 @@ impl<'a> Driver<'a> {
         let context = self.context;
         if !self.stream.is_heavy(&delta) {
             let now = (context.clock)();
-            return Ok(self.stream.delta(&context.config, &delta, now));
+            return Ok(self.stream.delta(&context.config.get(), &delta, now));
         }
         let (shared, mut stream) = (Arc::clone(context), self.stream.clone());
         let compute = move || {
-            let step = stream.delta(&shared.config, &delta, (shared.clock)());
+            let step = stream.delta(&shared.config.get(), &delta, (shared.clock)());
             (stream, step)
         };
         let computing = context.delta_compute_limit.run(compute);
@@ -215,6 +220,7 @@ impl<'a> Driver<'a> {
         &mut self,
         sink: &mut impl FrameSink,
     ) -> Result<(), StreamEnd> {
+        self.config.mark_unchanged();
         // Changes applied after this reach the stream as items.
         let (needed, _) = self.context.cluster.changed();
         let context = self.context;
@@ -316,8 +322,10 @@ async fn build_full_map(
     let build = move || {
         let now = (shared.clock)();
         let basis = shared.feed.basis();
-        let full_map = shared.full_maps.newest(basis, needed, now);
-        let step = stream.full_map(&shared.config, &full_map, service);
+        let full_map = shared
+            .full_maps
+            .newest(basis, shared.config.get(), needed, now);
+        let step = stream.full_map(&full_map, service);
         shared.full_maps.count_unshared_pages(&full_map);
         shared.full_maps.drop_unused_state();
         (stream, step)
@@ -334,5 +342,6 @@ enum Event {
     Item(Result<Item, RecvError>),
     Request(Box<PingRequest>),
     ServiceState,
+    Config,
     KeepAlive,
 }

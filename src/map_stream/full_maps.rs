@@ -100,19 +100,22 @@ impl FullMaps {
     pub(super) fn newest(
         &self,
         basis: Arc<Basis>,
+        config: Arc<NetmapConfig>,
         needed: u64,
         now: Timestamp,
     ) -> Arc<SharedFullMap> {
         let mut newest = self.newest.lock();
         let is_recent = |full_map: &&Arc<SharedFullMap>| {
             let builder = full_map.builder();
-            builder.basis.index >= needed && now < builder.now.saturating_add(STATE_AGE_MAX)
+            Arc::ptr_eq(&full_map.config, &config)
+                && builder.basis.index >= needed
+                && now < builder.now.saturating_add(STATE_AGE_MAX)
         };
         if let Some(full_map) = newest.as_ref().filter(is_recent) {
             return Arc::clone(full_map);
         }
         let builder = FullMapBuilder::new(basis, now);
-        let full_map = Arc::new(SharedFullMap::new(builder, self.metrics.clone()));
+        let full_map = Arc::new(SharedFullMap::new(builder, config, self.metrics.clone()));
         *newest = Some(Arc::clone(&full_map));
         full_map
     }
@@ -241,6 +244,7 @@ impl SlowFrame<'_> {
 #[derive(Debug)]
 pub(super) struct SharedFullMap {
     builder: FullMapBuilder,
+    config: Arc<NetmapConfig>,
     cache: Mutex<PageCache>,
     metrics: MapMetrics,
 }
@@ -252,9 +256,14 @@ struct PageCache {
 }
 
 impl SharedFullMap {
-    pub(super) fn new(builder: FullMapBuilder, metrics: MapMetrics) -> Self {
+    pub(super) fn new(
+        builder: FullMapBuilder,
+        config: Arc<NetmapConfig>,
+        metrics: MapMetrics,
+    ) -> Self {
         Self {
             builder,
+            config,
             cache: Mutex::default(),
             metrics,
         }
@@ -264,17 +273,20 @@ impl SharedFullMap {
         &self.builder
     }
 
+    pub(super) fn config(&self) -> &NetmapConfig {
+        &self.config
+    }
+
     /// Returns the frame of a message with its peers.
     pub(super) fn frame(
         &self,
-        config: &NetmapConfig,
         viewer: &Node,
         message: &MapResponse,
         peers: &[&Node],
         encoding: Encoding,
     ) -> Bytes {
         let pages = self.builder.pages(viewer, peers, encoding).into_iter();
-        let pages = pages.map(|(page, is_shared)| self.page(config, viewer.id, page, is_shared));
+        let pages = pages.map(|(page, is_shared)| self.page(viewer.id, page, is_shared));
         FullMapBuilder::frame(message, pages.collect(), encoding)
     }
 
@@ -283,11 +295,11 @@ impl SharedFullMap {
         self.cache.lock().bytes >= SHARED_BYTES_MAX
     }
 
-    fn page(&self, config: &NetmapConfig, viewer: NodeId, page: Page, is_shared: bool) -> Bytes {
+    fn page(&self, viewer: NodeId, page: Page, is_shared: bool) -> Bytes {
         if let Some(bytes) = self.cache.lock().pages.get(&page) {
             return bytes.clone();
         }
-        let bytes = self.builder.page(config, viewer, &page);
+        let bytes = self.builder.page(&self.config, viewer, &page);
         self.metrics.page_encoded();
         let mut cache = self.cache.lock();
         if is_shared && cache.bytes < SHARED_BYTES_MAX {

@@ -104,13 +104,8 @@ impl MapStream {
     }
 
     /// Returns the full map.
-    pub(super) fn full_map(
-        &mut self,
-        config: &NetmapConfig,
-        shared: &SharedFullMap,
-        service: ServiceState,
-    ) -> Step {
-        let builder = shared.builder();
+    pub(super) fn full_map(&mut self, shared: &SharedFullMap, service: ServiceState) -> Step {
+        let (builder, config) = (shared.builder(), shared.config());
         let basis = &builder.basis;
         let Some(viewer) = self.viewer(&basis.state) else {
             return self.end(config, &basis.state, builder.now);
@@ -131,7 +126,7 @@ impl MapStream {
         self.sent_index = basis.index;
         self.basis = Some(Arc::clone(basis));
         self.found = None;
-        Step::Send(shared.frame(config, viewer, &message, &peers, self.encoding()))
+        Step::Send(shared.frame(viewer, &message, &peers, self.encoding()))
     }
 
     /// Returns true if the client has received all changes up to this index.

@@ -189,7 +189,7 @@ impl Tailnet {
 }
 
 fn streams_on(cluster: &Cluster) -> MapStreams {
-    MapStreams::new(cluster.clone(), NetmapConfig::default(), || NOW)
+    MapStreams::new(cluster.clone(), NetmapConfig::default().into(), || NOW)
 }
 
 fn request(node_id: NodeId) -> StreamRequest {

@@ -1,5 +1,7 @@
 //! Context that all sign-ins and token refreshes of this replica share.
 
+use std::sync::Arc;
+
 use governor::{DefaultDirectRateLimiter, DefaultKeyedRateLimiter, Quota, RateLimiter};
 use hydrascale_core::state::{ApplyContext, State, User, required_level};
 use hydrascale_core::types::{MachinePrivateKey, Timestamp};
@@ -15,14 +17,16 @@ use super::limits::{DEVICE_CODES_PER_MINUTE, LINK_CALLBACKS_PER_MINUTE};
 use super::metrics::OidcMetrics;
 use super::provider::Provider;
 use crate::cluster::Cluster;
-use crate::config::OidcConfig;
+use crate::config::{OidcConfig, ProviderConfig};
 use crate::control::{Clock, ControlOptions, NoiseKeySource};
 use crate::encryption::{decrypt, encrypt};
+use crate::reloadable::Reloadable;
 
 /// Single sign-on of a replica.
 pub struct Sso {
     pub(super) cluster: Cluster,
-    pub(super) providers: Vec<Provider>,
+    pub(super) config: Reloadable<OidcConfig>,
+    providers: Reloadable<Vec<Arc<Provider>>>,
     pub(super) server_url: String,
     pub(super) metrics: OidcMetrics,
     pub(super) callbacks_by_link: DefaultKeyedRateLimiter<String>,
@@ -35,11 +39,11 @@ pub struct Sso {
 
 impl Sso {
     /// Creates the context. It works while [`Self::run`] runs.
-    pub fn new(cluster: Cluster, config: &OidcConfig, options: &ControlOptions) -> Self {
-        let provider = |config| Provider::new(config, &options.server_url);
-        Self {
+    pub fn new(cluster: Cluster, config: Reloadable<OidcConfig>, options: &ControlOptions) -> Self {
+        let sso = Self {
             cluster,
-            providers: config.providers.iter().cloned().map(provider).collect(),
+            config,
+            providers: Reloadable::default(),
             server_url: options.server_url.clone(),
             metrics: OidcMetrics::default(),
             callbacks_by_link: RateLimiter::keyed(Quota::per_minute(LINK_CALLBACKS_PER_MINUTE)),
@@ -47,7 +51,24 @@ impl Sso {
             stopped: RwLock::default(),
             clock: options.clock.clone(),
             noise_key: options.noise_key.clone(),
-        }
+        };
+        sso.set_providers(&sso.config.get());
+        sso
+    }
+
+    /// Replaces the providers. An unchanged one keeps its discovery and its limits.
+    pub(super) fn set_providers(&self, config: &OidcConfig) {
+        let old = self.providers();
+        let provider = |config: &ProviderConfig| match old.iter().find(|it| it.config == *config) {
+            Some(unchanged) => Arc::clone(unchanged),
+            None => Arc::new(Provider::new(config.clone(), &self.server_url)),
+        };
+        self.providers
+            .replace(config.providers.iter().map(provider).collect());
+    }
+
+    pub(super) fn providers(&self) -> Arc<Vec<Arc<Provider>>> {
+        self.providers.get()
     }
 
     /// Returns the counters.
@@ -57,16 +78,17 @@ impl Sso {
 
     /// Returns true if a provider is configured and the cluster can store sign-ins.
     pub fn is_on(&self) -> bool {
-        !self.providers.is_empty() && self.cluster.status().feature_level >= Some(level())
+        !self.providers().is_empty() && self.cluster.status().feature_level >= Some(level())
     }
 
     pub(super) fn is_leader(&self) -> bool {
         self.cluster.status().role == Role::Leader && self.cluster.lacks_leader().is_none()
     }
 
-    pub(super) fn provider(&self, name: &str) -> Result<&Provider, Failure> {
-        let found = self.providers.iter().find(|it| it.config.name == name);
-        let found = found.filter(|_| self.is_on());
+    pub(super) fn provider(&self, name: &str) -> Result<Arc<Provider>, Failure> {
+        let providers = self.providers();
+        let found = providers.iter().find(|it| it.config.name == name);
+        let found = found.filter(|_| self.is_on()).cloned();
         found.ok_or_else(|| Reason::Malformed.because("this identity provider is not configured"))
     }
 

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::future::join_all;
+use futures::future::{join, join_all};
 use tokio::time::{Instant, sleep};
 
 use super::context::Sso;
@@ -26,13 +26,24 @@ const UNCHECKED: &str = ", unchecked users";
 const NAMES: &str = ", user names";
 
 impl Sso {
-    /// Runs the background work; never returns.
+    /// Runs the background work, and follows changes of the configuration; never returns.
     pub async fn run(self: Arc<Self>) {
-        let mut work = Vec::new();
-        for provider in &self.providers {
-            work.push(self.run_provider(provider));
+        let mut configs = self.config.subscribe();
+        loop {
+            self.set_providers(&configs.borrow_and_update());
+            let providers = self.providers();
+            let work = providers.iter().map(|it| self.run_provider(it));
+            let changed = async {
+                // `self` owns the sender.
+                let _ = configs.changed().await;
+                // A refresh that is dropped could lose a rotated token.
+                self.stopped.write().await
+            };
+            tokio::select! {
+                _ = join(join_all(work), self.run_alarms()) => {}
+                _no_refresh = changed => {}
+            }
         }
-        tokio::join!(join_all(work), self.run_alarms());
     }
 
     async fn run_provider(&self, provider: &Provider) {
@@ -73,7 +84,7 @@ impl Sso {
     /// Only the leader reports its discovery, so that replicas do not overwrite each other.
     pub(super) async fn update_alarms(&self) {
         let mut subjects = Vec::new();
-        for provider in &self.providers {
+        for provider in self.providers().iter() {
             let last_login = provider.last_login.lock().take();
             if let Some(result) = last_login {
                 self.report(provider, LOGIN, result).await;

@@ -278,6 +278,14 @@ pub(crate) async fn check_available(config: &ProviderConfig) -> Result<(), Strin
     check.await.map(drop).map_err(|failure| failure.detail)
 }
 
+/// Checks that the client secret can be read.
+pub(crate) async fn check_client_secret(config: &ProviderConfig) -> Result<(), String> {
+    client_secret(config)
+        .await
+        .map(drop)
+        .map_err(|it| it.detail)
+}
+
 pub(super) async fn client_secret(config: &ProviderConfig) -> Result<String, Failure> {
     let path = match &config.client_secret {
         ClientSecret::Value(secret) => return Ok(secret.expose().to_owned()),

@@ -26,16 +26,12 @@ impl Sso {
     /// Adds the routes of single sign-on to those of [`crate::control::router`], and replaces the
     /// pages of the links that a user can decide by signing in.
     pub fn extend(self: &Arc<Self>, control: Router) -> Router {
-        let public = Router::new()
+        let own = Router::new()
             .route("/admin", get(offer_task))
             .route("/admin/devices", get(offer_task))
             .route("/cli/{id}", get(offer_task))
             .route("/cli/device-code", post(cli_tokens::device_code))
-            .route("/cli/token", post(cli_tokens::token));
-        if self.providers.is_empty() {
-            return control.merge(self.with_limits(public));
-        }
-        let own = public
+            .route("/cli/token", post(cli_tokens::token))
             .route("/oidc/admin", post(continue_task))
             .route("/oidc/start/{provider}/{kind}/{id}", get(start))
             .route("/oidc/callback", get(callback))

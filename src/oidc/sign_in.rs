@@ -60,8 +60,11 @@ impl Visit {
         let (server, link) = (&self.sso.server_url, purpose.link());
         let query = other_account.then(|| format!("?{OTHER_ACCOUNT}"));
         let query = query.unwrap_or_default();
-        let providers = self.sso.providers.iter();
-        let providers: Vec<_> = providers.filter(|it| pending.accepts(&state, it)).collect();
+        let providers = self.sso.providers();
+        let providers: Vec<_> = providers
+            .iter()
+            .filter(|it| pending.accepts(&state, it))
+            .collect();
         let page = providers
             .iter()
             .fold(pending.first_page(), |page, provider| {
@@ -96,7 +99,7 @@ impl Visit {
             started_at: self.sso.now(),
             seed: BASE64URL_NOPAD.encode(&rand::random::<[u8; 32]>()),
         };
-        let provider = self.sso.provider(&attempt.provider)?;
+        let provider = &*self.sso.provider(&attempt.provider)?;
         let values = Authorization {
             state: BASE64URL_NOPAD.encode(&self.sso.encrypt(&self.label("state"), &attempt)?),
             nonce: attempt.nonce(),
@@ -113,7 +116,7 @@ impl Visit {
     pub(super) async fn callback(&mut self, query: Callback) -> Result<Response, Failure> {
         let sso = Arc::clone(&self.sso);
         let attempt = self.open_attempt(&query.state).await?;
-        let provider = sso.provider(&attempt.provider)?;
+        let provider = &*sso.provider(&attempt.provider)?;
         let code = query.into_code(&provider.config.issuer)?;
         let (mut verified, grant) = redeem_within_limits(self, provider, &attempt, code).await?;
         let state = sso.cluster.state();

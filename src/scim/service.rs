@@ -24,20 +24,21 @@ use super::schema::ResourceType::{self, Group, User};
 use super::token::{self, CachedToken};
 use super::{discovery, groups, patch, users};
 use crate::cluster::{AuditEvent, Cluster};
-use crate::config::{Config, ProviderConfig};
+use crate::config::{OidcConfig, ProviderConfig};
 use crate::control::ClientAddress;
+use crate::reloadable::Reloadable;
 
 /// Returns the routes below `/scim/v2`.
-pub fn router(config: &Config, cluster: &Cluster, metrics: &ScimMetrics) -> Router {
-    let providers = config.oidc.providers.iter().map(|provider| Provider {
-        config: Arc::new(provider.clone()),
-        token: CachedToken::default(),
-        permits: Arc::new(Semaphore::new(REQUESTS_MAX)),
-    });
+pub fn router(
+    server_url: &str,
+    providers: Reloadable<Providers>,
+    cluster: &Cluster,
+    metrics: &ScimMetrics,
+) -> Router {
     let service = Service {
         cluster: cluster.clone(),
-        base: format!("{}/scim/v2", config.server_url),
-        providers: providers.collect(),
+        base: format!("{server_url}/scim/v2"),
+        providers,
         metrics: metrics.clone(),
     };
     Router::new()
@@ -48,14 +49,53 @@ pub fn router(config: &Config, cluster: &Cluster, metrics: &ScimMetrics) -> Rout
 struct Service {
     cluster: Cluster,
     base: String,
-    providers: Vec<Provider>,
+    providers: Reloadable<Providers>,
     metrics: ScimMetrics,
 }
+
+/// Identity providers with their tokens and limits. Equal if their configurations are.
+pub struct Providers(Vec<Provider>);
 
 struct Provider {
     config: Arc<ProviderConfig>,
     token: CachedToken,
     permits: Arc<Semaphore>,
+}
+
+impl Providers {
+    /// Creates the providers; their tokens are read at the first request.
+    pub fn new(config: &OidcConfig) -> Self {
+        let providers = config.providers.iter().map(|provider| Provider {
+            config: Arc::new(provider.clone()),
+            token: CachedToken::default(),
+            permits: Arc::new(Semaphore::new(REQUESTS_MAX)),
+        });
+        Self(providers.collect())
+    }
+
+    /// Returns the provider of the token. A token that two providers share is valid for neither.
+    async fn authenticate(&self, headers: &HeaderMap) -> Option<&Provider> {
+        let presented = token::presented(headers)?;
+        let mut owners = Vec::new();
+        for provider in &self.0 {
+            if let Some(scim) = &provider.config.scim
+                && provider.token.read(&scim.token_path).await == Some(presented)
+            {
+                owners.push(provider);
+            }
+        }
+        owners.pop().filter(|_| owners.is_empty())
+    }
+
+    fn configs(&self) -> impl Iterator<Item = &ProviderConfig> {
+        self.0.iter().map(|provider| &*provider.config)
+    }
+}
+
+impl PartialEq for Providers {
+    fn eq(&self, other: &Self) -> bool {
+        self.configs().eq(other.configs())
+    }
 }
 
 async fn serve(
@@ -70,7 +110,8 @@ async fn serve(
         action: "scim.authenticate".to_owned(),
         target: format!("{} {}", request.method(), request.uri().path()),
     };
-    let result = match service.authenticate(request.headers()).await {
+    let providers = service.providers.get();
+    let result = match providers.authenticate(request.headers()).await {
         Some(provider) => {
             event.actor = format!("scim:{}", provider.config.name);
             event.action = "scim.request".to_owned();
@@ -95,20 +136,6 @@ async fn serve(
 }
 
 impl Service {
-    /// Returns the provider of the token. A token that two providers share is valid for neither.
-    async fn authenticate(&self, headers: &HeaderMap) -> Option<&Provider> {
-        let presented = token::presented(headers)?;
-        let mut owners = Vec::new();
-        for provider in &self.providers {
-            if let Some(scim) = &provider.config.scim
-                && provider.token.read(&scim.token_path).await == Some(presented)
-            {
-                owners.push(provider);
-            }
-        }
-        owners.pop().filter(|_| owners.is_empty())
-    }
-
     /// Runs a request on a blocking thread: a large group or a search would delay map streams.
     async fn run(
         self: &Arc<Self>,
@@ -161,7 +188,8 @@ impl Service {
             let params = params.map_err(|error| ScimError::Syntax(error.body_text()))?;
             (head.method.as_str(), id, Query::parse(resource, &params)?)
         };
-        let issuers = self.providers.iter().map(|it| it.config.issuer.clone());
+        let providers = self.providers.get();
+        let issuers = providers.configs().map(|it| it.issuer.clone());
         let call = Call {
             cluster: self.cluster.clone(),
             provider,

@@ -130,7 +130,15 @@ impl Api {
         let (cluster, control) = Cluster::local(plain_tailnet(), start).await.unwrap();
         cluster.finalize_upgrade().await.unwrap();
         let lagging = control.join_lagging(ReplicaId(2)).await.unwrap();
-        let routers = [&cluster, &lagging].map(|it| router(&config, it, &ScimMetrics::default()));
+        let routers = [&cluster, &lagging].map(|it| {
+            let providers = super::Providers::new(&config.oidc).into();
+            router(
+                config.server_url.as_str(),
+                providers,
+                it,
+                &ScimMetrics::default(),
+            )
+        });
         Self {
             cluster,
             control,

@@ -16,9 +16,10 @@ use tokio::task::{JoinSet, spawn_blocking};
 use tokio::time::sleep;
 
 use super::clock::now;
+use super::reload::Reloader;
 use crate::backup::{AtomicFile, check};
 use crate::cluster::{BackupBytes, Cluster};
-use crate::config::{BackupConfig, Config};
+use crate::config::BackupConfig;
 use crate::derp::Sample;
 
 /// Delay after a failed backup.
@@ -68,20 +69,29 @@ impl BackupMetrics {
     }
 }
 
-/// Starts the task that creates backups, if they are configured.
+/// Starts the task that creates backups while they are configured.
 pub(super) fn spawn(
-    config: &Config,
+    reloader: &mut Reloader,
     cluster: &Cluster,
     tasks: &mut JoinSet<()>,
 ) -> Arc<BackupMetrics> {
     let metrics = Arc::new(BackupMetrics::default());
-    if let Some(wanted) = &config.backup {
-        let schedule = Schedule {
-            config: wanted.clone(),
-            prefix: prefix(&config.cluster.replica_name, &cluster.status().cluster_id),
-        };
-        tasks.spawn(run(schedule, cluster.clone(), Arc::clone(&metrics)));
-    }
+    let cluster_id = cluster.status().cluster_id;
+    let schedule = reloader.select(move |config| {
+        Some(Schedule {
+            config: config.backup.clone()?,
+            prefix: prefix(&config.cluster.replica_name, &cluster_id),
+        })
+    });
+    let (cluster, shared) = (cluster.clone(), Arc::clone(&metrics));
+    tasks.spawn(schedule.run(move |schedule| {
+        let (cluster, metrics) = (cluster.clone(), Arc::clone(&shared));
+        async move {
+            if let Some(schedule) = &*schedule {
+                run(schedule.clone(), cluster, metrics).await;
+            }
+        }
+    }));
     metrics
 }
 
@@ -117,7 +127,7 @@ async fn run(schedule: Schedule, cluster: Cluster, metrics: Arc<BackupMetrics>) 
     }
 }
 
-#[derive(Clone)]
+#[derive(Clone, PartialEq)]
 struct Schedule {
     config: BackupConfig,
     /// File name prefix of this replica's backups.

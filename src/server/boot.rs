@@ -157,7 +157,7 @@ pub(crate) fn raft_config(config: &ClusterConfig) -> Result<ReplicaConfig, BootE
 
 /// Returns the settings for forming a cluster. The secret is needed only until the replica is a
 /// member: a member starts without it.
-fn bootstrap(config: &ClusterConfig) -> Result<Option<Bootstrap>, BootError> {
+pub(super) fn bootstrap(config: &ClusterConfig) -> Result<Option<Bootstrap>, BootError> {
     let Some(wanted) = &config.bootstrap else {
         return Ok(None);
     };
@@ -235,22 +235,23 @@ pub(crate) async fn start_replica(
 }
 
 async fn join(raft: &ReplicaConfig, path: &Path) -> Result<(), BootError> {
-    let text = fs::read_to_string(path).map_err(|source| BootError::Read {
-        what: "the join token",
-        path: path.to_owned(),
-        source,
-    })?;
-    let token: JoinToken = text
-        .trim()
-        .parse()
-        .map_err(|_| BootError::Token(path.to_owned()))?;
-    let joined = Replica::join_cluster(raft, &token).await;
+    let joined = Replica::join_cluster(raft, &read_join_token(path)?).await;
     let id = joined.map_err(|source| BootError::Join {
         path: path.to_owned(),
         source,
     })?;
     tracing::info!(replica.id = id.0, "replica joined cluster");
     Ok(())
+}
+
+pub(super) fn read_join_token(path: &Path) -> Result<JoinToken, BootError> {
+    let text = fs::read_to_string(path).map_err(|source| BootError::Read {
+        what: "the join token",
+        path: path.to_owned(),
+        source,
+    })?;
+    let token = text.trim().parse();
+    token.map_err(|_| BootError::Token(path.to_owned()))
 }
 
 /// Builds the command that creates the tailnet if there is none.

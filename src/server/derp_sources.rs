@@ -23,6 +23,7 @@ use tokio::time::{Instant, timeout};
 use self::fetch::fetch;
 use crate::cluster::Cluster;
 use crate::config::{Config, DerpLocation, DerpSource, DerpSourcesConfig, ServerUrl};
+use crate::reloadable::Reloadable;
 
 /// Interval at which a replica checks if it is the leader and a source is due.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
@@ -63,24 +64,27 @@ impl DerpSourceMetrics {
 /// Starts the task that follows the sources while this replica is the leader. Returns the request to
 /// read them again, and the metrics.
 pub(super) fn spawn(
-    config: &Config,
+    config: Reloadable<Config>,
     cluster: &Cluster,
     tasks: &mut JoinSet<()>,
 ) -> (Arc<Notify>, DerpSourceMetrics) {
     let handles = (Arc::new(Notify::new()), DerpSourceMetrics::default());
     let (reload, metrics) = handles.clone();
-    let (config, cluster) = (config.derp_sources.clone(), cluster.clone());
+    let cluster = cluster.clone();
     tasks.spawn(async move {
         let mut updater = None;
         loop {
             if is_responsible(&cluster) {
-                let updater = updater.get_or_insert_with(|| Updater::new(&config, metrics.clone()));
-                updater.step(&cluster, Instant::now()).await;
+                let new = || Updater::new(&config.get().derp_sources, metrics.clone());
+                updater
+                    .get_or_insert_with(new)
+                    .step(&cluster, Instant::now())
+                    .await;
             } else {
                 updater = None;
             }
             if timeout(CHECK_INTERVAL, reload.notified()).await.is_ok() {
-                if updater.is_none() && !config.sources.is_empty() {
+                if updater.is_none() && !config.get().derp_sources.sources.is_empty() {
                     tracing::info!(
                         "DERP maps not read: only the leader of an upgraded cluster reads them"
                     );

@@ -20,6 +20,7 @@ use tokio::task::JoinSet;
 use tokio::time::sleep;
 
 use super::policy_file::read_text;
+use super::reload::Reloader;
 use crate::cluster::Cluster;
 use crate::config::{Config, ExtraRecordsFile};
 
@@ -192,22 +193,29 @@ impl Follower {
 }
 
 /// Starts the task that follows the file. Without one, it clears the alarm about an earlier file.
-pub(super) fn spawn(config: &Config, cluster: &Cluster, tasks: &mut JoinSet<()>) {
-    let path = config.extra_records_path.clone();
-    let (data_dir, cluster) = (config.cluster.data_dir.clone(), cluster.clone());
-    tasks.spawn(async move {
-        let mut follower = match path {
-            Some(path) => Some(Follower::open(path, &data_dir).await),
-            None => None,
-        };
-        loop {
-            match &mut follower {
-                Some(follower) => follower.step(&cluster).await,
-                None => set_alarm(&cluster, None).await,
-            }
-            sleep(READ_INTERVAL).await;
+pub(super) fn spawn(reloader: &mut Reloader, cluster: &Cluster, tasks: &mut JoinSet<()>) {
+    let path = reloader.select(|config| config.extra_records_path.clone());
+    let (data_dir, cluster) = (
+        reloader.config().get().cluster.data_dir.clone(),
+        cluster.clone(),
+    );
+    tasks.spawn(
+        path.run(move |path| follow(Option::clone(&path), data_dir.clone(), cluster.clone())),
+    );
+}
+
+async fn follow(path: Option<PathBuf>, data_dir: PathBuf, cluster: Cluster) {
+    let mut follower = match path {
+        Some(path) => Some(Follower::open(path, &data_dir).await),
+        None => None,
+    };
+    loop {
+        match &mut follower {
+            Some(follower) => follower.step(&cluster).await,
+            None => set_alarm(&cluster, None).await,
         }
-    });
+        sleep(READ_INTERVAL).await;
+    }
 }
 
 /// Raises or clears the alarm of this replica. The leader also clears those of removed replicas.

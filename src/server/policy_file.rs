@@ -22,6 +22,7 @@ use tokio::time::sleep;
 
 use crate::cluster::Cluster;
 use crate::config::{Config, PolicyMode};
+use crate::reloadable::Reloadable;
 
 /// Delay between attempts while the cluster accepts no changes.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
@@ -79,19 +80,22 @@ impl PolicyFile {
     /// # Errors
     /// See [`PolicyFileError`].
     pub(super) async fn open(config: &Config) -> Result<Option<Self>, PolicyFileError> {
-        let path = match (config.policy.mode, &config.policy.path) {
-            (PolicyMode::File, Some(path)) => path.clone(),
-            (PolicyMode::File, None) | (PolicyMode::Database, _) => return Ok(None),
-        };
+        let mut file = Self::unread(config);
+        if let Some(file) = &mut file {
+            file.read().await?;
+        }
+        Ok(file)
+    }
+
+    fn unread(config: &Config) -> Option<Self> {
+        let path = config.policy.path.clone();
         let name = config.cluster.replica_name.chars().take(NAME_CHARS_MAX);
-        let mut file = Self {
-            path,
+        Some(Self {
+            path: path.filter(|_| config.policy.mode == PolicyMode::File)?,
             author: format!("policy.path of replica {}", name.collect::<String>()),
             text: String::new(),
             settled: None,
-        };
-        file.read().await?;
-        Ok(Some(file))
+        })
     }
 
     async fn read(&mut self) -> Result<(), PolicyFileError> {
@@ -212,21 +216,6 @@ impl PolicyFile {
         Ok(())
     }
 
-    async fn run(
-        mut self,
-        cluster: &Cluster,
-        reload: &Notify,
-    ) -> Result<Infallible, PolicyFileError> {
-        self.apply(cluster, false).await?;
-        loop {
-            reload.notified().await;
-            tracing::info!(path = %self.path.display(), "reloading policy file");
-            if let Err(error) = self.reload(cluster).await {
-                tracing::error!(%error, "cannot apply policy file, keeping the current policy");
-            }
-        }
-    }
-
     /// Reads the file again. An unchanged file does not replace the policy, which another replica
     /// may have updated since.
     async fn reload(&mut self, cluster: &Cluster) -> Result<(), PolicyFileError> {
@@ -240,20 +229,41 @@ impl PolicyFile {
 /// ends only if the file is refused at the start; the returned channel then contains the error.
 pub(super) fn spawn(
     file: Option<PolicyFile>,
+    config: Reloadable<Config>,
     cluster: &Cluster,
     reload: Arc<Notify>,
     tasks: &mut JoinSet<()>,
 ) -> oneshot::Receiver<PolicyFileError> {
     let (refused, answer) = oneshot::channel();
-    if let Some(file) = file {
-        let cluster = cluster.clone();
-        tasks.spawn(async move {
-            let Err(error) = file.run(&cluster, &reload).await;
-            // The replica may be stopping already.
-            let _ = refused.send(error);
-        });
-    }
+    let cluster = cluster.clone();
+    tasks.spawn(async move {
+        let Err(error) = run(file, &config, &cluster, &reload).await;
+        // The replica may be stopping already.
+        let _ = refused.send(error);
+    });
     answer
+}
+
+async fn run(
+    mut file: Option<PolicyFile>,
+    config: &Reloadable<Config>,
+    cluster: &Cluster,
+    reload: &Notify,
+) -> Result<Infallible, PolicyFileError> {
+    if let Some(file) = &mut file {
+        file.apply(cluster, false).await?;
+    }
+    loop {
+        reload.notified().await;
+        // A file at a new path counts as changed.
+        file = PolicyFile::unread(&config.get())
+            .map(|new| file.filter(|old| old.path == new.path).unwrap_or(new));
+        let Some(file) = &mut file else { continue };
+        tracing::info!(path = %file.path.display(), "reloading policy file");
+        if let Err(error) = file.reload(cluster).await {
+            tracing::error!(%error, "cannot apply policy file, keeping the current policy");
+        }
+    }
 }
 
 /// Reads a text file of at most `bytes_max` bytes.
@@ -349,6 +359,31 @@ mod tests {
         (file, folder)
     }
 
+    fn config(policy: &Path) -> Config {
+        let text = format!(
+            "server_url: http://hs.test\nprefixes: {{v4: 100.64.0.0/10}}\n\
+             dns: {{magic_dns: false, override_local_dns: false}}\npolicy: {{path: {}}}",
+            policy.display()
+        );
+        Config::from_text(&Default::default(), Path::new("/c.yaml"), &text).unwrap()
+    }
+
+    #[tokio::test]
+    async fn a_file_that_a_reload_adds_becomes_the_policy() {
+        let cluster = cluster_with(&[]).await;
+        let (file, _folder) = file("{}").await;
+        let (reload, mut tasks) = (Arc::new(Notify::new()), JoinSet::new());
+        let _refused = spawn(
+            None,
+            config(&file.path).into(),
+            &cluster,
+            reload.clone(),
+            &mut tasks,
+        );
+        reload.notify_one();
+        until_in_force(&cluster, "{}").await;
+    }
+
     async fn until_in_force(cluster: &Cluster, text: &str) {
         while cluster
             .state()
@@ -366,7 +401,13 @@ mod tests {
         let (file, _folder) = file(text).await;
         let path = file.path.clone();
         let (reload, mut tasks) = (Arc::new(Notify::new()), JoinSet::new());
-        let mut refused = spawn(Some(file), &cluster, reload.clone(), &mut tasks);
+        let mut refused = spawn(
+            Some(file),
+            config(&path).into(),
+            &cluster,
+            reload.clone(),
+            &mut tasks,
+        );
         until_in_force(&cluster, text).await;
         let author = cluster.state().policy().unwrap().author.clone();
         assert_eq!(author, "policy.path of replica r1");
@@ -425,7 +466,8 @@ mod tests {
         let cluster = cluster_with(&["{}"]).await;
         let (file, _folder) = file(failing).await;
         let mut tasks = JoinSet::new();
-        let refused = spawn(Some(file), &cluster, Arc::default(), &mut tasks);
+        let config = config(&file.path).into();
+        let refused = spawn(Some(file), config, &cluster, Arc::default(), &mut tasks);
         let refused = refused.await.unwrap().to_string();
         assert!(refused.contains("(policy.path): "), "{refused}");
         assert!(!refused.contains('\n'), "{refused}");

@@ -2,6 +2,7 @@
 //! clients that lost access.
 
 use std::net::IpAddr;
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -74,8 +75,7 @@ pub(super) fn start(
 /// Loads the relay's key. A copy of the Noise key's file is only reported, because a replica that has
 /// served with it must still start.
 fn load_key(config: &Config) -> Result<RelayPrivateKey, ServeError> {
-    let path = config.derp.private_key_path.clone();
-    let path = path.unwrap_or_else(|| config.cluster.data_dir.join("derp_private.key"));
+    let path = key_path(config);
     let key = RelayPrivateKey::load_or_create(&path)?;
     if let Some(Ok(Some(noise))) = config.noise_key_import.as_deref().map(noise_key::read)
         && let Err(error) = key.ensure_differs(&noise)
@@ -83,6 +83,11 @@ fn load_key(config: &Config) -> Result<RelayPrivateKey, ServeError> {
         tracing::error!(path = %path.display(), %error, "relay key must be replaced");
     }
     Ok(key)
+}
+
+pub(super) fn key_path(config: &Config) -> PathBuf {
+    let path = config.derp.private_key_path.clone();
+    path.unwrap_or_else(|| config.cluster.data_dir.join("derp_private.key"))
 }
 
 fn certificate_source(config: &Config) -> CertificateSource {

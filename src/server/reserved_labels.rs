@@ -15,16 +15,17 @@ use tokio::task::JoinSet;
 use tokio::time::timeout;
 
 use crate::cluster::{AppliedChange, Cluster};
+use crate::reloadable::Reloadable;
 
 /// Interval at which the labels are compared without a change: this replica may have become leader.
 const CHECK_INTERVAL: Duration = Duration::from_secs(2);
 
 /// Starts the task that keeps the reserved labels up to date while this replica is the leader.
-pub(super) fn spawn(dns: DnsConfig, cluster: Cluster, tasks: &mut JoinSet<()>) {
+pub(super) fn spawn(dns: Reloadable<DnsConfig>, cluster: Cluster, tasks: &mut JoinSet<()>) {
     tasks.spawn(async move {
         loop {
             let mut changes = cluster.subscribe();
-            reserve(&dns, &cluster).await;
+            reserve(&dns.get(), &cluster).await;
             let changed = async {
                 while changes
                     .recv()
@@ -128,7 +129,7 @@ mod tests {
             ..dns(&[])
         };
         let mut tasks = JoinSet::new();
-        spawn(from_file, cluster.clone(), &mut tasks);
+        spawn(from_file.into(), cluster.clone(), &mut tasks);
         tokio::time::sleep(CHECK_INTERVAL / 4).await;
         let name = "wiki.tn.example.org".to_owned();
         let records = vec![pb::ExtraRecord {

@@ -11,18 +11,22 @@ use tokio::time::sleep;
 
 use crate::api::Clock;
 use crate::cluster::Cluster;
+use crate::reloadable::Reloadable;
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(60);
 
 /// Starts the task that deletes keys while this replica is the leader.
-pub(super) fn spawn(retention: Option<Duration>, cluster: Cluster, tasks: &mut JoinSet<()>) {
-    let Some(retention) = retention else {
-        return;
-    };
+pub(super) fn spawn(
+    retention: Reloadable<Option<Duration>>,
+    cluster: Cluster,
+    tasks: &mut JoinSet<()>,
+) {
     tasks.spawn(async move {
         loop {
             sleep(CHECK_INTERVAL).await;
-            if cluster.status().role == Role::Leader {
+            if let Some(retention) = *retention.get()
+                && cluster.status().role == Role::Leader
+            {
                 delete_before(&cluster, Clock::system().now().saturating_sub(retention)).await;
             }
         }

@@ -19,6 +19,7 @@ use super::http_metrics::HttpMetrics;
 use super::listeners::{ClientListeners, Listeners, cannot_listen};
 use super::metrics::{MetricsSources, metrics_router};
 use super::policy_file::{self, PolicyFile, PolicyFileError};
+use super::reload::Reloader;
 use super::tls::{self, ClientTls};
 use super::version::version;
 use super::{
@@ -42,6 +43,7 @@ use crate::oidc::Sso;
 use crate::scim::{self, ScimMetrics};
 use crate::stun::StunServer;
 use crate::tasks::Tasks;
+use crate::telemetry::set_log_level;
 use crate::webhooks::WebhookMetrics;
 
 /// Time that nodes get at the start of a shutdown to choose another home relay: they measure all
@@ -66,7 +68,7 @@ pub(crate) const STOP_MAX: Duration = HOME_CHANGE_TIMEOUT
     .saturating_add(RELAY_SHUTDOWN_TIMEOUT)
     .saturating_add(CONSENSUS_SHUTDOWN_TIMEOUT);
 
-/// Files that a running replica reads again, and the request to read them and the sealing keys.
+/// Files that a running replica reads again, and the request to read all of its files.
 pub(super) struct Reload {
     pub(super) client_tls: Option<ClientTls>,
     pub(super) policy_file: Option<PolicyFile>,
@@ -99,7 +101,10 @@ impl RunningReplica {
     ) -> Result<Self, ServeError> {
         let (id, incarnation) = (replica.id(), replica.incarnation());
         let cluster = Cluster::new(Arc::new(replica.clone()), machine, id, incarnation);
-        cluster.set_own_warnings(config.unsupported.iter().map(ToString::to_string).collect());
+        let mut reloader = Reloader::new(config.clone());
+        let own_config = cluster.own_config().clone();
+        reloader.apply(move |config| own_config.set(config.summary()));
+        reloader.apply(|config| set_log_level(config.log.level));
         // Relay and STUN start before the replica has caught up: clients without a direct path need
         // them most.
         let mut tasks = JoinSet::new();
@@ -110,16 +115,14 @@ impl RunningReplica {
         let keys = keyring.keys();
         let acme = Acme::spawn(config, &cluster, &keyring, relay.handle(), &mut tasks);
         let announcement_refused =
-            spawn_cluster_tasks(config, &cluster, &relay.handle(), &keys, &mut tasks)?;
+            spawn_cluster_tasks(&mut reloader, &cluster, &relay.handle(), &keys, &mut tasks)?;
         let tls = reload.client_tls.as_ref().map(ClientTls::acceptor);
-        let (reload_maps, derp_sources) = derp_sources::spawn(config, &cluster, &mut tasks);
-        let then = vec![relay.handle().reload_certificate(), reload_maps];
-        let (unseal_failed, policy_refused) =
-            spawn_reload_tasks(config, reload, &keyring, &cluster, then, &mut tasks);
-        let backups = backups::spawn(config, &cluster, &mut tasks);
-        let sources = (names, keyring);
+        let (reload_maps, derp_sources) =
+            derp_sources::spawn(reloader.config(), &cluster, &mut tasks);
+        let backups = backups::spawn(&mut reloader, &cluster, &mut tasks);
+        let sources = (names, keyring.clone());
         let clients = serve_clients(
-            config,
+            &mut reloader,
             listeners.clients,
             (tls, &acme),
             &cluster,
@@ -146,10 +149,13 @@ impl RunningReplica {
                 dns: clients.dns_metrics.clone(),
                 backups,
             };
-            let pages = debug::router(&cluster, &clients.streams, Arc::new(config.clone()), now);
+            let pages = debug::router(&cluster, &clients.streams, reloader.config(), now);
             let router = control::with_security_headers(metrics_router(sources).merge(pages));
             tasks.spawn(http::serve(listener, router));
         }
+        let then = vec![relay.handle().reload_certificate(), reload_maps];
+        let (unseal_failed, policy_refused) =
+            spawn_reload_tasks(reloader, reload, &keyring, &cluster, then, &mut tasks);
         tracing::info!("replica started");
         let tasks = Tasks::new("the replica", tasks);
         Ok(Self {
@@ -233,42 +239,42 @@ struct ClientServices {
 }
 
 fn serve_clients(
-    config: &Config,
+    reloader: &mut Reloader,
     listeners: ClientListeners,
     (tls, acme): (Option<TlsAcceptor>, &Acme),
     cluster: &Cluster,
     (names, keyring): (Arc<ResolvedNames>, Keyring),
     tasks: &mut JoinSet<()>,
 ) -> Result<ClientServices, ServeError> {
-    let streams = MapStreams::new(cluster.clone(), config.netmap(), now);
+    let config = &*reloader.config().get();
+    let streams = MapStreams::new(cluster.clone(), reloader.select(Config::netmap), now);
     let metrics = ControlMetrics::default();
     let challenges = dns_challenges::spawn(config, listeners.name_server, cluster, tasks);
     let dns_metrics = challenges.as_ref().map(|it| it.metrics().clone());
     let options = ControlOptions {
-        base_domain: config.netmap().dns.base_domain,
+        base_domain: reloader.select(|config| config.dns.base_domain.clone()),
         noise_key: sealing::noise_key_source(keyring),
         bootstrap_names: Arc::new(move || names.addresses()),
         challenges,
-        trusted_proxies: config.listeners.trusted_proxies.clone(),
+        trusted_proxies: reloader.select(|config| config.listeners.trusted_proxies.clone()),
         ..ControlOptions::new(config.server_url.as_str(), version())
     };
-    let sso = Arc::new(Sso::new(cluster.clone(), &config.oidc, &options));
+    let oidc = reloader.select(|config| config.oidc.clone());
+    let sso = Arc::new(Sso::new(cluster.clone(), oidc, &options));
     tasks.spawn(Arc::clone(&sso).run());
-    let (webhooks, webhook_metrics) = webhooks::spawn(config, cluster, &options, tasks);
+    let (webhooks, webhook_metrics) = webhooks::spawn(reloader, cluster, &options, tasks);
     let control = Control::new(cluster.clone(), streams.clone(), options, metrics.clone());
-    let api_state = ApiState::remote(cluster, &streams, config.policy.mode, &webhooks);
+    let policy_mode = reloader.select(|config| config.policy.mode);
+    let api_state = ApiState::remote(cluster, &streams, policy_mode, &webhooks);
     let remote = api::router(api_state.clone());
     let router = sso
         .extend(control::router(control.clone()))
         .merge(remote.clone());
     let scim_metrics = ScimMetrics::default();
-    let router = router.merge(scim::router(config, cluster, &scim_metrics));
-    let prober = Prober {
-        cluster: cluster.clone(),
-        c2n: Arc::clone(streams.c2n()),
-        config: config.probes,
-    };
-    tasks.spawn(prober.run());
+    let providers = reloader.select(|config| scim::Providers::new(&config.oidc));
+    let server_url = config.server_url.as_str();
+    let router = router.merge(scim::router(server_url, providers, cluster, &scim_metrics));
+    spawn_prober(reloader, cluster, &streams, tasks);
     let addr = config.listeners.client;
     let client_port = listeners.port.listen();
     let client_port = client_port.map_err(|source| cannot_listen("clients", addr, source))?;
@@ -311,6 +317,23 @@ fn serve_clients(
     })
 }
 
+fn spawn_prober(
+    reloader: &mut Reloader,
+    cluster: &Cluster,
+    streams: &MapStreams,
+    tasks: &mut JoinSet<()>,
+) {
+    let (cluster, c2n) = (cluster.clone(), Arc::clone(streams.c2n()));
+    tasks.spawn(reloader.select(|config| config.probes).run(move |config| {
+        let prober = Prober {
+            cluster: cluster.clone(),
+            c2n: Arc::clone(&c2n),
+            config: *config,
+        };
+        prober.run()
+    }));
+}
+
 /// Waits until a task ends that should run as long as the replica, and returns the reason. A
 /// replica that has lost one must not appear healthy.
 async fn first_ended_task(tasks: &Tasks, cluster: &Cluster, clients: &ClientServices) -> String {
@@ -323,10 +346,10 @@ async fn first_ended_task(tasks: &Tasks, cluster: &Cluster, clients: &ClientServ
 }
 
 /// Starts the tasks that read files again: the additional DNS records and the certificates at an
-/// interval, and on request the sealing keys, then the certificates, the policy file and the parts
-/// in `then`. The returned channels report the errors that end the replica.
+/// interval, and on request the configuration, then the sealing keys, then the certificates, the
+/// policy file and the parts in `then`. The returned channels report the errors that end the replica.
 fn spawn_reload_tasks(
-    config: &Config,
+    mut reloader: Reloader,
     reload: Reload,
     keyring: &Keyring,
     cluster: &Cluster,
@@ -336,30 +359,35 @@ fn spawn_reload_tasks(
     oneshot::Receiver<UnsealError>,
     oneshot::Receiver<PolicyFileError>,
 ) {
-    let reload_policy = Arc::new(Notify::new());
+    let config = reloader.config();
+    let (reload_keys, reload_policy) = (Arc::new(Notify::new()), Arc::new(Notify::new()));
     then.push(reload_policy.clone());
-    then.extend(reload.client_tls.map(|tls| tls::spawn(tls, tasks)));
+    let paths = reloader.select(|config| config.tls.clone());
+    then.extend(reload.client_tls.map(|tls| tls::spawn(tls, paths, tasks)));
     let unseal_failed = sealing::spawn(
-        config.cluster.sealing_key_file.clone(),
+        config.get().cluster.sealing_key_file.clone(),
         keyring.clone(),
         cluster,
-        reload.requested,
+        reload_keys.clone(),
         then,
         tasks,
     );
-    let policy_refused = policy_file::spawn(reload.policy_file, cluster, reload_policy, tasks);
-    extra_records::spawn(config, cluster, tasks);
+    let policy_refused =
+        policy_file::spawn(reload.policy_file, config, cluster, reload_policy, tasks);
+    extra_records::spawn(&mut reloader, cluster, tasks);
+    tasks.spawn(reloader.run(reload.requested, reload_keys));
     (unseal_failed, policy_refused)
 }
 
 /// Starts the tasks that keep the cluster's records of this replica and its nodes up to date.
 fn spawn_cluster_tasks(
-    config: &Config,
+    reloader: &mut Reloader,
     cluster: &Cluster,
     relay: &RelayHandle,
     keys: &Arc<SealingKeys>,
     tasks: &mut JoinSet<()>,
 ) -> Result<oneshot::Receiver<AnnouncementRefused>, ServeError> {
+    let config = &*reloader.config().get();
     let up = pb::ReplicaUp {
         replica_id: cluster.replica_id().0,
         incarnation: cluster.incarnation(),
@@ -367,18 +395,26 @@ fn spawn_cluster_tasks(
         version: env!("CARGO_PKG_VERSION").to_owned(),
         level_min: FEATURE_LEVELS.min,
         level_max: config.cluster.feature_level_max,
-        config_digest: config.shared_digest(),
         relay: Some(relay::announcement(config, relay)),
+        ..pb::ReplicaUp::default()
     };
     let (noise_key, init_check) = noise_key::initial(config.noise_key_import.as_deref());
     if let Some(path) = config.noise_key_import.clone() {
         noise_key::spawn_comparison(path, cluster.clone(), Arc::clone(keys), tasks);
     }
-    let announcement = Announcement {
-        init: boot::init_tailnet(config, &noise_key, keys)?,
-        init_check,
-        up,
-    };
+    let init = boot::init_tailnet(config, &noise_key, keys)?;
+    let announcement = reloader.select(move |config| Announcement {
+        init: pb::InitTailnet {
+            settings: Some(pb::Settings::from(&config.tailnet.settings())),
+            ..init.clone()
+        },
+        init_check: init_check.clone(),
+        up: pb::ReplicaUp {
+            config_digest: config.shared_digest(),
+            config: Some(config.summary()),
+            ..up.clone()
+        },
+    });
     let announcement_refused =
         spawn_announcer(cluster.clone(), announcement, relay.cert_name(), tasks);
     spawn_presence(
@@ -388,8 +424,10 @@ fn spawn_cluster_tasks(
         tasks,
     );
     spawn_route_approval(cluster.clone(), tasks);
-    super::revoked_keys::spawn(config.tailnet.revoked_retention, cluster.clone(), tasks);
-    reserved_labels::spawn(config.dns.clone(), cluster.clone(), tasks);
+    let retention = reloader.select(|config| config.tailnet.revoked_retention);
+    super::revoked_keys::spawn(retention, cluster.clone(), tasks);
+    let dns = reloader.select(|config| config.dns.clone());
+    reserved_labels::spawn(dns, cluster.clone(), tasks);
     spawn_membership_task(cluster.clone(), tasks);
     relay::spawn_drainer(cluster.clone(), relay.clone(), tasks);
     // A relay that admits every client has no connections to close.

@@ -18,6 +18,7 @@ use crate::certificate::{
     server_config,
 };
 use crate::config::{Config, Notice, RelayCertificate, TlsFiles};
+use crate::reloadable::Reloadable;
 use crate::tasks::joined;
 
 /// TLS settings of the client port, and the files of its certificate.
@@ -64,11 +65,15 @@ impl ClientTls {
 
 /// Starts the task that reads the certificate's files again, regularly and when the returned
 /// notification requests it.
-pub(super) fn spawn(tls: ClientTls, tasks: &mut JoinSet<()>) -> Arc<Notify> {
+pub(super) fn spawn(
+    tls: ClientTls,
+    paths: Reloadable<Option<TlsFiles>>,
+    tasks: &mut JoinSet<()>,
+) -> Arc<Notify> {
     let reload = Arc::new(Notify::new());
     let requested = Arc::clone(&reload);
     tasks.spawn(async move {
-        let mut tls = tls;
+        let (mut tls, mut known) = (tls, paths.get());
         let mut ticks = interval(CHECK_INTERVAL);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         ticks.tick().await; // the first tick is immediate, and the certificate was just loaded
@@ -77,6 +82,11 @@ pub(super) fn spawn(tls: ClientTls, tasks: &mut JoinSet<()>) -> Arc<Notify> {
                 _ = ticks.tick() => {}
                 () = requested.notified() => {}
             }
+            let configured = paths.get();
+            if let Some(new) = Option::as_ref(&configured).filter(|_| configured != known) {
+                tls.files = CertificateFiles::new(new.cert_path.clone(), new.key_path.clone());
+            }
+            known = configured;
             let refreshing = spawn_blocking(move || (tls.refresh(now()), tls));
             let Some((refreshed, same)) = joined(refreshing.await) else {
                 return;
@@ -211,7 +221,7 @@ mod tests {
         write_pair(&files, 90);
         let tls = ClientTls::load(&files).unwrap();
         let (acceptor, mut tasks) = (tls.acceptor(), JoinSet::new());
-        let reload = spawn(tls, &mut tasks);
+        let reload = spawn(tls, Reloadable::default(), &mut tasks);
         let new = write_pair(&files, 90);
         reload.notify_one();
         let served = async {

@@ -10,7 +10,7 @@ use tracing_subscriber::filter::{EnvFilter, LevelFilter};
 use tracing_subscriber::fmt::MakeWriter;
 use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::util::{SubscriberInitExt, TryInitError};
-use tracing_subscriber::{Layer, Registry};
+use tracing_subscriber::{Layer, Registry, reload};
 
 use super::replica_id::{JsonWithReplicaId, REPLICA_ID, TimeAndReplicaId};
 use super::traces::{self, own_spans};
@@ -18,6 +18,9 @@ use crate::config::{LogConfig, LogFormat, OtlpConfig};
 
 /// Layer that writes a line for each log event.
 type Lines = Box<dyn Layer<Registry> + Send + Sync>;
+
+/// Filter of the log lines of this process.
+static FILTER: OnceLock<reload::Handle<EnvFilter, Registry>> = OnceLock::new();
 
 /// Errors of the telemetry setup.
 #[derive(Debug, thiserror::Error)]
@@ -68,12 +71,22 @@ pub fn init(
     });
     let provider = provider.transpose()?;
     let spans = provider.as_ref().map(own_spans);
+    let (filter, handle) = reload::Layer::new(EnvFilter::new(directives(log.level)));
     tracing_subscriber::registry()
-        .with(lines.with_filter(EnvFilter::new(directives(log.level))))
+        .with(lines.with_filter(filter))
         .with(spans)
         .try_init()
         .map_err(TelemetryError::Twice)?;
+    FILTER.get_or_init(|| handle);
     Ok(Telemetry { provider })
+}
+
+/// Changes the minimum level of log lines; does nothing before [`init`].
+pub(crate) fn set_log_level(level: LevelFilter) {
+    if let Some(filter) = FILTER.get() {
+        // The subscriber of the process is never dropped.
+        let _ = filter.reload(EnvFilter::new(directives(level)));
+    }
 }
 
 fn json_lines<W>(writer: W, replica_id: &'static OnceLock<ReplicaId>) -> Lines

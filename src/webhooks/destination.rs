@@ -2,10 +2,12 @@
 //! the network of the replicas.
 
 use std::net::{IpAddr, Ipv4Addr};
-use std::sync::{Arc, LazyLock};
+use std::sync::LazyLock;
 
 use ipnet::IpNet;
 use reqwest::Url;
+
+use crate::reloadable::Reloadable;
 
 /// Maximum length of a URL, in bytes. Those of chat services have up to 400.
 const URL_BYTES_MAX: usize = 2048;
@@ -21,7 +23,7 @@ static NOT_PUBLIC: LazyLock<Vec<IpNet>> = LazyLock::new(|| {
 
 /// Public addresses with HTTPS, and the configured networks with HTTP or HTTPS.
 #[derive(Clone, Debug)]
-pub struct Destinations(Arc<[IpNet]>);
+pub struct Destinations(Reloadable<Vec<IpNet>>);
 
 /// Reason why a URL cannot be used. No text contains the URL.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -36,8 +38,8 @@ pub enum DestinationError {
 
 impl Destinations {
     /// Allows these networks in addition to the public addresses.
-    pub fn new(allowed_networks: &[IpNet]) -> Self {
-        Self(allowed_networks.into())
+    pub const fn new(allowed_networks: Reloadable<Vec<IpNet>>) -> Self {
+        Self(allowed_networks)
     }
 
     /// Parses a URL and checks it as far as is possible without resolving a name.
@@ -53,7 +55,7 @@ impl Destinations {
         let host = url.host_str().unwrap_or_default();
         let is_allowed = match host.trim_matches(['[', ']']).parse() {
             Ok(address) => self.allows(address, has_tls),
-            Err(_) => has_tls || !self.0.is_empty(),
+            Err(_) => has_tls || !self.0.get().is_empty(),
         };
         is_allowed
             .then_some(url)
@@ -63,7 +65,7 @@ impl Destinations {
     pub(super) fn allows(&self, address: IpAddr, has_tls: bool) -> bool {
         let address = without_translation(address);
         let is_in = |networks: &[IpNet]| networks.iter().any(|it| it.contains(&address));
-        is_in(&self.0) || (has_tls && !is_in(&NOT_PUBLIC))
+        is_in(&self.0.get()) || (has_tls && !is_in(&NOT_PUBLIC))
     }
 }
 
@@ -83,7 +85,7 @@ mod tests {
 
     #[test]
     fn private_addresses_and_plain_http_need_the_configuration() {
-        let destinations = Destinations::new(&["10.1.0.0/16".parse().unwrap()]);
+        let destinations = Destinations::new(vec!["10.1.0.0/16".parse().unwrap()].into());
         for (url, is_allowed) in [
             ("https://203.0.113.7:8443/a", true),
             ("https://[2001:db8::1]", true),

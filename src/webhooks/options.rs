@@ -80,7 +80,7 @@ impl WebhookOptions {
     pub(crate) fn for_tests() -> Self {
         use hydrascale_core::types::MachinePrivateKey;
         Self {
-            destinations: Destinations::new(&[]),
+            destinations: Destinations::new(Vec::new().into()),
             noise_key: std::sync::Arc::new(|_| Ok(MachinePrivateKey::from_bytes([1; 32]))),
         }
     }

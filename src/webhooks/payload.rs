@@ -9,6 +9,8 @@ use hydrascale_proto::state::v1::EventKind::{self, *};
 use hydrascale_proto::state::v1::{EventRow, WebhookProvider, WebhookRow};
 use serde_json::{Value, json};
 
+use crate::reloadable::Reloadable;
+
 /// Maximum size of a body with several events, in bytes. Web frameworks accept 100 KB by default.
 const BATCH_BYTES_MAX: usize = 64 * 1024;
 /// Maximum size of a chat message, in bytes. Discord has the lowest limit.
@@ -18,7 +20,7 @@ const CHAT_BYTES_MAX: usize = 2000;
 #[derive(Clone)]
 pub(super) struct Names {
     pub(super) server_url: String,
-    pub(super) base_domain: String,
+    pub(super) base_domain: Reloadable<String>,
 }
 
 /// Size of the next request.
@@ -137,7 +139,7 @@ impl Names {
             "timestamp": Timestamp::from_unix_ms(event.at_ms),
             "version": 1,
             "type": event_name(event.kind()),
-            "tailnet": self.base_domain,
+            "tailnet": *self.base_domain.get(),
             "message": self.message(event, str::to_owned),
             "data": data,
         })
@@ -184,7 +186,7 @@ impl Names {
     }
 
     fn node_name(&self, event: &EventRow) -> String {
-        let name = format!("{}.{}", event.name, self.base_domain);
+        let name = format!("{}.{}", event.name, self.base_domain.get());
         name.trim_end_matches('.').to_owned()
     }
 }

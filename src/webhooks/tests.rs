@@ -173,7 +173,7 @@ impl World {
                 options: WebhookOptions::for_tests(),
                 names: Names {
                     server_url: "https://control.test".to_owned(),
-                    base_domain: "tail.test".to_owned(),
+                    base_domain: "tail.test".to_owned().into(),
                 },
                 clock: Arc::new(move || control.now()),
                 transport: endpoints.clone(),

@@ -121,7 +121,7 @@ mod tests {
         let router = Router::new().fallback(async || Redirect::temporary("/other"));
         tokio::spawn(axum::serve(listener, router).into_future());
         let post = async |scheme: &str, allowed: &str| {
-            let http = Http::new(Destinations::new(&[allowed.parse().unwrap()]));
+            let http = Http::new(Destinations::new(vec![allowed.parse().unwrap()].into()));
             let post = Post {
                 url: format!("{scheme}://localhost:{port}/token").into(),
                 signature: String::new(),

@@ -30,6 +30,8 @@ pub(super) struct ClusterStatus {
     feature_level: Option<u32>,
     upgrade: Upgrade,
     warnings: Vec<String>,
+    /// Configuration keys that have no effect or another name.
+    notices: Vec<String>,
 }
 
 #[derive(ToSchema)]

@@ -73,7 +73,7 @@ async fn list(
     Query(query): Query<Vec<(String, String)>>,
 ) -> Result<Response, ApiError> {
     let encode = move || {
-        let dns = api.streams.dns();
+        let dns = &api.streams.config().dns;
         let devices = Devices(&state, DeviceView::new(&state, &dns.base_domain, query)?);
         Ok(Json(ListResponse { devices }).into_response())
     };
@@ -86,7 +86,7 @@ async fn get(
     Path(id): Path<String>,
     Query(query): Query<Vec<(String, String)>>,
 ) -> Result<Json<Value>, ApiError> {
-    let dns = api.streams.dns();
+    let dns = &api.streams.config().dns;
     let view = DeviceView::new(&state, &dns.base_domain, query)?;
     Ok(Json(view.device(find(&state, &id)?)))
 }
@@ -138,7 +138,7 @@ async fn set_name(
     let node = find(&state, &id)?;
     let name = body.name.trim_end_matches('.').to_ascii_lowercase();
     let given_name = match name.split_once('.') {
-        Some((label, domain)) if domain == api.streams.dns().base_domain => label.to_owned(),
+        Some((label, domain)) if domain == api.streams.config().dns.base_domain => label.to_owned(),
         None if body.name.is_empty() => label_of(&node.hostname),
         Some(_) | None => name,
     };

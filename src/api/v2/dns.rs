@@ -242,7 +242,7 @@ async fn reset(AxumState(api): AxumState<ApiState>) -> Result<Json<Value>, ApiEr
 
 async fn propose(api: &ApiState, set: Option<DnsOverrides>) -> Result<DnsSettings, ApiError> {
     if let Some(set) = &set {
-        if set.magic_dns == Some(true) && api.streams.dns().base_domain.is_empty() {
+        if set.magic_dns == Some(true) && api.streams.config().dns.base_domain.is_empty() {
             let detail = "magicDNS needs a domain: set dns.base_domain in the configuration file";
             return Err(ApiError::bad_request(detail));
         }

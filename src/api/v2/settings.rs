@@ -34,7 +34,7 @@ fn show(api: &ApiState, state: &State) -> Value {
         "devicesApprovalOn": state.requires_device_approval(),
         "devicesAutoUpdatesOn": state.auto_update(config.features.auto_update),
         "devicesKeyDurationDays": key_life.as_secs().div_ceil(DAY_SECONDS),
-        "aclsExternallyManagedOn": api.policy_mode != PolicyMode::Database,
+        "aclsExternallyManagedOn": *api.policy_mode.get() != PolicyMode::Database,
         "aclsExternalLink": "",
         "httpsEnabled": config.dns.certificates,
         "usersApprovalOn": false,

@@ -23,7 +23,7 @@ pub(super) async fn check(
     for (name, value) in &parameters {
         if name == "tailnet"
             && !matches!(value, "-" | TAILNET_ID)
-            && !value.eq_ignore_ascii_case(&api.streams.dns().base_domain)
+            && !value.eq_ignore_ascii_case(&api.streams.config().dns.base_domain)
         {
             return Err(ApiError::not_found("tailnet not found; use \"-\""));
         }

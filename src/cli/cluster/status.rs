@@ -16,6 +16,10 @@ pub(super) async fn status(context: &mut Context<'_, '_>) -> anyhow::Result<()> 
         text.push('\n');
         text.push_str(&upgrade::describe(&report.upgrade));
     }
+    for notice in &report.notices {
+        text.push_str("\nNotice: ");
+        text.push_str(notice);
+    }
     for warning in &report.warnings {
         text.push_str("\nWarning: ");
         text.push_str(warning);

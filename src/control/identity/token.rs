@@ -59,7 +59,7 @@ pub(in crate::control) async fn handle(
 }
 
 fn claims(control: &Control, state: &State, node: &Node, audience: &str, jti: &str) -> Value {
-    let domain = &control.options().base_domain;
+    let domain = &*control.options().base_domain.get();
     let now = control.now().unix_ms() / 1000;
     let key_expiry = node.expires_at.map_or(i64::MAX, |at| at.unix_ms() / 1000);
     let addresses = [node.ipv4.map(IpAddr::from), node.ipv6.map(IpAddr::from)];

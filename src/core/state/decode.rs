@@ -223,6 +223,7 @@ pub(super) fn replica(row: v1::ReplicaRow) -> Result<Replica, RowError> {
         version: row.version,
         levels: (row.level_min, row.level_max),
         config_digest: row.config_digest,
+        config: row.config,
         relay: relay("relay", row.relay)?,
         region_id: region("region_id", row.region_id)?,
         down_since: timestamp(row.down_since_ms),

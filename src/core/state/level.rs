@@ -16,6 +16,7 @@ pub fn required_level(op: &Op) -> u32 {
             inner.map(required_level).max().unwrap_or(1)
         }
         Op::UpdateNode(op) if op.ip_forwarding_off.is_some() => 3,
+        Op::ReplicaUp(op) if op.config.is_some() => 3,
         Op::RegisterNode(op) if op.lock.is_some() => 3,
         Op::CreatePreAuthKey(op) if op.preapproved || !op.description.is_empty() => 3,
         Op::CreatePreAuthKey(op) if op.lifetime_ms.is_some() => 3,

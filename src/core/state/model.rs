@@ -5,6 +5,7 @@ use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
+use hydrascale_proto::state::v1::ConfigSummary;
 pub use hydrascale_proto::state::v1::{RegisterMethod, SuspendedBy, UserRole};
 use ipnet::{IpNet, Ipv4Net, Ipv6Net};
 
@@ -307,7 +308,7 @@ pub struct ExtraRecords {
 }
 
 /// Replica, as it announced itself.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq)]
 pub struct Replica {
     /// Unique ID, never reused.
     pub id: ReplicaId,
@@ -321,6 +322,8 @@ pub struct Replica {
     pub levels: (u32, u32),
     /// Digest of the configuration that must be equal on all replicas.
     pub config_digest: String,
+    /// Summary of its configuration; `None` below feature level 3.
+    pub config: Option<ConfigSummary>,
     /// Relay of the replica, if it runs one.
     pub relay: Option<Relay>,
     /// DERP region assigned to the relay; never changes.

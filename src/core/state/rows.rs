@@ -358,6 +358,7 @@ pub(super) fn replica(replica: &Replica) -> Row {
         level_min: replica.levels.0,
         level_max: replica.levels.1,
         config_digest: replica.config_digest.clone(),
+        config: replica.config.clone(),
         relay: replica.relay.as_ref().map(relay_to_proto),
         region_id: replica.region_id.map_or(0, |id| u32::from(id.0)),
         down_since_ms: replica.down_since.map(|at| at.unix_ms()),

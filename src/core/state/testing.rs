@@ -401,6 +401,7 @@ pub(super) fn replica(id: u64, incarnation: u64) -> v1::ReplicaUp {
         level_min: 1,
         level_max: 1,
         config_digest: "digest".into(),
+        config: None,
         relay: Some(v1::Relay {
             hostname: format!("derp{id}.example.com"),
             ipv4: format!("192.0.2.{}", id % 250),

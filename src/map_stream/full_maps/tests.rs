@@ -52,10 +52,10 @@ fn world(policy: &str) -> World {
 fn encoded(world: &World) -> (u64, usize) {
     let metrics = MapMetrics::default();
     let builder = FullMapBuilder::new(world.basis(), world.now).with_page_ids(4);
-    let shared = SharedFullMap::new(builder, metrics.clone());
+    let shared = SharedFullMap::new(builder, Arc::new(world.config.clone()), metrics.clone());
     for viewer in world.state.nodes() {
         let (message, peers) = shared.builder.message(&world.config, viewer);
-        shared.frame(&world.config, viewer, &message, &peers, Encoding::Zstd);
+        shared.frame(viewer, &message, &peers, Encoding::Zstd);
     }
     let cache = shared.cache.lock();
     let bytes = cache.pages.values().map(Bytes::len).sum::<usize>();

@@ -149,3 +149,18 @@ async fn streams_that_start_in_the_middle_of_changes_end_up_with_the_same_netmap
         assert_eq!(client.peers.len(), 4);
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_new_configuration_reaches_open_streams_although_the_state_is_unchanged() {
+    let mut tailnet = Tailnet::with_nodes(2).await;
+    let config = crate::reloadable::Reloadable::from(NetmapConfig::default());
+    let streams = MapStreams::new(tailnet.cluster.clone(), config.clone(), || NOW);
+    let mut frames = tailnet.stream_on(&streams, request(NodeId(1)), 64);
+    settled(&mut frames).await;
+    let mut new = NetmapConfig::default();
+    new.dns.base_domain = "new.test".to_owned();
+    config.set(new);
+    let map = next(&mut frames).await;
+    assert_eq!(map.domain, "new.test");
+    assert_eq!(map.peers[0].name, "host2.new.test.");
+}

@@ -237,10 +237,14 @@ static CLOCK: Mutex<()> = Mutex::new(());
 #[tokio::test(start_paused = true)]
 async fn no_state_stays_in_memory_when_a_client_left_while_its_netmap_was_made() {
     let tailnet = Tailnet::with_nodes(1).await;
-    let streams = MapStreams::new(tailnet.cluster.clone(), NetmapConfig::default(), || {
-        drop(CLOCK.lock());
-        NOW
-    });
+    let streams = MapStreams::new(
+        tailnet.cluster.clone(),
+        NetmapConfig::default().into(),
+        || {
+            drop(CLOCK.lock());
+            NOW
+        },
+    );
     let stopped = CLOCK.lock();
     let mut sink = StalledSink;
     let serve = streams.serve(request(NodeId(1)), tailnet.cluster.state(), &mut sink);

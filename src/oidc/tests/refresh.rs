@@ -15,7 +15,11 @@ async fn start() -> World {
 }
 
 async fn refresh(world: &World) -> bool {
-    world.sso.refresh_all(&world.sso.providers[0]).await.is_ok()
+    world
+        .sso
+        .refresh_all(&world.sso.providers()[0])
+        .await
+        .is_ok()
 }
 
 #[tokio::test]
@@ -111,10 +115,10 @@ async fn a_user_without_a_usable_token_is_an_alarm_until_the_next_login() {
         refresh_token: "from a replica with another client_id".into(),
     });
     world.sso.cluster.propose(op).await.unwrap();
-    world.sso.report_unchecked(&world.sso.providers[0]).await;
+    world.sso.report_unchecked(&world.sso.providers()[0]).await;
     assert!(world.alarms().await.ends_with("require a login"));
     world.join().await;
-    world.sso.report_unchecked(&world.sso.providers[0]).await;
+    world.sso.report_unchecked(&world.sso.providers()[0]).await;
     assert_eq!(world.alarms().await, "");
 }
 

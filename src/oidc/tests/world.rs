@@ -67,16 +67,16 @@ impl World {
         let mut options = ControlOptions::new("https://hs.example", VersionInfo::default());
         let clock = log.clone();
         options.clock = Arc::new(move || clock.now());
-        let sso = Arc::new(Sso::new(cluster, &config.oidc, &options));
+        let sso = Arc::new(Sso::new(cluster, config.oidc.into(), &options));
         let shared = Arc::clone(&sso);
         tokio::spawn(async move {
-            let provider = &shared.providers[0];
+            let provider = &shared.providers()[0];
             provider
                 .discovery
                 .run(&provider.config, &shared.metrics)
                 .await;
         });
-        sso.providers[0].discovery.cached().await.unwrap();
+        sso.providers()[0].discovery.cached().await.unwrap();
         Self {
             sso,
             log,

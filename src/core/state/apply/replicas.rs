@@ -49,6 +49,7 @@ impl Txn<'_> {
             version: op.version.clone(),
             levels: (op.level_min, op.level_max),
             config_digest: op.config_digest.clone(),
+            config: op.config.clone(),
             retired_relay: retired.filter(|_| relay.is_none()),
             relay,
             region_id,

@@ -1,0 +1,104 @@
+//! Reading the file of a running replica again.
+//!
+//! The keys that can change are copied from the new file into the one in effect, and the result is
+//! validated as a whole. No combination of old and new values can therefore be invalid.
+
+use std::collections::BTreeSet;
+
+use super::compat::renamed;
+use super::error::ConfigErrors;
+use super::file::{self, Source};
+use super::reader::Reader;
+use super::{Config, Values};
+
+/// Keys and groups that take effect without a restart. All others name sockets, storage or the
+/// identity of a replica, or are read by a part that runs only once.
+const RELOADABLE: &[&str] = &[
+    "auto_update",
+    "backup",
+    "cli",
+    "derp.auto_update_enabled",
+    "derp.paths",
+    "derp.update_frequency",
+    "derp.urls",
+    "disable_check_updates",
+    "dns.extra_records",
+    "dns.extra_records_path",
+    "dns.magic_dns",
+    "dns.nameservers.global",
+    "dns.nameservers.split",
+    "dns.override_local_dns",
+    "dns.search_domains",
+    "ip_prefixes",
+    "log.level",
+    "logtail",
+    "node",
+    "oidc",
+    "policy.mode",
+    "policy.path",
+    "preauth_keys",
+    "prefixes",
+    "taildrop",
+    "trusted_proxies",
+    "tuning",
+    "webhooks",
+];
+
+impl Config {
+    /// Reads the file again, and returns the configuration that a running replica continues with.
+    /// Keys that need a restart keep their values and are listed in [`Self::pending_keys`]. Blocks.
+    ///
+    /// # Errors
+    /// The file is invalid, or its changes are invalid without those that need a restart.
+    pub fn reload(&self) -> Result<Self, ConfigErrors> {
+        let Some(path) = self.path() else {
+            return Ok(self.clone());
+        };
+        self.reload_from(file::read(&self.values.environment, Some(path))?)
+    }
+
+    pub(super) fn reload_from(&self, source: Source) -> Result<Self, ConfigErrors> {
+        let environment = &self.values.environment;
+        let wanted = Self::check(Reader::new(environment, source))?;
+        let mut merged = self.values.source.clone();
+        for key in self.reloadable_keys(&wanted) {
+            let inside = |newer: &str| newer == key || newer.starts_with(&format!("{key}."));
+            let older = renamed().filter(|pair| inside(pair.0)).map(|pair| pair.1);
+            for name in older.chain([key]) {
+                let value = wanted.values.source.tree.find(name);
+                merged.tree.set(name, value.cloned());
+            }
+        }
+        let config = Self::check(Reader::new(environment, merged))?;
+        Ok(Self {
+            pending_keys: config.changed_keys(&wanted),
+            notices: wanted.notices,
+            new_tailnet: self.new_tailnet,
+            ..config
+        })
+    }
+
+    fn reloadable_keys(&self, wanted: &Self) -> Vec<&'static str> {
+        let mut keys = RELOADABLE.to_vec();
+        // A DNS provider serves the zone of the domain that it started with.
+        if self.dns_provider.is_none() {
+            keys.push("dns.base_domain");
+        }
+        // A port cannot change between TLS and plain HTTP.
+        if self.tls.is_some() && wanted.tls.is_some() {
+            keys.extend(["tls_cert_path", "tls_key_path"]);
+        }
+        keys
+    }
+
+    /// Returns the keys that are set to other values in `other`.
+    pub fn changed_keys(&self, other: &Self) -> Vec<String> {
+        let [Values { by_key: old, .. }, Values { by_key: new, .. }] =
+            [&*self.values, &*other.values];
+        let keys: BTreeSet<&String> = old.keys().chain(new.keys()).collect();
+        let changed = keys
+            .into_iter()
+            .filter(|key| old.get(*key) != new.get(*key));
+        changed.cloned().collect()
+    }
+}

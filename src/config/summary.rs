@@ -1,0 +1,154 @@
+//! Data about its configuration that a replica announces to the cluster.
+
+use hydrascale_core::dns::DnsConfig;
+use hydrascale_core::netmap::FeatureConfig;
+use hydrascale_proto::state::v1::{ConfigSummary, KeyDigest};
+use serde::Serialize;
+use serde_json::{Value, json};
+
+use super::derp_sources::DerpLocation;
+use super::dns_provider::DnsProviderConfig;
+use super::oidc::ProviderConfig;
+use super::{Config, PolicyMode, TailnetConfig};
+
+/// Maximum number of notices, and of warnings: the summary is part of a replica's row.
+const LINES_MAX: usize = 32;
+/// Maximum length of one of them, in characters.
+const LINE_CHARS_MAX: usize = 512;
+/// Maximum number of compared keys: enough for 16 identity providers.
+const SHARED_KEYS_MAX: usize = 256;
+
+impl Config {
+    /// Returns the digests of the keys that must be equal on all replicas, and the messages for
+    /// `cluster status`.
+    pub fn summary(&self) -> ConfigSummary {
+        let own = self.shared_values().into_iter();
+        let own = own.map(|(key, value)| (key.to_owned(), value));
+        let providers = self.oidc.providers.iter().flat_map(provider_values);
+        let shared_keys = own.chain(providers).map(|(key, value)| KeyDigest {
+            key,
+            digest: digest(&value)[..16].to_owned(),
+        });
+        let restart = (!self.pending_keys.is_empty()).then(|| {
+            let keys = self.pending_keys.join(", ");
+            format!("restart the replica to apply the changes of {keys}")
+        });
+        let failure = self.reload_error.as_ref().map(|error| {
+            format!("the last reload failed; correct the file and send SIGHUP again: {error}")
+        });
+        let unsupported = self.unsupported.iter().map(ToString::to_string);
+        ConfigSummary {
+            shared_keys: shared_keys.take(SHARED_KEYS_MAX).collect(),
+            notices: lines(self.notices.iter().map(ToString::to_string)),
+            warnings: lines(failure.into_iter().chain(restart).chain(unsupported)),
+        }
+    }
+
+    /// Returns one digest (32 hex digits) of the shared settings of feature levels 1 and 2, at
+    /// which the cluster cannot store a [`Self::summary`].
+    pub fn shared_digest(&self) -> String {
+        #[derive(Serialize)]
+        struct Shared<'a> {
+            server_url: &'a str,
+            tailnet: &'a TailnetConfig,
+            features: &'a FeatureConfig,
+            dns: &'a DnsConfig,
+            verify_clients: bool,
+            policy_mode: PolicyMode,
+        }
+        digest(&Shared {
+            server_url: self.server_url.as_str(),
+            tailnet: &self.tailnet,
+            features: &self.features,
+            dns: &self.dns,
+            verify_clients: self.derp.verify_clients,
+            policy_mode: self.policy.mode,
+        })
+    }
+
+    /// Returns parsed values, so that `1h` equals `60m` and a default equals its value. They contain
+    /// no paths, which may differ, and no secrets, which could be guessed from a digest.
+    #[rustfmt::skip]
+    fn shared_values(&self) -> Vec<(&'static str, Value)> {
+        let Self { tailnet, features, dns, probes, .. } = self;
+        let sources = self.derp_sources.sources.iter();
+        let (urls, paths): (Vec<_>, Vec<_>) =
+            sources.partition(|source| matches!(source.location, DerpLocation::Url(_)));
+        let origins: Vec<_> = urls.iter().map(|source| &source.name).collect();
+        let dns_provider = self.dns_provider.as_ref().map(|provider| match provider {
+            DnsProviderConfig::Builtin(_) => "builtin",
+            DnsProviderConfig::Rfc2136(_) => "rfc2136",
+        });
+        vec![
+            ("server_url", json!(self.server_url.as_str())),
+            ("prefixes.v4", json!(tailnet.ipv4_prefix)),
+            ("prefixes.v6", json!(tailnet.ipv6_prefix)),
+            ("prefixes.allocation", json!(tailnet.random_allocation)),
+            ("node.expiry", json!(tailnet.node_expiry)),
+            ("node.ephemeral.inactivity_timeout", json!(tailnet.ephemeral_inactivity)),
+            ("node.routes.ha.probe_interval", json!(probes.enabled.then_some(probes.interval))),
+            ("node.routes.ha.probe_timeout", json!(probes.timeout)),
+            ("preauth_keys.revoked_retention", json!(tailnet.revoked_retention)),
+            ("tuning.register_cache_expiration", json!(tailnet.login_ttl)),
+            ("logtail.enabled", json!(features.logtail)),
+            ("taildrop.enabled", json!(features.taildrop)),
+            ("auto_update.enabled", json!(features.auto_update)),
+            ("dns.magic_dns", json!(dns.magic_dns)),
+            ("dns.base_domain", json!(dns.base_domain)),
+            ("dns.override_local_dns", json!(dns.override_local_dns)),
+            ("dns.nameservers.global", json!(dns.global)),
+            ("dns.nameservers.split", json!(dns.split)),
+            ("dns.search_domains", json!(dns.search_domains)),
+            ("dns.extra_records", json!(dns.extra_records)),
+            ("dns.extra_records_path", json!(self.extra_records_path.is_some())),
+            ("dns.certificates.provider", json!(dns_provider)),
+            ("derp.server.verify_clients", json!(self.derp.verify_clients)),
+            ("derp.urls", json!(origins)),
+            ("derp.paths", json!(paths.len())),
+            ("derp.update_frequency", json!(self.derp_sources.update_interval)),
+            ("policy.mode", json!(self.policy.mode)),
+            ("webhooks.allowed_networks", json!(sorted(&self.webhooks.allowed_networks))),
+        ]
+    }
+}
+
+#[rustfmt::skip]
+fn provider_values(provider: &ProviderConfig) -> impl Iterator<Item = (String, Value)> {
+    let roles = provider.roles.iter().map(|(role, groups)| (i32::from(*role), sorted(groups)));
+    let values = [
+        ("issuer", json!(provider.issuer)),
+        ("client_id", json!(provider.client_id)),
+        ("scope", json!(sorted(&provider.scope))),
+        ("pkce", json!(provider.pkce)),
+        ("email_verified_required", json!(provider.email_verified_required)),
+        ("allowed_domains", json!(sorted(&provider.allowed_domains))),
+        ("allowed_users", json!(sorted(&provider.allowed_users))),
+        ("allowed_groups", json!(sorted(&provider.allowed_groups))),
+        ("use_expiry_from_token", json!(provider.use_expiry_from_token)),
+        ("roles", json!(roles.collect::<Vec<_>>())),
+        ("refresh_interval", json!(provider.refresh_interval)),
+        ("scim", json!(provider.scim.as_ref().map(|scim| scim.required))),
+    ];
+    let block = provider.block();
+    values.into_iter().map(move |(key, value)| (format!("{block}.{key}"), value))
+}
+
+/// Returns the items of a list whose order has no meaning.
+fn sorted<T: Ord>(items: &[T]) -> Vec<&T> {
+    let mut items: Vec<&T> = items.iter().collect();
+    items.sort();
+    items
+}
+
+fn digest(value: &impl Serialize) -> String {
+    let bytes = serde_json::to_vec(value).expect("all map keys are strings");
+    blake3::hash(&bytes).to_hex().chars().take(32).collect()
+}
+
+fn lines(texts: impl Iterator<Item = String>) -> Vec<String> {
+    let line = |text: String| {
+        let text = text.replace('\n', "; ").replace(char::is_control, " ");
+        text.chars().take(LINE_CHARS_MAX).collect()
+    };
+    texts.take(LINES_MAX).map(line).collect()
+}

@@ -1,0 +1,100 @@
+//! Reloads, and the comparison of replicas.
+
+use std::path::Path;
+
+use super::super::file::Source;
+use super::{Config, ConfigErrors, MINIMAL, check, check_with};
+
+fn reload(config: &Config, text: &str) -> Result<Config, ConfigErrors> {
+    config.reload_from(Source::parse(
+        Path::new("/etc/hydrascale/config.yaml"),
+        text,
+    )?)
+}
+
+#[test]
+fn a_reload_applies_what_can_change_and_names_the_rest_until_it_is_undone() {
+    let started = check(MINIMAL).unwrap();
+    let text = MINIMAL.replace("1.1.1.1", "9.9.9.9") + "listen_addr: 127.0.0.1:1\nlog_level: debug";
+    let config = reload(&started, &text).unwrap();
+    assert_eq!(config.dns.global, ["9.9.9.9"]);
+    assert_eq!(config.listeners.client, started.listeners.client);
+    assert_eq!(
+        started.changed_keys(&config),
+        ["dns.nameservers.global", "log.level"]
+    );
+    let again = reload(&config, &text).unwrap();
+    assert_eq!(
+        again.summary().warnings,
+        ["restart the replica to apply the changes of listen_addr"]
+    );
+    let undone = reload(&again, MINIMAL).unwrap();
+    assert_eq!(undone.summary(), started.summary());
+}
+
+#[test]
+fn renaming_keys_changes_nothing() {
+    let old = "server_url: https://hs.example.org\nprefixes: {v4: 100.64.0.0/10}\n\
+               db_path: /nowhere/db\n\
+               dns_config: {base_domain: net.example.com, nameservers: [1.1.1.1]}";
+    let started = check(old).unwrap();
+    let new = format!("{MINIMAL}database: {{sqlite: {{path: /nowhere/db}}}}");
+    let config = reload(&started, &new).unwrap();
+    assert_eq!(started.changed_keys(&config), [""; 0]);
+    assert_eq!(config.pending_keys, [""; 0]);
+}
+
+#[test]
+fn the_environment_still_overrides_the_file_after_a_reload() {
+    let started = check_with(&[("HEADSCALE_TAILDROP_ENABLED", "false")], MINIMAL).unwrap();
+    let config = reload(&started, &format!("{MINIMAL}taildrop: {{enabled: true}}")).unwrap();
+    assert!(!config.features.taildrop);
+}
+
+#[test]
+fn a_change_that_is_valid_only_after_a_restart_is_refused() {
+    let text = MINIMAL.replace("hs.example.org", "hs.example.net");
+    let text = text.replace("net.example.com", "example.org");
+    assert!(check(&text).is_ok());
+    let error = reload(&check(MINIMAL).unwrap(), &text).unwrap_err();
+    assert!(error.to_string().contains("covers the host"), "{error}");
+}
+
+#[test]
+fn replicas_compare_meanings_and_no_secrets() {
+    let keys = |lines: &str| {
+        let config = check(&format!("{MINIMAL}{lines}")).unwrap();
+        config.summary().shared_keys
+    };
+    let oidc = |secret: &str, users: &str| {
+        keys(&format!(
+            "oidc: {{issuer: 'https://id.test', client_id: a, client_secret: {secret}, \
+             allowed_users: [{users}]}}"
+        ))
+    };
+    assert_eq!(
+        keys("taildrop: {enabled: yes}\nlisten_addr: ':1'"),
+        keys("")
+    );
+    assert_eq!(keys("node: {expiry: 1d}"), keys("node: {expiry: 24h}"));
+    assert_eq!(oidc("one", "a, b"), oidc("two", "b, a"));
+    let pairs = oidc("one", "a").into_iter().zip(oidc("one", "b"));
+    let differing: Vec<_> = pairs.filter(|(a, b)| a != b).map(|it| it.0.key).collect();
+    assert_eq!(differing, ["oidc.allowed_users"]);
+}
+
+#[test]
+fn the_dump_has_the_values_in_effect_and_no_credentials() {
+    let lines = "oidc: {providers: {a: {issuer: 'https://id.test', client_id: a, \
+                 client_secret: hush}}}\ndb_pass: hush\nderp: {urls: ['https://x/hush']}\n\
+                 database: {postgres: {pass: hush}}\nunknown: hush";
+    let variables = [
+        ("HEADSCALE_CLI_API_KEY", "hush"),
+        ("HEADSCALE_LOG_LEVEL", "warn"),
+    ];
+    let config = check_with(&variables, &format!("{MINIMAL}{lines}")).unwrap();
+    let dump = config.dump();
+    assert_eq!(dump["log"]["level"], "warn");
+    assert_eq!(dump["oidc"]["providers"]["a"]["client_id"], "a");
+    assert!(!format!("{dump} {config:?}").contains("hush"), "{dump}");
+}

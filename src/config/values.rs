@@ -1,0 +1,74 @@
+//! Values as they are written in the file and in the environment, before they are parsed.
+
+use std::collections::BTreeMap;
+use std::fmt;
+
+use serde_json::{Value as Json, json};
+
+use super::file::{Environment, Source};
+use super::tree::Value;
+
+/// Last parts of the keys whose values can contain credentials.
+const SECRET_NAMES: [&str; 6] = [
+    "api_key",
+    "client_secret",
+    "endpoint",
+    "extra_params",
+    "pass",
+    "urls",
+];
+
+/// Input from which a configuration was read. `Debug` prints none of it.
+pub(super) struct Values {
+    pub(super) environment: Environment,
+    pub(super) source: Source,
+    /// Values of the known keys that are set, under their current names. Scalars are text.
+    pub(super) by_key: BTreeMap<String, Json>,
+}
+
+impl Values {
+    /// Returns the values as nested objects, without credentials.
+    pub(super) fn redacted(&self) -> Json {
+        let mut root = json!({});
+        for (key, value) in &self.by_key {
+            let mut place = &mut root;
+            for part in key.split('.') {
+                if !place.is_object() {
+                    *place = json!({});
+                }
+                place = &mut place[part];
+            }
+            *place = value.clone();
+        }
+        redact(&mut root);
+        root
+    }
+}
+
+fn redact(value: &mut Json) {
+    for (name, member) in value.as_object_mut().into_iter().flatten() {
+        if SECRET_NAMES.contains(&name.as_str()) {
+            *member = "(hidden)".into();
+        }
+        redact(member);
+    }
+}
+
+/// Converts a value, without its line numbers.
+pub(super) fn to_json(value: &Value) -> Json {
+    match value {
+        Value::Null => Json::Null,
+        Value::Scalar(text) => text.as_str().into(),
+        Value::List(items) => items.iter().map(|item| to_json(&item.value)).collect(),
+        Value::Map(entries) => entries
+            .iter()
+            .map(|entry| (entry.key.clone(), to_json(&entry.tree.value)))
+            .collect(),
+    }
+}
+
+impl fmt::Debug for Values {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Values").finish_non_exhaustive()
+    }
+}

@@ -1,0 +1,130 @@
+//! Reload of the configuration on SIGHUP.
+
+use std::sync::Arc;
+
+use tokio::sync::Notify;
+use tokio::task::spawn_blocking;
+
+use crate::config::Config;
+use crate::reloadable::Reloadable;
+use crate::tasks::joined;
+
+type Apply = Box<dyn Fn(&Config) + Send + Sync>;
+
+/// Passes the configuration to the parts of a replica, at their start and after each reload.
+pub(super) struct Reloader {
+    config: Reloadable<Config>,
+    parts: Vec<Apply>,
+}
+
+impl Reloader {
+    pub(super) fn new(config: Config) -> Self {
+        Self {
+            config: config.into(),
+            parts: Vec::new(),
+        }
+    }
+
+    /// Returns the whole configuration.
+    pub(super) fn config(&self) -> Reloadable<Config> {
+        self.config.clone()
+    }
+
+    /// Returns a part of the configuration, which changes only if a reload changes that part.
+    pub(super) fn select<T: PartialEq + Send + Sync + 'static>(
+        &mut self,
+        select: impl Fn(&Config) -> T + Send + Sync + 'static,
+    ) -> Reloadable<T> {
+        let value = Reloadable::from(select(&self.config.get()));
+        let shared = value.clone();
+        self.apply(move |config| shared.set(select(config)));
+        value
+    }
+
+    /// Calls `apply` now and after each reload.
+    pub(super) fn apply(&mut self, apply: impl Fn(&Config) + Send + Sync + 'static) {
+        apply(&self.config.get());
+        self.parts.push(Box::new(apply));
+    }
+
+    /// Reloads on each request and then notifies `files`, also after a failure: the other files
+    /// do not depend on the configuration file.
+    pub(super) async fn run(self, requested: Arc<Notify>, files: Arc<Notify>) {
+        loop {
+            requested.notified().await;
+            let old = self.config.get();
+            let Some(config) = joined(spawn_blocking(move || reload(&old)).await) else {
+                return;
+            };
+            self.parts.iter().for_each(|apply| apply(&config));
+            self.config.replace(config);
+            files.notify_one();
+        }
+    }
+}
+
+/// Returns the next configuration; that is the old one with the error if the file is invalid.
+fn reload(old: &Config) -> Config {
+    let config = match old.reload() {
+        Ok(config) => config,
+        Err(errors) => {
+            let error = errors.to_string().replace('\n', "; ");
+            tracing::error!(error, "cannot reload configuration, keeping the old one");
+            let mut config = old.clone();
+            config.reload_error = Some(error);
+            return config;
+        }
+    };
+    for notice in config.notices.iter().filter(|it| !old.notices.contains(it)) {
+        tracing::warn!("{notice}");
+    }
+    for unsupported in &config.unsupported {
+        tracing::error!("{unsupported}");
+    }
+    if !config.pending_keys.is_empty() {
+        tracing::warn!(keys = ?config.pending_keys, "changed keys need a restart");
+    }
+    tracing::info!(keys = ?old.changed_keys(&config), "configuration reloaded");
+    config
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+
+    use super::*;
+    use crate::config::Environment;
+
+    #[tokio::test]
+    async fn an_invalid_file_changes_nothing_and_is_reported_until_it_is_corrected() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().join("config.yaml");
+        let write = |domain: &str, expiry: &str| {
+            let text = format!(
+                "server_url: http://hs.test\nprefixes: {{v4: 100.64.0.0/10}}\n\
+                 dns: {{base_domain: {domain}, override_local_dns: false}}\n\
+                 node: {{ephemeral: {{inactivity_timeout: {expiry}}}}}"
+            );
+            fs::write(&path, text).unwrap();
+        };
+        write("one.test", "5m");
+        let config = Config::load(&Environment::default(), Some(&path)).unwrap();
+        let mut reloader = Reloader::new(config);
+        let domain = reloader.select(|config| config.dns.base_domain.clone());
+        let warnings = reloader.select(|config| config.summary().warnings);
+        let (requested, files) = (Arc::new(Notify::new()), Arc::new(Notify::new()));
+        let _task = tokio::spawn(reloader.run(requested.clone(), files.clone()));
+
+        write("two.test", "soon");
+        requested.notify_one();
+        files.notified().await;
+        assert_eq!(*domain.get(), "one.test");
+        assert!(warnings.get()[0].contains("inactivity_timeout: \"soon\""));
+
+        write("two.test", "5m");
+        requested.notify_one();
+        files.notified().await;
+        assert_eq!(*domain.get(), "two.test");
+        assert_eq!(*warnings.get(), [""; 0]);
+    }
+}
