@@ -6,15 +6,21 @@
 use std::collections::BTreeMap;
 use std::fmt;
 use std::str::FromStr;
+use std::time::Duration;
 
-use axum::body::to_bytes;
+use axum::body::{Body, Bytes, to_bytes};
 use axum::extract::{FromRequest, FromRequestParts, Query, Request};
 use axum::http::request::Parts;
 use hydrascale_core::state::POLICY_BYTES_MAX;
 use serde::de::{Deserialize, DeserializeOwned, Deserializer, Error, Visitor};
+use tokio::time::timeout;
 use utoipa::ToSchema;
 
 use super::error::{ApiError, ErrorKind};
+
+/// Time limit for receiving a body. It is below that of the request, whose error leaves open
+/// whether a change was made.
+const BODY_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Maximum size of a body, except for policies; the largest legitimate one is a list of routes or
 /// tags.
@@ -45,15 +51,40 @@ impl<S: Send + Sync, T: DeserializeOwned> FromRequest<S> for LargeJsonBody<T> {
     }
 }
 
-async fn read_json<T: DeserializeOwned>(request: Request, limit: usize) -> Result<T, ApiError> {
-    let bytes = to_bytes(request.into_body(), limit).await.map_err(|_| {
+/// JSON body whose absence must not count as `{}`, because that would delete settings.
+pub(super) struct RequiredJsonBody<T>(pub(super) T);
+
+impl<S: Send + Sync, T: DeserializeOwned> FromRequest<S> for RequiredJsonBody<T> {
+    type Rejection = ApiError;
+
+    async fn from_request(request: Request, _state: &S) -> Result<Self, ApiError> {
+        let bytes = read_bytes(request.into_body(), BODY_BYTES_MAX).await?;
+        if bytes.trim_ascii().is_empty() {
+            let detail = "the body is empty; send {} to delete all values";
+            return Err(ApiError::bad_request(detail).at("body"));
+        }
+        parse_json(&bytes).map(Self)
+    }
+}
+
+/// Reads a body of at most `limit` bytes, within a time limit.
+pub(super) async fn read_bytes(body: Body, limit: usize) -> Result<Bytes, ApiError> {
+    let read = timeout(BODY_TIMEOUT, to_bytes(body, limit)).await;
+    read.ok().and_then(Result::ok).ok_or_else(|| {
         let detail = format!("the body is incomplete or longer than {limit} bytes");
         ApiError::new(ErrorKind::TooLarge, detail)
-    })?;
+    })
+}
+
+async fn read_json<T: DeserializeOwned>(request: Request, limit: usize) -> Result<T, ApiError> {
+    parse_json(&read_bytes(request.into_body(), limit).await?)
+}
+
+fn parse_json<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, ApiError> {
     let bytes: &[u8] = if bytes.trim_ascii().is_empty() {
         b"{}"
     } else {
-        &bytes
+        bytes
     };
     // serde would also take an array for a struct.
     if !bytes.trim_ascii_start().starts_with(b"{") {

@@ -14,7 +14,7 @@ use axum::routing::{get, post};
 use axum::{Extension, Json, Router};
 use data_encoding::HEXLOWER;
 use hydrascale_core::policy;
-use hydrascale_core::state::{PolicyVersion, State};
+use hydrascale_core::state::{POLICY_BYTES_MAX, PolicyVersion, State};
 use hydrascale_core::types::Timestamp;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{RefusalCode, SetPolicy};
@@ -195,6 +195,10 @@ pub(super) async fn validate(
     state: Arc<State>,
     text: String,
 ) -> Result<(String, Vec<String>), ApiError> {
+    if text.len() > POLICY_BYTES_MAX {
+        let detail = format!("the policy is longer than {POLICY_BYTES_MAX} bytes; shorten it");
+        return Err(ApiError::new(ErrorKind::TooLarge, detail).at("body.policy"));
+    }
     let level = api.cluster.status().feature_level.unwrap_or_default();
     let check = move || {
         let warnings = policy::check(&text, &state)?;

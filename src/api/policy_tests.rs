@@ -127,7 +127,7 @@ async fn a_wrong_policy_changes_nothing_and_all_errors_are_told() {
     assert_eq!(put(&tailnet, " \n", None).await.0.status(), 400);
     assert_eq!(tailnet.call("PUT", "/policy", Some(json!({}))).await.0, 400);
     let huge = format!("{OPEN} // {}", "x".repeat(600 * 1024));
-    assert_eq!(put(&tailnet, &huge, None).await.0.status(), 400);
+    assert_eq!(put(&tailnet, &huge, None).await.0.status(), 413);
     let huger = "x".repeat(4 * 1024 * 1024);
     assert_eq!(put(&tailnet, &huger, None).await.0.status(), 413);
     assert_eq!(tailnet.cluster.state().policy().unwrap().version, 1);

@@ -5,7 +5,7 @@
 use std::fmt::Display;
 use std::future::ready;
 
-use axum::body::{Body, to_bytes};
+use axum::body::Body;
 use axum::http::header::CONTENT_TYPE;
 use axum::http::{HeaderMap, HeaderValue};
 use axum::response::{IntoResponse, Response};
@@ -15,12 +15,11 @@ use hydrascale_core::state::POLICY_BYTES_MAX;
 use prost::Message;
 use prost_reflect::{DeserializeOptions, DynamicMessage, MessageDescriptor};
 use serde::Deserialize;
-use tokio::time::timeout;
 use tonic::{Code, Status};
 
 use super::methods::Fields;
+use crate::api::body::read_bytes;
 use crate::api::error::{ApiError, ErrorKind};
-use crate::control::limits::BODY_TIMEOUT;
 
 /// Maximum size of a request; the largest one contains a policy.
 pub(super) const REQUEST_BYTES_MAX: usize = POLICY_BYTES_MAX + 1024;
@@ -29,10 +28,7 @@ const TEXT_BYTES_MAX: usize = 2048;
 
 /// Reads the message of a request.
 pub(super) async fn read(kind: MessageDescriptor, body: Body) -> Result<Fields, ApiError> {
-    let Ok(Ok(bytes)) = timeout(BODY_TIMEOUT, to_bytes(body, REQUEST_BYTES_MAX)).await else {
-        let detail = format!("the message is incomplete or longer than {REQUEST_BYTES_MAX} bytes");
-        return Err(ApiError::new(ErrorKind::TooLarge, detail));
-    };
+    let bytes = read_bytes(body, REQUEST_BYTES_MAX).await?;
     let message = match bytes.split_first_chunk::<5>() {
         Some(([0, length @ ..], rest)) if u32::from_be_bytes(*length) as usize == rest.len() => {
             rest

@@ -15,7 +15,7 @@ use hydrascale_proto::state::v1::{
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use crate::api::body::JsonBody;
+use crate::api::body::{JsonBody, RequiredJsonBody};
 use crate::api::error::ApiError;
 use crate::api::state::{ApiState, ReadState};
 use crate::cluster::AuditEvent;
@@ -190,7 +190,7 @@ async fn set_magic_dns(
 
 async fn set_split(
     AxumState(api): AxumState<ApiState>,
-    JsonBody(body): JsonBody<SplitRequest>,
+    RequiredJsonBody(body): RequiredJsonBody<SplitRequest>,
 ) -> Result<Json<Value>, ApiError> {
     let mut domains = parse_split(body.unwrap_or_default(), "body")?;
     domains.retain(|it| !it.servers.is_empty());
@@ -217,7 +217,7 @@ async fn patch_split(
 
 async fn set_all(
     AxumState(api): AxumState<ApiState>,
-    JsonBody(body): JsonBody<Configuration>,
+    RequiredJsonBody(body): RequiredJsonBody<Configuration>,
 ) -> Result<Json<Value>, ApiError> {
     let servers = parse_servers(body.nameservers, "body.nameservers")?;
     // As in the file, clients answer a domain with an empty list from their own records.

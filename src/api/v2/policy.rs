@@ -2,21 +2,21 @@
 
 use std::sync::Arc;
 
-use axum::body::{Body, to_bytes};
+use axum::body::Body;
 use axum::extract::State as AxumState;
 use axum::http::HeaderMap;
 use axum::http::header::{ACCEPT, CONTENT_TYPE, ETAG, IF_MATCH};
 use axum::response::{IntoResponse, Response};
 use axum::{Extension, Json, Router, routing};
 use data_encoding::BASE64;
-use hydrascale_core::policy::{PolicyError, is_yaml, to_json, with_tests};
+use hydrascale_core::policy::{PolicyError, Translation, is_yaml, to_json, with_tests};
 use hydrascale_core::state::{POLICY_BYTES_MAX, State};
 use serde_json::{Value, json};
 
 use crate::api::blocking::run_blocking;
-use crate::api::body::Params;
+use crate::api::body::{Params, read_bytes};
 use crate::api::caller::Caller;
-use crate::api::error::{ApiError, ErrorKind};
+use crate::api::error::ApiError;
 use crate::api::nodes::unreadable_policy;
 use crate::api::policy::{self, DEFAULT_POLICY, current_text, etag};
 use crate::api::state::{ApiState, ReadState};
@@ -89,10 +89,7 @@ fn whole_policy(text: String, state: &State) -> Result<String, ApiError> {
 
 /// Reads a policy. An empty body is the default policy: the Terraform provider resets it this way.
 async fn read_text(body: Body) -> Result<String, ApiError> {
-    let bytes = to_bytes(body, POLICY_BYTES_MAX).await.map_err(|_| {
-        let detail = format!("the policy is incomplete or longer than {POLICY_BYTES_MAX} bytes");
-        ApiError::new(ErrorKind::TooLarge, detail)
-    })?;
+    let bytes = read_bytes(body, POLICY_BYTES_MAX).await?;
     if bytes.is_empty() {
         return Ok(DEFAULT_POLICY.to_owned());
     }
@@ -104,7 +101,12 @@ async fn read_text(body: Body) -> Result<String, ApiError> {
 fn respond(text: &str, request: &HeaderMap) -> Result<Response, ApiError> {
     let accept = request.get(ACCEPT).and_then(|value| value.to_str().ok());
     let wants_json = accept.is_some_and(|it| it.contains(JSON) && !it.contains(HUJSON));
-    let body = if wants_json || is_yaml(text) {
+    let body = if is_yaml(text) {
+        // YAML allows the names of headscale 0.22, which would be refused in JSON.
+        let mut policy = Translation::parse(text).map_err(|errors| unreadable_policy(&errors))?;
+        policy.modernize();
+        policy.into_text()
+    } else if wants_json {
         format!("{:#}\n", to_json(text).map_err(unreadable)?)
     } else {
         text.to_owned()

@@ -35,11 +35,21 @@ async fn a_policy_in_any_format_is_read_as_json_and_can_be_tested() {
     ] {
         let stored = api.ok(&format!("POST acl {text}")).await;
         assert_eq!(stored["acls"][0]["dst"], json!(["*:22"]));
+        assert_eq!(api.ok(&format!("POST acl {stored}")).await, stored);
         for (port, passes) in [(22, true), (80, false)] {
             let tests = json!([{"src": "alice@", "accept": [format!("100.64.0.2:{port}")]}]);
             let result = api.ok(&format!("POST acl/validate {tests}")).await;
             assert_eq!(result["message"].is_null(), passes, "{result}");
         }
+    }
+}
+
+#[tokio::test]
+async fn a_forgotten_body_does_not_delete_the_dns_settings() {
+    let api = Api::new().await;
+    for line in ["POST dns/configuration", "PUT dns/split-dns"] {
+        assert_eq!(api.send(line, &[]).await.0, 400, "{line}");
+        api.ok(&format!("{line} {{}}")).await;
     }
 }
 
