@@ -18,6 +18,7 @@ mod certificate;
 mod client;
 mod cluster;
 mod command;
+mod config;
 mod context;
 mod debug;
 mod device_approval;
@@ -54,6 +55,7 @@ use crate::control::VersionInfo;
 use crate::server::ServeError;
 
 pub use self::args::DemoArgs;
+use self::args::NewTailnetArgs;
 use self::command::{Cli, Command};
 use self::context::Context;
 pub use self::format::Format;
@@ -151,14 +153,17 @@ fn execute(
     out: &mut Output<'_>,
 ) -> anyhow::Result<()> {
     let config = cli.global.config.as_deref();
+    let load = |NewTailnetArgs { new_tailnet }| {
+        let mut config = Config::load(environment, config)?;
+        config.new_tailnet = new_tailnet;
+        anyhow::Ok(config)
+    };
     match cli.command {
-        Command::Serve(args) => {
-            let mut config = Config::load(environment, config)?;
-            config.new_tailnet = args.new_tailnet;
-            (hooks.serve)(config)
-        }
+        Command::Serve(args) => (hooks.serve)(load(args)?),
         Command::Demo(args) => (hooks.demo)(args, environment),
-        Command::Configtest => local::configtest(environment, config, out),
+        Command::Configtest(args) => config::test(&load(args)?, out),
+        Command::Config(command) => config::run(command, environment, config, out),
+        Command::DumpConfig => config::dump(&Config::load(environment, config)?, out),
         Command::Version => {
             // The version is printed even if the configuration is invalid.
             let client = ClientConfig::load(environment, config).ok();
@@ -243,7 +248,9 @@ async fn run_async(command: Command, context: &mut Context<'_, '_>) -> anyhow::R
         Command::Health => local::health(context).await,
         Command::Serve(_)
         | Command::Demo(_)
-        | Command::Configtest
+        | Command::Configtest(_)
+        | Command::Config(_)
+        | Command::DumpConfig
         | Command::Version
         | Command::Completion { .. }
         | Command::Generate(_) => anyhow::bail!("this command does not use the async runtime"),

@@ -11,6 +11,7 @@ mod derp_sources;
 mod dns_challenges;
 mod error;
 mod extra_records;
+mod file_checks;
 mod first_import;
 mod grpc;
 mod headscale_data;
@@ -48,6 +49,7 @@ use tokio_util::sync::CancellationToken;
 pub(crate) use self::boot::raft_config;
 pub use self::boot::{BootError, NewClusterRefused};
 pub use self::error::ServeError;
+pub(crate) use self::file_checks::check_files;
 pub(crate) use self::headscale_data::decline_import;
 use self::listeners::{Listeners, listen};
 pub(crate) use self::new_cluster::{check_init, check_providers, check_start};
@@ -64,7 +66,7 @@ use crate::config::Config;
 use crate::telemetry::set_replica_id;
 
 /// Runs a replica until `stop` is cancelled, then drains it. On `reload` the replica reads its
-/// sealing keys, certificates, policy file and DERP maps again.
+/// configuration, sealing keys, certificates, policy file and DERP maps again.
 ///
 /// # Errors
 /// See [`ServeError`].
@@ -112,15 +114,6 @@ pub async fn serve(
     }
     running.drain().await;
     outcome
-}
-
-/// Returns the errors of the policy file, the file of DNS records and the DERP map files.
-pub(crate) async fn check_files(config: &Config) -> Vec<String> {
-    let policy = PolicyFile::open(config).await.err();
-    let policy = policy.map(|error| format!("`serve` would fail on this host: {error}"));
-    let records = extra_records::check(config).await.err();
-    let maps = derp_sources::check(config).await;
-    policy.into_iter().chain(records).chain(maps).collect()
 }
 
 /// Makes the replica a member of its cluster and starts it. Returns once the cluster is formed and

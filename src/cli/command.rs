@@ -10,6 +10,7 @@ use super::auth::AuthCommand;
 use super::backup::BackupCommand;
 use super::certificate::CertificateCommand;
 use super::cluster::ClusterCommand;
+use super::config::ConfigCommand;
 use super::debug::DebugCommand;
 use super::dns::DnsCommand;
 use super::local::GenerateCommand;
@@ -38,8 +39,14 @@ pub(super) enum Command {
     Serve(NewTailnetArgs),
     /// Run a small demonstration cluster on this host
     Demo(DemoArgs),
-    /// Check the configuration and list its errors
-    Configtest,
+    /// Check the configuration and the files that it names, and list their errors
+    Configtest(NewTailnetArgs),
+    /// Manage the configuration file
+    #[command(subcommand)]
+    Config(ConfigCommand),
+    /// Write the configuration in effect to config.dump.yaml, without credentials
+    #[command(name = "dumpConfig", hide = true)]
+    DumpConfig,
     /// Print the version of this program
     Version,
     /// Check the health of a replica

@@ -1,6 +1,6 @@
-//! Commands without subcommands, and `generate`: `configtest`, `version`, `health`, `completion`.
+//! Commands without subcommands, and `generate`: `version`, `health`, `completion`.
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use anyhow::Context as _;
 use clap::Subcommand;
@@ -11,9 +11,8 @@ use hydrascale_raft::SealingKeys;
 use super::context::Context;
 use super::output::Output;
 use super::value::Value;
-use crate::config::{Config, Environment, OutputForm};
+use crate::config::OutputForm;
 use crate::control::{HEADSCALE_API, HEADSCALE_CLI, VersionInfo};
-use crate::server::{check_files, check_reachability, check_start, check_tls};
 
 #[derive(Debug, Subcommand)]
 pub(super) enum GenerateCommand {
@@ -26,47 +25,6 @@ pub(super) enum GenerateCommand {
         #[arg(short, long, value_name = "FILE")]
         file: Option<PathBuf>,
     },
-}
-
-/// Prints nothing but notices if the configuration is valid. A start that would be refused on this
-/// host is a message and no failure: the data of the replica may be elsewhere, and the start may have
-/// the flag `--new-tailnet`.
-pub(super) fn configtest(
-    environment: &Environment,
-    file: Option<&Path>,
-    out: &mut Output<'_>,
-) -> anyhow::Result<()> {
-    let config = Config::load(environment, file)?;
-    let about_tls = check_tls(&config)?;
-    for notice in config
-        .notices
-        .iter()
-        .chain(&about_tls)
-        .chain(&check_reachability(&config))
-    {
-        out.note(&format!("notice: {notice}"));
-    }
-    let runtime = tokio::runtime::Builder::new_current_thread()
-        .enable_time()
-        .build()?;
-    for error in runtime.block_on(check_files(&config)) {
-        out.note(&format!("error: {error}"));
-    }
-    match check_start(&config) {
-        Ok(warnings) => {
-            for unsupported in &config.unsupported {
-                out.note(&format!("error: {unsupported}"));
-            }
-            for warning in warnings {
-                out.note(&format!("warning: {warning}"));
-            }
-        }
-        Err(error) => {
-            let reason = hydrascale_raft::chain(&error);
-            out.note(&format!("error: `serve` would fail on this host: {reason}"));
-        }
-    }
-    Ok(())
 }
 
 /// Prints the version of the program. Called as `headscale`, it is the version of the release whose

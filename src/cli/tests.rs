@@ -344,20 +344,69 @@ fn configtest_names_unusable_files_and_costly_keys_of_a_replica_with_data() {
     assert_eq!(call(&environment(&variables), "h cluster init", "").0, 0);
     variables.extend([
         ("HYDRASCALE_DNS_EXTRA_RECORDS_PATH", "/dev/null"),
-        ("HYDRASCALE_POLICY_PATH", "/nowhere/policy.hujson"),
         ("HYDRASCALE_DERP_PATHS", "derp.yaml"),
         ("HYDRASCALE_DERP_URLS", "derp.example"),
     ]);
-    let (code, _, errors) = call(&environment(&variables), "h configtest", "");
-    assert_eq!(code, 0, "{errors}");
+    let (code, _, warnings) = call(&environment(&variables), "h configtest", "");
+    assert_eq!(code, 0, "the replica starts with them: {warnings}");
     for part in [
         "not a JSON list",
-        "cannot read policy file",
         "derp.paths: derp.yaml",
-        "error: derp.urls",
+        "warning: derp.urls",
     ] {
-        assert!(errors.contains(part), "{part}: {errors}");
+        assert!(warnings.contains(part), "{part}: {warnings}");
     }
+}
+
+#[test]
+fn configtest_fails_for_each_file_that_prevents_the_start() {
+    let folder = tempfile::tempdir().unwrap();
+    let damaged = folder.path().join("damaged");
+    std::fs::write(&damaged, "{").unwrap();
+    let data = folder.path().join("data");
+    for name in [
+        "HYDRASCALE_POLICY_PATH",
+        "HYDRASCALE_NOISE_PRIVATE_KEY_PATH",
+        "HYDRASCALE_DERP_SERVER_PRIVATE_KEY_PATH",
+        "HYDRASCALE_CLUSTER_SEALING_KEY_FILE",
+        "HYDRASCALE_CLUSTER_JOIN_TOKEN_FILE",
+    ] {
+        let mut variables = replica_variables(data.to_str().unwrap());
+        variables.push((name, damaged.to_str().unwrap()));
+        let (code, _, errors) = call(&environment(&variables), "h configtest", "");
+        assert_eq!(code, 1, "{name}: {errors}");
+    }
+    assert!(!data.exists());
+}
+
+#[test]
+fn config_migrate_prints_the_file_or_replaces_it_and_keeps_the_old_one() {
+    let folder = tempfile::tempdir().unwrap();
+    let path = folder.path().join("config.yaml");
+    let old = "server_url: http://127.0.0.1\nip_prefixes: [100.64.0.0/10]\n";
+    std::fs::write(&path, old).unwrap();
+    let run = |words: &str| {
+        call(
+            &environment(&[]),
+            &format!("h -c {} {words}", path.display()),
+            "",
+        )
+    };
+    let read = |name: &str| std::fs::read_to_string(folder.path().join(name)).unwrap();
+    let (code, printed, changes) = run("config migrate");
+    assert_eq!(
+        (code, read("config.yaml")),
+        (0, old.to_owned()),
+        "{changes}"
+    );
+    assert_eq!(run("config migrate --in-place").0, 0);
+    assert!(run("config migrate --in-place").1.contains("up to date"));
+    assert_eq!(
+        [read("config.yaml"), read("config.yaml.bak")],
+        [&printed, old]
+    );
+    assert_eq!(run("dumpConfig").0, 0);
+    assert!(read("config.dump.yaml").contains("v4: 100.64.0.0/10"));
 }
 
 #[test]

@@ -3,6 +3,7 @@
 mod acme;
 mod dns_provider;
 mod headscale;
+mod migrate;
 mod oidc;
 mod reload;
 

@@ -19,12 +19,14 @@ use crate::cli::command::Cli;
 use crate::config::Environment;
 
 /// Groups of commands that have one form.
-const ONE_FORM: [&str; 11] = [
+const ONE_FORM: [&str; 13] = [
     "import",
     "export",
     "serve",
     "demo",
     "configtest",
+    "config",
+    "dumpConfig",
     "version",
     "policy",
     "cluster",

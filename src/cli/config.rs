@@ -1,0 +1,95 @@
+//! Commands about the configuration file: `configtest`, `config migrate` and `dumpConfig`.
+
+use std::fs;
+use std::io::Write as _;
+use std::path::{Path, PathBuf};
+
+use anyhow::{Context as _, ensure};
+use clap::Subcommand;
+
+use super::output::Output;
+use super::value::Value;
+use crate::backup::AtomicFile;
+use crate::config::{Config, Environment, find_config_file, migrate};
+use crate::server::{check_files, check_reachability, check_start, check_tls};
+
+#[derive(Debug, Subcommand)]
+pub(super) enum ConfigCommand {
+    /// Print the configuration file with the current names of its keys, keeping its comments
+    Migrate {
+        /// Replace the file instead of printing it, and keep the old one as FILE.bak
+        #[arg(long)]
+        in_place: bool,
+    },
+}
+
+pub(super) fn run(
+    ConfigCommand::Migrate { in_place }: ConfigCommand,
+    environment: &Environment,
+    file: Option<&Path>,
+    out: &mut Output<'_>,
+) -> anyhow::Result<()> {
+    let path = find_config_file(environment, file);
+    let path = path.context("no configuration file found; name it with --config")?;
+    let name = path.display();
+    let text = fs::read_to_string(&path).with_context(|| format!("cannot read {name}"))?;
+    let migration = migrate(environment, &path, &text)?;
+    for change in &migration.changes {
+        out.note(change);
+    }
+    if !in_place {
+        return out.bytes(migration.text.as_bytes());
+    }
+    let sentence = if migration.changes.is_empty() {
+        format!("{name} is up to date")
+    } else {
+        let backup = PathBuf::from(format!("{name}.bak"));
+        let old = backup.display();
+        ensure!(!backup.exists(), "{old} exists; move it away first");
+        fs::copy(&path, &backup).with_context(|| format!("cannot write {old}"))?;
+        // Not by renaming: the file keeps its owner, and can be a link or a container's mount.
+        fs::write(&path, migration.text).with_context(|| format!("cannot write {name}"))?;
+        format!("{name} migrated; the old file is {old}")
+    };
+    out.result(&sentence, &Value::object(&[("Result", &sentence)]))
+}
+
+/// Checks the configuration and the files that it names, without network access. Fails if `serve`
+/// would refuse to start on this host.
+pub(super) fn test(config: &Config, out: &mut Output<'_>) -> anyhow::Result<()> {
+    let about_tls = check_tls(config)?;
+    let about_ports = check_reachability(config);
+    for notice in config.notices.iter().chain(&about_tls).chain(&about_ports) {
+        out.note(&format!("notice: {notice}"));
+    }
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_time()
+        .build()?;
+    let mut found = runtime.block_on(check_files(config));
+    match check_start(config) {
+        Ok(warnings) => {
+            let warnings = config.unsupported.iter().chain(&warnings);
+            found.warnings.extend(warnings.map(ToString::to_string));
+        }
+        Err(error) => found.errors.push(hydrascale_raft::chain(&error)),
+    }
+    for warning in found.warnings {
+        out.note(&format!("warning: {warning}"));
+    }
+    ensure!(found.errors.is_empty(), found.errors.join("\n"));
+    Ok(())
+}
+
+/// Writes the keys that the file and the environment set to `config.dump.yaml` beside the file.
+pub(super) fn dump(config: &Config, out: &mut Output<'_>) -> anyhow::Result<()> {
+    let beside = config.path().unwrap_or_else(|| Path::new("./config.yaml"));
+    let path = beside.with_file_name("config.dump.yaml");
+    let text = serde_saphyr::to_string(&config.dump())?;
+    let written = AtomicFile::create(&path).and_then(|mut file| {
+        file.write_all(text.as_bytes())?;
+        file.finish()
+    });
+    written.with_context(|| format!("cannot write {}", path.display()))?;
+    let sentence = format!("Configuration written to {}", path.display());
+    out.result(&sentence, &Value::object(&[("Result", &sentence)]))
+}

@@ -1,0 +1,60 @@
+//! Checks of the files that a configuration names, for `configtest`. Nothing is created or changed.
+
+use hydrascale_raft::{Replica, chain};
+
+use super::policy_file::PolicyFile;
+use super::{boot, derp_sources, extra_records, relay, sealing};
+use crate::config::Config;
+use crate::derp::RelayPrivateKey;
+use crate::oidc;
+
+/// Problems of files, one line each.
+#[derive(Debug, Default)]
+pub(crate) struct FileProblems {
+    /// Problems that prevent the start of the replica.
+    pub(crate) errors: Vec<String>,
+    /// Problems with which it starts, but lacks a feature.
+    pub(crate) warnings: Vec<String>,
+}
+
+/// Checks all files except certificates and the Noise key, which have checks of their own.
+pub(crate) async fn check_files(config: &Config) -> FileProblems {
+    let cluster = &config.cluster;
+    let errors = [
+        PolicyFile::open(config)
+            .await
+            .err()
+            .map(|it| it.to_string()),
+        sealing::keyring(cluster.sealing_key_file.as_deref())
+            .err()
+            .map(|it| chain(&it)),
+        boot::bootstrap(cluster).err().map(|it| chain(&it)),
+        check_relay_key(config),
+        check_join_token(config),
+    ];
+    let mut warnings = Vec::from_iter(extra_records::check(config).await.err());
+    warnings.extend(derp_sources::check(config).await);
+    for provider in &config.oidc.providers {
+        if let Err(reason) = oidc::check_client_secret(provider).await {
+            warnings.push(format!("{}: {reason}", provider.block()));
+        }
+    }
+    FileProblems {
+        errors: errors.into_iter().flatten().collect(),
+        warnings,
+    }
+}
+
+fn check_relay_key(config: &Config) -> Option<String> {
+    let path = Some(relay::key_path(config)).filter(|path| path.exists())?;
+    let error = RelayPrivateKey::load_or_create(&path).err()?;
+    Some(chain(&error))
+}
+
+/// Only a replica without data reads its token.
+fn check_join_token(config: &Config) -> Option<String> {
+    let path = config.cluster.join_token_file.as_ref()?;
+    let is_member = Replica::is_initialised(&config.cluster.data_dir).ok()?;
+    let error = boot::read_join_token(path).err().filter(|_| !is_member)?;
+    Some(chain(&error))
+}
