@@ -10,6 +10,7 @@ mod pages;
 mod providers;
 mod refresh;
 mod refusals;
+mod reload;
 mod scim;
 mod ssh;
 
@@ -42,6 +43,7 @@ fn short_table() -> Vec<Scenario> {
         "an administrator approves a device on the page" => administrators::approval_page,
         "an SSH check needs a fresh login of the owner" => ssh::check,
         "the token refresh follows the provider across leaders" => refresh::follows,
+        "SIGHUP applies a changed configuration" => reload::changes,
         "SCIM ends open connections on every replica within a second" => scim::cuts,
         "a login outlasts the replica that started it, and works once" => logins::killed_replica,
         "groups and profile follow the provider at each login" => logins::groups_and_profile,
