@@ -90,7 +90,7 @@ pub fn run(
     let name = program_name(&argv);
     let mut command = Cli::command().name(name).bin_name(name);
     command.build();
-    let argv = argv::reorder(&command, &argv);
+    let argv = argv::resolve_switches(&command, argv::reorder(&command, &argv));
     out.set_format(argv::output_format(&argv));
     let parsed = command
         .try_get_matches_from_mut(&argv)

@@ -1,5 +1,6 @@
-//! Moves flags that precede a command behind it, as in `headscale -u NAME nodes register --key K`.
-//! headscale's command line accepts them there; clap accepts them only behind the command.
+//! Rewrites the arguments that headscale's command line accepts and clap does not: flags before
+//! their command, as in `headscale -u NAME nodes register --key K`, and switches with a value, as in
+//! `--reusable=true`.
 
 use clap::Command;
 
@@ -51,8 +52,37 @@ pub(super) fn reorder(root: &Command, argv: &[String]) -> Vec<String> {
     words
 }
 
-/// Returns the output format of `-o`, even if other arguments are invalid.
+/// Replaces `--switch=true` by `--switch`, and removes `--switch=false` with the earlier uses of the
+/// switch. `argv` must have been reordered.
+pub(super) fn resolve_switches(root: &Command, argv: Vec<String>) -> Vec<String> {
+    let mut command = root;
+    for word in argv.iter().skip(1) {
+        let Some(sub) = command.find_subcommand(word) else {
+            break;
+        };
+        command = sub;
+    }
+    let is_switch = |flag: &str| is_flag(flag) && arity(command, flag) == Some(Arity::Switch);
+    let mut resolved: Vec<String> = Vec::new();
+    let mut args = argv.into_iter();
+    while let Some(arg) = args.next() {
+        match arg.split_once('=').filter(|(flag, _)| is_switch(flag)) {
+            Some((flag, "1" | "t" | "T" | "true" | "True" | "TRUE")) => {
+                resolved.push(flag.to_owned())
+            }
+            Some((flag, "0" | "f" | "F" | "false" | "False" | "FALSE")) => {
+                resolved.retain(|earlier| earlier != flag)
+            }
+            None if arg == "--" => resolved.extend([arg].into_iter().chain(&mut args)),
+            Some(_) | None => resolved.push(arg),
+        }
+    }
+    resolved
+}
+
+/// Returns the output format of the last `-o`, even if other arguments are invalid.
 pub(super) fn output_format(argv: &[String]) -> Format {
+    let mut format = Format::Human;
     let mut args = argv.iter().skip(1);
     while let Some(arg) = args.next() {
         let value = match arg.as_str() {
@@ -64,10 +94,10 @@ pub(super) fn output_format(argv: &[String]) -> Format {
             }),
         };
         if let Some(value) = value {
-            return Format::parse(value);
+            format = Format::parse(value);
         }
     }
-    Format::Human
+    format
 }
 
 fn is_flag(arg: &str) -> bool {
@@ -124,7 +154,7 @@ mod tests {
         let mut command = Cli::command();
         command.build();
         let argv: Vec<String> = line.split(' ').map(str::to_owned).collect();
-        reorder(&command, &argv).join(" ")
+        resolve_switches(&command, reorder(&command, &argv)).join(" ")
     }
 
     #[test]
@@ -153,6 +183,23 @@ mod tests {
     }
 
     #[test]
+    fn switches_take_the_boolean_values_of_go() {
+        for (given, expected) in [
+            (
+                "h pre c --reusable=true --ephemeral=0",
+                "h pre c --reusable",
+            ),
+            ("h --force nodes del --force=false", "h nodes del"),
+            ("h -d=T nodes expire", "h nodes expire -d"),
+            ("h users create -d=true a=1", "h users create -d=true a=1"),
+            ("h pre c --reusable=maybe", "h pre c --reusable=maybe"),
+            ("h users c -- --force=true", "h users c -- --force=true"),
+        ] {
+            assert_eq!(reordered(given), expected, "{given}");
+        }
+    }
+
+    #[test]
     fn the_output_format_is_found_in_every_spelling() {
         let format = |line: &str| {
             let argv: Vec<String> = line.split(' ').map(str::to_owned).collect();
@@ -161,6 +208,7 @@ mod tests {
         assert_eq!(format("h users ls -o json"), Format::Json);
         assert_eq!(format("h -oyaml users"), Format::Yaml);
         assert_eq!(format("h users --output=json-line"), Format::JsonLine);
+        assert_eq!(format("h -o json users ls -o yaml"), Format::Yaml);
         assert_eq!(format("h users ls"), Format::Human);
         assert_eq!(format("h users -- -o json"), Format::Human);
     }

@@ -25,7 +25,7 @@ use super::webhooks::WebhooksCommand;
 
 /// Replicated control plane for Tailscale clients.
 #[derive(Debug, Parser)]
-#[command(disable_help_subcommand = false, arg_required_else_help = true)]
+#[command(arg_required_else_help = true, args_override_self = true)]
 pub(super) struct Cli {
     #[command(flatten)]
     pub(super) global: GlobalArgs,
