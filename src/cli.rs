@@ -55,7 +55,7 @@ use crate::control::VersionInfo;
 use crate::server::ServeError;
 
 pub use self::args::DemoArgs;
-use self::args::NewTailnetArgs;
+use self::args::{NewTailnetArgs, Spelling};
 use self::command::{Cli, Command};
 use self::context::Context;
 pub use self::format::Format;
@@ -170,11 +170,14 @@ fn execute(
             let form = client.and_then(|(client, _)| client.output_form);
             local::version(&hooks.version, clap_command.get_name(), form, out)
         }
-        Command::Completion { shell } => local::completion(shell, &mut clap_command, out),
+        Command::Completion { shell, .. } => local::completion(shell, &mut clap_command, out),
         Command::Generate(command) => local::generate(command, out),
         command @ (Command::Users(_)
         | Command::Preauthkeys(_)
         | Command::Nodes(_)
+        | Command::Namespaces(_)
+        | Command::Machines(_)
+        | Command::Mockoidc
         | Command::Auth(_)
         | Command::Policy(_)
         | Command::Apikeys(_)
@@ -210,6 +213,8 @@ fn default_form(command: &Command, program: &str) -> Option<OutputForm> {
         Command::Users(_)
             | Command::Preauthkeys(_)
             | Command::Nodes(_)
+            | Command::Namespaces(_)
+            | Command::Machines(_)
             | Command::Auth(_)
             | Command::Apikeys(_)
             | Command::OauthClients(_)
@@ -226,9 +231,15 @@ fn default_form(command: &Command, program: &str) -> Option<OutputForm> {
 /// Runs a command that needs the async runtime.
 async fn run_async(command: Command, context: &mut Context<'_, '_>) -> anyhow::Result<()> {
     match command {
-        Command::Users(command) => users::run(command, context).await,
+        Command::Users(command) => users::run(command, Spelling::Current, context).await,
+        Command::Namespaces(command) => users::run(command, Spelling::Old, context).await,
         Command::Preauthkeys(command) => preauthkeys::run(command, context).await,
-        Command::Nodes(command) => nodes::run(command, context).await,
+        Command::Nodes(command) => nodes::run(command, Spelling::Current, context).await,
+        Command::Machines(command) => nodes::run(command, Spelling::Old, context).await,
+        Command::Mockoidc => anyhow::bail!(
+            "mockoidc is not supported, because this provider signs in every caller: for tests, \
+             run headscale's own or another OpenID provider, and set oidc.issuer to it"
+        ),
         Command::Auth(command) => auth::run(command, context).await,
         Command::Policy(command) => policy::run(command, context).await,
         Command::Apikeys(command) => apikeys::run(command, context).await,

@@ -24,6 +24,15 @@ pub(super) struct GlobalArgs {
     pub(super) force: bool,
 }
 
+/// Name by which a group of commands was called.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Spelling {
+    /// `users` or `nodes`.
+    Current,
+    /// `namespaces` or `machines`, which headscale has removed: the output is that of 0.22.
+    Old,
+}
+
 fn parse_format(text: &str) -> Result<String, String> {
     match text {
         "" | "json" | "json-line" | "yaml" => Ok(text.to_owned()),

@@ -58,14 +58,20 @@ pub(super) enum Command {
     /// Show the identity and the permissions that commands use
     Whoami,
     /// Manage users, who own nodes
-    #[command(subcommand, visible_alias = "user", aliases = ["namespaces", "namespace", "ns"])]
+    #[command(subcommand, visible_alias = "user")]
     Users(UsersCommand),
+    /// Manage users, with the table of headscale 0.22
+    #[command(subcommand, hide = true, aliases = ["namespace", "ns"])]
+    Namespaces(UsersCommand),
     /// Manage pre-auth keys, which register nodes without an interactive login
     #[command(subcommand, visible_aliases = ["preauthkey", "authkey", "pre"])]
     Preauthkeys(PreauthkeysCommand),
     /// Manage the nodes of the tailnet
-    #[command(subcommand, visible_alias = "node", aliases = ["machines", "machine"])]
+    #[command(subcommand, visible_alias = "node")]
     Nodes(NodesCommand),
+    /// Manage nodes, with the table and the messages of headscale 0.22
+    #[command(subcommand, hide = true, alias = "machine")]
+    Machines(NodesCommand),
     /// Approve or reject pending node registrations and SSH logins
     #[command(subcommand)]
     Auth(AuthCommand),
@@ -107,9 +113,15 @@ pub(super) enum Command {
     /// Run commands for debugging and testing
     #[command(subcommand)]
     Debug(DebugCommand),
+    /// Not supported: headscale's OpenID provider for its own tests
+    #[command(hide = true)]
+    Mockoidc,
     /// Print a shell completion script
     Completion {
         /// Shell that the script is for
         shell: Shell,
+        /// Ignored, accepted for scripts that were written for headscale
+        #[arg(long = "no-descriptions", hide = true)]
+        _no_descriptions: bool,
     },
 }

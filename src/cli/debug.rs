@@ -61,7 +61,7 @@ pub(super) struct CreateNodeArgs {
     #[arg(long)]
     name: String,
     /// User who will own the node
-    #[arg(short, long)]
+    #[arg(short, long, short_alias = 'n', alias = "namespace")]
     user: String,
     /// Registration id, as used by `auth register --auth-id`
     #[arg(short, long)]

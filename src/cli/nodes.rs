@@ -1,14 +1,19 @@
 //! The `nodes` commands.
 
+mod list;
+
+use anyhow::ensure;
 use clap::{Args, Subcommand};
-use hydrascale_core::types::{MachineKey, NodeKey, Timestamp};
+use hydrascale_core::types::Timestamp;
 use serde_json::json;
 
+use self::list::ListArgs;
+use super::args::Spelling;
 use super::attributes::{self, AttributesCommand, Group};
 use super::client::escape;
 use super::context::Context;
 use super::device_approval::{self, ApprovalCommand};
-use super::table::{Cell, Table};
+use super::table::Table;
 use super::value::Value;
 use super::{time, users};
 
@@ -66,8 +71,8 @@ pub(super) enum NodesCommand {
     ApproveRoutes {
         #[command(flatten)]
         node: NodeArgs,
-        /// Complete list of the node's approved routes, separated by commas; "" for none
-        #[arg(short, long, value_delimiter = ',', required = true)]
+        /// Complete list of the node's approved routes, separated by commas [default: none]
+        #[arg(short, long, value_delimiter = ',')]
         routes: Vec<String>,
     },
     /// Manage the attributes that a node gets in addition to the policy's nodeAttrs
@@ -78,19 +83,6 @@ pub(super) enum NodesCommand {
     Posture(AttributesCommand),
     /// Update the IP addresses of all nodes to the configured prefixes
     Backfillips,
-}
-
-#[derive(Debug, Args)]
-pub(super) struct ListArgs {
-    /// Show only nodes of this user
-    #[arg(short, long, short_alias = 'n', alias = "namespace")]
-    user: Option<String>,
-    /// Show only nodes that wait for device approval
-    #[arg(long)]
-    waiting: bool,
-    /// Ignored, accepted for older scripts: tags are always shown
-    #[arg(short, long, hide = true)]
-    tags: bool,
 }
 
 #[derive(Debug, Args)]
@@ -115,41 +107,42 @@ pub(super) struct ExpireArgs {
     #[command(flatten)]
     node: NodeArgs,
     /// Expiry time in RFC 3339 format [default: now]
-    #[arg(short, long, conflicts_with = "disable")]
+    #[arg(short, long)]
     expiry: Option<Timestamp>,
-    /// Disable the expiry of the node's key
+    /// Disable the expiry of the node's key; overrides --expiry
     #[arg(short, long)]
     disable: bool,
 }
 
 pub(super) async fn run(
     command: NodesCommand,
+    spelling: Spelling,
     context: &mut Context<'_, '_>,
 ) -> anyhow::Result<()> {
+    let noun = match spelling {
+        Spelling::Current => "Node",
+        Spelling::Old => "Machine",
+    };
     match command {
-        NodesCommand::List(args) => list(args, context).await,
+        NodesCommand::List(args) => list::run(args, spelling, context).await,
         NodesCommand::ListRoutes { identifier } => list_routes(identifier, context).await,
-        NodesCommand::Register(args) => register(args, context).await,
-        NodesCommand::Expire(args) => expire(args, context).await,
+        NodesCommand::Register(args) => register(args, noun, context).await,
+        NodesCommand::Expire(args) => expire(args, noun, context).await,
         NodesCommand::Rename { node, new_name } => {
             let path = format!("/node/{}/rename/{}", node.identifier, escape(&new_name));
-            update(context, &path, json!({}), "Node renamed").await
+            update(context, &path, json!({}), &format!("{noun} renamed")).await
         }
         NodesCommand::Move { node, user } => {
             let user = users::find_id(context.api()?, &user).await?;
             let path = format!("/node/{}/user", node.identifier);
-            update(
-                context,
-                &path,
-                json!({ "user": user }),
-                "Node moved to another user",
-            )
-            .await
+            let body = json!({ "user": user });
+            update(context, &path, body, "Node moved to another user").await
         }
         NodesCommand::Delete(node) => delete(node.identifier, context).await,
         NodesCommand::Tag { node, tags } => {
             let path = format!("/node/{}/tags", node.identifier);
-            update(context, &path, json!({ "tags": tags }), "Node updated").await
+            let body = json!({ "tags": tags });
+            update(context, &path, body, &format!("{noun} updated")).await
         }
         NodesCommand::Approve(node) => {
             let path = format!("/node/{}/approve", node.identifier);
@@ -176,75 +169,12 @@ async fn update(
     context.out.result(sentence, answer.get("node"))
 }
 
-async fn list(args: ListArgs, context: &mut Context<'_, '_>) -> anyhow::Result<()> {
-    let user = args.user.map(|user| format!("user={}", escape(&user)));
-    let waiting = args.waiting.then(|| "waiting=true".to_owned());
-    let query = Vec::from_iter(user.into_iter().chain(waiting)).join("&");
-    let answer = context.api()?.get(&format!("/node?{query}")).await?;
-    let nodes = answer.get("nodes");
-    let mut table = Table::new(&[
-        "ID",
-        "Hostname",
-        "Name",
-        "MachineKey",
-        "NodeKey",
-        "User",
-        "Tags",
-        "IP addresses",
-        "Ephemeral",
-        "Last seen",
-        "Expiration",
-        "Connected",
-        "Expired",
-    ]);
-    for node in nodes.items() {
-        table.row(row(node));
-    }
-    table.optional_column("No access", nodes.items(), no_access_reason);
-    context.out.list(&table, nodes)
-}
-
-fn no_access_reason(node: &Value) -> String {
-    if !node.get("user").texts("suspendedBy").is_empty() {
-        "user suspended".to_owned()
-    } else if node.flag("awaitsApproval") {
-        "waits for approval".to_owned()
-    } else {
-        String::new()
-    }
-}
-
-fn row(node: &Value) -> [Cell; 13] {
-    let machine_key = node
-        .text("machineKey")
-        .parse()
-        .map(|key: MachineKey| key.short());
-    let node_key = node.text("nodeKey").parse().map(|key: NodeKey| key.short());
-    let online = node.flag("online");
-    let expired = time::of(node, "expiry").is_some_and(|at| at <= time::now());
-    [
-        node.text("id").into(),
-        node.text("name").into(),
-        node.text("givenName").into(),
-        machine_key.unwrap_or_default().into(),
-        node_key.unwrap_or_default().into(),
-        node.get("user").text("name").into(),
-        node.texts("tags").join("\n").into(),
-        node.texts("ipAddresses").join("\n").into(),
-        node.get("preAuthKey").flag("ephemeral").into(),
-        time::shown(node, "lastSeen").into(),
-        time::expiry(node, "expiry", "N/A"),
-        Cell::status(if online { "online" } else { "offline" }, online),
-        Cell::status(if expired { "yes" } else { "no" }, !expired),
-    ]
-}
-
 async fn list_routes(id: Option<u64>, context: &mut Context<'_, '_>) -> anyhow::Result<()> {
     let answer = context.api()?.get("/node").await?;
     let wanted = |node: &&Value| {
         let lists = ["approvedRoutes", "availableRoutes", "subnetRoutes"];
         let any = lists.iter().any(|list| !node.get(list).items().is_empty());
-        any && id.is_none_or(|id| node.text("id") == id.to_string())
+        any && id.is_none_or(|id| id == 0 || node.text("id") == id.to_string())
     };
     let nodes = answer
         .get("nodes")
@@ -275,7 +205,17 @@ async fn list_routes(id: Option<u64>, context: &mut Context<'_, '_>) -> anyhow::
     context.out.result(&text, &nodes)
 }
 
-async fn register(args: RegisterArgs, context: &mut Context<'_, '_>) -> anyhow::Result<()> {
+async fn register(
+    args: RegisterArgs,
+    noun: &str,
+    context: &mut Context<'_, '_>,
+) -> anyhow::Result<()> {
+    ensure!(
+        !args.key.starts_with("nodekey:") && !args.key.starts_with("mkey:"),
+        "{} is a key of the node and does not identify a login: use the end of the link that \
+         `tailscale up` prints, which starts with hskey-authreq-",
+        args.key
+    );
     context
         .out
         .note("notice: nodes register is deprecated: use auth register");
@@ -286,19 +226,21 @@ async fn register(args: RegisterArgs, context: &mut Context<'_, '_>) -> anyhow::
     );
     let answer = context.api()?.post(&path, json!({})).await?;
     let node = answer.get("node");
-    context
-        .out
-        .result(&format!("Node {} registered", node.text("givenName")), node)
+    context.out.result(
+        &format!("{noun} {} registered", node.text("givenName")),
+        node,
+    )
 }
 
-async fn expire(args: ExpireArgs, context: &mut Context<'_, '_>) -> anyhow::Result<()> {
-    let (body, sentence) = match (args.expiry, args.disable) {
-        (_, true) => (json!({"disableExpiry": true}), "Node expiry disabled"),
-        (Some(at), false) => (json!({ "expiry": at }), "Node expiration updated"),
-        (None, false) => (json!({}), "Node expired"),
+async fn expire(args: ExpireArgs, noun: &str, context: &mut Context<'_, '_>) -> anyhow::Result<()> {
+    let (body, outcome) = match (args.expiry, args.disable) {
+        (_, true) => (json!({"disableExpiry": true}), "expiry disabled"),
+        (Some(at), false) if at <= time::now() => (json!({ "expiry": at }), "expired"),
+        (Some(at), false) => (json!({ "expiry": at }), "expiration updated"),
+        (None, false) => (json!({}), "expired"),
     };
     let path = format!("/node/{}/expire", args.node.identifier);
-    update(context, &path, body, sentence).await
+    update(context, &path, body, &format!("{noun} {outcome}")).await
 }
 
 async fn delete(id: u64, context: &mut Context<'_, '_>) -> anyhow::Result<()> {
@@ -327,9 +269,7 @@ async fn backfill(context: &mut Context<'_, '_>) -> anyhow::Result<()> {
         .api()?
         .post("/node/backfillips?confirmed=true", json!({}))
         .await?;
-    let changes = answer.texts("changes");
-    if changes.is_empty() {
-        return context.out.result("No addresses changed", &answer);
-    }
-    context.out.result(&changes.join("\n"), &answer)
+    let mut lines = answer.texts("changes");
+    lines.push("Node IPs backfilled successfully".to_owned());
+    context.out.result(&lines.join("\n"), &answer)
 }

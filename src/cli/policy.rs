@@ -68,7 +68,7 @@ pub(super) struct FileArgs {
 /// headscale's flag for access to the database while the server is stopped.
 #[derive(Debug, Args)]
 pub(super) struct DirectArgs {
-    #[arg(long, hide = true)]
+    #[arg(long, hide = true, alias = "bypass-grpc-and-access-database-directly")]
     bypass_server_and_access_database_directly: bool,
 }
 
@@ -76,8 +76,8 @@ impl DirectArgs {
     fn refuse(&self) -> anyhow::Result<()> {
         if self.bypass_server_and_access_database_directly {
             bail!(
-                "--bypass-server-and-access-database-directly is not supported: only replicas have \
-                 the policy; start a replica and omit the flag"
+                "direct access to the database is not supported: only replicas have the policy; \
+                 start a replica and omit the --bypass flag"
             );
         }
         Ok(())

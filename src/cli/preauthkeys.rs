@@ -21,8 +21,8 @@ pub(super) enum PreauthkeysCommand {
     /// List pre-auth keys
     #[command(visible_aliases = ["ls", "show"])]
     List {
-        /// Show only keys of this user (id or name)
-        #[arg(short, long)]
+        /// Show only keys of this user (id or name), with their tags in place of the owner
+        #[arg(short, long, short_alias = 'n', alias = "namespace")]
         user: Option<String>,
     },
     /// Expire a pre-auth key now
@@ -36,7 +36,7 @@ pub(super) enum PreauthkeysCommand {
 #[derive(Debug, Args)]
 pub(super) struct CreateArgs {
     /// User who will own the nodes (id or name)
-    #[arg(short, long)]
+    #[arg(short, long, short_alias = 'n', alias = "namespace")]
     user: Option<String>,
     /// Allow the key to register more than one node
     #[arg(long)]
@@ -61,7 +61,7 @@ pub(super) struct KeyArgs {
     #[arg(short, long, conflicts_with = "key")]
     id: Option<u64>,
     /// Ignored, accepted for older scripts: owner of the key
-    #[arg(short, long, hide = true)]
+    #[arg(short, long, short_alias = 'n', alias = "namespace", hide = true)]
     user: Option<String>,
     /// Key, or its prefix as shown by `preauthkeys list`
     key: Option<String>,
@@ -93,7 +93,8 @@ pub(super) async fn run(
     }
 }
 
-async fn create(args: CreateArgs, context: &mut Context<'_, '_>) -> anyhow::Result<()> {
+async fn create(mut args: CreateArgs, context: &mut Context<'_, '_>) -> anyhow::Result<()> {
+    args.tags.retain(|tag| !tag.is_empty());
     let user = match &args.user {
         Some(user) => Some(users::find_id(context.api()?, user).await?),
         None => None,
@@ -115,15 +116,20 @@ async fn list(user: Option<String>, context: &mut Context<'_, '_>) -> anyhow::Re
     };
     let answer = context.api()?.get(&format!("/preauthkey{query}")).await?;
     let keys = answer.get("preAuthKeys");
+    // Only older versions of headscale have `--user` here, so it selects their columns.
+    let (key_header, last_header) = match user {
+        Some(_) => ("Key", "Tags"),
+        None => ("Key/Prefix", "Owner"),
+    };
     let mut table = Table::new(&[
         "ID",
-        "Key/Prefix",
+        key_header,
         "Reusable",
         "Ephemeral",
         "Used",
         "Expiration",
         "Created",
-        "Owner",
+        last_header,
     ]);
     for key in keys.items() {
         table.row([
@@ -134,7 +140,10 @@ async fn list(user: Option<String>, context: &mut Context<'_, '_>) -> anyhow::Re
             key.flag("used").into(),
             time::expiry(key, "expiration", "-"),
             time::shown(key, "createdAt").into(),
-            owner(key).into(),
+            match user {
+                Some(_) => key.texts("aclTags").join(",").into(),
+                None => owner(key).into(),
+            },
         ]);
     }
     table.optional_column("Preapproved", keys.items(), |key| {
@@ -174,6 +183,8 @@ async fn find(api: &ApiClient, which: &KeyArgs) -> anyhow::Result<String> {
     });
     match found {
         Some(key) => Ok(key.text("id")),
-        None => bail!("there is no such pre-auth key: see `preauthkeys list`"),
+        None => {
+            bail!("no pre-auth key has this prefix: use --id ID with an id from `preauthkeys list`")
+        }
     }
 }

@@ -6,6 +6,7 @@
 //! difference.
 
 mod forms;
+mod headscale;
 mod removal;
 mod transfer;
 

@@ -4,6 +4,7 @@ use anyhow::{Context as _, bail};
 use clap::{Args, Subcommand};
 use serde_json::json;
 
+use super::args::Spelling;
 use super::client::{ApiClient, escape};
 use super::context::Context;
 use super::table::Table;
@@ -80,7 +81,7 @@ pub(super) struct FilterArgs {
 #[derive(Debug, Args)]
 pub(super) struct RenameArgs {
     /// Id of the user
-    #[arg(short, long, conflicts_with = "name")]
+    #[arg(short, long)]
     identifier: Option<u64>,
     /// Current name of the user
     #[arg(short, long)]
@@ -96,7 +97,7 @@ pub(super) struct RenameArgs {
 #[derive(Debug, Args)]
 pub(super) struct UserArgs {
     /// Id of the user
-    #[arg(short, long, conflicts_with = "name")]
+    #[arg(short, long)]
     identifier: Option<u64>,
     /// Name of the user
     #[arg(short, long)]
@@ -108,11 +109,12 @@ pub(super) struct UserArgs {
 
 pub(super) async fn run(
     command: UsersCommand,
+    spelling: Spelling,
     context: &mut Context<'_, '_>,
 ) -> anyhow::Result<()> {
     match command {
         UsersCommand::Create(args) => create(args, context).await,
-        UsersCommand::List(filter) => list(filter, context).await,
+        UsersCommand::List(filter) => list(filter, spelling, context).await,
         UsersCommand::Rename(args) => rename(args, context).await,
         UsersCommand::Destroy(args) => destroy(args, context).await,
         UsersCommand::Suspend(args) => set_suspended(args, "suspend", context).await,
@@ -170,23 +172,34 @@ async fn create(args: CreateArgs, context: &mut Context<'_, '_>) -> anyhow::Resu
     context.out.result("User created", made.get("user"))
 }
 
-async fn list(filter: FilterArgs, context: &mut Context<'_, '_>) -> anyhow::Result<()> {
-    let query = match (&filter.name, &filter.email, filter.identifier) {
-        (Some(name), _, _) => format!("?name={}", escape(name)),
-        (None, Some(email), _) => format!("?email={}", escape(email)),
-        (None, None, Some(id)) => format!("?id={id}"),
+async fn list(
+    filter: FilterArgs,
+    spelling: Spelling,
+    context: &mut Context<'_, '_>,
+) -> anyhow::Result<()> {
+    let query = match (
+        filter.identifier.filter(|id| *id != 0),
+        &filter.name,
+        &filter.email,
+    ) {
+        (Some(id), _, _) => format!("?id={id}"),
+        (None, Some(name), _) => format!("?name={}", escape(name)),
+        (None, None, Some(email)) => format!("?email={}", escape(email)),
         (None, None, None) => String::new(),
     };
     let answer = context.api()?.get(&format!("/user{query}")).await?;
     let users = answer.get("users");
-    let mut table = Table::new(&["ID", "Name", "Username", "Email", "Created"]);
+    let (header, members): (&[&str], &[&str]) = match spelling {
+        Spelling::Current => (
+            &["ID", "Name", "Username", "Email", "Created"],
+            &["id", "displayName", "name", "email"],
+        ),
+        Spelling::Old => (&["ID", "Name", "Created"], &["id", "name"]),
+    };
+    let mut table = Table::new(header);
     for user in users.items() {
-        let texts = ["id", "displayName", "name", "email"].map(|name| user.text(name).into());
-        table.row(
-            texts
-                .into_iter()
-                .chain([time::shown(user, "createdAt").into()]),
-        );
+        let texts = members.iter().map(|name| user.text(name).into());
+        table.row(texts.chain([time::shown(user, "createdAt").into()]));
     }
     for (name, member) in [("Groups", "groups"), ("Suspended by", "suspendedBy")] {
         table.optional_column(name, users.items(), |user| user.texts(member).join("\n"));
@@ -230,12 +243,15 @@ async fn destroy(args: UserArgs, context: &mut Context<'_, '_>) -> anyhow::Resul
     context.out.result("User destroyed", &answer)
 }
 
-/// Finds the one user with an id, a name or else an email address.
+/// Finds the one user with an id, a name or else an email address. If both an id and a name are
+/// given, the user must have both.
 pub(super) async fn find(
     api: &ApiClient,
     id: Option<u64>,
     name: Option<&str>,
 ) -> anyhow::Result<Value> {
+    // The API ignores empty filters, and would return all users.
+    let (id, name) = (id.filter(|id| *id != 0), name.filter(|it| !it.is_empty()));
     let (query, what) = match (id, name) {
         (Some(id), _) => (format!("id={id}"), format!("id {id}")),
         (None, Some(name)) => (format!("name={}", escape(name)), format!("name {name:?}")),
@@ -248,6 +264,10 @@ pub(super) async fn find(
         answer = api.get(&format!("/user?email={}", escape(email))).await?;
     }
     match answer.get("users").items() {
+        [user] if id.is_some() && name.is_some_and(|name| name != user.text("name")) => bail!(
+            "the user with {what} has the name {:?}: use only one of --identifier and --name",
+            user.text("name")
+        ),
         [user] => Ok(user.clone()),
         [] => bail!("there is no user with {what}"),
         several => bail!("{} users have {what}: use --identifier", several.len()),

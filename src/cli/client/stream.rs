@@ -17,7 +17,7 @@ use super::tls::Connector;
 const RETRY_FIRST: Duration = Duration::from_millis(50);
 const RETRY_MAX: Duration = Duration::from_secs(1);
 
-/// headscale's gRPC port, which its older configurations have in `cli.address`.
+/// Default gRPC port, which configurations for headscale up to 0.29 have in `cli.address`.
 const GRPC_PORT: u16 = 50443;
 
 /// Error of a connection attempt.
@@ -90,7 +90,7 @@ async fn connect_host(
 ) -> Result<Stream, ConnectError> {
     let unreachable = |error: io::Error| {
         let hint = if port == GRPC_PORT {
-            "; this is headscale's gRPC port: use the replica's client port"
+            "; a replica without a certificate does not open the gRPC port: use its client port"
         } else {
             ""
         };

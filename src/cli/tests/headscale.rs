@@ -1,0 +1,73 @@
+//! Commands, aliases and flags of headscale.
+
+use clap::CommandFactory as _;
+
+use crate::cli::argv;
+use crate::cli::command::Cli;
+
+/// Command lines of headscale from 0.22 to its main branch. `a|b` stands for one line with each
+/// alternative.
+const LINES: &str = "
+    serve|version|configtest|health|mockoidc -c|--config f -o|--output json --force
+    generate|gen private-key
+    completion bash|zsh|fish|powershell --no-descriptions
+    users|user|namespaces|namespace|ns create|c|new a -d|--display-name A
+    users create a -e|--email a@b -p|--picture-url u
+    users list|ls|show -i|--identifier 1 -n|--name a -e|--email a@b
+    users destroy|delete -i|--identifier 1 -n|--name a
+    users destroy a
+    users rename|mv -i|--identifier 1 -n|--name a -r|--new-name b
+    users rename a b
+    nodes|node|machines|machine list|ls|show -u|--user|-n|--namespace a -t|--tags
+    nodes list-routes|lsr|routes -i|--identifier 1
+    nodes register -u|--user|-n|--namespace a -k|--key k
+    nodes expire|logout|exp|e -i 1 -e|--expiry 2030-01-01T00:00:00+01:00 -d|--disable
+    nodes rename -i|--identifier 1 b
+    nodes delete|del -i|--identifier 1
+    nodes move|mv -i 1 -u|--user|-n|--namespace a
+    nodes tag|tags|t -i 1 -t|--tags tag:a,tag:b -t tag:c
+    nodes approve-routes -i 1 -r|--routes 10.0.0.0/8
+    nodes backfillips
+    auth register -u|--user a --auth-id k
+    auth approve|reject --auth-id k
+    preauthkeys|preauthkey|authkey|pre create|c|new --reusable --ephemeral --tags tag:a
+    preauthkeys -u|--user|-n|--namespace a create -e|--expiration 365d
+    preauthkeys -u|--user|-n|--namespace a list|ls|show
+    preauthkeys expire|revoke|exp|e|delete|del|rm|d -i|--id 1
+    preauthkeys -u|--user|-n|--namespace a expire|delete k
+    apikeys|apikey|api create|c|new -e|--expiration 90d
+    apikeys list|ls|show
+    apikeys expire|revoke|exp|e|delete|remove|del -p|--prefix|-i|--id 1
+    oauth-clients|oauth-client|oauthclients|oauthclient|oauth list|ls|show
+    oauth create|c|new -s|--scope all -t|--tag tag:a -d|--description d
+    oauth delete|remove|del -i|--id 1
+    policy get|show|view|fetch --bypass-server-and-access-database-directly
+    policy set|put|update|check -f|--file f --bypass-grpc-and-access-database-directly
+    debug create-node --name a -u|--user|-n|--namespace a -k|--key k -r|--route 10.0.0.0/8
+";
+
+#[test]
+fn every_command_line_of_headscale_is_accepted() {
+    let mut command = Cli::command();
+    command.build();
+    for line in LINES.trim().lines() {
+        for words in expand(line) {
+            let words = argv::reorder(&command, &words);
+            let parsed = command.try_get_matches_from_mut(&words);
+            assert!(parsed.is_ok(), "{words:?}: {parsed:?}");
+        }
+    }
+}
+
+/// Returns the arguments for each combination of the alternatives in a line.
+fn expand(line: &str) -> Vec<Vec<String>> {
+    let mut lines = vec![vec!["headscale".to_owned()]];
+    for word in line.split_whitespace() {
+        let continued = |start: Vec<String>| {
+            let alternatives = word.split('|');
+            alternatives.map(move |next| [start.as_slice(), &[next.to_owned()]].concat())
+        };
+        lines = lines.into_iter().flat_map(continued).collect();
+    }
+    lines
+}
