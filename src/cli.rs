@@ -34,6 +34,7 @@ mod policy;
 mod preauthkeys;
 mod progress;
 mod protobuf;
+mod routes;
 mod sealing;
 mod stored_login;
 mod table;
@@ -177,6 +178,7 @@ fn execute(
         | Command::Nodes(_)
         | Command::Namespaces(_)
         | Command::Machines(_)
+        | Command::Routes(_)
         | Command::Mockoidc
         | Command::Auth(_)
         | Command::Policy(_)
@@ -215,6 +217,7 @@ fn default_form(command: &Command, program: &str) -> Option<OutputForm> {
             | Command::Nodes(_)
             | Command::Namespaces(_)
             | Command::Machines(_)
+            | Command::Routes(_)
             | Command::Auth(_)
             | Command::Apikeys(_)
             | Command::OauthClients(_)
@@ -236,6 +239,7 @@ async fn run_async(command: Command, context: &mut Context<'_, '_>) -> anyhow::R
         Command::Preauthkeys(command) => preauthkeys::run(command, context).await,
         Command::Nodes(command) => nodes::run(command, Spelling::Current, context).await,
         Command::Machines(command) => nodes::run(command, Spelling::Old, context).await,
+        Command::Routes(command) => routes::run(command, context).await,
         Command::Mockoidc => anyhow::bail!(
             "mockoidc is not supported, because this provider signs in every caller: for tests, \
              run headscale's own or another OpenID provider, and set oidc.issuer to it"

@@ -20,6 +20,7 @@ use super::nodes::NodesCommand;
 use super::oauth_clients::OauthClientsCommand;
 use super::policy::PolicyCommand;
 use super::preauthkeys::PreauthkeysCommand;
+use super::routes::RoutesCommand;
 use super::users::UsersCommand;
 use super::webhooks::WebhooksCommand;
 
@@ -72,6 +73,9 @@ pub(super) enum Command {
     /// Manage nodes, with the table and the messages of headscale 0.22
     #[command(subcommand, hide = true, alias = "machine")]
     Machines(NodesCommand),
+    /// Manage single routes by their ids, as in headscale up to 0.25
+    #[command(subcommand, visible_aliases = ["route", "r"])]
+    Routes(RoutesCommand),
     /// Approve or reject pending node registrations and SSH logins
     #[command(subcommand)]
     Auth(AuthCommand),

@@ -28,6 +28,8 @@ const LINES: &str = "
     nodes tag|tags|t -i 1 -t|--tags tag:a,tag:b -t tag:c
     nodes approve-routes -i 1 -r|--routes 10.0.0.0/8
     nodes backfillips
+    routes|route|r list|ls|show -i|--identifier 1
+    routes enable|disable|delete -r|--route 1
     auth register -u|--user a --auth-id k
     auth approve|reject --auth-id k
     preauthkeys|preauthkey|authkey|pre create|c|new --reusable --ephemeral --tags tag:a
