@@ -26,6 +26,7 @@ mod dns;
 mod format;
 mod local;
 mod login;
+mod man;
 mod migration;
 mod nodes;
 mod oauth_clients;
@@ -172,7 +173,7 @@ fn execute(
             local::version(&hooks.version, clap_command.get_name(), form, out)
         }
         Command::Completion { shell, .. } => local::completion(shell, &mut clap_command, out),
-        Command::Generate(command) => local::generate(command, out),
+        Command::Generate(command) => local::generate(command, clap_command.get_name(), out),
         command @ (Command::Users(_)
         | Command::Preauthkeys(_)
         | Command::Nodes(_)

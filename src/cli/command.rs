@@ -111,7 +111,7 @@ pub(super) enum Command {
     Import(ImportCommand),
     /// Export the tailnet as JSON, or as a database for headscale
     Export(ExportArgs),
-    /// Generate keys
+    /// Generate keys and man pages
     #[command(subcommand, visible_alias = "gen")]
     Generate(GenerateCommand),
     /// Run commands for debugging and testing

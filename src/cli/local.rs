@@ -9,6 +9,7 @@ use hydrascale_core::types::MachinePrivateKey;
 use hydrascale_raft::SealingKeys;
 
 use super::context::Context;
+use super::man;
 use super::output::Output;
 use super::value::Value;
 use crate::config::OutputForm;
@@ -24,6 +25,12 @@ pub(super) enum GenerateCommand {
         /// it
         #[arg(short, long, value_name = "FILE")]
         file: Option<PathBuf>,
+    },
+    /// Write a man page for each command
+    Man {
+        /// Folder for the pages, such as /usr/local/share/man/man1; it is created if necessary
+        #[arg(short, long, value_name = "FOLDER")]
+        dir: PathBuf,
     },
 }
 
@@ -71,8 +78,18 @@ pub(super) fn completion(
     out.bytes(&script)
 }
 
-pub(super) fn generate(command: GenerateCommand, out: &mut Output<'_>) -> anyhow::Result<()> {
+pub(super) fn generate(
+    command: GenerateCommand,
+    program: &str,
+    out: &mut Output<'_>,
+) -> anyhow::Result<()> {
     match command {
+        GenerateCommand::Man { dir } => {
+            let pages = man::write(program, &dir)?;
+            let dir = dir.display().to_string();
+            let sentence = format!("Wrote {pages} man pages to {dir}");
+            out.result(&sentence, &Value::object(&[("dir", &dir)]))
+        }
         GenerateCommand::PrivateKey => {
             let key = MachinePrivateKey::from_bytes(rand::random()).expose_text();
             out.result(&key, &Value::object(&[("private_key", &key)]))

@@ -1,7 +1,8 @@
-//! Commands, aliases and flags of headscale.
+//! Commands, aliases and flags of headscale, and the man pages.
 
 use clap::CommandFactory as _;
 
+use super::{call, environment};
 use crate::cli::argv;
 use crate::cli::command::Cli;
 
@@ -72,4 +73,25 @@ fn expand(line: &str) -> Vec<Vec<String>> {
         lines = lines.into_iter().flat_map(continued).collect();
     }
     lines
+}
+
+#[test]
+fn each_command_has_a_man_page_under_the_name_of_the_program() {
+    for program in ["hydrascale", "headscale"] {
+        let folder = tempfile::tempdir().unwrap();
+        let pages = folder.path().join("man1");
+        let line = format!("{program} generate man --dir {}", pages.display());
+        let (code, _, err) = call(&environment(&[]), &line, "");
+        assert_eq!(code, 0, "{err}");
+        let page = |name: &str| std::fs::read_to_string(pages.join(format!("{program}{name}.1")));
+        let (root, leaf) = (page("").unwrap(), page("-nodes-list").unwrap());
+        assert!(root.contains(&format!("{program}\\-nodes(1)")), "{root}");
+        let usage = format!("{program} nodes list");
+        for part in [usage.as_str(), "\\-\\-user", "\\-\\-output"] {
+            assert!(leaf.contains(part), "{part}: {leaf}");
+        }
+        assert!(page("-machines").is_err() && page("-help").is_err());
+    }
+    let (code, _, err) = call(&environment(&[]), "h generate man --dir /dev/null/man1", "");
+    assert!(code == 1 && err.contains("to /dev/null/man1"), "{err}");
 }
