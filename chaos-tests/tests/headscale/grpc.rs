@@ -36,7 +36,25 @@ async fn all_methods(context: Context) -> Result<()> {
     cluster
         .retry_command((leader + 1) % 3, &["users", "list"])
         .await?;
+    check_command_line(&cluster, leader, &key).await?;
     call_all(&context, &cluster, &key, &trusted).await
+}
+
+/// Runs a command with addresses as headscale 0.29 has them. The first is that of a dead replica.
+async fn check_command_line(cluster: &Cluster, dead: usize, key: &str) -> Result<()> {
+    let first = cluster.replica(dead)?.ip();
+    let second = cluster.replica((dead + 1) % 3)?.ip();
+    let addresses = format!("{first}:{GRPC_PORT},{second}:{GRPC_PORT}");
+    let done = Command::new(Program::Server.path())
+        .args(["users", "list"])
+        .env("HEADSCALE_CLI_ADDRESS", addresses)
+        .env("HEADSCALE_CLI_API_KEY", key)
+        .env("HEADSCALE_CLI_INSECURE", "true")
+        .env("HEADSCALE_CLI_TIMEOUT", "60s")
+        .output()
+        .await?;
+    ensure!(done.status.success(), "{done:?}");
+    Ok(())
 }
 
 async fn shared_port(context: Context) -> Result<()> {
