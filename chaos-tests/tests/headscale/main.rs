@@ -12,6 +12,7 @@ mod kubernetes;
 mod monitoring;
 mod oauth;
 mod schemathesis;
+mod walkthrough;
 mod webhooks;
 
 use std::process::ExitCode;
@@ -24,6 +25,7 @@ type Tables = &'static [fn() -> Vec<Scenario>];
 #[rustfmt::skip]
 const SHORT: Tables = &[
     import::scenarios,
+    walkthrough::scenarios,
     oauth::scenarios,
     webhooks::scenarios,
     go_client::short,
