@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 
 use super::compat::renamed;
-use super::error::ConfigErrors;
+use super::error::{ConfigError, ConfigErrors, Notice, Origin};
 use super::file::{self, Source};
 use super::reader::Reader;
 use super::{Config, Values};
@@ -60,6 +60,7 @@ impl Config {
     pub(super) fn reload_from(&self, source: Source) -> Result<Self, ConfigErrors> {
         let environment = &self.values.environment;
         let wanted = Self::check(Reader::new(environment, source))?;
+        self.refuse_new_unsupported(&wanted)?;
         let mut merged = self.values.source.clone();
         for key in self.reloadable_keys(&wanted) {
             let inside = |newer: &str| newer == key || newer.starts_with(&format!("{key}."));
@@ -76,6 +77,23 @@ impl Config {
             new_tailnet: self.new_tailnet,
             ..config
         })
+    }
+
+    /// A replica starts with an unusable value, because it must. A running one keeps the value that
+    /// works: a typing error would turn off an identity provider.
+    fn refuse_new_unsupported(&self, wanted: &Self) -> Result<(), ConfigErrors> {
+        let without_line = |notice: &Notice| notice.0.replace(|c: char| c.is_ascii_digit(), "");
+        let known: Vec<String> = self.unsupported.iter().map(without_line).collect();
+        let mut all = wanted.unsupported.iter();
+        let Some(new) = all.find(|notice| !known.contains(&without_line(notice))) else {
+            return Ok(());
+        };
+        Err(ConfigErrors::from(ConfigError {
+            origin: Origin::Missing,
+            key: String::new(),
+            value: None,
+            problem: format!("with this file: {new}"),
+        }))
     }
 
     fn reloadable_keys(&self, wanted: &Self) -> Vec<&'static str> {

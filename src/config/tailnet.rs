@@ -7,6 +7,7 @@ use hydrascale_core::state::Settings;
 use ipnet::{IpNet, Ipv4Net, Ipv6Net};
 use serde::Serialize;
 
+use super::compat::is_set;
 use super::duration::parse_prometheus_duration;
 use super::reader::Reader;
 
@@ -94,7 +95,7 @@ fn read_prefixes(reader: &mut Reader<'_>) -> (Option<Ipv4Net>, Option<Ipv6Net>) 
             .map(|net| net.trunc())
             .map_err(|_| "must be an IPv6 network such as fd7a:115c:a1e0::/48")
     });
-    let given = reader.setting("prefixes.v4").is_some() || reader.setting("prefixes.v6").is_some();
+    let given = is_set(reader, "prefixes.v4") || is_set(reader, "prefixes.v6");
     let older = reader.parse_list("ip_prefixes", |text| {
         text.parse::<IpNet>()
             .map_err(|_| "must be a network such as 100.64.0.0/10")

@@ -45,9 +45,16 @@ impl Values {
     }
 }
 
+/// Returns true if the value of a key can contain credentials.
+pub(super) fn is_secret(key: &str) -> bool {
+    key.rsplit('.')
+        .next()
+        .is_some_and(|name| SECRET_NAMES.contains(&name))
+}
+
 fn redact(value: &mut Json) {
     for (name, member) in value.as_object_mut().into_iter().flatten() {
-        if SECRET_NAMES.contains(&name.as_str()) {
+        if is_secret(name) {
             *member = "(hidden)".into();
         }
         redact(member);

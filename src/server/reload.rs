@@ -2,9 +2,11 @@
 
 use std::sync::Arc;
 
+use hydrascale_raft::chain;
 use tokio::sync::Notify;
 use tokio::task::spawn_blocking;
 
+use super::tls::check_tls;
 use crate::config::Config;
 use crate::reloadable::Reloadable;
 use crate::tasks::joined;
@@ -65,10 +67,9 @@ impl Reloader {
 
 /// Returns the next configuration; that is the old one with the error if the file is invalid.
 fn reload(old: &Config) -> Config {
-    let config = match old.reload() {
+    let config = match read_and_check(old) {
         Ok(config) => config,
-        Err(errors) => {
-            let error = errors.to_string().replace('\n', "; ");
+        Err(error) => {
             tracing::error!(error, "cannot reload configuration, keeping the old one");
             let mut config = old.clone();
             config.reload_error = Some(error);
@@ -86,6 +87,16 @@ fn reload(old: &Config) -> Config {
     }
     tracing::info!(keys = ?old.changed_keys(&config), "configuration reloaded");
     config
+}
+
+fn read_and_check(old: &Config) -> Result<Config, String> {
+    let config = old
+        .reload()
+        .map_err(|errors| errors.to_string().replace('\n', "; "))?;
+    if config.tls != old.tls {
+        check_tls(&config).map_err(|error| chain(&error))?;
+    }
+    Ok(config)
 }
 
 #[cfg(test)]

@@ -98,3 +98,29 @@ fn the_dump_has_the_values_in_effect_and_no_credentials() {
     assert_eq!(dump["oidc"]["providers"]["a"]["client_id"], "a");
     assert!(!format!("{dump} {config:?}").contains("hush"), "{dump}");
 }
+
+#[test]
+fn empty_prefixes_cannot_stop_a_running_replica() {
+    let text = MINIMAL.replace("100.64.0.0/10", "''");
+    let error = reload(&check(MINIMAL).unwrap(), &text).unwrap_err();
+    assert!(error.to_string().contains("needs an address range"));
+}
+
+#[test]
+fn a_typing_error_does_not_turn_off_a_working_provider() {
+    let text = |method: &str| {
+        format!(
+            "{MINIMAL}oidc: {{issuer: 'https://id.test', client_id: a, client_secret: b, \
+             pkce: {{method: {method}}}}}"
+        )
+    };
+    assert!(reload(&check(&text("S256")).unwrap(), &text("S")).is_err());
+    let started_with_it = check(&text("S")).unwrap();
+    assert!(reload(&started_with_it, &format!("# moved\n{}", text("S"))).is_ok());
+}
+
+#[test]
+fn an_error_does_not_quote_a_url_with_credentials() {
+    let error = check(&format!("{MINIMAL}otlp: {{endpoint: 'htp://u:hush@x'}}")).unwrap_err();
+    assert!(!error.to_string().contains("hush"), "{error}");
+}
