@@ -1,7 +1,9 @@
 //! Alarms: failures outside the cluster that `cluster status` shows on every replica.
 
+use hydrascale_core::state::required_level;
 use hydrascale_proto::state::v1::SetAlarm;
 use hydrascale_proto::state::v1::command::Op;
+use hydrascale_raft::Role;
 
 use super::handle::Cluster;
 
@@ -26,6 +28,30 @@ impl Cluster {
         if self.state().alarms().any(|(raised, _)| raised == subject) {
             tracing::info!(subject, "alarm cleared");
             self.set_alarm(subject, String::new()).await;
+        }
+    }
+
+    /// Raises or clears the alarm of this replica whose subject is `prefix` and its id. The leader
+    /// also clears those of removed replicas.
+    pub async fn set_replica_alarm(&self, prefix: &str, text: Option<&str>) {
+        let (state, status) = (self.state(), self.status());
+        let level = required_level(&Op::SetAlarm(SetAlarm::default()));
+        if status.feature_level < Some(level) || self.lacks_leader().is_some() {
+            return;
+        }
+        let own = format!("{prefix}{}", self.replica_id());
+        match text {
+            Some(text) => self.raise_alarm(&own, text).await,
+            None => self.clear_alarm(&own).await,
+        }
+        let is_removed = |id: &str| status.members.iter().all(|it| it.id.to_string() != id);
+        let orphan = state
+            .alarms()
+            .find(|(subject, _)| subject.strip_prefix(prefix).is_some_and(is_removed));
+        if let Some((subject, _)) = orphan
+            && status.role == Role::Leader
+        {
+            self.clear_alarm(subject).await;
         }
     }
 

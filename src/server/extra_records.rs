@@ -15,7 +15,6 @@ use hydrascale_core::dns::ExtraRecord;
 use hydrascale_core::state::{ExtraRecords, required_level};
 use hydrascale_proto::state::v1 as pb;
 use hydrascale_proto::state::v1::command::Op;
-use hydrascale_raft::Role;
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 
@@ -91,10 +90,10 @@ impl Follower {
             Err(obstacle @ Obstacle::File(reason)) if self.logged.as_ref() == Some(obstacle) => {
                 let path = self.path.display();
                 let text = format!("{path}: {reason}; the previous records stay in use");
-                set_alarm(cluster, Some(&text)).await;
+                cluster.set_replica_alarm(ALARM, Some(&text)).await;
             }
             Err(_) => {}
-            Ok(()) => set_alarm(cluster, None).await,
+            Ok(()) => cluster.set_replica_alarm(ALARM, None).await,
         }
         match result {
             Ok(()) => self.logged = None,
@@ -212,32 +211,9 @@ async fn follow(path: Option<PathBuf>, data_dir: PathBuf, cluster: Cluster) {
     loop {
         match &mut follower {
             Some(follower) => follower.step(&cluster).await,
-            None => set_alarm(&cluster, None).await,
+            None => cluster.set_replica_alarm(ALARM, None).await,
         }
         sleep(READ_INTERVAL).await;
-    }
-}
-
-/// Raises or clears the alarm of this replica. The leader also clears those of removed replicas.
-async fn set_alarm(cluster: &Cluster, text: Option<&str>) {
-    let (state, status) = (cluster.state(), cluster.status());
-    let level = required_level(&Op::SetAlarm(pb::SetAlarm::default()));
-    if status.feature_level < Some(level) || cluster.lacks_leader().is_some() {
-        return;
-    }
-    let own = format!("{ALARM}{}", cluster.replica_id());
-    match text {
-        Some(text) => cluster.raise_alarm(&own, text).await,
-        None => cluster.clear_alarm(&own).await,
-    }
-    let is_removed = |id: &str| status.members.iter().all(|it| it.id.to_string() != id);
-    let orphan = state
-        .alarms()
-        .find(|(subject, _)| subject.strip_prefix(ALARM).is_some_and(is_removed));
-    if let Some((subject, _)) = orphan
-        && status.role == Role::Leader
-    {
-        cluster.clear_alarm(subject).await;
     }
 }
 

@@ -18,7 +18,7 @@ use hydrascale_proto::state::v1::command::Op;
 use tokio::io::AsyncReadExt;
 use tokio::sync::{Notify, oneshot};
 use tokio::task::JoinSet;
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 use crate::cluster::Cluster;
 use crate::config::{Config, PolicyMode};
@@ -26,6 +26,10 @@ use crate::reloadable::Reloadable;
 
 /// Delay between attempts while the cluster accepts no changes.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
+/// Start of the subject of the alarm about a refused file; the id of the replica follows.
+const ALARM: &str = "policy file of replica ";
+/// Interval at which that alarm is compared with the result of the last reload.
+const ALARM_INTERVAL: Duration = Duration::from_secs(2);
 /// Maximum number of characters of the replica name in the stored author.
 const NAME_CHARS_MAX: usize = 48;
 
@@ -253,8 +257,13 @@ async fn run(
     if let Some(file) = &mut file {
         file.apply(cluster, false).await?;
     }
+    let mut failure = None;
     loop {
-        reload.notified().await;
+        cluster.set_replica_alarm(ALARM, failure.as_deref()).await;
+        if timeout(ALARM_INTERVAL, reload.notified()).await.is_err() {
+            continue;
+        }
+        failure = None;
         // A file at a new path counts as changed.
         file = PolicyFile::unread(&config.get())
             .map(|new| file.filter(|old| old.path == new.path).unwrap_or(new));
@@ -262,6 +271,7 @@ async fn run(
         tracing::info!(path = %file.path.display(), "reloading policy file");
         if let Err(error) = file.reload(cluster).await {
             tracing::error!(%error, "cannot apply policy file, keeping the current policy");
+            failure = Some(format!("not applied; correct it and send SIGHUP: {error}"));
         }
     }
 }
@@ -382,6 +392,29 @@ mod tests {
         );
         reload.notify_one();
         until_in_force(&cluster, "{}").await;
+    }
+
+    #[tokio::test]
+    async fn a_file_that_a_reload_refuses_is_in_the_status_until_it_is_corrected() {
+        let cluster = cluster_with(&[]).await;
+        cluster.finalize_upgrade().await.unwrap();
+        let (file, _folder) = file("{}").await;
+        let (reload, mut tasks) = (Arc::new(Notify::new()), JoinSet::new());
+        let _refused = spawn(
+            None,
+            config(&file.path).into(),
+            &cluster,
+            reload.clone(),
+            &mut tasks,
+        );
+        let mut changes = cluster.subscribe();
+        for (text, alarms) in [("{", 1), ("{}", 0)] {
+            std::fs::write(&file.path, text).unwrap();
+            reload.notify_one();
+            while cluster.state().alarms().count() != alarms {
+                changes.recv().await.unwrap();
+            }
+        }
     }
 
     async fn until_in_force(cluster: &Cluster, text: &str) {
