@@ -22,13 +22,17 @@ pub(crate) async fn expiry(context: Context) -> Result<()> {
     laptop.expect("status --json", "NeedsLogin").await?;
     server.expect("status --json", "\"Expired\": true").await?;
 
-    tailnet.kill_leader().await?;
+    let leader = tailnet.cluster.leader().await?;
+    tailnet.cluster.kill(leader).await?;
     tailnet
         .administer(&format!("nodes expire -i {id} -e 2099-01-01T00:00:00Z"))
         .await?;
     laptop.expect("status --json", "2099-01-01").await?;
     server.reach("laptop").await?;
 
+    // After a logout the client keeps the relay that a peer had before, so that relay must work
+    // (findings/tailscale-relogin-stale-relay.sh).
+    tailnet.cluster.up(leader).await?;
     laptop.run("logout").await?;
     let key = tailnet.create_key("--user alice").await?;
     laptop.up(&format!("--reset --auth-key={key}")).await?;
