@@ -236,7 +236,7 @@ fn inside(file: &str, selected: &[&Scenario]) -> Result<ExitCode> {
 }
 
 /// Runs scenarios one after another, each with its own subfolder of `scratch`. Stops with an error
-/// when `interrupted` resolves. Keeps the folder unless all scenarios succeed.
+/// when `interrupted` resolves. Keeps the subfolders of those that did not succeed.
 fn run_all(
     selected: &[&Scenario],
     scratch: TempDir,
@@ -252,14 +252,19 @@ fn run_all(
             let folder = scratch.path().join(index.to_string());
             fs::create_dir(&folder)?;
             let context = Context {
-                scratch: folder,
+                scratch: folder.clone(),
                 seed,
                 figures: Arc::clone(figures),
             };
+            let failed_before = counts.failed;
             // Process 1 of a namespace has no default action for Ctrl-C.
             tokio::select! {
                 () = run_one(scenario, context, &mut counts) => {}
                 _ = &mut interrupted => bail!("interrupted"),
+            }
+            if counts.failed == failed_before && env::var_os(KEEP).is_none() {
+                // A folder takes 400 MB. One with a mount in it stays until the end.
+                let _ = fs::remove_dir_all(folder);
             }
         }
         Ok(counts)
