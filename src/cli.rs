@@ -28,6 +28,7 @@ mod local;
 mod login;
 mod man;
 mod migration;
+mod mockoidc;
 mod nodes;
 mod oauth_clients;
 mod output;
@@ -241,10 +242,7 @@ async fn run_async(command: Command, context: &mut Context<'_, '_>) -> anyhow::R
         Command::Nodes(command) => nodes::run(command, Spelling::Current, context).await,
         Command::Machines(command) => nodes::run(command, Spelling::Old, context).await,
         Command::Routes(command) => routes::run(command, context).await,
-        Command::Mockoidc => anyhow::bail!(
-            "mockoidc is not supported, because this provider signs in every caller: for tests, \
-             run headscale's own or another OpenID provider, and set oidc.issuer to it"
-        ),
+        Command::Mockoidc => mockoidc::run(context).await,
         Command::Auth(command) => auth::run(command, context).await,
         Command::Policy(command) => policy::run(command, context).await,
         Command::Apikeys(command) => apikeys::run(command, context).await,

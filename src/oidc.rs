@@ -19,6 +19,7 @@ mod http;
 mod id_token;
 mod limits;
 mod metrics;
+mod mock;
 mod monitor;
 mod provider;
 mod purpose;
@@ -32,4 +33,5 @@ mod tests;
 
 pub use self::context::Sso;
 pub use self::metrics::OidcMetrics;
+pub(crate) use self::mock::MockProvider;
 pub(crate) use self::provider::{check_available, check_client_secret};

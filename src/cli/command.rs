@@ -117,8 +117,10 @@ pub(super) enum Command {
     /// Run commands for debugging and testing
     #[command(subcommand)]
     Debug(DebugCommand),
-    /// Not supported: headscale's OpenID provider for its own tests
-    #[command(hide = true)]
+    /// Run an OpenID provider for tests that signs in every caller
+    ///
+    /// Needs the variables MOCKOIDC_CLIENT_ID, MOCKOIDC_CLIENT_SECRET and MOCKOIDC_PORT. Optional are
+    /// MOCKOIDC_ADDR, MOCKOIDC_ACCESS_TTL and MOCKOIDC_USERS.
     Mockoidc,
     /// Print a shell completion script
     Completion {

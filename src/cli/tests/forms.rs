@@ -19,7 +19,7 @@ use crate::cli::command::Cli;
 use crate::config::Environment;
 
 /// Groups of commands that have one form.
-const ONE_FORM: [&str; 13] = [
+const ONE_FORM: [&str; 14] = [
     "import",
     "export",
     "serve",
@@ -27,6 +27,7 @@ const ONE_FORM: [&str; 13] = [
     "configtest",
     "config",
     "dumpConfig",
+    "mockoidc",
     "version",
     "policy",
     "cluster",
