@@ -42,7 +42,7 @@ pub fn decode_up_to<T: DeserializeOwned>(json: &[u8], bytes_max: usize) -> Resul
     if json.len() > bytes_max {
         return Err(DecodeError::TooLong(json.len()));
     }
-    let tree: Tree = serde_json::from_slice(json)?;
+    let tree: Tree<'_> = serde_json::from_slice(json)?;
     Ok(T::deserialize(tree)?)
 }
 

@@ -1,24 +1,27 @@
 //! JSON tree that serde reads with the rules of Go's encoding/json.
 
-use serde::de::value::{MapDeserializer, SeqDeserializer, StringDeserializer};
+use std::borrow::Cow;
+
+use serde::de::value::{CowStrDeserializer, MapDeserializer, SeqDeserializer};
 use serde::de::{
     DeserializeSeed, Deserializer, Error as _, IntoDeserializer, MapAccess, SeqAccess, Visitor,
 };
 use serde::{Deserialize, forward_to_deserialize_any};
 
-/// JSON value; objects keep their members in source order, duplicates included.
-pub(super) enum Tree {
+/// JSON value; objects keep their members in source order, duplicates included. Texts without
+/// escapes are borrowed from the source.
+pub(super) enum Tree<'a> {
     Null,
     Bool(bool),
     Unsigned(u64),
     Signed(i64),
     Float(f64),
-    Text(String),
+    Text(Cow<'a, str>),
     List(Vec<Self>),
-    Object(Vec<(String, Self)>),
+    Object(Vec<(Key<'a>, Self)>),
 }
 
-impl<'de> Deserialize<'de> for Tree {
+impl<'de> Deserialize<'de> for Tree<'de> {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         deserializer.deserialize_any(TreeVisitor)
     }
@@ -27,41 +30,41 @@ impl<'de> Deserialize<'de> for Tree {
 struct TreeVisitor;
 
 impl<'de> Visitor<'de> for TreeVisitor {
-    type Value = Tree;
+    type Value = Tree<'de>;
 
     fn expecting(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str("a JSON value")
     }
 
-    fn visit_unit<E>(self) -> Result<Tree, E> {
+    fn visit_unit<E>(self) -> Result<Self::Value, E> {
         Ok(Tree::Null)
     }
 
-    fn visit_bool<E>(self, value: bool) -> Result<Tree, E> {
+    fn visit_bool<E>(self, value: bool) -> Result<Self::Value, E> {
         Ok(Tree::Bool(value))
     }
 
-    fn visit_u64<E>(self, value: u64) -> Result<Tree, E> {
+    fn visit_u64<E>(self, value: u64) -> Result<Self::Value, E> {
         Ok(Tree::Unsigned(value))
     }
 
-    fn visit_i64<E>(self, value: i64) -> Result<Tree, E> {
+    fn visit_i64<E>(self, value: i64) -> Result<Self::Value, E> {
         Ok(Tree::Signed(value))
     }
 
-    fn visit_f64<E>(self, value: f64) -> Result<Tree, E> {
+    fn visit_f64<E>(self, value: f64) -> Result<Self::Value, E> {
         Ok(Tree::Float(value))
     }
 
-    fn visit_str<E>(self, value: &str) -> Result<Tree, E> {
-        Ok(Tree::Text(value.to_owned()))
+    fn visit_str<E>(self, value: &str) -> Result<Self::Value, E> {
+        Ok(Tree::Text(Cow::Owned(value.to_owned())))
     }
 
-    fn visit_string<E>(self, value: String) -> Result<Tree, E> {
-        Ok(Tree::Text(value))
+    fn visit_borrowed_str<E>(self, value: &'de str) -> Result<Self::Value, E> {
+        Ok(Tree::Text(Cow::Borrowed(value)))
     }
 
-    fn visit_seq<A: SeqAccess<'de>>(self, mut seq: A) -> Result<Tree, A::Error> {
+    fn visit_seq<A: SeqAccess<'de>>(self, mut seq: A) -> Result<Self::Value, A::Error> {
         let mut items = Vec::new();
         while let Some(item) = seq.next_element()? {
             items.push(item);
@@ -69,7 +72,7 @@ impl<'de> Visitor<'de> for TreeVisitor {
         Ok(Tree::List(items))
     }
 
-    fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Tree, A::Error> {
+    fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Self::Value, A::Error> {
         let mut members = Vec::new();
         while let Some(member) = map.next_entry()? {
             members.push(member);
@@ -78,7 +81,7 @@ impl<'de> Visitor<'de> for TreeVisitor {
     }
 }
 
-impl<'de> IntoDeserializer<'de, serde_json::Error> for Tree {
+impl<'de> IntoDeserializer<'de, serde_json::Error> for Tree<'de> {
     type Deserializer = Self;
 
     fn into_deserializer(self) -> Self {
@@ -98,7 +101,7 @@ macro_rules! null_is_zero {
     )*};
 }
 
-impl<'de> Deserializer<'de> for Tree {
+impl<'de> Deserializer<'de> for Tree<'de> {
     type Error = serde_json::Error;
 
     fn deserialize_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Self::Error> {
@@ -108,17 +111,14 @@ impl<'de> Deserializer<'de> for Tree {
             Self::Unsigned(value) => visitor.visit_u64(value),
             Self::Signed(value) => visitor.visit_i64(value),
             Self::Float(value) => visitor.visit_f64(value),
-            Self::Text(value) => visitor.visit_string(value),
+            Self::Text(value) => CowStrDeserializer::new(value).deserialize_any(visitor),
             Self::List(items) => {
                 let mut seq = SeqDeserializer::new(items.into_iter());
                 let value = visitor.visit_seq(&mut seq)?;
                 seq.end()?;
                 Ok(value)
             }
-            Self::Object(members) => {
-                let members = members.into_iter().map(|(name, value)| (Key(name), value));
-                visitor.visit_map(MapDeserializer::new(members))
-            }
+            Self::Object(members) => visitor.visit_map(MapDeserializer::new(members.into_iter())),
         }
     }
 
@@ -183,7 +183,7 @@ impl<'de> Deserializer<'de> for Tree {
         visitor: V,
     ) -> Result<V::Value, Self::Error> {
         if let Self::Text(text) = self {
-            return StringDeserializer::new(text).deserialize_enum(name, variants, visitor);
+            return CowStrDeserializer::new(text).deserialize_enum(name, variants, visitor);
         }
         self.deserialize_any(visitor)
     }
@@ -194,16 +194,16 @@ impl<'de> Deserializer<'de> for Tree {
 }
 
 /// Members of an object that match fields of a struct, renamed to the struct's field names.
-struct Members {
-    members: std::vec::IntoIter<(&'static str, Tree)>,
-    pending: Option<(&'static str, Tree)>,
+struct Members<'a> {
+    members: std::vec::IntoIter<(&'static str, Tree<'a>)>,
+    pending: Option<(&'static str, Tree<'a>)>,
 }
 
-impl Members {
-    fn new(members: Vec<(String, Tree)>, fields: &'static [&'static str]) -> Self {
-        let mut found: Vec<(&'static str, Tree)> =
+impl<'a> Members<'a> {
+    fn new(members: Vec<(Key<'a>, Tree<'a>)>, fields: &'static [&'static str]) -> Self {
+        let mut found: Vec<(&'static str, Tree<'a>)> =
             Vec::with_capacity(members.len().min(fields.len()));
-        for (name, value) in members {
+        for (Key(name), value) in members {
             let Some(&field) = fields
                 .iter()
                 .find(|field| field.eq_ignore_ascii_case(&name))
@@ -222,7 +222,7 @@ impl Members {
     }
 }
 
-impl<'de> MapAccess<'de> for Members {
+impl<'de> MapAccess<'de> for Members<'de> {
     type Error = serde_json::Error;
 
     fn next_key_seed<K: DeserializeSeed<'de>>(
@@ -250,9 +250,11 @@ impl<'de> MapAccess<'de> for Members {
 }
 
 /// Key of a map: text that can contain a number.
-struct Key(String);
+#[derive(Deserialize)]
+#[serde(transparent)]
+pub(super) struct Key<'a>(#[serde(borrow)] Cow<'a, str>);
 
-impl<'de> IntoDeserializer<'de, serde_json::Error> for Key {
+impl<'de> IntoDeserializer<'de, serde_json::Error> for Key<'de> {
     type Deserializer = Self;
 
     fn into_deserializer(self) -> Self {
@@ -272,11 +274,11 @@ macro_rules! numeric_key {
     )*};
 }
 
-impl<'de> Deserializer<'de> for Key {
+impl<'de> Deserializer<'de> for Key<'de> {
     type Error = serde_json::Error;
 
     fn deserialize_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Self::Error> {
-        visitor.visit_string(self.0)
+        CowStrDeserializer::new(self.0).deserialize_any(visitor)
     }
 
     fn deserialize_newtype_struct<V: Visitor<'de>>(
