@@ -8,7 +8,7 @@ mod tests;
 
 use std::io::{self, Read};
 
-use hydrascale_core::state::{Loader, State};
+use hydrascale_core::state::{DecodedRow, Loader, State};
 use hydrascale_core::types::Timestamp;
 use hydrascale_raft::{BackupError, BackupInfo, KeyId, MachineError, read_backup};
 use serde::Serialize;
@@ -84,7 +84,7 @@ impl Contents {
 /// support.
 pub fn check(input: impl Read) -> Result<Contents, BackupError> {
     let mut loader = Loader::default();
-    let info = read_backup(input, |row| Ok(loader.push(&row)?))?;
+    let info = read_backup(input, |row| Ok(loader.push(DecodedRow::of(row))?))?;
     Ok(Contents::new(info, &loader.finish()))
 }
 
@@ -101,7 +101,7 @@ pub fn sealing_key<R: Read>(input: R) -> Result<(Option<KeyId>, impl Read), Back
     let mut loader = Loader::default();
     let mut loaded = false;
     let read = read_backup(&mut recorded, |row| {
-        loader.push(&row)?;
+        loader.push(DecodedRow::of(row))?;
         loaded = true;
         // The tailnet's row, which contains the secrets, is the first one.
         Err(MachineError {

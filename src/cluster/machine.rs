@@ -1,11 +1,13 @@
 //! Connects [`hydrascale_core::state`] to the log: decodes commands, collects changes, publishes
 //! states.
 
-use std::sync::Arc;
+use std::panic::resume_unwind;
+use std::sync::{Arc, mpsc};
+use std::thread;
 
 use arc_swap::ArcSwap;
 use bytes::Bytes;
-use hydrascale_core::state::{self, Change, Loader, State};
+use hydrascale_core::state::{self, Change, DecodedRow, Loader, State};
 use hydrascale_core::types::Timestamp;
 use hydrascale_proto::state::v1 as pb;
 use hydrascale_raft::{ApplyContext, Effects, MachineError, Row, StateMachine};
@@ -16,6 +18,10 @@ use tokio::sync::{broadcast, watch};
 /// Number of applied batches that a slow subscriber may lag before it must start again from the
 /// full state: a few seconds of a registration storm.
 const CHANGES_KEPT: usize = 1024;
+/// Number of rows that are passed between the two threads of a load at once.
+const LOAD_CHUNK_ROWS: usize = 512;
+/// Number of such chunks that can wait: limits the memory of rows that are read ahead.
+const LOAD_CHUNKS_QUEUED: usize = 8;
 
 /// Newly published state and its difference from the previous one.
 #[derive(Debug)]
@@ -119,11 +125,7 @@ impl StateMachine for Machine {
         applied: u64,
         rows: &mut dyn Iterator<Item = Result<Row, MachineError>>,
     ) -> Result<(), MachineError> {
-        let mut loader = Loader::default();
-        for row in rows {
-            loader.push(&row?)?;
-        }
-        let state = loader.finish();
+        let state = load(rows)?;
         let mut working = self.working.lock();
         *working = Working {
             state,
@@ -184,6 +186,35 @@ impl StateMachine for Machine {
             }));
         }
     }
+}
+
+/// Reads and decodes rows on this thread, while another one builds the state and its indexes.
+fn load(rows: &mut dyn Iterator<Item = Result<Row, MachineError>>) -> Result<State, MachineError> {
+    let (chunks, queued) = mpsc::sync_channel::<Vec<DecodedRow>>(LOAD_CHUNKS_QUEUED);
+    let build = move || {
+        let mut loader = Loader::default();
+        queued
+            .into_iter()
+            .flatten()
+            .try_for_each(|row| loader.push(row))?;
+        Ok(loader.finish())
+    };
+    thread::scope(|scope| {
+        let builder = thread::Builder::new().spawn_scoped(scope, build);
+        let builder = builder.map_err(|error| halt("cannot start a thread", error))?;
+        loop {
+            let chunk = (&mut *rows)
+                .take(LOAD_CHUNK_ROWS)
+                .map(|row| row.map(DecodedRow::of));
+            let chunk = chunk.collect::<Result<Vec<_>, _>>()?;
+            // The builder ends at an invalid row.
+            if chunk.is_empty() || chunks.send(chunk).is_err() {
+                break;
+            }
+        }
+        drop(chunks);
+        builder.join().unwrap_or_else(|panic| resume_unwind(panic))
+    })
 }
 
 fn halt(message: &str, source: impl std::error::Error + Send + Sync + 'static) -> MachineError {

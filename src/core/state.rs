@@ -71,9 +71,9 @@ pub use self::cli_logins::CLI_LOGIN_LIFETIME;
 pub use self::convert::MAX_ENDPOINTS;
 pub use self::derp_sources::{DERP_SOURCE_BYTES_MAX, DERP_SOURCES_MAX, SourceRegions};
 pub use self::event_types::{event_name, subscribed_kinds, subscription_names};
-pub use self::hostinfo::MAX_HOSTINFO_BYTES;
+pub use self::hostinfo::{HostinfoSummary, MAX_HOSTINFO_BYTES};
 pub use self::level::required_level;
-pub use self::load::Loader;
+pub use self::load::{DecodedRow, Loader};
 pub use self::load_error::LoadError;
 pub use self::lock::Lock;
 pub use self::model::{

@@ -30,7 +30,7 @@ pub(super) fn store(view: &View) -> Rendered {
 /// Returns the fields of headscale's node, without the pre-auth key and the token for notifications.
 fn describe(state: &State, node: &Node) -> Value {
     let user = node.user_id.and_then(|id| state.user(id));
-    let mut hostinfo = (*node.hostinfo).clone();
+    let mut hostinfo = node.full_hostinfo();
     hostinfo.push_device_token.clear();
     let method = match node.register_method {
         RegisterMethod::Unspecified => "",

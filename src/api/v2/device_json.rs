@@ -6,7 +6,7 @@ use std::net::IpAddr;
 use hydrascale_core::dns::node_name;
 use hydrascale_core::netmap::{TAGGED_DEVICES, user_profile};
 use hydrascale_core::state::{Node, State};
-use hydrascale_core::tailcfg::DerpRegion;
+use hydrascale_core::tailcfg::{DerpRegion, Hostinfo, NetInfo};
 use hydrascale_core::types::RegionId;
 use serde_json::{Map, Value, json};
 
@@ -71,14 +71,16 @@ impl<'a> DeviceView<'a> {
 
     /// Returns the selected fields of a device.
     pub(super) fn device(&self, node: &Node) -> Value {
-        let mut device = self.default_fields(node);
+        let hostinfo = node.full_hostinfo();
+        let mut device = self.default_fields(node, &hostinfo);
         if self.all_fields {
             add_routes_and_ssh(&mut device, node);
-            device["clientConnectivity"] = self.connectivity(node);
+            device["clientConnectivity"] =
+                self.connectivity(node, hostinfo.net_info.unwrap_or_default());
             device["distro"] = json!({
-                "name": node.hostinfo.distro,
-                "version": node.hostinfo.distro_version,
-                "codeName": node.hostinfo.distro_code_name,
+                "name": hostinfo.distro,
+                "version": hostinfo.distro_version,
+                "codeName": hostinfo.distro_code_name,
             });
         }
         device
@@ -90,7 +92,7 @@ impl<'a> DeviceView<'a> {
         if self.filters.is_empty() {
             return true;
         }
-        let mut device = self.default_fields(node);
+        let mut device = self.default_fields(node, &node.full_hostinfo());
         add_routes_and_ssh(&mut device, node);
         self.filters
             .iter()
@@ -102,7 +104,7 @@ impl<'a> DeviceView<'a> {
             })
     }
 
-    fn default_fields(&self, node: &Node) -> Value {
+    fn default_fields(&self, node: &Node, hostinfo: &Hostinfo) -> Value {
         let (state, id) = (self.state, node.id.to_string());
         let addresses = [node.ipv4.map(IpAddr::V4), node.ipv6.map(IpAddr::V6)];
         let owner = user_profile(state, node.user_id.unwrap_or(TAGGED_DEVICES));
@@ -125,10 +127,10 @@ impl<'a> DeviceView<'a> {
             "isExternal": false,
             "machineKey": node.machine_key,
             "nodeKey": node.node_key,
-            "os": node.hostinfo.os,
-            "clientVersion": node.hostinfo.ipn_version,
+            "os": hostinfo.os,
+            "clientVersion": hostinfo.ipn_version,
             "updateAvailable": false,
-            "blocksIncomingConnections": node.hostinfo.shields_up,
+            "blocksIncomingConnections": hostinfo.shields_up,
             "tailnetLockKey": lock_key.unwrap_or_default(),
             "tailnetLockError": lock_error.unwrap_or_default(),
         });
@@ -138,8 +140,7 @@ impl<'a> DeviceView<'a> {
         device
     }
 
-    fn connectivity(&self, node: &Node) -> Value {
-        let net = node.hostinfo.net_info.clone().unwrap_or_default();
+    fn connectivity(&self, node: &Node, net: NetInfo) -> Value {
         let latencies = self.regions.iter().filter_map(|(id, region)| {
             let measured = [4, 6].map(|version| net.derp_latency.get(&format!("{id}-v{version}")));
             let seconds = measured.into_iter().flatten().copied().reduce(f64::min)?;

@@ -62,7 +62,7 @@ impl Connector {
         {
             return None;
         }
-        let mut services = node.hostinfo.services.iter();
+        let mut services = node.hostinfo.peer_api.iter();
         let port = services.find(|service| service.proto == "peerapi4")?.port;
         Some(Self {
             peer_api: SocketAddrV4::new(node.ipv4?, port),
@@ -109,6 +109,10 @@ impl Connectors {
             };
         }
         next
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.0.is_empty()
     }
 
     pub(super) fn contains(&self, id: NodeId) -> bool {

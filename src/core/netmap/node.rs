@@ -13,8 +13,8 @@ use super::text::plain;
 use super::{Basis, NetmapConfig};
 use crate::dns::node_name;
 use crate::lock::LOCK_ATTRIBUTE;
-use crate::state::{Node, State};
-use crate::tailcfg::{self, CapMap, Hostinfo, Location, MapResponse, Service};
+use crate::state::{HostinfoSummary, Node, State};
+use crate::tailcfg::{self, CapMap, Hostinfo, Location, MapResponse};
 use crate::types::{RegionId, Timestamp};
 
 /// Attribute of a node whose client stores its netmap, and starts from it while no replica can be
@@ -185,30 +185,14 @@ pub(super) fn endpoints(node: &Node) -> Vec<SocketAddr> {
         .collect()
 }
 
-/// Returns the fields of a Hostinfo that peers need; the others stay private. Of the services,
-/// these are the ports of the peer API (Taildrop, DNS of exit nodes).
-fn reduced(hostinfo: &Hostinfo) -> Hostinfo {
-    let is_peer_api = |service: &&Service| {
-        matches!(
-            service.proto.as_str(),
-            "peerapi4" | "peerapi6" | "peerapi-dns-proxy"
-        )
-    };
-    let bare = |service: &Service| Service {
-        description: String::new(),
-        ..service.clone()
-    };
+/// Returns the fields of a Hostinfo that peers need; the others stay private.
+fn reduced(hostinfo: &HostinfoSummary) -> Hostinfo {
     Hostinfo {
         os: plain(&hostinfo.os),
         hostname: plain(&hostinfo.hostname),
-        services: hostinfo
-            .services
-            .iter()
-            .filter(is_peer_api)
-            .map(bare)
-            .collect(),
+        services: hostinfo.peer_api.clone(),
         sharee_node: hostinfo.sharee_node,
-        location: hostinfo.location.as_ref().map(plain_location),
+        location: hostinfo.location.as_deref().map(plain_location),
         routable_ips: hostinfo.routable_ips.clone(),
         ssh_host_keys: hostinfo
             .ssh_host_keys

@@ -72,7 +72,7 @@ pub fn node(number: u8) -> Node {
         ipv4: Some([100, 64, 0, number].into()),
         ipv6: Some([0xfd7a, 0x115c, 0xa1e0, 0, 0, 0, 0, number.into()].into()),
         hostinfo_json: Arc::from(&b"{\"OS\":\"linux\"}"[..]),
-        hostinfo: Arc::new(hostinfo),
+        hostinfo: Arc::new(hostinfo.into()),
         endpoints: Arc::new([]),
         home_derp: None,
         capver: 130,

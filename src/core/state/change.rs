@@ -7,7 +7,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::Node;
-use crate::tailcfg::Hostinfo;
 use crate::types::{NodeId, NodeKey, ReplicaId, UserId};
 
 /// Changes made by one command, or by several merged ones.
@@ -206,7 +205,7 @@ impl NodeChange {
 
     /// Returns the fields that differ between two versions of a node's row.
     pub(super) fn between(old: &Node, new: &Node) -> Self {
-        let same_json = old.hostinfo_json == new.hostinfo_json;
+        let (hostinfo, net_info) = hostinfo_changes(old, new);
         let authorization = old.unauthorized_because() != new.unauthorized_because();
         Self {
             full: old.user_id != new.user_id
@@ -217,9 +216,9 @@ impl NodeChange {
             routes: authorization
                 || old.approved_routes != new.approved_routes
                 || old.hostinfo.routable_ips != new.hostinfo.routable_ips,
-            hostinfo: !same_json && without_net_info(old) != without_net_info(new),
+            hostinfo,
             attributes: old.attributes != new.attributes,
-            net_info: !same_json && old.hostinfo.net_info != new.hostinfo.net_info,
+            net_info,
             node_key: old.node_key != new.node_key,
             disco_key: old.disco_key != new.disco_key,
             endpoints: old.endpoints != new.endpoints,
@@ -232,11 +231,14 @@ impl NodeChange {
     }
 }
 
-fn without_net_info(node: &Node) -> Hostinfo {
-    Hostinfo {
-        net_info: None,
-        ..(*node.hostinfo).clone()
+/// Returns whether the Hostinfo differs outside its NetInfo, and whether the NetInfo differs.
+fn hostinfo_changes(old: &Node, new: &Node) -> (bool, bool) {
+    if old.hostinfo_json == new.hostinfo_json {
+        return (false, false);
     }
+    let (mut old, mut new) = (old.full_hostinfo(), new.full_hostinfo());
+    let net_info = old.net_info.take() != new.net_info.take();
+    (old != new, net_info)
 }
 
 #[cfg(test)]

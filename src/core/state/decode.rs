@@ -58,7 +58,8 @@ pub(super) fn user(row: v1::UserRow) -> Result<User, RowError> {
 }
 
 pub(super) fn node(row: v1::NodeRow) -> Result<Node, RowError> {
-    let endpoints = endpoints_from_proto(&row.endpoints.clone().unwrap_or_default());
+    let none = v1::Endpoints::default();
+    let endpoints = endpoints_from_proto(row.endpoints.as_ref().unwrap_or(&none));
     let routes = row.approved_routes.iter().map(|route| route.parse());
     Ok(Node {
         id: NodeId(row.id),
@@ -71,7 +72,7 @@ pub(super) fn node(row: v1::NodeRow) -> Result<Node, RowError> {
         register_method: row.register_method(),
         ipv4: address("ipv4", &row.ipv4)?,
         ipv6: address("ipv6", &row.ipv6)?,
-        hostinfo: Arc::new(hostinfo::decode_or_default(&row.hostinfo_json)),
+        hostinfo: Arc::new(hostinfo::decode_or_default(&row.hostinfo_json).into()),
         hostinfo_json: row.hostinfo_json.as_ref().into(),
         endpoints: endpoints.map_err(|_| RowError::Field("endpoints"))?,
         home_derp: region("home_derp", row.home_derp)?,

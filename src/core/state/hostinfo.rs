@@ -4,21 +4,93 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use ipnet::IpNet;
 use serde_json::value::RawValue;
 
 use super::Node;
 use super::convert::FieldError;
-use crate::tailcfg::{self, DecodeError, Hostinfo};
+use crate::tailcfg::{self, DecodeError, Hostinfo, Location, Service};
 
 /// Maximum length of a stored Hostinfo, in bytes. Real ones take 1 to 4 KiB, those of hosts with
 /// many services somewhat more.
 pub const MAX_HOSTINFO_BYTES: usize = 64 * 1024;
+/// Values of `tailcfg.Service.Proto` that belong to the peer API.
+const PEER_API: [&str; 3] = ["peerapi4", "peerapi6", "peerapi-dns-proxy"];
+
+/// Fields of a [`Hostinfo`] that the state machine, the policy and netmaps read. Every node keeps
+/// them in memory; the whole structure is five times as large.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct HostinfoSummary {
+    /// [`Hostinfo::ipn_version`]
+    pub ipn_version: String,
+    /// [`Hostinfo::os`]
+    pub os: String,
+    /// [`Hostinfo::os_version`]
+    pub os_version: String,
+    /// [`Hostinfo::device_model`]
+    pub device_model: String,
+    /// [`Hostinfo::hostname`]
+    pub hostname: String,
+    /// [`Hostinfo::routable_ips`]
+    pub routable_ips: Vec<IpNet>,
+    /// Ports of the peer API (Taildrop, DNS of exit nodes) among [`Hostinfo::services`], without
+    /// descriptions.
+    pub peer_api: Vec<Service>,
+    /// [`Hostinfo::ssh_host_keys`]
+    pub ssh_host_keys: Vec<String>,
+    /// [`Hostinfo::location`]
+    pub location: Option<Box<Location>>,
+    /// [`Hostinfo::sharee_node`]
+    pub sharee_node: bool,
+    /// [`Hostinfo::allows_update`]
+    pub allows_update: bool,
+    /// [`Hostinfo::app_connector`]
+    pub app_connector: Option<bool>,
+    /// [`Hostinfo::state_encrypted`]
+    pub state_encrypted: Option<bool>,
+    /// True if [`Hostinfo::net_info`] is present.
+    pub has_net_info: bool,
+}
+
+impl From<Hostinfo> for HostinfoSummary {
+    fn from(hostinfo: Hostinfo) -> Self {
+        let mut peer_api = hostinfo.services;
+        peer_api.retain(|service| PEER_API.contains(&service.proto.as_str()));
+        for service in &mut peer_api {
+            service.description = String::new();
+        }
+        peer_api.shrink_to_fit();
+        Self {
+            ipn_version: hostinfo.ipn_version,
+            os: hostinfo.os,
+            os_version: hostinfo.os_version,
+            device_model: hostinfo.device_model,
+            hostname: hostinfo.hostname,
+            routable_ips: hostinfo.routable_ips,
+            peer_api,
+            ssh_host_keys: hostinfo.ssh_host_keys,
+            location: hostinfo.location.map(Box::new),
+            sharee_node: hostinfo.sharee_node,
+            allows_update: hostinfo.allows_update,
+            app_connector: hostinfo.app_connector,
+            state_encrypted: hostinfo.state_encrypted,
+            has_net_info: hostinfo.net_info.is_some(),
+        }
+    }
+}
+
+impl Node {
+    /// Decodes the whole Hostinfo; it is empty if the JSON is invalid.
+    pub fn full_hostinfo(&self) -> Hostinfo {
+        decode_or_default(&self.hostinfo_json)
+    }
+}
 
 /// Hostinfo as stored JSON and in decoded form.
 #[derive(Clone, Debug)]
 pub(super) struct ParsedHostinfo {
     pub(super) json: Arc<[u8]>,
-    pub(super) decoded: Arc<Hostinfo>,
+    pub(super) decoded: Hostinfo,
 }
 
 /// Parses a client's Hostinfo; an empty text means an empty Hostinfo.
@@ -48,7 +120,7 @@ pub(super) fn parse(json: &[u8]) -> Result<ParsedHostinfo, FieldError> {
     })?;
     Ok(ParsedHostinfo {
         json: json.into(),
-        decoded: Arc::new(decoded),
+        decoded,
     })
 }
 
@@ -69,7 +141,7 @@ fn stored_text(error: &DecodeError) -> String {
 /// Fails if the text is too long or not a Hostinfo.
 pub(super) fn parse_replacement(json: &[u8], node: &Node) -> Result<ParsedHostinfo, FieldError> {
     let parsed = parse(json)?;
-    if parsed.decoded.net_info.is_some() || node.hostinfo.net_info.is_none() {
+    if parsed.decoded.net_info.is_some() || !node.hostinfo.has_net_info {
         return Ok(parsed);
     }
     let joined = with_net_info(&parsed.json, &node.hostinfo_json);
@@ -107,7 +179,7 @@ mod tests {
         let parsed = parse(json.as_bytes()).unwrap();
         Node {
             hostinfo_json: parsed.json,
-            hostinfo: parsed.decoded,
+            hostinfo: Arc::new(parsed.decoded.into()),
             ..testing::node()
         }
     }
@@ -120,7 +192,7 @@ mod tests {
             std::str::from_utf8(&new.json).unwrap(),
             r#"{"Future":{"a":1e3},"NetInfo":{"PreferredDERP":900,"New":[1.50]},"OS":"macOS"}"#
         );
-        assert_eq!(*new.decoded, decode_or_default(&new.json));
+        assert_eq!(new.decoded, decode_or_default(&new.json));
     }
 
     #[test]
@@ -140,8 +212,8 @@ mod tests {
 
     #[test]
     fn null_and_nothing_are_empty() {
-        assert_eq!(*parse(b"").unwrap().decoded, Hostinfo::default());
-        assert_eq!(*parse(b"null").unwrap().decoded, Hostinfo::default());
+        assert_eq!(parse(b"").unwrap().decoded, Hostinfo::default());
+        assert_eq!(parse(b"null").unwrap().decoded, Hostinfo::default());
     }
 
     #[test]

@@ -18,7 +18,7 @@ use prost::Message;
 use super::derp_sources::DerpSources;
 use super::load_error::{LoadError, RowError, hex};
 use super::rows::Table;
-use super::{State, decode};
+use super::{Node, State, decode};
 use crate::types::{NodeId, ReplicaId, UserId};
 
 impl State {
@@ -29,9 +29,26 @@ impl State {
     pub fn load(rows: impl IntoIterator<Item = Row>) -> Result<Self, LoadError> {
         let mut loader = Loader::default();
         for row in rows {
-            loader.push(&row)?;
+            loader.push(DecodedRow::of(row))?;
         }
         Ok(loader.finish())
+    }
+}
+
+/// Stored row after the part of its decoding that needs no other row, which another thread than
+/// that of the [`Loader`] can do. Only nodes are decoded early: they are nearly all of the work.
+#[derive(Debug)]
+pub struct DecodedRow {
+    row: Row,
+    node: Option<Arc<Node>>,
+}
+
+impl DecodedRow {
+    /// Decodes a row. [`Loader::push`] reports an invalid one.
+    pub fn of(row: Row) -> Self {
+        let is_node = table_of(&row) == Some(Table::Nodes);
+        let node = is_node.then(|| decode_node(&row).ok()).flatten();
+        Self { row, node }
     }
 }
 
@@ -46,10 +63,9 @@ impl Loader {
     ///
     /// # Errors
     /// Fails if the row is invalid.
-    pub fn push(&mut self, row: &Row) -> Result<(), LoadError> {
-        let key = hex(row);
-        let table = row.key.first().copied().and_then(Table::from_tag);
-        let table = table.ok_or(LoadError::UnknownTable { key })?;
+    pub fn push(&mut self, decoded: DecodedRow) -> Result<(), LoadError> {
+        let row = &decoded.row;
+        let table = table_of(row).ok_or_else(|| LoadError::UnknownTable { key: hex(row) })?;
         match table {
             Table::Tailnet => self.tailnet(row),
             Table::Users => self.user(row),
@@ -60,7 +76,7 @@ impl Loader {
             Table::Replicas => self.replica(row),
             Table::Acme => self.acme(row),
             Table::DerpSources => self.derp_sources(row),
-            Table::Nodes => self.node(row),
+            Table::Nodes => self.node(row, decoded.node),
             Table::PreAuthKeys => self.pre_auth_key(row),
             Table::ApiKeys => self.api_key(row),
             Table::OauthClients => self.oauth_client(row),
@@ -136,16 +152,15 @@ impl Loader {
         Ok(())
     }
 
-    fn node(&mut self, row: &Row) -> Result<(), RowError> {
-        let node = decode::node(message(row)?)?;
-        check_key(row, &Table::Nodes.id_key(node.id.0))?;
+    fn node(&mut self, row: &Row, decoded: Option<Arc<Node>>) -> Result<(), RowError> {
+        let node = decoded.map_or_else(|| decode_node(row), Ok)?;
         if let Some((field, _)) = self.state.index.conflict(&node) {
             return Err(RowError::Conflict(field));
         }
         if !node.user_id.is_none_or(|id| self.has_user(id)) {
             return Err(RowError::Missing("user_id"));
         }
-        self.state.set_node(node.id, Some(Arc::new(node)));
+        self.state.set_node(node.id, Some(node));
         Ok(())
     }
 
@@ -342,6 +357,16 @@ impl Loader {
     fn has_replica(&self, id: ReplicaId) -> bool {
         self.state.replicas.contains_key(&id)
     }
+}
+
+fn table_of(row: &Row) -> Option<Table> {
+    row.key.first().copied().and_then(Table::from_tag)
+}
+
+fn decode_node(row: &Row) -> Result<Arc<Node>, RowError> {
+    let node = decode::node(message(row)?)?;
+    check_key(row, &Table::Nodes.id_key(node.id.0))?;
+    Ok(Arc::new(node))
 }
 
 fn message<M: Message + Default>(row: &Row) -> Result<M, RowError> {

@@ -10,6 +10,7 @@ pub use hydrascale_proto::state::v1::{RegisterMethod, SuspendedBy, UserRole};
 use ipnet::{IpNet, Ipv4Net, Ipv6Net};
 
 use super::attributes::NodeAttributes;
+use super::hostinfo::HostinfoSummary;
 use crate::tailcfg::DnsRecord;
 use crate::types::{DiscoKey, MachineKey, NodeId, NodeKey, RegionId, ReplicaId, Timestamp, UserId};
 
@@ -67,8 +68,8 @@ pub struct Node {
     pub ipv6: Option<Ipv6Addr>,
     /// `tailcfg.Hostinfo` as stored: JSON with Go's field names.
     pub hostinfo_json: Arc<[u8]>,
-    /// Decoded form of `hostinfo_json`; empty if the JSON is invalid.
-    pub hostinfo: Arc<crate::tailcfg::Hostinfo>,
+    /// Decoded part of `hostinfo_json`; empty if the JSON is invalid.
+    pub hostinfo: Arc<HostinfoSummary>,
     /// Endpoints reported by the client.
     pub endpoints: Arc<[Endpoint]>,
     /// Home region, once chosen.

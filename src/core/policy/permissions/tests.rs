@@ -165,7 +165,7 @@ fn open_routes_exclude_approved_ones_and_those_set_by_an_administrator() {
     let permissions = permissions(APPROVERS, vec![user(1, "alice", UserRole::Member)]);
     let mut node = crate::netmap::testing::node(1);
     node.user_id = Some(UserId(1));
-    node.hostinfo = Arc::new(crate::tailcfg::Hostinfo {
+    node.hostinfo = Arc::new(crate::state::HostinfoSummary {
         routable_ips: routes(&["10.1.0.7/16", "10.2.0.0/16", "10.3.0.0/16", "172.16.0.0/12"]),
         ..Default::default()
     });

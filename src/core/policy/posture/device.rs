@@ -4,14 +4,14 @@ use std::cmp::Ordering;
 use std::sync::{Arc, LazyLock};
 
 use super::Literal;
-use crate::tailcfg::Hostinfo;
+use crate::state::HostinfoSummary;
 
 /// Hostinfo of a node; two values are equal if no posture can distinguish them.
 #[derive(Clone, Debug)]
-pub(in crate::policy) struct Device(Arc<Hostinfo>);
+pub(in crate::policy) struct Device(Arc<HostinfoSummary>);
 
 /// Hostinfo of all nodes if the policy does not use postures: each node then costs one pointer.
-static UNKNOWN: LazyLock<Arc<Hostinfo>> = LazyLock::new(Arc::default);
+static UNKNOWN: LazyLock<Arc<HostinfoSummary>> = LazyLock::new(Arc::default);
 
 impl Default for Device {
     fn default() -> Self {
@@ -20,7 +20,7 @@ impl Default for Device {
 }
 
 impl Device {
-    pub(in crate::policy) fn of(hostinfo: &Arc<Hostinfo>) -> Self {
+    pub(in crate::policy) fn of(hostinfo: &Arc<HostinfoSummary>) -> Self {
         Self(Arc::clone(hostinfo))
     }
 
@@ -94,11 +94,11 @@ mod tests {
 
     #[test]
     fn attributes_come_from_hostinfo() {
-        let device = Device::of(&Arc::new(Hostinfo {
+        let device = Device::of(&Arc::new(HostinfoSummary {
             os: "macOS".into(),
             os_version: "13.4.0".into(),
             ipn_version: "1.85.2-t0a1b2c3d4-g5e6f7a8b9".into(),
-            ..Hostinfo::default()
+            ..HostinfoSummary::default()
         }));
         let shown = |name: &str| match device.attribute(name) {
             Some(Literal::Text(text)) => text,
@@ -118,9 +118,9 @@ mod tests {
     #[test]
     fn devices_are_equal_if_no_posture_can_distinguish_them() {
         let one = Device::default();
-        let mut info = Hostinfo {
+        let mut info = HostinfoSummary {
             hostname: "laptop".into(),
-            ..Hostinfo::default()
+            ..HostinfoSummary::default()
         };
         assert_eq!(one, Device::of(&Arc::new(info.clone())));
         info.allows_update = true;

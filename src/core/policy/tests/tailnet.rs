@@ -11,8 +11,8 @@ use crate::policy::node_table::NodeTable;
 use crate::policy::policy_node::PolicyNode;
 use crate::policy::policy_users::{PolicyUsers, domain};
 use crate::policy::posture::Device;
+use crate::state::HostinfoSummary;
 use crate::state::{User, UserRole};
-use crate::tailcfg::Hostinfo;
 use crate::types::{NodeId, Timestamp, UserId};
 
 /// Users and their nodes. The id of a node is also the last part of its addresses.
@@ -122,10 +122,10 @@ impl Tailnet {
 
 /// Returns the posture attributes of a node with this operating system and client version.
 pub(super) fn device(os: &str, version: &str) -> Device {
-    Device::of(&Arc::new(Hostinfo {
+    Device::of(&Arc::new(HostinfoSummary {
         os: os.into(),
         ipn_version: version.into(),
-        ..Hostinfo::default()
+        ..HostinfoSummary::default()
     }))
 }
 

@@ -194,7 +194,7 @@ impl Txn<'_> {
             ipv4: self.next_ipv4(registration.entropy)?,
             ipv6: self.next_ipv6(registration.entropy)?,
             hostinfo_json: parsed.json,
-            hostinfo: parsed.decoded,
+            hostinfo: Arc::new(parsed.decoded.into()),
             endpoints: Arc::new([]),
             home_derp,
             capver: registration.capver,

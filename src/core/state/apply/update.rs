@@ -1,6 +1,8 @@
 //! Data that a client reports about itself in map requests. Equal values are skipped: no row is
 //! written, and no client gets a delta.
 
+use std::sync::Arc;
+
 use hydrascale_proto::state::v1::{Refusal, RefusalCode, UpdateNode};
 
 use super::result::{OpResult, done, invalid, refuse};
@@ -66,7 +68,7 @@ impl Txn<'_> {
             .and_then(|net_info| net_info.home_derp());
         node.home_derp = home.or(node.home_derp);
         node.hostinfo_json = parsed.json;
-        node.hostinfo = parsed.decoded;
+        node.hostinfo = Arc::new(parsed.decoded.into());
         Ok(())
     }
 }

@@ -226,10 +226,7 @@ fn home_and_net_info_survive_a_registration_that_lacks_them() {
     world.ok(registration(1, 9, &key));
     let after = node(&world, id);
     assert_eq!(after.home_derp, Some(RegionId(901)));
-    assert_eq!(
-        after.hostinfo.net_info.as_ref().unwrap().preferred_derp,
-        901
-    );
+    assert_eq!(after.full_hostinfo().net_info.unwrap().preferred_derp, 901);
     assert_eq!(after.hostinfo.os, "linux");
 }
 
