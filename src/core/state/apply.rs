@@ -14,6 +14,7 @@ mod admit;
 mod alarms;
 mod audit;
 mod authorization;
+mod batch;
 mod cli_logins;
 mod deadlines;
 mod derp_sources;
@@ -49,9 +50,7 @@ mod webhooks;
 
 use hydrascale_machine::{RowWrite, levels};
 use hydrascale_proto::state::v1::command::Op;
-use hydrascale_proto::state::v1::{
-    Audited, BatchOutcome, Command, Done, Outcome, Refusal, RefusalCode, outcome,
-};
+use hydrascale_proto::state::v1::{Audited, Command, Done, Outcome, Refusal, RefusalCode, outcome};
 
 pub use self::extra_records::EXTRA_RECORDS_MAX;
 pub use self::import::IMPORTED_ID_MAX;
@@ -150,15 +149,6 @@ fn actor(op: &Op) -> &str {
 }
 
 impl Txn<'_> {
-    fn batch(&mut self, commands: &[Command]) -> BatchOutcome {
-        let run = |(position, command): (u32, &Command)| Outcome {
-            result: command.op.as_ref().map(|op| self.run(op, position)),
-        };
-        BatchOutcome {
-            outcomes: (0..).zip(commands).map(run).collect(),
-        }
-    }
-
     /// Runs one operation completely or not at all, then processes the deadlines that it made due.
     fn run(&mut self, op: &Op, position: u32) -> outcome::Result {
         let before = self.savepoint();

@@ -135,6 +135,28 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 200, ..ProptestConfig::default() })]
 
     #[test]
+    fn a_batch_has_the_effects_of_its_operations_in_sequence(history in history()) {
+        let mut machine = Machine::with_tailnet();
+        for (done, (pause, op)) in history.iter().enumerate() {
+            machine.now += pause;
+            let ctx = ApplyContext {
+                index: machine.index + 1,
+                now: Timestamp::from_unix_ms(machine.now),
+                level: FEATURE_LEVELS.max,
+            };
+            // Most generated operations are refused, which would end every batch.
+            let mut ahead = machine.clone();
+            let coming = history.iter().skip(done).map(|(_, op)| op.clone());
+            let accepted = coming.filter(|op| !is_refused(&ahead.apply(op.clone())));
+            let commands: Vec<_> = accepted.take(3).map(|op| Command { op: Some(op) }).collect();
+            for len in 1..=commands.len() {
+                machine.state.assert_batch_is_sequence(&ctx, &commands[..len]);
+            }
+            machine.apply(op.clone());
+        }
+    }
+
+    #[test]
     fn any_history_keeps_the_invariants(history in history()) {
         let mut machine = Machine::with_tailnet();
         let mut greatest_id = 0;

@@ -156,8 +156,7 @@ impl State {
 
     pub(super) fn set_tailnet(&mut self, tailnet: Arc<Tailnet>) {
         let old = self.tailnet.replace(tailnet);
-        let settings = |tailnet: &Arc<Tailnet>| tailnet.settings.clone();
-        if old.as_ref().map(settings) != self.tailnet.as_ref().map(settings) {
+        if old.as_ref().map(|old| &old.settings) != self.settings() {
             self.refresh_all_deadlines();
         }
     }

@@ -32,6 +32,9 @@ pub(super) struct Txn<'a> {
     pub(super) state: State,
     pub(super) ctx: &'a ApplyContext,
     writes: Vec<RowWrite>,
+    /// Tailnet before the command. Its row is encoded at the end, because each new node changes it
+    /// three times.
+    stored_tailnet: Option<Arc<Tailnet>>,
     pub(super) change: Change,
 }
 
@@ -45,6 +48,7 @@ pub(super) struct Savepoint {
 impl<'a> Txn<'a> {
     pub(super) fn new(state: State, ctx: &'a ApplyContext) -> Self {
         Self {
+            stored_tailnet: state.tailnet.clone(),
             state,
             ctx,
             writes: Vec::new(),
@@ -58,6 +62,14 @@ impl<'a> Txn<'a> {
 
     /// Returns the state, the last write of each row, and the change.
     pub(super) fn finish(mut self) -> (State, Vec<RowWrite>, Change) {
+        let stored = self.stored_tailnet.as_ref().map(Arc::as_ptr);
+        let changed = self
+            .state
+            .tailnet
+            .as_ref()
+            .filter(|now| Some(Arc::as_ptr(now)) != stored);
+        self.writes
+            .extend(changed.map(|tailnet| RowWrite::Put(rows::tailnet(tailnet))));
         let mut seen = BTreeSet::new();
         self.writes.reverse();
         self.writes
@@ -94,7 +106,6 @@ impl<'a> Txn<'a> {
     }
 
     pub(super) fn put_tailnet(&mut self, tailnet: Tailnet) {
-        self.put(rows::tailnet(&tailnet));
         self.state.set_tailnet(Arc::new(tailnet));
     }
 

@@ -1,0 +1,79 @@
+//! Batches: several operations in one command, each with its own outcome.
+//!
+//! After a savepoint every change of a map copies a path of its tree, which is most of the cost of
+//! a registration. The operations that come in storms therefore share one savepoint if they can.
+
+use hydrascale_proto::state::v1::command::Op;
+use hydrascale_proto::state::v1::{BatchOutcome, Command, Outcome, outcome};
+
+use super::txn::Txn;
+use crate::state::State;
+
+impl Txn<'_> {
+    pub(super) fn batch(&mut self, commands: &[Command]) -> BatchOutcome {
+        let savepoint = self.savepoint();
+        let outcomes = match self.run_together(commands, &savepoint.state) {
+            Some(outcomes) => {
+                self.keep(savepoint);
+                outcomes
+            }
+            None => {
+                self.roll_back(savepoint);
+                self.run_separately(commands)
+            }
+        };
+        BatchOutcome { outcomes }
+    }
+
+    fn run_separately(&mut self, commands: &[Command]) -> Vec<Outcome> {
+        let run = |(position, command): (u32, &Command)| Outcome {
+            result: command.op.as_ref().map(|op| self.run(op, position)),
+        };
+        (0..).zip(commands).map(run).collect()
+    }
+
+    /// Runs the operations without a savepoint between them. Returns `None` unless the result is
+    /// that of [`Self::run_separately`]: if one is refused, or if the state before each is needed
+    /// to derive events or to elect routers.
+    fn run_together(&mut self, commands: &[Command], before: &State) -> Option<Vec<Outcome>> {
+        if !before.webhooks.rows.is_empty() {
+            return None;
+        }
+        let mut outcomes = Vec::with_capacity(commands.len());
+        for (position, command) in (0..).zip(commands) {
+            let op = command.op.as_ref().filter(|op| is_of_client(op))?;
+            let done = self.dispatch(op, position).ok()?;
+            self.process_deadlines();
+            outcomes.push(Outcome {
+                result: Some(outcome::Result::Done(done)),
+            });
+        }
+        let mut changed = self.change.nodes.keys().filter_map(|id| before.node(*id));
+        let has_router = changed.any(|node| !node.approved_routes.is_empty());
+        (!has_router && !self.change.signatures).then_some(outcomes)
+    }
+}
+
+/// Returns true for the frequent operations of clients. None of them approves routes or creates a
+/// webhook.
+const fn is_of_client(op: &Op) -> bool {
+    matches!(
+        op,
+        Op::RegisterNode(_) | Op::UpdateNode(_) | Op::OpenMapStream(_) | Op::CloseMapStream(_)
+    )
+}
+
+#[cfg(test)]
+impl State {
+    /// Panics unless the commands have the same effects as a batch and one after the other.
+    pub(in crate::state) fn assert_batch_is_sequence(
+        &self,
+        ctx: &super::ApplyContext,
+        commands: &[Command],
+    ) {
+        let [mut batched, mut separate] = [(); 2].map(|()| Txn::new(self.clone(), ctx));
+        let outcomes = batched.batch(commands).outcomes;
+        assert_eq!(outcomes, separate.run_separately(commands));
+        assert_eq!(batched.finish(), separate.finish());
+    }
+}
