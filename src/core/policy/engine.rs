@@ -200,6 +200,14 @@ impl Engine {
         indexes.filter_map(|index| ids.get(index).copied())
     }
 
+    /// Returns an upper bound of the number of [`Self::class_peers`], at less cost.
+    pub fn class_peers_max(&self, viewer: NodeId) -> usize {
+        self.table.index(viewer).map_or(0, |index| {
+            let class = self.classes.class(index);
+            class.map_or(0, |class| class.peers.len()) + self.owned_with(index).len()
+        })
+    }
+
     /// Returns the peers of the node at this index, and the node itself if others of its class see
     /// it.
     pub(super) fn peers_at(&self, index: usize) -> NodeSet {

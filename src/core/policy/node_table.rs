@@ -190,10 +190,8 @@ impl NodeTable {
 
     fn add_owned(&mut self, owner: Option<UserId>, index: usize) {
         let Some(owner) = owner else { return };
-        let mut owned = self.owned(owner).to_vec();
-        owned.push(index);
-        owned.sort_unstable();
-        self.owned.insert(owner, Arc::new(owned));
+        let owned = Arc::make_mut(self.owned.entry(owner).or_default());
+        owned.insert(owned.partition_point(|other| *other < index), index);
     }
 
     /// Returns the number of indexes, including empty ones.

@@ -118,6 +118,24 @@ impl<'a> EngineComparison<'a> {
         source.is_some_and(|source| source.format == SourceFormat::Separate)
     }
 
+    /// Returns true if the sources of a rule of the earlier plan contain `*`, and filters write them
+    /// alike in both engines. Each new node matches `*`, but is not listed.
+    pub(super) fn writes_same_wildcard(&self, rule: &Rule) -> bool {
+        let has_same_texts = |term: &TermNo| {
+            let later = self.later.get(*term).copied().flatten();
+            let later = later.and_then(|later| self.after.terms.resolved(later));
+            let both = self.before.terms.resolved(*term).zip(later);
+            !self.changes_emptiness(*term)
+                && both.is_some_and(|(old, new)| {
+                    old.texts(&self.before.table) == new.texts(&self.after.table)
+                })
+        };
+        let source = self.before.plan.sources.get(rule.source());
+        source.is_some_and(|source| {
+            source.format != SourceFormat::Union && source.terms.iter().all(has_same_texts)
+        })
+    }
+
     pub(super) fn has_same_plan(&self) -> bool {
         Arc::ptr_eq(&self.before.plan, &self.after.plan)
     }

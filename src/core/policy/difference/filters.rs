@@ -109,6 +109,7 @@ impl<'a> FilterComparison<'a> {
             }
             return;
         }
+        let is_same = is_same || (shows_same && comparison.writes_same_wildcard(rule));
         if is_same && comparison.are_same(&terms) {
             return;
         }
