@@ -57,6 +57,21 @@ impl SharedDelta {
         self.delta.may_change_own_results_of(viewer) || (self.delta.is_heavy() && !made())
     }
 
+    /// Returns the frames for a viewer if they are those of its whole group, which needs no lookup
+    /// of its node.
+    pub(super) fn shared_frames(
+        &self,
+        config: &NetmapConfig,
+        viewer: NodeId,
+        encoding: Encoding,
+    ) -> Option<DeltaFrames> {
+        self.delta.is_shared_with(viewer).then(|| {
+            let common = self.common(viewer);
+            let make = || self.delta.frame(config, &common.outline, encoding);
+            DeltaFrames::of(common.frames.get_or_make(encoding, make))
+        })
+    }
+
     /// Returns the frames for a viewer.
     pub(super) fn frames_for(
         &self,
@@ -163,7 +178,7 @@ mod tests {
         for viewer in [1, 3, 4] {
             frame(&world, &delta, viewer, Encoding::Raw);
         }
-        assert_eq!((delta.groups.len(), delta.commons.len()), (2, 1));
+        assert_eq!((delta.groups.len(), delta.commons.len()), (1, 1));
     }
 
     #[test]

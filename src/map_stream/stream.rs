@@ -150,10 +150,12 @@ impl MapStream {
         if self.has_sent(basis.index) {
             return Step::Idle;
         }
-        let Some(viewer) = self.viewer(&basis.state) else {
+        let shared = delta.shared_frames(config, self.request.node_id, self.encoding());
+        let own = || Some(delta.frames_for(config, self.viewer(&basis.state)?, self.encoding()));
+        let Some(frames) = shared.or_else(own) else {
             return self.end(config, &basis.state, now);
         };
-        let step = match delta.frames_for(config, viewer, self.encoding()) {
+        let step = match frames {
             DeltaFrames::Empty => Step::Idle,
             DeltaFrames::Frames(frames) => Step::Send(frames),
             // `sent_index` does not change: the full map advances it.

@@ -22,6 +22,8 @@ use crate::types::{NodeId, Timestamp};
 
 /// Maximum number of changed nodes whose outline is computed and encoded in negligible time.
 const LIGHT_NODES_MAX: usize = 64;
+/// Maximum number of changed nodes for which testing each costs less than an outline per class.
+const SEEN_NODES_MAX: usize = 4;
 
 /// Difference between a basis and a later one.
 #[derive(Debug)]
@@ -32,12 +34,20 @@ pub struct Delta {
     now: Timestamp,
     /// Nodes whose policy results may differ; `None` if the engine is unchanged.
     difference: Option<Difference>,
+    /// True if only peers change: no viewer gets other policy results, DNS routes or profiles.
+    is_only_of_peers: bool,
+    /// True if the message of a viewer follows from the changed nodes that it sees.
+    groups_by_seen: bool,
 }
 
-/// Visibility classes of a viewer before and after the change. Viewers of one group have equal
-/// outlines.
+/// Viewers with equal outlines.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Group(u64, u64);
+pub enum Group {
+    /// Viewers with these visibility classes before and after the change.
+    Classes(u64, u64),
+    /// Viewers that see the same of a few changed nodes, with a bit for each node.
+    Seen(u8),
+}
 
 /// Frames that a viewer gets for a change.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -57,7 +67,22 @@ impl Delta {
         let now = after.state.effective_now(now);
         let (old, new) = (&before.engine, &after.engine);
         let difference = (!Arc::ptr_eq(old, new)).then(|| Difference::of(old, new));
+        let is_only_of_peers = difference.is_none()
+            && change.users.is_empty()
+            && !(change.extra_records || change.dns_overrides)
+            && before.connectors.is_empty()
+            && after.connectors.is_empty();
+        // The routes of a router differ between the viewers that see it.
+        let is_router = |id: &NodeId| {
+            after
+                .state
+                .node(*id)
+                .is_some_and(|node| !node.approved_routes.is_empty())
+        };
+        let is_small = change.nodes.len() <= SEEN_NODES_MAX;
         Self {
+            groups_by_seen: is_only_of_peers && is_small && !change.nodes.keys().any(is_router),
+            is_only_of_peers,
             difference,
             before,
             after,
@@ -95,6 +120,9 @@ impl Delta {
     /// Returns true if the packet filter, SSH policy, attributes or DNS configuration of the viewer
     /// may differ; they must then be computed for this viewer.
     pub fn may_change_own_results_of(&self, viewer: NodeId) -> bool {
+        if self.is_only_of_peers {
+            return false;
+        }
         let engine = &self.after.engine;
         let by_policy = self.difference.as_ref().is_some_and(|difference| {
             difference.may_change_filter(engine, viewer)
@@ -112,10 +140,24 @@ impl Delta {
             || new.may_differ(old, &self.change, viewer)
     }
 
+    /// Returns true if the viewer gets exactly the [`Self::frame`] of its outline: neither its node
+    /// nor its policy results have changed.
+    pub fn is_shared_with(&self, viewer: NodeId) -> bool {
+        self.is_only_of_peers && !self.change.signatures && !self.change.nodes.contains_key(&viewer)
+    }
+
     /// Returns the group of viewers with the same outline as `viewer`.
     pub fn group(&self, viewer: NodeId) -> Group {
+        if self.groups_by_seen {
+            let seen = self
+                .change
+                .nodes
+                .keys()
+                .map(|id| self.after.engine.sees(viewer, *id));
+            return Group::Seen(seen.fold(0, |bits, seen| bits << 1 | u8::from(seen)));
+        }
         let class = |basis: &Basis| basis.engine.class(viewer);
-        Group(class(&self.before), class(&self.after))
+        Group::Classes(class(&self.before), class(&self.after))
     }
 
     /// Returns the outline of the change for the group of `viewer`.
@@ -214,6 +256,9 @@ impl Delta {
 
     /// Returns the policy results that changed for this viewer.
     fn policy_message(&self, config: &NetmapConfig, viewer: &Node) -> Option<MapResponse> {
+        if self.is_only_of_peers {
+            return None;
+        }
         let mut builder = MessageBuilder::default();
         self.add_policy(&mut builder, config, viewer);
         builder.finish(&self.before.state, &self.after.state)
@@ -331,7 +376,8 @@ impl Delta {
 }
 
 impl DeltaFrames {
-    fn of(frame: Option<Bytes>) -> Self {
+    /// Returns the frame, or [`Self::Empty`] without one.
+    pub fn of(frame: Option<Bytes>) -> Self {
         frame.map_or(Self::Empty, Self::Frames)
     }
 }

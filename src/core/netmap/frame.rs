@@ -1,13 +1,25 @@
 //! Frames of a map stream: u32 little-endian length, then the message as JSON or as zstd frames.
 
+use std::cell::RefCell;
+
 use bytes::{BufMut, Bytes, BytesMut};
 use serde::Serialize;
+use zstd::bulk::Compressor;
 
 use crate::tailcfg::{MapResponse, PeerChange};
 use crate::types::RegionId;
 
 /// Fastest compression level: most of a netmap is keys, which no level compresses.
 const ZSTD_LEVEL: i32 = 1;
+/// Initial size of the buffer for a message, in bytes: enough for a patch.
+const JSON_CAPACITY: usize = 256;
+
+thread_local! {
+    /// Working memory of zstd. Creating it costs more than compressing a patch; the output does
+    /// not depend on earlier inputs.
+    static COMPRESSOR: RefCell<Compressor<'static>> =
+        RefCell::new(Compressor::new(ZSTD_LEVEL).expect("the level is valid"));
+}
 
 /// Encoding of the messages, selected by the client (`tailcfg.MapRequest.Compress`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -50,7 +62,13 @@ pub(super) fn encode_in_steps(mut message: MapResponse, encoding: Encoding) -> B
 }
 
 pub(super) fn json(value: &impl Serialize) -> Vec<u8> {
-    serde_json::to_vec(value).expect("map keys are strings or numbers")
+    let mut text = Vec::with_capacity(JSON_CAPACITY);
+    write_json(&mut text, value);
+    text
+}
+
+pub(super) fn write_json(text: &mut Vec<u8>, value: &impl Serialize) {
+    serde_json::to_writer(text, value).expect("map keys are strings or numbers");
 }
 
 /// Encodes one piece of a message. All pieces of a message must have the same encoding.
@@ -58,8 +76,9 @@ pub(super) fn encode_piece(json: Vec<u8>, encoding: Encoding) -> Bytes {
     match encoding {
         Encoding::Raw => Bytes::from(json),
         Encoding::Zstd => {
-            let compressed = zstd::bulk::compress(&json, ZSTD_LEVEL);
-            Bytes::from(compressed.expect("zstd compresses any bytes into its own bound"))
+            let compressed = COMPRESSOR.with_borrow_mut(|zstd| zstd.compress(&json));
+            // The buffer is as large as the input, and shared pages stay in memory.
+            Bytes::copy_from_slice(&compressed.expect("zstd compresses any bytes into its bound"))
         }
     }
 }

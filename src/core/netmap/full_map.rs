@@ -6,7 +6,7 @@
 //!
 //! Peers are sent in pages. Viewers share a page if they see the same nodes of it and can use the
 //! same routes through them. Within a class, that is every viewer except the nodes of the page
-//! itself. With compression, every page is a zstd frame: clients decode frame after frame until the
+//! itself, which get it in smaller pages and share all but one of these. With compression, every page is a zstd frame: clients decode frame after frame until the
 //! message ends.
 
 use std::collections::BTreeSet;
@@ -15,7 +15,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use super::dial_plan::dial_plan;
-use super::frame::{encode_piece, frame, json};
+use super::frame::{encode_piece, frame, json, write_json};
 use super::node::NodeContext;
 use super::profile::{owner, user_profile};
 use super::{BASE_FILTER, Basis, Encoding, NetmapConfig};
@@ -28,6 +28,10 @@ use crate::types::{NodeId, Timestamp};
 const PAGE_IDS_MIN: u64 = 64;
 /// Maximum number of pages per message: Go's decoder copies its buffer at each frame.
 const PAGES_MAX: u64 = 48;
+/// Number of IDs per small page, as a fraction of those of a page.
+const SMALL_PAGES: u64 = 8;
+/// Minimum number of IDs per small page.
+const SMALL_PAGE_IDS_MIN: u64 = 8;
 
 /// Builder of the full maps of one state.
 #[derive(Debug)]
@@ -85,7 +89,12 @@ impl FullMapBuilder {
     /// page; it is false for the page that would contain the viewer itself.
     pub fn pages(&self, viewer: &Node, peers: &[&Node], encoding: Encoding) -> Vec<(Page, bool)> {
         let class = self.basis.engine.route_class(viewer.id);
-        let number = |node: &Node| node.id.0 / self.page_ids;
+        let small_page_ids = SMALL_PAGE_IDS_MIN.max(self.page_ids.div_ceil(SMALL_PAGES));
+        let number = |node: &Node| {
+            let (page, place) = (node.id.0 / self.page_ids, node.id.0 % self.page_ids);
+            let is_split = page == viewer.id.0 / self.page_ids;
+            (page, is_split.then_some(place / small_page_ids))
+        };
         let has_routes = |node: &&Node| self.routers.binary_search(&node.id).is_ok();
         let pages = peers.chunk_by(|one, next| number(one) == number(next));
         let pages = pages.zip(0..).map(|(nodes, position)| {
@@ -112,7 +121,7 @@ impl FullMapBuilder {
                 text.push(b',');
             }
             let routes = self.basis.routes(viewer, node.id);
-            text.extend_from_slice(&json(&context.peer(node, routes)));
+            write_json(&mut text, &context.peer(node, routes));
         }
         encode_piece(text, page.encoding)
     }

@@ -13,6 +13,9 @@ use crate::types::{NodeId, UserId};
 /// Maximum number of peers that a delta contains because the policy made them visible or changed
 /// them. Beyond it a full map costs less, because its pages are shared.
 const POLICY_CHANGES_MAX: usize = 64;
+/// Maximum number of new nodes in a delta. It is higher, because during a storm of joins every
+/// stream would otherwise get all of its peers again with each delta.
+const NEW_NODES_MAX: usize = 512;
 
 /// Number of patches in one part of an outline. A viewer that is patched itself needs its own
 /// encoding of only one part.
@@ -49,8 +52,10 @@ impl Outline {
         let visible =
             difference.map(|difference| VisiblePeersDiff::of(before, after, difference, viewer));
         let visible = visible.unwrap_or_default();
-        let by_policy = visible.added.len().saturating_add(visible.changed.len());
-        if by_policy > POLICY_CHANGES_MAX || change.signatures {
+        let is_new = |id: &&NodeId| change.nodes.get(*id).is_some_and(|change| change.added);
+        let new = visible.added.iter().filter(is_new).count();
+        let by_policy = visible.added.len() - new + visible.changed.len();
+        if by_policy > POLICY_CHANGES_MAX || new > NEW_NODES_MAX || change.signatures {
             return Self {
                 is_too_long: true,
                 removed: visible.removed,
@@ -64,7 +69,7 @@ impl Outline {
                 .collect(),
             ..Self::default()
         };
-        for (id, change) in &change.nodes {
+        for (id, change) in candidates((before, after), change, viewer) {
             let known = before.engine.sees(viewer, *id);
             let as_patch = known && !visible.changed.contains(id);
             outline.add(after, viewer, *id, change, (known, as_patch));
@@ -131,6 +136,30 @@ impl Outline {
         outline.removed.remove(&viewer);
         outline
     }
+}
+
+/// Returns changed nodes, among them all that the class of `viewer` sees before or after the change.
+/// It searches the shorter list: when thousands of nodes come online, most classes see few of them.
+fn candidates<'a>(
+    (before, after): (&Basis, &Basis),
+    change: &'a Change,
+    viewer: NodeId,
+) -> Vec<(&'a NodeId, &'a NodeChange)> {
+    let engines = [&before.engine, &after.engine];
+    let peers: usize = engines
+        .iter()
+        .map(|engine| engine.class_peers_max(viewer))
+        .sum();
+    if change.nodes.len() <= peers {
+        return change.nodes.iter().collect();
+    }
+    let peers = engines
+        .into_iter()
+        .flat_map(|engine| engine.class_peers(viewer));
+    let changed: BTreeMap<_, _> = peers
+        .filter_map(|id| change.nodes.get_key_value(&id))
+        .collect();
+    changed.into_iter().collect()
 }
 
 /// Returns true if the class of `viewer` gets the profile of a user, because it sees a node of that

@@ -94,3 +94,27 @@ fn who_may_use_other_routes_of_a_page_has_it_encoded_otherwise() {
     // The router's page, once for alice and once for bob.
     assert_eq!(encoded(&world), (4 + 10, 4));
 }
+
+#[test]
+fn viewers_on_one_page_share_all_but_a_small_part_of_it() {
+    let mut world = World::new();
+    for device in 1..=63 {
+        world.register(device, device + 100, "alice").unwrap();
+    }
+    world.take_delta();
+    let metrics = MapMetrics::default();
+    let builder = FullMapBuilder::new(world.basis(), world.now);
+    let shared = SharedFullMap::new(builder, Arc::new(world.config.clone()), metrics.clone());
+    for viewer in world.state.nodes() {
+        let (message, peers) = shared.builder.message(&world.config, viewer);
+        let frame = shared.frame(viewer, &message, &peers, Encoding::Raw);
+        let sent: MapResponse = hydrascale_core::tailcfg::decode(&frame[4..]).unwrap();
+        assert!(
+            sent.peers
+                .iter()
+                .map(|it| it.id)
+                .eq(peers.iter().map(|it| it.id))
+        );
+    }
+    assert_eq!(metrics.pages_encoded(), 8 + 63);
+}

@@ -8,7 +8,7 @@ use proptest::prelude::*;
 
 use crate::netmap::testing::client::Client;
 use crate::netmap::testing::{World, endpoints, frames_for, full_map, key};
-use crate::netmap::{DeltaFrames, Encoding, encode};
+use crate::netmap::{Delta, DeltaFrames, Encoding, encode};
 use crate::tailcfg::{MapResponse, Node};
 use crate::types::{NodeId, RegionId};
 
@@ -263,10 +263,28 @@ impl Tailnet {
         }
     }
 
+    /// Checks that a viewer that gets the frame of its group gets what it would get alone.
+    fn assert_sharing_is_exact(&self, delta: &Delta) {
+        let mut outlines = BTreeMap::new();
+        for id in self.streams.keys().copied() {
+            let outline = delta.outline(id);
+            let of_group = outlines
+                .entry(delta.group(id))
+                .or_insert_with(|| outline.clone());
+            assert_eq!(*of_group, outline, "outline of node {id}");
+            if delta.is_shared_with(id) {
+                let shared = delta.frame(&self.world.config, &outline, Encoding::Raw);
+                let own = frames_for(&self.world, delta, id, Encoding::Raw);
+                assert_eq!(DeltaFrames::of(shared), own, "frames of node {id}");
+            }
+        }
+    }
+
     fn flush(&mut self) {
         let delta = self.world.take_delta();
         let state = &delta.basis().state;
         self.streams.retain(|id, _| state.node(*id).is_some());
+        self.assert_sharing_is_exact(&delta);
         for (id, client) in &mut self.streams {
             match frames_for(&self.world, &delta, *id, Encoding::Raw) {
                 DeltaFrames::Empty => {}

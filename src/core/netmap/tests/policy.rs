@@ -176,6 +176,25 @@ fn the_policys_relays_join_the_map_of_relays() {
 }
 
 #[test]
+fn a_storm_of_joins_sends_only_the_new_nodes() {
+    let mut world = world("");
+    for device in 20..120 {
+        world.register(device, device + 100, "alice").unwrap();
+    }
+    let delta = world.take_delta();
+    let told = messages(frames_for(&world, &delta, BOB));
+    let peers: Vec<_> = told.iter().map(|it| it.peers_changed.len()).collect();
+    assert_eq!(peers, [100]);
+}
+
+#[test]
+fn a_new_node_causes_no_comparison_of_filters_that_admit_all_sources() {
+    let mut world = world("");
+    world.register(5, 15, "alice").unwrap();
+    assert!(!world.take_delta().may_change_own_results_of(BOB));
+}
+
+#[test]
 fn many_peers_that_become_visible_at_once_are_sent_as_a_full_map() {
     let mut world = World::new();
     for device in 1..=100 {
