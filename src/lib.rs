@@ -28,8 +28,8 @@
 //! page                  web pages
 //! http2                 transport of gRPC
 //! noise                 encrypted transport of the sessions
-//! certificate, encryption, imported_hash, reloadable, retry_after, tasks, unverified_tls, websocket,
-//! write_progress        helpers for secrets, tasks and transports
+//! certificate, encryption, imported_hash, reloadable, retry_after, tasks, timers, unverified_tls,
+//! websocket, write_progress   helpers for secrets, tasks and transports
 //! hydrascale_raft       replication, storage, membership        package in raft/
 //! hydrascale_core       state, policy, netmaps                  package in src/core/
 //! hydrascale_machine    interface of the state machine          package in raft/machine/
@@ -69,6 +69,7 @@ pub mod server;
 pub mod stun;
 pub mod tasks;
 pub mod telemetry;
+mod timers;
 mod unverified_tls;
 pub mod webhooks;
 mod websocket;

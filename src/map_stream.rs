@@ -72,7 +72,13 @@ impl MapStreams {
     ) -> Self {
         let mut tasks = JoinSet::new();
         let metrics = MapMetrics::default();
-        let feed = Feed::spawn(&cluster, clock, metrics.headscale.clone(), &mut tasks);
+        let feed = Feed::spawn(
+            &cluster,
+            &config,
+            clock,
+            metrics.headscale.clone(),
+            &mut tasks,
+        );
         let registry = Arc::new(Registry::default());
         let recorder = Recorder::new(cluster.clone(), Arc::clone(&registry), metrics.clone());
         tasks.spawn(recorder.run());

@@ -1,5 +1,7 @@
 //! Driver of one map stream: one task, one `select!`; all side effects happen here.
 
+use std::ops::RangeInclusive;
+use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -11,7 +13,7 @@ use hydrascale_core::types::Timestamp;
 use rand::Rng;
 use tokio::sync::broadcast::error::RecvError;
 use tokio::sync::{broadcast, watch};
-use tokio::time::{Instant, sleep_until, timeout};
+use tokio::time::{Instant, Sleep, sleep_until, timeout};
 
 use super::compute_limit::ComputeLimit;
 use super::feed::{Feed, Item};
@@ -24,12 +26,11 @@ use super::stream::{MapKind, MapStream, Step, StreamRequest};
 use crate::c2n::{C2n, Inbox};
 use crate::cluster::Cluster;
 use crate::reloadable::Reloadable;
+use crate::timers::coarse_deadline;
 
-/// Minimum idle time before a keep-alive; clients give up after 120 s.
-const KEEP_ALIVE_MIN: Duration = Duration::from_secs(50);
-/// Random addition to the idle time, so that streams opened together send keep-alives at different
-/// times.
-const KEEP_ALIVE_SPREAD: Duration = Duration::from_secs(10);
+/// Idle time before a keep-alive, in seconds; clients give up after 120 s. It is random, so that
+/// streams opened together send keep-alives at different times.
+const KEEP_ALIVE_SECONDS: RangeInclusive<u64> = 51..=60;
 /// Period over which streams leave a cut-off or drained replica, each at a random moment.
 const HAND_OFF_SPREAD: Duration = Duration::from_secs(15);
 
@@ -105,7 +106,7 @@ impl<'a> Driver<'a> {
             kind: request.kind,
             assume_degraded: request.stale,
             stream: MapStream::new(request, found),
-            keep_alive_at: Instant::now() + KEEP_ALIVE_MIN,
+            keep_alive_at: next_keep_alive(),
             leave_at: None,
         }
     }
@@ -120,31 +121,46 @@ impl<'a> Driver<'a> {
         // A client that connects to a cut-off replica found no other one.
         let drained = *self.service.borrow() == ServiceState::Drained;
         self.schedule_leave(drained);
+        let mut timer = pin!(sleep_until(self.keep_alive_at));
         loop {
-            let leave_at = self.leave_at;
-            let event = tokio::select! {
-                biased;
-                () = sink.closed() => return StreamEnd::Closed,
-                () = sleep_until(leave_at.unwrap_or_else(Instant::now)), if leave_at.is_some() => {
-                    return StreamEnd::HandedOff;
-                }
-                Some(request) = self.requests.next() => Event::Request(request),
-                item = self.items.recv() => Event::Item(item),
-                Ok(()) = self.service.changed() => Event::ServiceState,
-                Ok(()) = self.config.changed() => Event::Config,
-                () = sleep_until(self.keep_alive_at) => Event::KeepAlive,
-            };
+            let event = self.next_event(sink, timer.as_mut()).await;
             if let Err(end) = self.handle(event, sink).await {
                 return end;
             }
         }
     }
 
+    /// Waits for the next event. Each delta postpones the keep-alive, so `timer` is not moved to a
+    /// later time before it has expired.
+    async fn next_event(&mut self, sink: &mut impl FrameSink, mut timer: Pin<&mut Sleep>) -> Event {
+        if self.service.has_changed().unwrap_or(false) {
+            return Event::ServiceState;
+        }
+        if self.config.has_changed().unwrap_or(false) {
+            return Event::Config;
+        }
+        let due = self
+            .keep_alive_at
+            .min(self.leave_at.unwrap_or(self.keep_alive_at));
+        if timer.is_elapsed() || timer.deadline() > due {
+            timer.as_mut().reset(due);
+        }
+        tokio::select! {
+            biased;
+            () = sink.closed() => Event::Closed,
+            () = timer => Event::Timer,
+            Some(request) = self.requests.next() => Event::Request(request),
+            item = self.items.recv() => Event::Item(item),
+        }
+    }
+
     async fn handle(&mut self, event: Event, sink: &mut impl FrameSink) -> Result<(), StreamEnd> {
         let kind = match event {
-            Event::Item(_) | Event::ServiceState | Event::Config => MessageKind::Delta,
+            Event::Item(_) | Event::ServiceState | Event::Config | Event::Closed => {
+                MessageKind::Delta
+            }
             Event::Request(_) => MessageKind::Request,
-            Event::KeepAlive => MessageKind::KeepAlive,
+            Event::Timer => MessageKind::KeepAlive,
         };
         let step = match event {
             Event::Item(Ok(Item::Delta(_, delta))) if self.stream.has_sent(delta.basis().index) => {
@@ -156,8 +172,9 @@ impl<'a> Driver<'a> {
             Event::Item(Ok(Item::Reset(index))) if self.stream.has_sent(index) => Step::Idle,
             Event::Item(Ok(Item::Delta(..) | Item::Reset(_))) => {
                 self.context.metrics.resent_full_map();
-                return self.send_full_map(sink).await;
+                Step::SendFullMap(None)
             }
+            Event::Item(Ok(Item::Wake)) => Step::Idle,
             // The next item shows whether a delta was missed.
             Event::Item(Err(RecvError::Lagged(_))) => {
                 self.context.metrics.bound_hit(Bound::Deltas);
@@ -171,10 +188,8 @@ impl<'a> Driver<'a> {
             }
             Event::Config => Step::SendFullMap(None),
             Event::Request(request) => Step::Send(self.stream.request_frame(*request)),
-            Event::KeepAlive => {
-                let encoding = self.stream.encoding();
-                Step::Send(self.context.keep_alive.frame(encoding))
-            }
+            Event::Timer => self.timer_step()?,
+            Event::Closed => return Err(StreamEnd::Closed),
         };
         if let Step::SendFullMap(first) = step {
             if let Some(frame) = first {
@@ -183,6 +198,19 @@ impl<'a> Driver<'a> {
             return self.send_full_map(sink).await;
         }
         self.perform(kind, step, sink).await
+    }
+
+    /// Returns the step that is due now.
+    fn timer_step(&self) -> Result<Step, StreamEnd> {
+        let now = Instant::now();
+        if self.leave_at.is_some_and(|at| at <= now) {
+            return Err(StreamEnd::HandedOff);
+        }
+        if now < self.keep_alive_at {
+            return Ok(Step::Idle);
+        }
+        let encoding = self.stream.encoding();
+        Ok(Step::Send(self.context.keep_alive.frame(encoding)))
     }
 
     /// Computes the step that a delta requires, for a heavy delta on a blocking thread.
@@ -201,8 +229,8 @@ impl<'a> Driver<'a> {
             let step = stream.delta(&shared.config.get(), &delta, (shared.clock)());
             (stream, step)
         };
-        let computing = context.delta_compute_limit.run(compute);
-        let computed = self.wait_with_keep_alives(computing, sink).await?;
+        let computing = self.wait_with_keep_alives(context.delta_compute_limit.run(compute), sink);
+        let computed = Box::pin(computing).await?;
         let ((stream, step), _permit) = computed.ok_or(StreamEnd::Stopped)?;
         self.stream = stream;
         Ok(step)
@@ -217,6 +245,14 @@ impl<'a> Driver<'a> {
 
     /// Sends a full map of the newest state.
     pub(super) async fn send_full_map(
+        &mut self,
+        sink: &mut impl FrameSink,
+    ) -> Result<(), StreamEnd> {
+        // Boxed, so that an idle stream keeps no memory for it.
+        Box::pin(self.build_and_send_full_map(sink)).await
+    }
+
+    async fn build_and_send_full_map(
         &mut self,
         sink: &mut impl FrameSink,
     ) -> Result<(), StreamEnd> {
@@ -236,7 +272,7 @@ impl<'a> Driver<'a> {
         let built = self.wait_with_keep_alives(building, sink).await?;
         let (stream, step) = built.ok_or(StreamEnd::Stopped)?;
         self.stream = stream;
-        let mut sending = std::pin::pin!(self.perform(MessageKind::Full, step, sink));
+        let mut sending = pin!(self.perform(MessageKind::Full, step, sink));
         if let Ok(sent) = timeout(SLOT_TIME_MAX, &mut sending).await {
             return sent;
         }
@@ -256,7 +292,7 @@ impl<'a> Driver<'a> {
         preparation: impl Future<Output = T>,
         sink: &mut impl FrameSink,
     ) -> Result<T, StreamEnd> {
-        let mut preparation = std::pin::pin!(preparation);
+        let mut preparation = pin!(preparation);
         loop {
             tokio::select! {
                 biased;
@@ -303,10 +339,14 @@ impl<'a> Driver<'a> {
             SinkError::Closed => StreamEnd::Closed,
             SinkError::Stalled => StreamEnd::Stalled,
         })?;
-        let spread = KEEP_ALIVE_SPREAD.mul_f64(rand::rng().random());
-        self.keep_alive_at = Instant::now() + KEEP_ALIVE_MIN + spread;
+        self.keep_alive_at = next_keep_alive();
         Ok(())
     }
+}
+
+fn next_keep_alive() -> Instant {
+    let seconds = rand::rng().random_range(KEEP_ALIVE_SECONDS);
+    coarse_deadline(Duration::from_secs(seconds))
 }
 
 /// Builds the full map of a stream and reserves memory for it in `slot`.
@@ -343,5 +383,7 @@ enum Event {
     Request(Box<PingRequest>),
     ServiceState,
     Config,
-    KeepAlive,
+    /// A keep-alive or the end of the stream may be due.
+    Timer,
+    Closed,
 }

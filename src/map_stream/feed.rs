@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use hydrascale_core::netmap::{Basis, Delta};
+use hydrascale_core::netmap::{Basis, Delta, NetmapConfig};
 use hydrascale_core::state::Change;
 use hydrascale_core::types::Timestamp;
 use tokio::sync::broadcast::error::RecvError;
@@ -15,11 +15,19 @@ use super::headscale_metrics::HeadscaleMetrics;
 use super::service_state::ServiceState;
 use super::shared_delta::SharedDelta;
 use crate::cluster::{Applied, AppliedChange, Cluster};
+use crate::reloadable::Reloadable;
 use crate::tasks::joined;
 
-/// Time after a sent delta in which changes are batched into the next one, so that a burst costs
-/// one frame per window; a single change is sent at once.
+/// Minimum time after a sent delta in which changes are batched into the next one, so that a burst
+/// costs one frame per window; a single change is sent at once.
 pub(super) const BATCH_WINDOW: Duration = Duration::from_millis(50);
+/// Maximum of that time: it delays the revocation of access, and the start of streams.
+const BATCH_WINDOW_MAX: Duration = Duration::from_millis(250);
+/// Length of the window per open stream: about three times the cost of sending it a delta.
+const WINDOW_PER_STREAM: Duration = Duration::from_micros(40);
+/// Length of the window per changed node in the last delta. Many of them indicate a storm, in
+/// which fewer states mean fewer encodings of the same peers.
+const WINDOW_PER_NODE: Duration = Duration::from_millis(2);
 /// Number of deltas that a slow stream may lag before it gets a new full map; at most one is
 /// published per [`BATCH_WINDOW`].
 pub(super) const DELTAS_KEPT: usize = 256;
@@ -33,6 +41,9 @@ pub(super) enum Item {
     Delta(u64, Arc<SharedDelta>),
     /// Anything may have changed up to this log index: streams send a new full map.
     Reset(u64),
+    /// The service state or the configuration has changed. Streams check both after every item,
+    /// which costs less than waiting for them.
+    Wake,
 }
 
 /// Source of the items, the basis and the service state for streams.
@@ -45,6 +56,7 @@ pub(super) struct Feed {
 impl Feed {
     pub(super) fn spawn(
         cluster: &Cluster,
+        config: &Reloadable<NetmapConfig>,
         clock: fn() -> Timestamp,
         metrics: HeadscaleMetrics,
         tasks: &mut JoinSet<()>,
@@ -68,6 +80,8 @@ impl Feed {
         tasks.spawn(batcher.run(changes));
         let (sender, service) = watch::channel(ServiceState::Normal);
         tasks.spawn(watch_service_state(cluster.clone(), sender));
+        tasks.spawn(wake_on_change(service.clone(), items.clone()));
+        tasks.spawn(wake_on_change(config.subscribe(), items.clone()));
         Self {
             items,
             basis,
@@ -131,11 +145,12 @@ impl Batcher {
                     return;
                 }
             }
+            let window = batch_window(self.items.receiver_count(), self.batch.change.nodes.len());
             let Some(published) = self.publish().await else {
                 return;
             };
             if published {
-                quiet_until = Instant::now() + BATCH_WINDOW;
+                quiet_until = Instant::now() + window;
             }
         }
     }
@@ -196,6 +211,22 @@ impl Batcher {
     }
 }
 
+/// Returns the time in which changes are batched after a delta of `nodes` to `streams`.
+fn batch_window(streams: usize, nodes: usize) -> Duration {
+    let times =
+        |each: Duration, count| each.saturating_mul(u32::try_from(count).unwrap_or(u32::MAX));
+    let window = times(WINDOW_PER_STREAM, streams) + times(WINDOW_PER_NODE, nodes);
+    window.clamp(BATCH_WINDOW, BATCH_WINDOW_MAX)
+}
+
+/// Sends [`Item::Wake`] after each change of a value.
+async fn wake_on_change<T>(mut value: watch::Receiver<T>, items: broadcast::Sender<Item>) {
+    while value.changed().await.is_ok() {
+        // There is no receiver while no stream is open.
+        let _ = items.send(Item::Wake);
+    }
+}
+
 /// Computes the next basis and the delta that leads to it.
 fn compute_delta(
     before: Arc<Basis>,
@@ -238,5 +269,18 @@ async fn watch_service_state(cluster: Cluster, service: watch::Sender<ServiceSta
             changed
         });
         sleep_until(Instant::now() + SERVICE_CHECK_INTERVAL).await;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_batch_window_grows_with_streams_and_changes_up_to_its_maximum() {
+        assert_eq!(batch_window(500, 1), BATCH_WINDOW);
+        assert_eq!(batch_window(3000, 1), Duration::from_millis(122));
+        assert_eq!(batch_window(0, 100), Duration::from_millis(200));
+        assert_eq!(batch_window(usize::MAX, usize::MAX), BATCH_WINDOW_MAX);
     }
 }

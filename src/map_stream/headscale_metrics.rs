@@ -1,5 +1,6 @@
 //! Metrics of map streams under the names and labels that headscale's dashboards use.
 
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use prometheus_client::metrics::counter::Counter;
@@ -23,6 +24,8 @@ pub(super) enum MessageKind {
 pub struct HeadscaleMetrics {
     sent: Counters<2>,
     generated: Counters<1>,
+    /// Series of `sent` and `generated` for delivered deltas, which are too many for a lookup each.
+    deltas: Arc<OnceLock<[Counter; 2]>>,
     reports: Counters<1>,
     ended: Counters<1>,
     batch_size: Histogram,
@@ -34,6 +37,7 @@ impl Default for HeadscaleMetrics {
         Self {
             sent: starting_with([("status", "ok"), ("type", "keepalive")]),
             generated: starting_with([("response_type", "full")]),
+            deltas: Arc::default(),
             reports: starting_with([("status", "ok")]),
             ended: starting_with([("reason", "done")]),
             batch_size: Histogram::new(exponential_buckets(1.0, 4.0, 8)),
@@ -77,13 +81,23 @@ impl HeadscaleMetrics {
             MessageKind::KeepAlive => "keepalive",
         };
         let status = if is_ok { "ok" } else { "error" };
-        self.sent
-            .get_or_create(&[("status", status), ("type", name)])
-            .inc();
-        if kind != MessageKind::KeepAlive {
+        let sent = || {
+            self.sent
+                .get_or_create_owned(&[("status", status), ("type", name)])
+        };
+        let generated = || {
             self.generated
-                .get_or_create(&[("response_type", name)])
-                .inc();
+                .get_or_create_owned(&[("response_type", name)])
+        };
+        if kind == MessageKind::Delta && is_ok {
+            for counter in self.deltas.get_or_init(|| [sent(), generated()]) {
+                counter.inc();
+            }
+            return;
+        }
+        sent().inc();
+        if kind != MessageKind::KeepAlive {
+            generated().inc();
         }
     }
 

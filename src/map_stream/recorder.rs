@@ -128,19 +128,15 @@ impl Recorder {
     }
 
     /// Schedules a check of every node that has a stream here or is recorded to have one, unless
-    /// the state is unchanged.
+    /// the records are unchanged.
     fn compare_all(&mut self) {
         let state = self.cluster.state();
-        if self
-            .compared
-            .as_ref()
-            .is_some_and(|compared| Arc::ptr_eq(compared, &state))
-        {
+        let compared = self.compared.replace(Arc::clone(&state));
+        if compared.is_some_and(|compared| compared.shares_map_streams_with(&state)) {
             return;
         }
         self.due.extend(self.registry.nodes());
         self.due.extend(state.nodes_on(self.this_replica.replica));
-        self.compared = Some(state);
     }
 
     fn handle_result(&mut self, opened: OpenResult) {

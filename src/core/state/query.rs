@@ -26,6 +26,12 @@ pub(super) const MAX_SSH_CHECKS: usize = 1024;
 pub(super) const SSH_APPROVAL_LIFE: Duration = Duration::from_hours(168);
 
 impl State {
+    /// Returns true if no map stream and no replica was changed between the two states. Takes
+    /// constant time, and can return false for equal rows.
+    pub fn shares_map_streams_with(&self, other: &Self) -> bool {
+        self.map_streams.ptr_eq(&other.map_streams) && self.replicas.ptr_eq(&other.replicas)
+    }
+
     /// Returns the users and groups that identity providers have provisioned.
     pub const fn scim(&self) -> &Directories {
         &self.scim
