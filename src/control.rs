@@ -25,6 +25,7 @@ mod login_watch;
 mod map;
 mod metrics;
 mod options;
+mod pacer;
 mod plain;
 mod rate_limits;
 mod register;
@@ -33,6 +34,7 @@ mod session;
 mod source;
 mod ssh;
 mod ts2021;
+mod wakeups;
 
 #[cfg(test)]
 mod testing;

@@ -18,6 +18,7 @@ mod slices;
 pub mod stream;
 pub mod upgrade;
 
+pub use self::dh::public_key;
 pub use self::handshake::{Accepted, HandshakeError, Initiation, accept};
 pub use self::record::{RecordDecoder, RecordEncoder, RecordError, SessionKeys};
 pub use self::stream::NoiseStream;

@@ -16,6 +16,7 @@ use super::lock_limits::LockLimiter;
 use super::login_watch::LoginWatch;
 use super::metrics::{ControlMetrics, Limit};
 use super::options::{ControlOptions, NoiseKeyError};
+use super::pacer::Pacer;
 use super::rate_limits::{IdentityLimiter, LoginLimiter, SourceLimiter};
 use crate::cluster::{Cluster, ReadError};
 use crate::map_stream::MapStreams;
@@ -39,6 +40,8 @@ struct Inner {
     ssh_check_limiter: LoginLimiter,
     source_limiter: SourceLimiter,
     handshakes: Arc<Semaphore>,
+    tls_pacer: Pacer,
+    noise_pacer: Pacer,
     large_bodies: Semaphore,
     drain: CancellationToken,
     tasks: TaskTracker,
@@ -63,6 +66,8 @@ impl Control {
             ssh_check_limiter: LoginLimiter::new(),
             source_limiter: SourceLimiter::new(metrics.clone()),
             handshakes: Arc::new(Semaphore::new(limits::HANDSHAKES_MAX)),
+            tls_pacer: Pacer::default(),
+            noise_pacer: Pacer::default(),
             large_bodies: Semaphore::new(limits::LARGE_BODIES_MAX),
             drain: CancellationToken::new(),
             tasks: TaskTracker::new(),
@@ -102,6 +107,16 @@ impl Control {
 
     pub(super) fn cluster(&self) -> &Cluster {
         &self.inner.cluster
+    }
+
+    pub(super) fn tls_pacer(&self) -> &Pacer {
+        &self.inner.tls_pacer
+    }
+
+    /// Returns the pacer of Noise handshakes. It is not that of TLS, so that a health check on a new
+    /// connection does not wait for them.
+    pub(super) fn noise_pacer(&self) -> &Pacer {
+        &self.inner.noise_pacer
     }
 
     pub(super) fn streams(&self) -> &MapStreams {

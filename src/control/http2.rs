@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use axum::http::{Method, Request, StatusCode, request};
 use bytes::Bytes;
-use futures::future::BoxFuture;
+use futures::future::{BoxFuture, FutureExt};
 use futures::stream::{FuturesUnordered, StreamExt};
 use h2::RecvStream;
 use h2::server::{self, SendResponse};
@@ -28,6 +28,7 @@ use super::lock::{self, LockRoute};
 use super::metrics::{Handshake, Limit, SessionEnd};
 use super::reply::Reply;
 use super::session::{Peer, Session};
+use super::wakeups::Wakeups;
 use super::{c2n, diagnostics, https, keep_alive, map, register, ssh};
 use crate::noise::NoiseStream;
 
@@ -47,28 +48,13 @@ const SEND_BUFFER: usize = 128 * 1024;
 /// client speaks HTTP/2.
 pub(super) async fn serve<T: AsyncRead + AsyncWrite + Unpin>(
     control: Control,
-    io: NoiseStream<T>,
+    io: Box<NoiseStream<T>>,
     peer: Peer,
     permit: OwnedSemaphorePermit,
 ) {
-    let mut builder = server::Builder::new();
-    builder
-        .header_table_size(HEADER_TABLE_BYTES)
-        .max_concurrent_streams(REQUESTS_PER_SESSION_MAX)
-        .initial_connection_window_size(CONNECTION_WINDOW)
-        .initial_window_size(REQUEST_WINDOW)
-        .max_header_list_size(INNER_HEAD_BYTES_MAX)
-        .max_send_buffer_size(SEND_BUFFER);
-    let connection = match timeout(HANDSHAKE_TIMEOUT, builder.handshake(io)).await {
-        Ok(Ok(connection)) => connection,
-        Ok(Err(error)) => {
-            tracing::debug!(%error, "session ended before http/2");
-            return control.metrics().handshake(Handshake::Broken);
-        }
-        Err(_) => {
-            control.metrics().handshake(Handshake::Broken);
-            return control.metrics().limit_hit(Limit::HandshakeTime);
-        }
+    // Boxed, so that the session keeps no memory for the handshake.
+    let Some(connection) = Box::pin(handshake(&control, io)).await else {
+        return;
     };
     drop(permit);
     control.metrics().handshake(Handshake::Done);
@@ -83,14 +69,48 @@ pub(super) async fn serve<T: AsyncRead + AsyncWrite + Unpin>(
     run(session, connection).instrument(span).await;
 }
 
-type Connection<T> = server::Connection<NoiseStream<T>, Bytes>;
-type Requests = FuturesUnordered<BoxFuture<'static, ()>>;
+/// Boxed, because each function that takes it would hold a copy in its future.
+type Connection<T> = Box<server::Connection<Box<NoiseStream<T>>, Bytes>>;
+/// Requests and timers of a session. Each is polled only when it was woken.
+type Work = FuturesUnordered<BoxFuture<'static, Event>>;
+
+enum Event {
+    /// A request has ended.
+    Answered,
+    /// A request continues as a map stream.
+    Stream(BoxFuture<'static, Self>),
+    /// The client must move to another replica.
+    Leave,
+    /// The client does not answer pings.
+    Silent,
+}
+
+async fn handshake<T: AsyncRead + AsyncWrite + Unpin>(
+    control: &Control,
+    io: Box<NoiseStream<T>>,
+) -> Option<Connection<T>> {
+    let mut builder = server::Builder::new();
+    builder
+        .header_table_size(HEADER_TABLE_BYTES)
+        .max_concurrent_streams(REQUESTS_PER_SESSION_MAX)
+        .initial_connection_window_size(CONNECTION_WINDOW)
+        .initial_window_size(REQUEST_WINDOW)
+        .max_header_list_size(INNER_HEAD_BYTES_MAX)
+        .max_send_buffer_size(SEND_BUFFER);
+    match timeout(HANDSHAKE_TIMEOUT, builder.handshake(io)).await {
+        Ok(Ok(connection)) => return Some(Box::new(connection)),
+        Ok(Err(error)) => tracing::debug!(%error, "session ended before http/2"),
+        Err(_) => control.metrics().limit_hit(Limit::HandshakeTime),
+    }
+    control.metrics().handshake(Handshake::Broken);
+    None
+}
 
 async fn run<T: AsyncRead + AsyncWrite + Unpin>(session: Arc<Session>, connection: Connection<T>) {
-    let metrics = session.control.metrics().clone();
+    let metrics = session.control.metrics();
     metrics.sessions.inc();
     tracing::debug!("session opened");
-    let end = drive(session, connection).await;
+    let end = drive(&session, connection).await;
     metrics.sessions.dec();
     metrics.session_end(end);
     if end == SessionEnd::Idle {
@@ -100,31 +120,34 @@ async fn run<T: AsyncRead + AsyncWrite + Unpin>(session: Arc<Session>, connectio
 }
 
 async fn drive<T: AsyncRead + AsyncWrite + Unpin>(
-    session: Arc<Session>,
+    session: &Arc<Session>,
     mut connection: Connection<T>,
 ) -> SessionEnd {
-    let keep_alive = keep_alive::until_silent(connection.ping_pong(), &session.progress);
-    let leave = async {
-        let drained = async {
-            session.control.drain().cancelled().await;
-            sleep(DRAIN_SPREAD.mul_f64(rand::random())).await;
-        };
-        tokio::select! {
-            () = drained => {}
-            () = session.handed_off() => {}
-        }
-    };
-    let (mut keep_alive, mut leave) = (std::pin::pin!(keep_alive), std::pin::pin!(leave));
-    let mut requests = Requests::new();
-    let mut idle_since = Instant::now();
-    loop {
+    let mut work = Work::new();
+    let silent = keep_alive::until_silent(connection.ping_pong(), session.progress.clone());
+    work.push(Box::pin(silent.map(|()| Event::Silent)));
+    work.push(Box::pin(leave(Arc::clone(session))));
+    let wakeups = Wakeups::new();
+    let (mut requests, mut idle_since) = (0, Instant::now());
+    let end = loop {
+        let next_event = poll_fn(|cx| {
+            wakeups.suppress();
+            work.poll_next_unpin(cx)
+        });
+        let next_request = poll_fn(|cx| wakeups.poll(cx, |cx| connection.poll_accept(cx)));
         tokio::select! {
             biased;
-            Some(()) = requests.next() => idle_since = Instant::now(),
-            accepted = connection.accept() => match accepted {
+            Some(event) = next_event => match event {
+                Event::Answered => (requests, idle_since) = (requests - 1, Instant::now()),
+                Event::Stream(stream) => work.push(stream),
+                Event::Leave => break SessionEnd::Drained,
+                Event::Silent => return SessionEnd::Silent,
+            },
+            accepted = next_request => match accepted {
                 Some(Ok((request, respond))) => {
-                    requests.push(Box::pin(handle(Arc::clone(&session), request, respond)));
-                    if requests.len() >= REQUESTS_PER_SESSION_MAX as usize {
+                    work.push(Box::pin(handle(Arc::clone(session), request, respond)));
+                    requests += 1;
+                    if requests >= REQUESTS_PER_SESSION_MAX {
                         // HTTP/2 refuses the next request.
                         session.control.metrics().limit_hit(Limit::RequestsPerSession);
                     }
@@ -135,30 +158,37 @@ async fn drive<T: AsyncRead + AsyncWrite + Unpin>(
                 }
                 None => return SessionEnd::Closed,
             },
-            () = &mut leave => {
-                finish(connection, requests).await;
-                return SessionEnd::Drained;
-            }
-            () = &mut keep_alive => return SessionEnd::Silent,
-            () = sleep_until(idle_since + IDLE_TIMEOUT), if requests.is_empty() => {
-                finish(connection, requests).await;
-                return SessionEnd::Idle;
-            }
+            () = sleep_until(idle_since + IDLE_TIMEOUT), if requests == 0 => break SessionEnd::Idle,
         }
+    };
+    Box::pin(finish(connection, work)).await;
+    end
+}
+
+/// Resolves when the client must move to another replica.
+async fn leave(session: Arc<Session>) -> Event {
+    let drained = async {
+        session.control.drain().cancelled().await;
+        sleep(DRAIN_SPREAD.mul_f64(rand::random())).await;
+    };
+    tokio::select! {
+        () = drained => Event::Leave,
+        () = session.handed_off() => Event::Leave,
     }
 }
 
 /// Sends a GOAWAY, lets short requests finish, and ends the others.
-async fn finish<T: AsyncRead + AsyncWrite + Unpin>(
-    mut connection: Connection<T>,
-    mut requests: Requests,
-) {
+async fn finish<T: AsyncRead + AsyncWrite + Unpin>(mut connection: Connection<T>, mut work: Work) {
     connection.graceful_shutdown();
     let closing = async {
         loop {
             tokio::select! {
                 biased;
-                Some(()) = requests.next() => {}
+                Some(event) = work.next() => {
+                    if let Event::Stream(stream) = event {
+                        work.push(stream);
+                    }
+                }
                 // Requests sent before the client received the GOAWAY are dropped unanswered: the
                 // client repeats them on its next connection.
                 accepted = connection.accept() => match accepted {
@@ -170,13 +200,17 @@ async fn finish<T: AsyncRead + AsyncWrite + Unpin>(
     };
     if timeout(DRAIN_GRACE, closing).await.is_err() {
         // Map streams never finish on their own: end them, and allow time to send their ends.
-        drop(requests);
+        drop(work);
         let closing = poll_fn(|cx| connection.poll_closed(cx));
         let _ = timeout(DRAIN_GRACE, closing).await;
     }
 }
 
-async fn handle(session: Arc<Session>, request: Request<RecvStream>, respond: SendResponse<Bytes>) {
+async fn handle(
+    session: Arc<Session>,
+    request: Request<RecvStream>,
+    respond: SendResponse<Bytes>,
+) -> Event {
     let (head, body) = request.into_parts();
     let route = Route::find(&head.method, head.uri.path());
     // The node is recorded when it is authenticated.
@@ -186,26 +220,24 @@ async fn handle(session: Arc<Session>, request: Request<RecvStream>, respond: Se
         node.id = tracing::field::Empty
     );
     let responding = respond_to(&session, route, &head, body, respond);
-    if let Some(status) = responding.instrument(span).await {
-        let metrics = session.control.metrics();
-        metrics.request(route.name(), status.as_u16());
-    }
+    responding.instrument(span).await
 }
 
-/// Answers a request; returns the status, or `None` if the client cancelled the request first.
+/// Answers a request. A map stream continues in a future of its own, which keeps neither the head
+/// of the request nor the memory of the largest handler.
 async fn respond_to(
     session: &Arc<Session>,
     route: Route,
     head: &request::Parts,
     body: RecvStream,
     mut respond: SendResponse<Bytes>,
-) -> Option<StatusCode> {
+) -> Event {
     let answer = tokio::select! {
         answer = answer(session, route, head, body) => answer,
         // The client has reset the request: a waiting login must end.
-        _ = poll_fn(|cx| respond.poll_reset(cx)) => return None,
+        _ = poll_fn(|cx| respond.poll_reset(cx)) => return Event::Answered,
     };
-    match answer {
+    let (status, event) = match answer {
         Answer::Complete(reply) => {
             let status = reply.status();
             if let Some(reason) = reply.refusal() {
@@ -214,13 +246,16 @@ async fn respond_to(
             if let Err(error) = reply.send(&mut respond) {
                 tracing::debug!(%error, "response not sent");
             }
-            Some(status)
+            (status, Event::Answered)
         }
         Answer::Stream(stream) => {
-            stream.run(respond).await;
-            Some(StatusCode::OK)
+            let stream = stream.run(respond).map(|()| Event::Answered);
+            (StatusCode::OK, Event::Stream(Box::pin(stream)))
         }
-    }
+    };
+    let metrics = session.control.metrics();
+    metrics.request(route.name(), status.as_u16());
+    event
 }
 
 /// Kind of response to a request.

@@ -6,7 +6,9 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use h2::{Ping, PingPong};
-use tokio::time::{sleep, timeout};
+use tokio::time::{sleep_until, timeout};
+
+use crate::timers::coarse_deadline;
 
 /// Time between an answer and the next ping: below the idle limits of common load balancers.
 const INTERVAL: Duration = Duration::from_secs(25);
@@ -34,11 +36,11 @@ impl Progress {
 ///
 /// The first ping follows after a random part of the interval, so that clients that connected
 /// together are pinged at different times.
-pub(super) async fn until_silent(pings: Option<PingPong>, progress: &Progress) {
+pub(super) async fn until_silent(pings: Option<PingPong>, progress: Progress) {
     let Some(mut pings) = pings else {
         return std::future::pending().await;
     };
-    sleep(INTERVAL.mul_f64(rand::random())).await;
+    sleep_until(coarse_deadline(INTERVAL.mul_f64(rand::random()))).await;
     loop {
         let mut pong = std::pin::pin!(pings.ping(Ping::opaque()));
         loop {
@@ -51,7 +53,7 @@ pub(super) async fn until_silent(pings: Option<PingPong>, progress: &Progress) {
                 Err(_) => return,
             }
         }
-        sleep(INTERVAL).await;
+        sleep_until(coarse_deadline(INTERVAL)).await;
     }
 }
 
@@ -59,7 +61,7 @@ pub(super) async fn until_silent(pings: Option<PingPong>, progress: &Progress) {
 mod tests {
     use tokio::io::duplex;
     use tokio::task::JoinSet;
-    use tokio::time::Instant;
+    use tokio::time::{Instant, sleep};
 
     use super::*;
 
@@ -82,7 +84,7 @@ mod tests {
                 taken.note();
             }
         });
-        until_silent(pings, &progress).await;
+        until_silent(pings, progress).await;
         let silent = start.elapsed();
         assert!(
             silent >= 10 * TIMEOUT && silent <= 13 * TIMEOUT,

@@ -145,28 +145,37 @@ async fn serve_tcp(
     match transport {
         Transport::Plain => serve_connection(&control, tcp, connection, router).await,
         Transport::Tls(tls) => {
-            let handshake = Box::pin(async move { tls.accept(tcp).await.map(Some) });
-            serve_tls(&control, handshake, connection, router).await;
+            if first_byte(&control, &tcp, HANDSHAKE_TIMEOUT)
+                .await
+                .is_some()
+            {
+                let handshake = Box::pin(async move { tls.accept(tcp).await.map(Some) });
+                serve_tls(&control, handshake, connection, router).await;
+            }
         }
         Transport::Acme { responder, plain } => {
-            let mut first = [0];
-            let peeking = timeout(HEAD_TIMEOUT, tcp.peek(&mut first));
-            match control.drain().run_until_cancelled(peeking).await {
+            match first_byte(&control, &tcp, HEAD_TIMEOUT).await {
                 None => {}
-                Some(Err(_)) => control.metrics().limit_hit(Limit::HandshakeTime),
-                Some(Ok(_)) if first == [TLS_HANDSHAKE] => {
-                    serve_tls(
-                        &control,
-                        Box::pin(responder.accept(tcp)),
-                        connection,
-                        router,
-                    )
-                    .await;
+                Some(TLS_HANDSHAKE) => {
+                    let handshake = Box::pin(responder.accept(tcp));
+                    serve_tls(&control, handshake, connection, router).await;
                 }
-                Some(Ok(_)) => serve_connection(&control, tcp, connection, plain).await,
+                Some(_) => serve_connection(&control, tcp, connection, plain).await,
             }
         }
     }
+}
+
+/// Waits for the client's first byte without reading it, so that a handshake takes its turn when it
+/// has work. Returns `None` if the connection ends or is silent, or the replica drains.
+async fn first_byte(control: &Control, tcp: &TcpStream, limit: Duration) -> Option<u8> {
+    let mut first = [0];
+    let peeking = timeout(limit, tcp.peek(&mut first));
+    let Ok(peeked) = control.drain().run_until_cancelled(peeking).await? else {
+        control.metrics().limit_hit(Limit::HandshakeTime);
+        return None;
+    };
+    peeked.is_ok_and(|len| len > 0).then_some(first[0])
 }
 
 /// Serves the stream that results from `handshake`, if there is one.
@@ -176,6 +185,7 @@ async fn serve_tls(
     connection: Connection,
     router: Router,
 ) {
+    control.tls_pacer().wait().await;
     match timeout(HANDSHAKE_TIMEOUT, handshake).await {
         Ok(Ok(Some(stream))) => serve_connection(control, stream, connection, router).await,
         Ok(Ok(None)) => {}

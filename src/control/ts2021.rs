@@ -33,6 +33,7 @@ const CLOSE_REASON_LEN_MAX: usize = 123;
 
 pub(super) async fn upgrade(State(control): State<Control>, request: Request) -> Response {
     let (mut parts, _body) = request.into_parts();
+    control.noise_pacer().wait().await;
     match UpgradeRequest::parse(&parts.method, &parts.uri, &parts.headers) {
         Ok(UpgradeRequest::Raw(initiation)) => upgrade_raw(control, &initiation, &mut parts),
         Ok(UpgradeRequest::WebSocket(initiation)) => {
@@ -194,8 +195,9 @@ async fn serve<T: AsyncRead + AsyncWrite + Unpin + Send + 'static>(
         source,
     };
     let leftover = BytesMut::new();
-    match NoiseStream::from_accepted(io, &accepted, leftover, challenge.as_ref()) {
-        Ok(stream) => Box::pin(http2::serve(control, stream, peer, permit)).await,
+    let stream = NoiseStream::from_accepted(io, &accepted, leftover, challenge.as_ref());
+    match stream.map(Box::new) {
+        Ok(stream) => http2::serve(control, stream, peer, permit).await,
         Err(error) => tracing::error!(%error, "cannot encrypt the early payload"),
     }
     // The connection counts towards the limit until its session has ended.
@@ -204,8 +206,7 @@ async fn serve<T: AsyncRead + AsyncWrite + Unpin + Send + 'static>(
 
 /// Returns the public half of a discarded key: no message answers the challenge yet.
 fn new_challenge() -> [u8; 32] {
-    let secret = crypto_box::SecretKey::from(rand::random::<[u8; 32]>());
-    *secret.public_key().as_bytes()
+    noise::public_key(&rand::random())
 }
 
 fn plain_error(status: StatusCode, text: impl Into<String>) -> Response {

@@ -101,6 +101,13 @@ impl Drop for X25519Dh {
     }
 }
 
+/// Returns the X25519 public key of a private key.
+pub fn public_key(private: &[u8; KEY_LEN]) -> [u8; KEY_LEN] {
+    let mut pair = X25519Dh::default();
+    pair.set(private);
+    pair.public
+}
+
 fn public_bytes(key: &PrivateKey) -> Option<[u8; KEY_LEN]> {
     key.compute_public_key().ok()?.as_ref().try_into().ok()
 }

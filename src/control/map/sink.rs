@@ -1,6 +1,7 @@
 //! Sends the frames of a map stream over HTTP/2, only as fast as the client reads.
 
 use std::future::poll_fn;
+use std::task::{Context, Poll};
 
 use bytes::Bytes;
 use h2::SendStream;
@@ -9,6 +10,10 @@ use tokio::time::timeout;
 use crate::control::keep_alive::Progress;
 use crate::control::limits::STALL_TIMEOUT;
 use crate::map_stream::{FrameSink, SinkError};
+
+/// Part of the client's window that is reserved for the next small frames, in bytes. Each
+/// reservation wakes the task once more.
+const RESERVED_BYTES: usize = 4096;
 
 /// Sending half of one request. Dropping it ends the response regularly; a reset would look like a
 /// fault to the client.
@@ -21,23 +26,27 @@ impl H2Sink {
     pub(super) const fn new(stream: SendStream<Bytes>, progress: Progress) -> Self {
         Self { stream, progress }
     }
-}
 
-impl FrameSink for H2Sink {
-    /// # Cancel safety
-    /// After the future was dropped, a frame may be incomplete: send nothing more.
-    async fn send(&mut self, mut frame: Bytes) -> Result<(), SinkError> {
+    /// Returns the number of bytes that can be sent, once there are any; `None` if the request has
+    /// ended.
+    fn poll_capacity(&mut self, cx: &mut Context<'_>) -> Poll<Option<usize>> {
+        match self.stream.capacity() {
+            0 => self.stream.poll_capacity(cx).map(|given| given?.ok()),
+            capacity => Poll::Ready(Some(capacity)),
+        }
+    }
+
+    /// Sends a frame as the client's window allows.
+    async fn send_in_pieces(&mut self, mut frame: Bytes) -> Result<(), SinkError> {
         let len = frame.len();
         while !frame.is_empty() {
             self.stream.reserve_capacity(frame.len());
             // The timeout applies to each step and not to the frame: a large netmap on a slow link
             // continues as long as any of it arrives.
-            let capacity = timeout(STALL_TIMEOUT, poll_fn(|cx| self.stream.poll_capacity(cx)))
+            let capacity = timeout(STALL_TIMEOUT, poll_fn(|cx| self.poll_capacity(cx)))
                 .await
-                .map_err(|_| SinkError::Stalled)?;
-            let Some(Ok(capacity)) = capacity else {
-                return Err(SinkError::Closed);
-            };
+                .map_err(|_| SinkError::Stalled)?
+                .ok_or(SinkError::Closed)?;
             if frame.len() < len {
                 self.progress.note();
             }
@@ -51,6 +60,21 @@ impl FrameSink for H2Sink {
                 .map_err(|_| SinkError::Closed)?;
         }
         Ok(())
+    }
+}
+
+impl FrameSink for H2Sink {
+    /// # Cancel safety
+    /// After the future was dropped, a frame may be incomplete: send nothing more.
+    async fn send(&mut self, frame: Bytes) -> Result<(), SinkError> {
+        if self.stream.capacity() < frame.len() {
+            self.stream.reserve_capacity(RESERVED_BYTES);
+        }
+        if self.stream.capacity() < frame.len() {
+            return Box::pin(self.send_in_pieces(frame)).await;
+        }
+        let sent = self.stream.send_data(frame, false);
+        sent.map_err(|_| SinkError::Closed)
     }
 
     async fn closed(&mut self) {

@@ -139,7 +139,12 @@ async fn serve_http2(bytes: &[u8]) {
         source: None,
     };
     let permit = server.control.handshakes().try_acquire_owned().unwrap();
-    let serving = Box::pin(http2::serve(server.control.clone(), stream, peer, permit));
+    let serving = Box::pin(http2::serve(
+        server.control.clone(),
+        Box::new(stream),
+        peer,
+        permit,
+    ));
     let served = timeout(LAST, serving).await;
     assert!(served.is_ok(), "the session did not end");
 }

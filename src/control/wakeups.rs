@@ -1,0 +1,86 @@
+//! Waker of an HTTP/2 connection that shares a task with its requests.
+//!
+//! A request that queues data wakes the connection, and thereby its own task. The task polls the
+//! connection next in any case, so that wake-up would only make it run a second time for each delta.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::task::{Context, Wake, Waker};
+
+use futures::task::AtomicWaker;
+
+/// Forwards the wake-ups of a connection to its task, except those just before a poll.
+pub(super) struct Wakeups {
+    shared: Arc<Shared>,
+    waker: Waker,
+}
+
+#[derive(Default)]
+struct Shared {
+    task: AtomicWaker,
+    suppressed: AtomicBool,
+}
+
+impl Wakeups {
+    pub(super) fn new() -> Self {
+        let shared = Arc::<Shared>::default();
+        let waker = Waker::from(Arc::clone(&shared));
+        Self { shared, waker }
+    }
+
+    /// Drops wake-ups until the next [`Self::poll`], which must follow before the task waits.
+    pub(super) fn suppress(&self) {
+        self.shared.suppressed.store(true, Ordering::SeqCst);
+    }
+
+    /// Polls the connection. Wake-ups from now on reach the task of `cx`.
+    pub(super) fn poll<T>(&self, cx: &Context<'_>, poll: impl FnOnce(&mut Context<'_>) -> T) -> T {
+        self.shared.task.register(cx.waker());
+        // Also a read, so that the poll sees what a dropped wake-up has announced.
+        self.shared.suppressed.swap(false, Ordering::SeqCst);
+        poll(&mut Context::from_waker(&self.waker))
+    }
+}
+
+impl Wake for Shared {
+    fn wake(self: Arc<Self>) {
+        self.wake_by_ref();
+    }
+
+    fn wake_by_ref(self: &Arc<Self>) {
+        // Also a write, with which the read in `poll` synchronises.
+        if !self.suppressed.fetch_or(false, Ordering::SeqCst) {
+            self.task.wake();
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::atomic::AtomicUsize;
+
+    use super::*;
+
+    #[derive(Default)]
+    struct Task(AtomicUsize);
+
+    impl Wake for Task {
+        fn wake(self: Arc<Self>) {
+            self.0.fetch_add(1, Ordering::Relaxed);
+        }
+    }
+
+    #[test]
+    fn only_wake_ups_before_a_promised_poll_are_dropped() {
+        let task = Arc::<Task>::default();
+        let waker = Waker::from(Arc::clone(&task));
+        let (cx, wakeups) = (Context::from_waker(&waker), Wakeups::new());
+        let connection = wakeups.poll(&cx, |cx| cx.waker().clone());
+        wakeups.suppress();
+        connection.wake_by_ref();
+        assert_eq!(task.0.load(Ordering::Relaxed), 0);
+        wakeups.poll(&cx, |_| ());
+        connection.wake();
+        assert_eq!(task.0.load(Ordering::Relaxed), 1);
+    }
+}
