@@ -37,6 +37,9 @@ const OP_OVERHEAD_BYTES: usize = 16;
 /// Maximum number of entries in flight: enough to keep replication busy while the next batch is
 /// collected.
 const IN_FLIGHT_MAX: usize = 4;
+/// Maximum time that a proposal waits for the entries in flight, to share its entry with others.
+/// It is longer than a commit in one data centre, and short against one between continents.
+const GATHER_MAX: Duration = Duration::from_millis(10);
 
 struct QueuedProposal {
     op: Op,
@@ -44,8 +47,7 @@ struct QueuedProposal {
     bytes: usize,
     /// Feature level that it requires.
     level: u32,
-    /// Time at which it is refused if it is still queued.
-    deadline: Instant,
+    queued_at: Instant,
     /// Span of the proposer.
     span: Span,
     done: oneshot::Sender<Result<pb::Done, ProposeError>>,
@@ -86,7 +88,7 @@ impl Proposals {
             level: required_level(&op),
             op,
             bytes,
-            deadline: Instant::now() + QUEUE_WAIT_MAX,
+            queued_at: Instant::now(),
             span: Span::current(),
             done,
         };
@@ -150,8 +152,10 @@ impl Batcher {
             let Some(first) = first else {
                 return;
             };
+            self.gather(first.queued_at + GATHER_MAX, &mut in_flight)
+                .await;
             let acquiring = Arc::clone(&slots).acquire_owned();
-            let slot = match timeout_at(first.deadline, acquiring).await {
+            let slot = match timeout_at(first.queued_at + QUEUE_WAIT_MAX, acquiring).await {
                 Ok(Ok(slot)) => slot,
                 Ok(Err(_)) => return,
                 Err(_) => {
@@ -170,6 +174,16 @@ impl Batcher {
                 drop(slot);
             };
             in_flight.spawn(sending.instrument(span));
+        }
+    }
+
+    /// Waits for the entries in flight until `deadline`, unless a full batch is queued. Each entry
+    /// costs every replica messages and a sync, whatever its size.
+    async fn gather(&self, deadline: Instant, in_flight: &mut JoinSet<()>) {
+        while self.incoming.len() < BATCH_OPS_MAX
+            && let Ok(Some(finished)) = timeout_at(deadline, in_flight.join_next()).await
+        {
+            joined(finished);
         }
     }
 

@@ -96,7 +96,7 @@ async fn occupy(cluster: &Cluster, log: &Gated, tasks: &mut JoinSet<()>) {
             let _ = cluster.propose(tick()).await;
         });
         while log.seen.lock().len() < taken {
-            tokio::task::yield_now().await;
+            tokio::time::sleep(GATHER_MAX).await;
         }
     }
 }
@@ -162,7 +162,7 @@ async fn an_abandoned_proposal_is_not_made_later() {
     assert_eq!(log.entries(), [1; IN_FLIGHT_MAX + 1]);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_batch_never_outgrows_its_bytes() {
     let log = Gated::new(0);
     let cluster = cluster(&log);
@@ -220,7 +220,7 @@ async fn a_report_that_no_entry_can_hold_is_not_proposed_for_ever() {
     assert_eq!(cluster.metrics().limit_hits(Limit::CommandBytes), 1);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_full_queue_is_told_and_counted() {
     let log = Gated::new(0);
     let cluster = cluster(&log);
@@ -252,4 +252,25 @@ async fn a_change_of_another_feature_level_shares_no_entry() {
     log.gate.add_permits(100);
     while tasks.join_next().await.is_some() {}
     assert_eq!(log.entries()[IN_FLIGHT_MAX..], [2, 2, 1]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn proposals_during_a_commit_share_the_next_entry_unless_the_commit_is_slow() {
+    let log = Gated::new(0);
+    let cluster = cluster(&log);
+    let mut tasks = JoinSet::new();
+    let mut propose = async |pause| {
+        let cluster = cluster.clone();
+        tasks.spawn(async move { cluster.propose(tick()).await });
+        tokio::time::sleep(pause).await;
+    };
+    for _ in 0..3 {
+        propose(GATHER_MAX / 5).await;
+    }
+    assert_eq!(log.entries(), [1]);
+    log.gate.add_permits(1);
+    tokio::time::sleep(GATHER_MAX / 5).await;
+    assert_eq!(log.entries(), [1, 2]);
+    propose(2 * GATHER_MAX).await;
+    assert_eq!(log.entries(), [1, 2, 1]);
 }
