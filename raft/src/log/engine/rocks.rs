@@ -127,9 +127,7 @@ impl Read for RocksView<'_> {
     }
 
     fn rows(&self, table: Table, range: KeyRange) -> Rows<'_> {
-        let mut options = read_options(&range);
-        // A dump reads every row once and would evict frequently used rows from the cache.
-        options.fill_cache(false);
+        let options = read_options(&range);
         rows(
             self.snapshot
                 .raw_iterator_cf_opt(self.engine.table(table), options),
@@ -148,6 +146,8 @@ impl Read for RocksView<'_> {
 
 fn read_options(range: &KeyRange) -> ReadOptions {
     let mut options = ReadOptions::default();
+    // Ranges are read once: the state is kept in memory, and so are the newest entries.
+    options.fill_cache(false);
     options.set_iterate_lower_bound(range.lower.clone());
     if let Some(upper) = &range.upper {
         options.set_iterate_upper_bound(upper.clone());
@@ -233,11 +233,11 @@ fn table_options(table: Table, cache: &Cache) -> Options {
     options.set_level_compaction_dynamic_level_bytes(true);
     options.set_max_write_buffer_number(3);
     options.set_compression_type(DBCompressionType::Lz4);
+    options.set_write_buffer_size(WRITE_BUFFER_BYTES);
     match table {
         // The log is read in order or by existing keys: a filter would only use memory.
-        Table::RaftLog => options.set_write_buffer_size(LOG_WRITE_BUFFER_BYTES),
+        Table::RaftLog => {}
         Table::Meta | Table::State | Table::Dedup | Table::StateMeta | Table::Cluster => {
-            options.set_write_buffer_size(WRITE_BUFFER_BYTES);
             options.set_bottommost_compression_type(DBCompressionType::Zstd);
             blocks.set_bloom_filter(10.0, false);
             blocks.set_whole_key_filtering(true);
@@ -254,5 +254,5 @@ const BLOCK_CACHE_BYTES: usize = 64 << 20;
 /// down the next start.
 const MAX_WAL_BYTES: u64 = 128 << 20;
 const ALL_WRITE_BUFFERS_BYTES: usize = 64 << 20;
-const WRITE_BUFFER_BYTES: usize = 8 << 20;
-const LOG_WRITE_BUFFER_BYTES: usize = 16 << 20;
+/// Size of a table's write buffer. Its rows are a second copy of data that is in memory anyway.
+const WRITE_BUFFER_BYTES: usize = 4 << 20;
