@@ -2,11 +2,13 @@
 //! comparison.
 
 mod disk;
+mod process;
 mod register;
 mod statistics;
 mod streams;
 
 pub use disk::{SyncRate, sync_rate};
+pub use process::{cpu_time, raise_open_files_limit, resident_bytes, thread_cpu_time};
 pub use register::{RegisterRate, Registrations};
 pub use statistics::{millis, quantile};
 pub use streams::Streams;

@@ -2,14 +2,13 @@
 
 #![allow(clippy::print_stdout, reason = "results go to standard output")]
 
-use std::fs;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use anyhow::{Context as _, Result};
+use anyhow::Result;
 use clap::{Args, Parser, Subcommand};
-use hydrascale_benches::load::{Registrations, Streams, millis, sync_rate};
+use hydrascale_benches::load::{Registrations, Streams, millis, resident_bytes, sync_rate};
 
 /// Interval between checks of the open streams.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
@@ -131,21 +130,4 @@ async fn streams(target: Target, count: usize, hold: Duration, pids: &[u32]) -> 
         );
     }
     Ok(())
-}
-
-/// Returns the total resident memory of the processes in bytes.
-fn resident_bytes(pids: &[u32]) -> Result<u64> {
-    pids.iter().map(|pid| resident_bytes_of(*pid)).sum()
-}
-
-fn resident_bytes_of(pid: u32) -> Result<u64> {
-    let path = format!("/proc/{pid}/status");
-    let status = fs::read_to_string(&path).with_context(|| format!("read {path}"))?;
-    let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:"));
-    let kib = line.and_then(|line| line.trim().strip_suffix(" kB"));
-    Ok(kib
-        .with_context(|| format!("no VmRSS in {path}"))?
-        .trim()
-        .parse::<u64>()?
-        * 1024)
 }

@@ -7,6 +7,7 @@ mod state;
 
 use std::{
     fs,
+    net::SocketAddr,
     path::{Path, PathBuf},
     time::{Duration, Instant},
 };
@@ -149,6 +150,16 @@ impl Cluster {
     /// Returns all replicas.
     pub fn replicas(&self) -> &[Replica] {
         &self.replicas
+    }
+
+    /// Returns the addresses for clients of all replicas.
+    pub fn client_addresses(&self) -> Vec<SocketAddr> {
+        self.replicas.iter().map(Replica::client_address).collect()
+    }
+
+    /// Returns the process ids of the running replicas.
+    pub fn pids(&self) -> Vec<u32> {
+        self.replicas.iter().filter_map(Replica::pid).collect()
     }
 
     /// Starts a replica and waits until it is ready. Returns the time that this took.

@@ -125,7 +125,7 @@ impl Program {
     }
 
     /// Returns the path of a missing program and the command that installs it.
-    pub(crate) fn missing(self) -> Option<String> {
+    pub fn missing(self) -> Option<String> {
         let path = self.path();
         if path.exists() {
             return None;

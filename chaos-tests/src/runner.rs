@@ -78,6 +78,19 @@ impl Context {
         &self.scratch
     }
 
+    /// Returns a context whose scratch folder is a new subfolder of this one.
+    ///
+    /// # Errors
+    /// Returns an error if the folder cannot be created.
+    pub fn in_subfolder(&self, name: &str) -> Result<Self> {
+        let scratch = self.scratch.join(name);
+        fs::create_dir(&scratch).with_context(|| format!("create {}", scratch.display()))?;
+        Ok(Self {
+            scratch,
+            ..self.clone()
+        })
+    }
+
     /// Returns the seed of the random decisions.
     pub const fn seed(&self) -> u64 {
         self.seed
@@ -275,6 +288,16 @@ fn run_all(
     done
 }
 
+/// Waits until all killed processes have exited and released their addresses.
+///
+/// # Errors
+/// Returns an error if another process keeps running in the namespace.
+pub async fn wait_until_alone() -> Result<()> {
+    let alone = async || is_alone().then_some(());
+    wait::until("all killed processes have exited", END_LIMIT, alone).await?;
+    Ok(())
+}
+
 /// Returns true if no other process runs in the namespace. Zombies do not count, because they have
 /// no resources.
 fn is_alone() -> bool {
@@ -315,8 +338,7 @@ async fn run_one(scenario: &Scenario, context: Context, counts: &mut Counts) {
     };
     let took = begin.elapsed().as_secs_f64();
     // The next scenario uses the same addresses.
-    let alone = async || is_alone().then_some(());
-    if let Err(error) = wait::until("all killed processes have exited", END_LIMIT, alone).await {
+    if let Err(error) = wait_until_alone().await {
         println!("{error:#}");
     }
     match verdict {

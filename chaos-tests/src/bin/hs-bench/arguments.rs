@@ -1,0 +1,111 @@
+//! Command line of `hs-bench`.
+
+use std::env;
+use std::num::{NonZeroU64, NonZeroUsize};
+use std::path::{self, PathBuf};
+
+use anyhow::{Context as _, Result, bail, ensure};
+use clap::Parser;
+use hydrascale_chaos_tests::program::Program;
+
+use crate::bench::Side;
+
+const ROWS: [&str; 9] = [
+    "floor",
+    "registrations",
+    "storm",
+    "fan-out",
+    "reconnect",
+    "memory",
+    "idle",
+    "relay",
+    "start",
+];
+
+/// Measure the server beside an earlier version, its peers and the limits of the machine
+#[derive(Parser)]
+#[command(name = "hs-bench")]
+pub(crate) struct Arguments {
+    /// Rows to measure [default: all]
+    #[arg(value_parser = ROWS)]
+    pub(crate) rows: Vec<String>,
+    /// Server executable under test [default: the one beside this program]
+    #[arg(long, value_name = "FILE")]
+    server: Option<PathBuf>,
+    /// Server executable of the earlier version
+    #[arg(long, value_name = "FILE")]
+    baseline: Option<PathBuf>,
+    /// Measure only these sides [default: all]
+    #[arg(long, value_delimiter = ',')]
+    pub(crate) sides: Vec<Side>,
+    /// Numbers of nodes, streams or clients [default: depends on the row]
+    #[arg(long, value_delimiter = ',')]
+    pub(crate) sizes: Vec<NonZeroUsize>,
+    /// Duration of one run in seconds [default: depends on the row]
+    #[arg(long)]
+    pub(crate) seconds: Option<NonZeroU64>,
+    /// Number of runs of each side [default: depends on the row]
+    #[arg(long)]
+    pub(crate) pairs: Option<NonZeroUsize>,
+    /// Print the hottest functions of each run, and record no results; needs perf
+    #[arg(long)]
+    pub(crate) profile: bool,
+    /// Folder of the results [default: benches/results of this checkout]
+    #[arg(long, value_name = "FOLDER", global = true)]
+    pub(crate) results: Option<PathBuf>,
+}
+
+impl Arguments {
+    /// Returns true if the row is selected.
+    pub(crate) fn wants(&self, row: &str) -> bool {
+        self.rows.is_empty() || self.rows.iter().any(|selected| selected == row)
+    }
+
+    /// Returns true if the side is selected.
+    pub(crate) fn wants_side(&self, side: Side) -> bool {
+        self.sides.is_empty() || self.sides.contains(&side)
+    }
+
+    /// Checks that the selected servers exist, so that a run does not fail after minutes.
+    pub(crate) fn check(&self) -> Result<()> {
+        let needs_server = self.rows != ["floor"];
+        for side in [Side::Current, Side::Baseline] {
+            if needs_server && self.wants_side(side) {
+                self.executable(side)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the executable of a side; that of [`Side::Floor`] is `hs-load`.
+    ///
+    /// # Errors
+    /// The file does not exist.
+    pub(crate) fn executable(&self, side: Side) -> Result<PathBuf> {
+        let file = match side {
+            Side::Current => match &self.server {
+                Some(file) => file.clone(),
+                None => installed(Program::Server)?,
+            },
+            Side::Baseline => self.baseline.clone().context(
+                "no earlier version given; use --baseline, or leave it out with --sides",
+            )?,
+            Side::Etcd => installed(Program::Etcd)?,
+            Side::Derper => installed(Program::Derper)?,
+            Side::Floor => env::current_exe()?.with_file_name("hs-load"),
+        };
+        ensure!(
+            file.is_file(),
+            "the executable of side {side} does not exist: {}",
+            file.display()
+        );
+        Ok(path::absolute(file)?)
+    }
+}
+
+fn installed(program: Program) -> Result<PathBuf> {
+    match program.missing() {
+        Some(remedy) => bail!("missing {remedy}"),
+        None => Ok(program.path()),
+    }
+}

@@ -1,0 +1,203 @@
+//! Services for the rows: options, clusters, profiles and results.
+
+use std::cell::{Cell, RefCell};
+use std::path::PathBuf;
+use std::time::Duration;
+use std::{fmt, fs};
+
+use anyhow::Result;
+use clap::ValueEnum;
+use hydrascale_chaos_tests::cluster::{Cluster, Options};
+use hydrascale_chaos_tests::{Context, runner};
+use serde::{Deserialize, Serialize};
+
+use crate::arguments::Arguments;
+use crate::profile::Profile;
+use crate::results::Results;
+
+/// Subject of a measurement.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, ValueEnum)]
+#[serde(rename_all = "lowercase")]
+pub(crate) enum Side {
+    /// Server under test
+    Current,
+    /// Earlier version of the server
+    Baseline,
+    /// etcd with three members
+    Etcd,
+    /// Official relay
+    Derper,
+    /// Minimal work that the task requires on this machine
+    Floor,
+}
+
+impl fmt::Display for Side {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.pad(&format!("{self:?}").to_lowercase())
+    }
+}
+
+/// Measured value. Samples of one pair that differ only in side and value form a ratio.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Sample {
+    pub(crate) workload: &'static str,
+    /// Size of the workload: nodes, streams or clients.
+    pub(crate) n: usize,
+    pub(crate) side: Side,
+    pub(crate) metric: &'static str,
+    pub(crate) value: f64,
+    pub(crate) unit: &'static str,
+}
+
+/// One run of the program.
+pub(crate) struct Bench {
+    context: Context,
+    arguments: Arguments,
+    results: Results,
+    /// Number of scratch folders so far.
+    folders: Cell<usize>,
+    /// Scratch folder that is deleted when the next one is created.
+    last_folder: RefCell<Option<PathBuf>>,
+}
+
+impl Bench {
+    pub(crate) fn new(context: Context, arguments: Arguments) -> Result<Self> {
+        Ok(Self {
+            context,
+            results: Results::open(arguments.results.as_deref())?,
+            arguments,
+            folders: Cell::new(0),
+            last_folder: RefCell::new(None),
+        })
+    }
+
+    /// Returns the context of the whole run.
+    pub(crate) const fn context(&self) -> &Context {
+        &self.context
+    }
+
+    /// Returns true if the row was selected on the command line.
+    pub(crate) fn wants(&self, row: &str) -> bool {
+        self.arguments.wants(row)
+    }
+
+    /// Returns the sizes of `--sizes`, or else `default`.
+    pub(crate) fn sizes(&self, default: &[usize]) -> Vec<usize> {
+        match self.arguments.sizes.as_slice() {
+            [] => default.to_vec(),
+            sizes => sizes.iter().map(|size| size.get()).collect(),
+        }
+    }
+
+    /// Returns the duration of `--seconds`, or else `default`.
+    pub(crate) fn seconds(&self, default: Duration) -> Duration {
+        let given = self.arguments.seconds;
+        given.map_or(default, |seconds| Duration::from_secs(seconds.get()))
+    }
+
+    /// Returns the numbers of the pairs, below `count` or `--pairs`, that the results of this
+    /// commit lack. A trial repeats all pairs.
+    pub(crate) fn missing_pairs(&self, workload: &str, n: usize, count: usize) -> Vec<usize> {
+        let count = self.arguments.pairs.map_or(count, usize::from);
+        let missing: Vec<usize> = (0..count)
+            .filter(|pair| self.is_trial() || !self.results.has_pair(workload, n, *pair))
+            .collect();
+        if missing.len() < count {
+            let done = count - missing.len();
+            self.context.step(&format!(
+                "{workload}, n = {n}: {done} of {count} pairs are already in the results"
+            ));
+        }
+        missing
+    }
+
+    /// Returns true if the run is not a regular measurement of a commit.
+    fn is_trial(&self) -> bool {
+        self.results.is_dirty()
+            || self.arguments.profile
+            || self.arguments.seconds.is_some()
+            || !self.arguments.sides.is_empty()
+    }
+
+    /// Returns those of the given sides that `--sides` selects.
+    pub(crate) fn sides(&self, all: &[Side]) -> Vec<Side> {
+        let all = all.iter().copied();
+        all.filter(|side| self.arguments.wants_side(*side))
+            .collect()
+    }
+
+    /// Returns the executable of a side; that of [`Side::Floor`] is `hs-load`.
+    ///
+    /// # Errors
+    /// The file does not exist.
+    pub(crate) fn executable(&self, side: Side) -> Result<PathBuf> {
+        self.arguments.executable(side)
+    }
+
+    /// Returns a context with a new, empty scratch folder, and deletes the previous one.
+    pub(crate) fn fresh_context(&self) -> Result<Context> {
+        let number = self.folders.replace(self.folders.get() + 1);
+        let context = self.context.in_subfolder(&number.to_string())?;
+        if let Some(previous) = self.last_folder.replace(Some(context.scratch().to_owned())) {
+            // A killed process may still create a file. The rest is deleted at the end.
+            let _ = fs::remove_dir_all(previous);
+        }
+        Ok(context)
+    }
+
+    /// Keeps the current scratch folder, for its logs.
+    pub(crate) fn keep_folder(&self) {
+        self.last_folder.take();
+    }
+
+    /// Starts a cluster in a fresh context, after all earlier processes have exited.
+    pub(crate) async fn cluster(
+        &self,
+        side: Side,
+        size: usize,
+        options: Options,
+    ) -> Result<Cluster> {
+        runner::wait_until_alone().await?;
+        let executable = self.executable(side)?;
+        Cluster::start_executable(&self.fresh_context()?, &executable, size, options).await
+    }
+
+    /// Runs `work`. With `--profile`, samples the processes meanwhile and prints their hottest
+    /// functions.
+    pub(crate) async fn profiled<T>(
+        &self,
+        workload: &str,
+        pids: &[u32],
+        work: impl Future<Output = T>,
+    ) -> Result<T> {
+        if !self.arguments.profile {
+            return Ok(work.await);
+        }
+        let profile = Profile::start(&self.context, self.results.folder(), workload, pids).await?;
+        let done = work.await;
+        println!("{}", profile.finish().await?);
+        Ok(done)
+    }
+
+    /// Prints the samples of one complete pair, and appends them to the results unless the run is
+    /// profiled.
+    pub(crate) fn record(&self, pair: usize, samples: &[Sample]) -> Result<()> {
+        for sample in samples {
+            let Sample {
+                workload,
+                n,
+                side,
+                metric,
+                value,
+                unit,
+            } = sample;
+            self.context.step(&format!(
+                "{workload}, n = {n}, pair {pair}: {side:8} {metric} {value:.3} {unit}"
+            ));
+        }
+        if self.arguments.profile {
+            return Ok(());
+        }
+        self.results.append(pair, samples, self.is_trial())
+    }
+}

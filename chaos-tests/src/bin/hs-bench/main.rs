@@ -1,0 +1,65 @@
+//! Benchmarks for `benches/README.md`: the server beside an earlier version, its peers and the
+//! limits of the machine. Each row has its own module; `benches/DESIGN.md` explains the figures.
+
+#![allow(
+    clippy::print_stdout,
+    clippy::print_stderr,
+    reason = "the program writes its measurements to standard output"
+)]
+
+mod arguments;
+mod bench;
+mod profile;
+mod results;
+
+use std::process::ExitCode;
+
+use anyhow::{Result, bail};
+use clap::Parser as _;
+use futures::FutureExt as _;
+use futures::future::LocalBoxFuture;
+use hydrascale_benches::load::raise_open_files_limit;
+use hydrascale_chaos_tests::{Context, runner};
+
+use self::arguments::Arguments;
+use self::bench::Bench;
+
+/// Function that measures the selected ones of a module's rows.
+type Run = for<'a> fn(&'a Bench) -> LocalBoxFuture<'a, Result<()>>;
+
+/// The rows of each module, in the order in which they run.
+const MODULES: &[(&[&str], Run)] = &[];
+
+fn main() -> ExitCode {
+    let arguments = Arguments::parse();
+    if let Err(error) = arguments.check() {
+        eprintln!("hs-bench: {error:#}");
+        return ExitCode::FAILURE;
+    }
+    runner::alone("hs-bench", rand::random(), |context| {
+        measure(context, arguments).boxed_local()
+    })
+}
+
+/// Runs the selected rows. A row that fails does not stop the others.
+async fn measure(context: Context, arguments: Arguments) -> Result<ExitCode> {
+    raise_open_files_limit()?;
+    let bench = Bench::new(context, arguments)?;
+    let mut failed = Vec::new();
+    for (rows, run) in MODULES {
+        if !rows.iter().any(|row| bench.wants(row)) {
+            continue;
+        }
+        let name = rows.join(", ");
+        println!("---- {name}");
+        if let Err(error) = run(&bench).await {
+            println!("FAIL {name}: {error:#}");
+            bench.keep_folder();
+            failed.push(name);
+        }
+    }
+    if !failed.is_empty() {
+        bail!("failed rows: {}", failed.join(", "));
+    }
+    Ok(ExitCode::SUCCESS)
+}
