@@ -1,13 +1,12 @@
-//! Measurements of `hs-load`: rate of registrations, idle map streams, and the disk's sync rate for
-//! comparison.
+//! Measurements of `hs-load`: rate of registrations, idle map streams, and the limits of the machine
+//! for comparison.
 
-mod disk;
+pub mod floor;
 mod process;
 mod register;
 mod statistics;
 mod streams;
 
-pub use disk::{SyncRate, sync_rate};
 pub use process::{cpu_time, raise_open_files_limit, resident_bytes, thread_cpu_time};
 pub use register::{RegisterRate, Registrations};
 pub use statistics::{millis, quantile};

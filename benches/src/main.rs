@@ -8,7 +8,9 @@ use std::time::Duration;
 
 use anyhow::Result;
 use clap::{Args, Parser, Subcommand};
-use hydrascale_benches::load::{Registrations, Streams, millis, resident_bytes, sync_rate};
+use hydrascale_benches::load::{
+    Registrations, Streams, floor, millis, raise_open_files_limit, resident_bytes,
+};
 
 /// Interval between checks of the open streams.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
@@ -25,13 +27,16 @@ struct Arguments {
 
 #[derive(Subcommand)]
 enum Command {
-    /// Measure the rate of durable appends on a disk, for comparison with registrations
-    Disk {
+    /// Measure the limits of this machine: disk, cryptography, sockets and compression
+    Floor {
         /// Folder on the disk to measure
         folder: PathBuf,
         #[arg(long, default_value_t = 5)]
         seconds: u64,
     },
+    /// Read the sockets of the write loop of `floor`
+    #[command(hide = true)]
+    Drain { sockets: usize, bytes: usize },
     /// Register nodes as fast as the cluster acknowledges them
     Register {
         #[command(flatten)]
@@ -69,16 +74,16 @@ struct Target {
 
 #[tokio::main]
 async fn main() -> Result<()> {
+    raise_open_files_limit()?;
     match Arguments::parse().command {
-        Command::Disk { folder, seconds } => {
-            let rate = sync_rate(&folder, Duration::from_secs(seconds))?;
-            let (median, p99) = (millis(rate.median), millis(rate.p99));
-            println!(
-                "{:.0} fdatasync/s, median {median}, p99 {p99}",
-                rate.per_second
-            );
+        Command::Floor { folder, seconds } => {
+            let seconds = Duration::from_secs(seconds);
+            for figure in floor::measure_all(&std::env::current_exe()?, &folder, seconds)? {
+                println!("{}: {:.2} {}", figure.metric, figure.value, figure.unit);
+            }
             Ok(())
         }
+        Command::Drain { sockets, bytes } => floor::drain(sockets, bytes).await,
         Command::Register {
             target,
             clients,

@@ -9,6 +9,7 @@
 
 mod arguments;
 mod bench;
+mod floor;
 mod profile;
 mod results;
 
@@ -28,7 +29,7 @@ use self::bench::Bench;
 type Run = for<'a> fn(&'a Bench) -> LocalBoxFuture<'a, Result<()>>;
 
 /// The rows of each module, in the order in which they run.
-const MODULES: &[(&[&str], Run)] = &[];
+const MODULES: &[(&[&str], Run)] = &[(&["floor"], |bench| floor::run(bench).boxed_local())];
 
 fn main() -> ExitCode {
     let arguments = Arguments::parse();

@@ -1,3 +1,5 @@
+//! Rate of durable appends.
+
 use std::fs::File;
 use std::io::Write as _;
 use std::path::Path;
@@ -5,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result};
 
-use super::statistics::quantile;
+use crate::load::quantile;
 
 /// Approximate number of bytes that one registration writes to the log.
 const RECORD_BYTES: usize = 1024;

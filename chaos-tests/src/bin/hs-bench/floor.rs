@@ -1,0 +1,32 @@
+//! Row `floor`: the limits of the machine, which explain the figures of the other rows.
+
+use std::time::Duration;
+
+use anyhow::Result;
+use hydrascale_benches::load::floor::measure_all;
+use tokio::task::block_in_place;
+
+use crate::bench::{Bench, Sample, Side};
+
+const WORKLOAD: &str = "floor";
+const PAIRS: usize = 3;
+/// Duration of the disk's measurement.
+const SECONDS: Duration = Duration::from_secs(2);
+
+pub(crate) async fn run(bench: &Bench) -> Result<()> {
+    let hs_load = bench.executable(Side::Floor)?;
+    for pair in bench.missing_pairs(WORKLOAD, 1, PAIRS) {
+        let (folder, seconds) = (bench.context().scratch(), bench.seconds(SECONDS));
+        let figures = block_in_place(|| measure_all(&hs_load, folder, seconds))?;
+        let samples = figures.iter().map(|figure| Sample {
+            workload: WORKLOAD,
+            n: 1,
+            side: Side::Floor,
+            metric: figure.metric,
+            value: figure.value,
+            unit: figure.unit,
+        });
+        bench.record(pair, &samples.collect::<Vec<_>>())?;
+    }
+    Ok(())
+}
