@@ -3,6 +3,7 @@
 #![allow(clippy::print_stdout, reason = "results go to standard output")]
 
 use std::net::SocketAddr;
+use std::num::NonZeroUsize;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -43,9 +44,10 @@ enum Command {
         target: Target,
         /// Number of concurrent clients; several numbers start several runs
         #[arg(long, value_delimiter = ',', default_value = "1,16,64")]
-        clients: Vec<usize>,
-        #[arg(long, default_value_t = 10)]
-        seconds: u64,
+        clients: Vec<NonZeroUsize>,
+        /// Number of nodes per run; their connections are opened before it starts
+        #[arg(long, default_value_t = 5000)]
+        count: usize,
     },
     /// Open idle map streams and keep them open
     Streams {
@@ -87,8 +89,8 @@ async fn main() -> Result<()> {
         Command::Register {
             target,
             clients,
-            seconds,
-        } => register(target, &clients, Duration::from_secs(seconds)).await,
+            count,
+        } => register(target, &clients, count).await,
         Command::Streams {
             target,
             count,
@@ -98,17 +100,17 @@ async fn main() -> Result<()> {
     }
 }
 
-async fn register(target: Target, clients: &[usize], seconds: Duration) -> Result<()> {
+async fn register(target: Target, clients: &[NonZeroUsize], count: usize) -> Result<()> {
     println!("| clients | registrations/s | median | p99 |\n|---|---|---|---|");
     for clients in clients {
         let load = Registrations {
             servers: target.servers.clone(),
             auth_key: target.auth_key.clone(),
-            clients: *clients,
-            seconds,
+            clients: clients.get(),
+            count,
             seed: rand::random(),
         };
-        let rate = load.run().await?;
+        let rate = load.connect().await?.register().await?;
         let (median, p99) = (millis(rate.median), millis(rate.p99));
         println!("| {clients} | {:.0} | {median} | {p99} |", rate.per_second);
     }

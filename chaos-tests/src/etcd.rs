@@ -1,4 +1,5 @@
-//! Cluster of three etcd members with default settings, for comparison of failover times.
+//! Cluster of three etcd members with default settings, for comparison of failover times and
+//! write rates.
 
 use std::{net::SocketAddr, path::PathBuf, time::Duration};
 
@@ -57,6 +58,11 @@ impl Etcd {
     /// Returns the number of members.
     pub const fn size(&self) -> usize {
         self.members.len()
+    }
+
+    /// Returns the process ids of the running members.
+    pub fn pids(&self) -> Vec<u32> {
+        self.members.iter().flatten().map(Process::pid).collect()
     }
 
     /// Starts a stopped member.
@@ -133,7 +139,8 @@ impl Etcd {
         Endpoint::Tcp(Self::address(index))
     }
 
-    fn address(index: usize) -> SocketAddr {
+    /// Returns the client address of a member.
+    pub fn address(index: usize) -> SocketAddr {
         SocketAddr::new(std::net::IpAddr::V4(replica_ip(index)), CLIENT_PORT)
     }
 

@@ -7,7 +7,7 @@ use std::{
 };
 
 use anyhow::{Context as _, Result};
-use tokio::io::{AsyncBufReadExt as _, AsyncRead, AsyncWriteExt as _, BufReader};
+use tokio::io::{AsyncBufReadExt as _, AsyncRead, AsyncWriteExt as _, BufReader, BufWriter};
 
 use crate::wait;
 
@@ -65,7 +65,7 @@ impl Log {
             .open(&self.path);
         let file = file.with_context(|| format!("open log file {}", self.path.display()))?;
         // Asynchronous, so that a disk that stalls for seconds delays only this stream.
-        let mut file = tokio::fs::File::from_std(file);
+        let mut file = BufWriter::new(tokio::fs::File::from_std(file));
         let log = self.clone();
         tokio::spawn(async move {
             let mut reader = BufReader::new(stream);
@@ -80,6 +80,10 @@ impl Log {
                 // An error of the file, such as a full disk, must not fail the test.
                 let _ = file.write_all(&line).await;
                 line.clear();
+                // Lines that arrived together share one write, which costs a thread switch.
+                if !reader.buffer().contains(&b'\n') {
+                    let _ = file.flush().await;
+                }
             }
             let _ = file.flush().await;
         });

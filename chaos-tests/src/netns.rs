@@ -136,6 +136,16 @@ pub fn set_up(scratch: &Path, clients: &Path) -> Result<()> {
     bind(&resolv_conf, Path::new(RESOLV_CONF))
 }
 
+/// Makes closed TCP connections release their port at once. A load that opens thousands of
+/// connections per second would otherwise run out of ports.
+///
+/// # Errors
+/// Returns an error outside the namespace, or if the kernel refuses the setting.
+pub fn skip_time_wait() -> Result<()> {
+    ensure!(is_inside(), "this process is outside the namespace");
+    fs::write("/proc/sys/net/ipv4/tcp_max_tw_buckets", "0").context("disable TIME_WAIT")
+}
+
 /// Adds a user account inside the namespace.
 ///
 /// # Errors

@@ -57,7 +57,7 @@ pub enum Program {
     ForwarderOld,
     /// Independent client, capver 142, controlled through Python.
     Ark,
-    /// etcd, for comparison of failover times.
+    /// etcd, for comparison of failover times and write rates.
     Etcd,
     /// Folder with the control plane of Kubernetes and Tailscale's operator.
     Kubernetes,

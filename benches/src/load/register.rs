@@ -1,102 +1,126 @@
+//! Registrations of new nodes.
+//!
+//! A Noise connection has one machine key, and a second registration with that key updates the same
+//! node. So each new node needs its own connection.
+
 use std::net::SocketAddr;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
+use futures::{StreamExt as _, TryStreamExt as _, stream};
 use rand::SeedableRng as _;
 use rand::rngs::StdRng;
-use tokio::task::JoinSet;
 
-use super::statistics::quantile;
+use super::closed_loop::{Rate, closed_loop};
 use crate::client::{CAPVER, Connection, Identity, Registration, fetch_server_key};
 
-/// Load test with clients that register new nodes, each client one after another.
+/// Number of concurrent handshakes of [`Registrations::connect`].
+const HANDSHAKES: usize = 64;
+/// Wait time until the server has processed the start of the last connections.
+const SETTLE: Duration = Duration::from_millis(300);
+
+/// Load test that registers new nodes in a closed loop.
 #[derive(Clone, Debug)]
 pub struct Registrations {
-    /// Addresses of the replicas. Client `n` uses the one at `n` modulo their number.
+    /// Addresses of the replicas. Node `n` uses the one at `n` modulo their number.
     pub servers: Vec<SocketAddr>,
     /// Reusable pre-auth key.
     pub auth_key: String,
-    /// Number of concurrent clients.
+    /// Number of requests in flight.
     pub clients: usize,
-    /// Duration of the test.
-    pub seconds: Duration,
+    /// Number of nodes.
+    pub count: usize,
     /// Seed of the nodes' keys. Each run on the same cluster needs another one.
     pub seed: u64,
 }
 
-/// Result of the test.
-#[derive(Clone, Copy, Debug)]
-pub struct RegisterRate {
-    /// Acknowledged registrations.
-    pub registered: usize,
-    /// Acknowledged registrations per second.
-    pub per_second: f64,
-    /// Median latency, from the request to the response.
-    pub median: Duration,
-    /// 99th percentile of the latency.
-    pub p99: Duration,
+/// Nodes whose connections are open. They stay open until this value is dropped.
+pub struct Connected {
+    clients: usize,
+    nodes: Vec<(Connection, Registration)>,
+}
+
+/// Node that is not registered yet.
+struct NewNode {
+    server: SocketAddr,
+    identity: Identity,
+    registration: Registration,
 }
 
 impl Registrations {
-    /// Registers nodes until the test's duration has passed. The latency does not include opening
-    /// the connection.
+    /// Returns the node keys of all nodes.
+    pub fn node_keys(&self) -> impl Iterator<Item = String> {
+        self.nodes().map(|node| node.identity.node_key())
+    }
+
+    /// Registers all nodes, each over a connection that is opened just before and closed after.
     ///
     /// # Errors
-    /// A registration fails or is refused: a rate that includes failures is meaningless.
-    pub async fn run(self) -> Result<RegisterRate> {
-        let first = *self.servers.first().context("no server address given")?;
-        let key = fetch_server_key(first).await?;
-        let begin = Instant::now();
-        let mut clients = JoinSet::new();
-        for number in 0..self.clients {
-            clients.spawn(register_until(
-                self.clone(),
-                number,
-                key,
-                begin + self.seconds,
-            ));
-        }
-        let mut took = Vec::new();
-        while let Some(client) = clients.join_next().await {
-            took.extend(client??);
-        }
-        let elapsed = begin.elapsed();
-        took.sort();
-        #[expect(clippy::cast_precision_loss, reason = "a count below 2^52")]
-        let per_second = took.len() as f64 / elapsed.as_secs_f64();
-        Ok(RegisterRate {
-            registered: took.len(),
-            per_second,
-            median: quantile(&took, 0.5),
-            p99: quantile(&took, 0.99),
+    /// A connection or a registration fails.
+    pub async fn run(&self) -> Result<Rate> {
+        let key = &self.server_key().await?;
+        let requests = self.nodes().map(|node| async move {
+            let (mut connection, registration) = node.connect(key).await?;
+            register(&mut connection, &registration).await
+        });
+        closed_loop(self.clients, requests).await
+    }
+
+    /// Opens the connections of all nodes, so that a measurement does not include handshakes.
+    ///
+    /// # Errors
+    /// A connection fails.
+    pub async fn connect(&self) -> Result<Connected> {
+        let key = self.server_key().await?;
+        let handshakes = stream::iter(self.nodes()).map(|node| node.connect(&key));
+        let nodes = handshakes.buffered(HANDSHAKES).try_collect().await?;
+        tokio::time::sleep(SETTLE).await;
+        Ok(Connected {
+            clients: self.clients,
+            nodes,
+        })
+    }
+
+    async fn server_key(&self) -> Result<[u8; 32]> {
+        fetch_server_key(*self.servers.first().context("no server address given")?).await
+    }
+
+    fn nodes(&self) -> impl Iterator<Item = NewNode> {
+        let mut random = StdRng::seed_from_u64(self.seed);
+        let servers = self.servers.iter().cycle().take(self.count);
+        servers.enumerate().map(move |(number, server)| NewNode {
+            server: *server,
+            identity: Identity::generate(&mut random),
+            registration: Registration {
+                auth_key: self.auth_key.clone(),
+                hostname: format!("load-{:x}-{number}", self.seed),
+                ..Registration::default()
+            },
         })
     }
 }
 
-async fn register_until(
-    load: Registrations,
-    number: usize,
-    key: [u8; 32],
-    end: Instant,
-) -> Result<Vec<Duration>> {
-    let place = number
-        .checked_rem(load.servers.len())
-        .context("no server address given")?;
-    let server = *load.servers.get(place).context("no server address given")?;
-    let mut random = StdRng::seed_from_u64(load.seed.wrapping_add(u64::try_from(number)?));
-    let mut took = Vec::new();
-    while Instant::now() < end {
-        let identity = Identity::generate(&mut random);
-        let mut connection = Connection::open(server, &key, &identity, CAPVER).await?;
-        let registration = Registration {
-            auth_key: load.auth_key.clone(),
-            hostname: format!("load-{:x}-{number}-{}", load.seed, took.len()),
-            ..Registration::default()
-        };
-        let begin = Instant::now();
-        let answer = connection.register(&registration).await?;
-        took.push(begin.elapsed());
-        ensure!(answer.authorized, "registration refused: {}", answer.error);
+impl Connected {
+    /// Registers all nodes.
+    ///
+    /// # Errors
+    /// A registration fails or is refused.
+    pub async fn register(&mut self) -> Result<Rate> {
+        let nodes = self.nodes.iter_mut();
+        let requests = nodes.map(|(connection, registration)| register(connection, registration));
+        closed_loop(self.clients, requests).await
     }
-    Ok(took)
+}
+
+impl NewNode {
+    async fn connect(self, key: &[u8; 32]) -> Result<(Connection, Registration)> {
+        let connection = Connection::open(self.server, key, &self.identity, CAPVER).await?;
+        Ok((connection, self.registration))
+    }
+}
+
+async fn register(connection: &mut Connection, registration: &Registration) -> Result<()> {
+    let answer = connection.register(registration).await?;
+    ensure!(answer.authorized, "registration refused: {}", answer.error);
+    Ok(())
 }

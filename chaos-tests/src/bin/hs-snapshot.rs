@@ -18,15 +18,13 @@ use hydrascale_benches::load::Registrations;
 use hydrascale_chaos_tests::cluster::{Cluster, Options};
 use hydrascale_chaos_tests::log::Mark;
 use hydrascale_chaos_tests::program::Program;
-use hydrascale_chaos_tests::{Context, Scenario, runner};
+use hydrascale_chaos_tests::{Context, Scenario, netns, runner};
 
 const LIMIT: Duration = Duration::from_secs(3600);
 /// Environment variable for the number of nodes in the tailnet; default [`NODES`].
 const NODES_VARIABLE: &str = "HYDRASCALE_SNAPSHOT_NODES";
 const NODES: usize = 100_000;
 const CLIENTS: usize = 64;
-/// Duration of the load between two checks of the number of nodes.
-const STEP: Duration = Duration::from_secs(5);
 /// Log entries between two snapshots. Small enough that the last snapshot contains nearly all
 /// nodes, and that a new replica needs a snapshot.
 const SNAPSHOT_EVERY: u64 = 5_000;
@@ -82,28 +80,23 @@ async fn fill(context: &Context, cluster: &Cluster) -> Result<usize> {
             .with_context(|| format!("{NODES_VARIABLE}={text}"))?,
         Err(_) => NODES,
     };
-    let auth_key = cluster.create_auth_key("people").await?;
-    let replicas = cluster.replicas().iter();
-    let servers: Vec<_> = replicas.map(|replica| replica.client_address()).collect();
+    let load = Registrations {
+        servers: cluster.client_addresses(),
+        auth_key: cluster.create_auth_key("people").await?,
+        clients: CLIENTS,
+        // One more snapshot interval, so that the last snapshot contains the wanted number of nodes.
+        count: wanted + usize::try_from(SNAPSHOT_EVERY)?,
+        seed: rand::random(),
+    };
+    netns::skip_time_wait()?;
     let begin = Instant::now();
-    let mut registered = 0;
-    // One more snapshot interval, so that the last snapshot contains the wanted number of nodes.
-    while registered < wanted + usize::try_from(SNAPSHOT_EVERY)? {
-        let load = Registrations {
-            servers: servers.clone(),
-            auth_key: auth_key.clone(),
-            clients: CLIENTS,
-            seconds: STEP,
-            seed: rand::random(),
-        };
-        registered += load.run().await?.registered;
-    }
+    load.run().await?;
     let took = begin.elapsed();
     context.measured(
         "time to register the nodes",
         format!("{took:.0?} with {CLIENTS} clients"),
     );
-    Ok(registered)
+    Ok(load.count)
 }
 
 /// Reports size and duration of the last snapshot that each replica built under that load.

@@ -162,6 +162,11 @@ impl Bench {
         Cluster::start_executable(&self.fresh_context()?, &executable, size, options).await
     }
 
+    /// Returns true if `--profile` is given.
+    pub(crate) const fn is_profiled(&self) -> bool {
+        self.arguments.profile
+    }
+
     /// Runs `work`. With `--profile`, samples the processes meanwhile and prints their hottest
     /// functions.
     pub(crate) async fn profiled<T>(

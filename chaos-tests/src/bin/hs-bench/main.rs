@@ -11,7 +11,9 @@ mod arguments;
 mod bench;
 mod floor;
 mod profile;
+mod registrations;
 mod results;
+mod start;
 
 use std::process::ExitCode;
 
@@ -20,7 +22,7 @@ use clap::Parser as _;
 use futures::FutureExt as _;
 use futures::future::LocalBoxFuture;
 use hydrascale_benches::load::raise_open_files_limit;
-use hydrascale_chaos_tests::{Context, runner};
+use hydrascale_chaos_tests::{Context, netns, runner};
 
 use self::arguments::Arguments;
 use self::bench::Bench;
@@ -29,7 +31,13 @@ use self::bench::Bench;
 type Run = for<'a> fn(&'a Bench) -> LocalBoxFuture<'a, Result<()>>;
 
 /// The rows of each module, in the order in which they run.
-const MODULES: &[(&[&str], Run)] = &[(&["floor"], |bench| floor::run(bench).boxed_local())];
+const MODULES: &[(&[&str], Run)] = &[
+    (&["floor"], |bench| floor::run(bench).boxed_local()),
+    (&["registrations"], |bench| {
+        registrations::run(bench).boxed_local()
+    }),
+    (&["start"], |bench| start::run(bench).boxed_local()),
+];
 
 fn main() -> ExitCode {
     let arguments = Arguments::parse();
@@ -45,6 +53,7 @@ fn main() -> ExitCode {
 /// Runs the selected rows. A row that fails does not stop the others.
 async fn measure(context: Context, arguments: Arguments) -> Result<ExitCode> {
     raise_open_files_limit()?;
+    netns::skip_time_wait()?;
     let bench = Bench::new(context, arguments)?;
     let mut failed = Vec::new();
     for (rows, run) in MODULES {

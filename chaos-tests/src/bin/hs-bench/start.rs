@@ -1,0 +1,190 @@
+//! Row `start`: time from the start of a replica with many stored nodes to its readiness.
+//!
+//! Each side has a cluster of one replica, which waits for no other. The sides use the same
+//! addresses, so only one runs at a time.
+
+mod backup;
+
+use std::path::PathBuf;
+use std::time::{Duration, Instant};
+
+use anyhow::{Context as _, Result, ensure};
+use hydrascale_benches::load::Registrations;
+use hydrascale_chaos_tests::cluster::{Cluster, Options};
+use hydrascale_chaos_tests::process::Signal;
+use hydrascale_chaos_tests::{Context, http, runner};
+use tokio::task::block_in_place;
+
+use crate::bench::{Bench, Sample, Side};
+
+const WORKLOAD: &str = "start";
+const NODES: [usize; 4] = [12_500, 25_000, 50_000, 100_000];
+/// Number of nodes that gets [`PAIRS`] pairs; the others get one.
+const MAIN_NODES: usize = 100_000;
+const PAIRS: usize = 5;
+/// Number of requests in flight while a store is filled.
+const CLIENTS: usize = 256;
+const READY_LIMIT: Duration = Duration::from_secs(60);
+const LOOK_EVERY: Duration = Duration::from_millis(1);
+
+/// Stopped cluster of one side.
+struct Store {
+    side: Side,
+    cluster: Cluster,
+    auth_key: String,
+    nodes: usize,
+    /// Backup with the same rows.
+    backup: PathBuf,
+}
+
+pub(crate) async fn run(bench: &Bench) -> Result<()> {
+    let mut sizes = bench.sizes(&NODES);
+    sizes.sort_unstable();
+    let mut stores = Vec::new();
+    for nodes in sizes {
+        let pairs = if nodes == MAIN_NODES { PAIRS } else { 1 };
+        let pairs = bench.missing_pairs(WORKLOAD, nodes, pairs);
+        if pairs.is_empty() {
+            continue;
+        }
+        if stores.is_empty() {
+            stores = create_stores(bench).await?;
+        }
+        for store in &mut stores {
+            store.fill(bench.context(), nodes).await?;
+        }
+        for pair in pairs {
+            bench.record(pair, &measure_pair(bench, &mut stores, nodes).await?)?;
+        }
+    }
+    Ok(())
+}
+
+async fn create_stores(bench: &Bench) -> Result<Vec<Store>> {
+    runner::wait_until_alone().await?;
+    let context = bench.fresh_context()?;
+    let mut stores = Vec::new();
+    for side in bench.sides(&[Side::Current, Side::Baseline]) {
+        let context = context.in_subfolder(&side.to_string())?;
+        let executable = bench.executable(side)?;
+        let mut cluster =
+            Cluster::start_executable(&context, &executable, 1, Options::PRODUCTION).await?;
+        let auth_key = cluster.create_auth_key("people").await?;
+        cluster.terminate(0).await?;
+        stores.push(Store {
+            side,
+            cluster,
+            auth_key,
+            nodes: 0,
+            backup: PathBuf::new(),
+        });
+    }
+    Ok(stores)
+}
+
+async fn measure_pair(bench: &Bench, stores: &mut [Store], nodes: usize) -> Result<Vec<Sample>> {
+    let sample = |side, metric, took: Duration| Sample {
+        workload: WORKLOAD,
+        n: nodes,
+        side,
+        metric,
+        value: took.as_secs_f64() * 1e3,
+        unit: "ms",
+    };
+    let mut samples = Vec::new();
+    for store in stores.iter_mut() {
+        samples.push(sample(store.side, "time", store.restart(bench).await?));
+        samples.push(sample(store.side, "backup verify", store.verify().await?));
+    }
+    for side in bench.sides(&[Side::Floor]) {
+        let store = stores.first().context("the floor needs a server's rows")?;
+        let begin = Instant::now();
+        let rows = block_in_place(|| backup::decode_nodes(&store.backup))?;
+        samples.push(sample(side, "time", begin.elapsed()));
+        ensure!(rows.len() == nodes, "the backup has {} nodes", rows.len());
+    }
+    Ok(samples)
+}
+
+impl Store {
+    /// Registers nodes until there are `nodes`, and writes a backup.
+    async fn fill(&mut self, context: &Context, nodes: usize) -> Result<()> {
+        self.cluster.up(0).await?;
+        let registrations = Registrations {
+            servers: self.cluster.client_addresses(),
+            auth_key: self.auth_key.clone(),
+            clients: CLIENTS,
+            count: nodes - self.nodes,
+            seed: rand::random(),
+        };
+        let rate = registrations.run().await?.per_second;
+        self.nodes = nodes;
+        let replica = self.cluster.replica(0)?;
+        self.backup = replica.folder().join(format!("{nodes}.backup"));
+        let file = self.backup.to_string_lossy();
+        replica.command(&["backup", "create", &file]).await?;
+        self.cluster.terminate(0).await?;
+
+        // Only the first start recovers recent writes. Without it, the pairs would not be alike.
+        let first = self.cluster.up(0).await?;
+        context.step(&format!(
+            "{}: {nodes} nodes, registered at {rate:.0}/s; the first start took {first:.0?}",
+            self.side
+        ));
+        self.cluster.terminate(0).await
+    }
+
+    /// Starts and stops the replica. Returns the time to readiness.
+    async fn restart(&mut self, bench: &Bench) -> Result<Duration> {
+        let begin = Instant::now();
+        self.cluster.start_replica(0)?;
+        let replica = self.cluster.replica(0)?;
+        if bench.is_profiled() {
+            replica.signal(Signal::Stop).await?;
+        }
+        let ready = async {
+            if bench.is_profiled() {
+                replica.signal(Signal::Continue).await?;
+            }
+            self.wait_ready().await.map(|()| begin.elapsed())
+        };
+        let pids = self.cluster.pids();
+        let took = bench.profiled(WORKLOAD, &pids, ready).await??;
+        let found = replica.metric("hydrascale_nodes").await?;
+        ensure!(
+            found == self.nodes as f64,
+            "{} has {found} of {} nodes after its start",
+            self.side,
+            self.nodes
+        );
+        self.cluster.terminate(0).await?;
+        Ok(took)
+    }
+
+    /// Like [`Cluster::wait_ready`], with a finer resolution.
+    async fn wait_ready(&self) -> Result<()> {
+        let replica = self.cluster.replica(0)?;
+        let (socket, begin) = (replica.socket(), Instant::now());
+        loop {
+            let answer = http::get_local(&socket, "/health/ready", READY_LIMIT).await;
+            if answer.is_ok_and(|answer| answer.status == 200) {
+                return Ok(());
+            }
+            ensure!(
+                begin.elapsed() < READY_LIMIT,
+                "the replica is not ready: see {}",
+                replica.folder().display()
+            );
+            tokio::time::sleep(LOOK_EVERY).await;
+        }
+    }
+
+    /// Returns the duration of `backup verify`, which builds the same state with its indexes, but
+    /// has no database, consensus or listeners.
+    async fn verify(&self) -> Result<Duration> {
+        let (replica, file) = (self.cluster.replica(0)?, self.backup.to_string_lossy());
+        let begin = Instant::now();
+        replica.command(&["backup", "verify", &file]).await?;
+        Ok(begin.elapsed())
+    }
+}
