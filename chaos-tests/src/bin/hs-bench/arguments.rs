@@ -5,7 +5,7 @@ use std::num::{NonZeroU64, NonZeroUsize};
 use std::path::{self, PathBuf};
 
 use anyhow::{Context as _, Result, bail, ensure};
-use clap::Parser;
+use clap::{Parser, Subcommand};
 use hydrascale_chaos_tests::program::Program;
 
 use crate::bench::Side;
@@ -26,6 +26,8 @@ const ROWS: [&str; 9] = [
 #[derive(Parser)]
 #[command(name = "hs-bench")]
 pub(crate) struct Arguments {
+    #[command(subcommand)]
+    pub(crate) command: Option<Command>,
     /// Rows to measure [default: all]
     #[arg(value_parser = ROWS)]
     pub(crate) rows: Vec<String>,
@@ -53,6 +55,15 @@ pub(crate) struct Arguments {
     /// Folder of the results [default: benches/results of this checkout]
     #[arg(long, value_name = "FOLDER", global = true)]
     pub(crate) results: Option<PathBuf>,
+}
+
+#[derive(Subcommand)]
+pub(crate) enum Command {
+    /// Print the results as Markdown tables, and plot them into cost.svg
+    Report {
+        /// File with results [default: that of this commit]
+        file: Option<PathBuf>,
+    },
 }
 
 impl Arguments {

@@ -12,6 +12,7 @@ mod bench;
 mod floor;
 mod profile;
 mod registrations;
+mod report;
 mod results;
 mod start;
 
@@ -24,7 +25,7 @@ use futures::future::LocalBoxFuture;
 use hydrascale_benches::load::raise_open_files_limit;
 use hydrascale_chaos_tests::{Context, netns, runner};
 
-use self::arguments::Arguments;
+use self::arguments::{Arguments, Command};
 use self::bench::Bench;
 
 /// Function that measures the selected ones of a module's rows.
@@ -40,14 +41,21 @@ const MODULES: &[(&[&str], Run)] = &[
 ];
 
 fn main() -> ExitCode {
-    let arguments = Arguments::parse();
-    if let Err(error) = arguments.check() {
+    run(Arguments::parse()).unwrap_or_else(|error| {
         eprintln!("hs-bench: {error:#}");
-        return ExitCode::FAILURE;
-    }
-    runner::alone("hs-bench", rand::random(), |context| {
-        measure(context, arguments).boxed_local()
+        ExitCode::FAILURE
     })
+}
+
+fn run(arguments: Arguments) -> Result<ExitCode> {
+    if let Some(Command::Report { file }) = &arguments.command {
+        report::run(arguments.results.as_deref(), file.as_deref())?;
+        return Ok(ExitCode::SUCCESS);
+    }
+    arguments.check()?;
+    Ok(runner::alone("hs-bench", rand::random(), |context| {
+        measure(context, arguments).boxed_local()
+    }))
 }
 
 /// Runs the selected rows. A row that fails does not stop the others.

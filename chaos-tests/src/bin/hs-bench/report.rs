@@ -1,0 +1,36 @@
+//! `hs-bench report`: tables and a plot of the results of one commit.
+
+mod plot;
+mod series;
+mod table;
+
+use std::fs;
+use std::path::Path;
+
+use anyhow::{Context as _, Result, ensure};
+
+use crate::results::{self, Results};
+
+const PLOT_FILE: &str = "cost.svg";
+
+/// Prints the tables of `file`, or else of this commit's results, and writes the plot into the
+/// folder of the results.
+///
+/// # Errors
+/// There are no results, or the plot cannot be written.
+pub(crate) fn run(folder: Option<&Path>, file: Option<&Path>) -> Result<()> {
+    let results = Results::open(folder)?;
+    let file = file.map_or_else(|| results.file(), Path::to_owned);
+    let records = results::read(&file)?;
+    ensure!(!records.is_empty(), "no results in {}", file.display());
+    let workloads = series::group(&records);
+    println!("Results of {}\n", file.display());
+    for (name, metrics) in &workloads {
+        println!("### {name}\n\n{}", table::build(metrics));
+    }
+    let plot = results.folder().join(PLOT_FILE);
+    fs::write(&plot, plot::build(&workloads)?)
+        .with_context(|| format!("write {}", plot.display()))?;
+    println!("Plot: {}", plot.display());
+    Ok(())
+}
