@@ -10,7 +10,7 @@
 # make test-upgrade    upgrade a cluster of the version in use, built from its commit
 # make conformance     compare the policy engine with captures of Tailscale's service, and the API with headscale's
 # make first-run       time the first `make run` of REVISIONS, each with empty caches
-# make bench           measure a release build: joins, map updates, memory
+# make bench           measure a release build beside the version in use, etcd, derper and the machine's limits
 # make bench-failover  measure how faults delay writers, compared with etcd; 35 minutes
 # make bench-snapshot  measure a snapshot of 100,000 nodes; 5 minutes
 # make bench-logins    measure 500 logins at once at a slow identity provider
@@ -117,13 +117,20 @@ crash-loop: setup-build setup-test
 	@$(STAGE) test-build cargo build --locked --workspace --bins --tests
 	HYDRASCALE_CRASH_ROUNDS=$(CRASH_ROUNDS) cargo test --locked --workspace --test crash
 
-# Release builds link RocksDB statically, compiled from source.
-bench bench-failover bench-snapshot: export ROCKSDB_STATIC = 1
-
+# ROW="fan-out memory" chooses rows, RESULTS=folder replaces benches/results, and ARGS passes other options
+# (`hs-bench --help`). Both versions of the server link the shared RocksDB library of the tests.
+BENCH := $(CARGO_TARGET_DIR)/release/hs-bench $(if $(RESULTS),--results $(RESULTS))
 bench: setup-build
 	@.ci/packages test
-	@$(STAGE) bench-build cargo build --locked --release --bin hydrascale -p hydrascale -p hydrascale-chaos-tests --bin hs-figures
-	@$(STAGE) bench $(CARGO_TARGET_DIR)/release/hs-figures
+	@.ci/packages bench
+	@$(STAGE) tailscale .ci/tailscale
+	@$(STAGE) bench-build cargo build --locked --release --workspace --bin hydrascale --bin hs-bench --bin hs-load --bin derp-load
+	@$(STAGE) predecessor-build .ci/predecessor $(IN_USE) release
+	@$(STAGE) bench $(BENCH) $(ROW) $(ARGS) --baseline $(HYDRASCALE_TEST_CACHE)/predecessor/$(IN_USE)/hydrascale-release
+	@$(if $(findstring --profile,$(ARGS)),true,$(BENCH) report)
+
+# Release builds link RocksDB statically, compiled from source.
+bench-failover bench-snapshot: export ROCKSDB_STATIC = 1
 
 # FILTER="leader kills" chooses scenarios. DATA=/dev/shm puts the replicas' data in memory, which shows
 # the cost of faults without that of the disk.
