@@ -11,22 +11,28 @@ use super::mean_cpu;
 
 const LEVEL: i32 = 1;
 const NODES_PER_FRAME: u8 = 64;
-const FRAMES: u32 = 500;
+const FRAMES: usize = 100;
+const ROUNDS: u32 = 5;
 
 /// Returns the CPU seconds per byte of input, with a reused context.
 pub(super) fn cpu_per_byte() -> Result<f64> {
     let mut random = StdRng::seed_from_u64(0);
-    let nodes: Vec<Value> = (0..NODES_PER_FRAME)
-        .map(|id| node(id, &mut random))
-        .collect();
-    let text = serde_json::to_vec(&nodes)?;
+    // All texts differ, because the processor learns the branches for a text that is repeated.
+    let text = |_| {
+        let nodes = (0..NODES_PER_FRAME).map(|id| node(id, &mut random));
+        Value::from_iter(nodes).to_string()
+    };
+    let texts: Vec<String> = (0..FRAMES).map(text).collect();
+    let bytes: usize = texts.iter().map(String::len).sum();
     let mut compressor = Compressor::new(LEVEL)?;
-    let mut frame = Vec::with_capacity(text.len());
-    let cpu = mean_cpu(FRAMES, || {
-        compressor.compress_to_buffer(&text, &mut frame)?;
+    let mut frame = Vec::with_capacity(bytes);
+    let cpu = mean_cpu(ROUNDS, || {
+        for text in &texts {
+            compressor.compress_to_buffer(text.as_bytes(), &mut frame)?;
+        }
         Ok(())
     })?;
-    Ok(cpu.as_secs_f64() / f64::from(u32::try_from(text.len())?))
+    Ok(cpu.as_secs_f64() / bytes as f64)
 }
 
 /// Returns a peer as in a full map. Its three random keys are the part that does not compress.

@@ -14,6 +14,7 @@ const ATTACH: Duration = Duration::from_secs(1);
 const END_LIMIT: Duration = Duration::from_secs(60);
 /// Number of functions that are printed.
 const HOTTEST: usize = 25;
+const LINE_CHARS_MAX: usize = 160;
 
 /// Running `perf record`.
 pub(crate) struct Profile {
@@ -60,6 +61,7 @@ impl Profile {
         self.perf.terminate(END_LIMIT).await?;
         let mut command = Command::new("perf");
         command.args(["report", "--stdio", "--quiet", "--sort", "symbol"]);
+        command.args(["--fields", "overhead,symbol"]);
         let report = command.arg("--input").arg(&self.file).output().await?;
         ensure!(
             report.status.success(),
@@ -67,8 +69,13 @@ impl Profile {
             String::from_utf8_lossy(&report.stderr).trim()
         );
         let text = String::from_utf8_lossy(&report.stdout);
-        let hottest: Vec<&str> = text.lines().take(HOTTEST).map(str::trim_end).collect();
+        let hottest: Vec<String> = text.lines().take(HOTTEST).map(shorten).collect();
         let file = self.file.display();
         Ok(format!("     profile {file}\n{}", hottest.join("\n")))
     }
+}
+
+/// Removes the padding of a line, and the end of a long generic name.
+fn shorten(line: &str) -> String {
+    format!("{line:.LINE_CHARS_MAX$}").trim_end().to_owned()
 }

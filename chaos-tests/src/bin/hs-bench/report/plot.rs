@@ -13,6 +13,11 @@ use crate::bench::Side;
 /// Workload, plotted metric and meaning of the size, for each panel.
 const PANELS: &[(&str, &str, &str)] = &[
     ("registrations", "cpu per write", "clients"),
+    ("storm", "cpu", "nodes"),
+    ("fan-out", "cpu per change", "streams"),
+    ("reconnect", "wall", "streams"),
+    ("memory", "growth", "streams"),
+    ("idle", "cpu", "streams"),
     ("relay", "per_cpu_second", "pairs of clients"),
     ("start", "time", "stored nodes"),
 ];
@@ -69,7 +74,7 @@ fn draw_panel(
         .x_label_area_size(38)
         .y_label_area_size(62)
         .build_cartesian_2d(
-            x.log_scale().with_key_points(sizes_once(series)),
+            x.log_scale().with_key_points(size_ticks(series)),
             y.clone().log_scale().with_key_points(ticks(&y)),
         )?;
     chart
@@ -90,7 +95,7 @@ fn draw_panel(
     Ok(())
 }
 
-fn sizes_once(series: &Series) -> Vec<f64> {
+fn size_ticks(series: &Series) -> Vec<f64> {
     series.sizes().into_iter().map(|n| n as f64).collect()
 }
 
