@@ -60,7 +60,7 @@ impl Profile {
     pub(crate) async fn finish(mut self) -> Result<String> {
         self.perf.terminate(END_LIMIT).await?;
         let mut command = Command::new("perf");
-        command.args(["report", "--stdio", "--quiet", "--sort", "symbol"]);
+        command.args(["report", "--stdio", "--quiet", "--sort", "overhead,symbol"]);
         command.args(["--fields", "overhead,symbol"]);
         let report = command.arg("--input").arg(&self.file).output().await?;
         ensure!(
