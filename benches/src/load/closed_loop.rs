@@ -67,7 +67,7 @@ mod tests {
             now.set(now.get() - 1);
             Ok(())
         };
-        closed_loop(4, (0..20).map(|it| request(it))).await.unwrap();
+        closed_loop(4, (0..20).map(request)).await.unwrap();
         assert_eq!(most.get(), 4);
     }
 

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use anyhow::Result;
 use hydrascale_benches::load::floor::measure_all;
-use tokio::task::block_in_place;
+use tokio::task::spawn_blocking;
 
 use crate::bench::{Bench, Sample, Side};
 
@@ -14,10 +14,10 @@ const PAIRS: usize = 3;
 const SECONDS: Duration = Duration::from_secs(2);
 
 pub(crate) async fn run(bench: &Bench) -> Result<()> {
-    let hs_load = bench.executable(Side::Floor)?;
     for pair in bench.missing_pairs(WORKLOAD, 1, PAIRS) {
-        let (folder, seconds) = (bench.context().scratch(), bench.seconds(SECONDS));
-        let figures = block_in_place(|| measure_all(&hs_load, folder, seconds))?;
+        let hs_load = bench.executable(Side::Floor)?;
+        let (folder, seconds) = (bench.context().scratch().to_owned(), bench.seconds(SECONDS));
+        let figures = spawn_blocking(move || measure_all(&hs_load, &folder, seconds)).await??;
         let samples = figures.iter().map(|figure| Sample {
             workload: WORKLOAD,
             n: 1,
