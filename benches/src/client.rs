@@ -1,6 +1,6 @@
 //! Client side of the control protocol.
 //!
-//! [`fetch_server_key`] -> [`Connection::open`] (Noise, then HTTP/2 inside) ->
+//! [`fetch_server_key`] -> [`Connection::open`] (TLS if the [`Server`] has it, Noise, then HTTP/2 inside) ->
 //! [`Connection::register`] -> [`Connection::stream`].
 
 mod connection;
@@ -8,8 +8,13 @@ mod handshake;
 mod identity;
 mod map;
 mod record;
+mod server;
+mod standard_node;
 
 pub use connection::{Connection, Registered, Registration, fetch_server_key};
 pub use handshake::CAPVER;
 pub use identity::Identity;
 pub use map::MapStream;
+pub(crate) use map::with_json;
+pub use server::Server;
+pub(crate) use standard_node::StandardNode;

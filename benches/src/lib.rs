@@ -1,8 +1,9 @@
 //! Small Tailscale client for load and fault tests: it registers nodes and reads map streams, but
 //! transfers no traffic between nodes. The load generator `hs-load` uses it.
 //!
-//! It shares no codec with the server, so that it checks the wire format independently: JSON is
-//! read as untyped values, and the record layer and the framing are implemented again here.
+//! It shares no codec with the server, so that it checks the wire format independently: the
+//! messages, the record layer and the framing are implemented again here.
 
 pub mod client;
+pub mod fleet;
 pub mod load;

@@ -1,7 +1,8 @@
-//! Measurements of `hs-load`: rate of registrations, idle map streams, and the limits of the machine
+//! Measurements of `hs-load`: rate of registrations, map streams, and the limits of the machine
 //! for comparison.
 
 mod closed_loop;
+mod figure;
 pub mod floor;
 mod process;
 mod register;
@@ -9,7 +10,11 @@ mod statistics;
 mod streams;
 
 pub use closed_loop::{Rate, closed_loop};
-pub use process::{cpu_time, raise_open_files_limit, resident_bytes, thread_cpu_time};
+pub use figure::Figure;
+pub use process::{
+    cpu_time, peak_resident_bytes, raise_open_files_limit, reset_peak_resident_bytes,
+    resident_bytes, thread_cpu_time,
+};
 pub use register::{Connected, Registrations};
 pub use statistics::{millis, quantile};
 pub use streams::Streams;

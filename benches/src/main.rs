@@ -2,24 +2,22 @@
 
 #![allow(clippy::print_stdout, reason = "results go to standard output")]
 
+use std::fs;
 use std::net::SocketAddr;
 use std::num::NonZeroUsize;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use anyhow::Result;
+use anyhow::{Context as _, Result};
 use clap::{Args, Parser, Subcommand};
-use hydrascale_benches::load::{
-    Registrations, Streams, floor, millis, raise_open_files_limit, resident_bytes,
-};
-
-/// Interval between checks of the open streams.
-const LOOK_EVERY: Duration = Duration::from_secs(1);
+use hydrascale_benches::client::Server;
+use hydrascale_benches::fleet::{Plan, Policy};
+use hydrascale_benches::load::{Registrations, Streams, floor, millis, raise_open_files_limit};
 
 #[derive(Parser)]
 #[command(
     name = "hs-load",
-    about = "Loads a Hydrascale cluster with simulated nodes"
+    about = "Loads a control server with simulated nodes"
 )]
 struct Arguments {
     #[command(subcommand)]
@@ -49,19 +47,45 @@ enum Command {
         #[arg(long, default_value_t = 5000)]
         count: usize,
     },
-    /// Open idle map streams and keep them open
-    Streams {
-        #[command(flatten)]
-        target: Target,
-        #[arg(long, default_value_t = 1000)]
-        count: usize,
-        /// Seconds for which the streams stay open once all are open
-        #[arg(long, default_value_t = 60)]
-        seconds: u64,
-        /// Process ids of the replicas, to measure the growth of their memory
-        #[arg(long, value_delimiter = ',')]
-        pids: Vec<u32>,
-    },
+    /// Join nodes to any control server, check their netmaps, and print figures as JSON lines
+    Streams(StreamsArguments),
+}
+
+#[derive(Args)]
+struct StreamsArguments {
+    /// URLs of the server or of its replicas, such as `https://control.example.com`
+    #[arg(long, value_delimiter = ',', required = true)]
+    servers: Vec<String>,
+    /// PEM file with the certificates to trust [default: those of the system]
+    #[arg(long, value_name = "FILE")]
+    ca_file: Option<PathBuf>,
+    /// Reusable pre-auth key
+    #[arg(long, required_unless_present = "auth_keys_file")]
+    auth_key: Option<String>,
+    /// File with reusable pre-auth keys, one per line
+    #[arg(long, value_name = "FILE", conflicts_with = "auth_key")]
+    auth_keys_file: Option<PathBuf>,
+    /// Policy that is in force on the server
+    #[arg(long, default_value = "allow-all")]
+    policy: Policy,
+    /// Number of nodes
+    #[arg(long, default_value_t = 1000)]
+    count: usize,
+    /// Connect all nodes at the same moment
+    #[arg(long)]
+    at_once: bool,
+    /// Seconds for which the streams stay idle after the nodes have joined
+    #[arg(long, default_value_t = 0)]
+    seconds: u64,
+    /// Number of endpoint changes after that, two per second
+    #[arg(long, default_value_t = 0)]
+    changes: u32,
+    /// Time limit for each wait for the server, in seconds
+    #[arg(long, default_value_t = 60)]
+    timeout: u64,
+    /// Process ids of the replicas, to measure their CPU time and memory
+    #[arg(long, value_delimiter = ',')]
+    pids: Vec<u32>,
 }
 
 #[derive(Args)]
@@ -91,12 +115,7 @@ async fn main() -> Result<()> {
             clients,
             count,
         } => register(target, &clients, count).await,
-        Command::Streams {
-            target,
-            count,
-            seconds,
-            pids,
-        } => streams(target, count, Duration::from_secs(seconds), &pids).await,
+        Command::Streams(arguments) => streams(arguments).await,
     }
 }
 
@@ -117,24 +136,34 @@ async fn register(target: Target, clients: &[NonZeroUsize], count: usize) -> Res
     Ok(())
 }
 
-async fn streams(target: Target, count: usize, hold: Duration, pids: &[u32]) -> Result<()> {
-    let before = resident_bytes(pids)?;
-    let mut streams =
-        Streams::open(&target.servers, &target.auth_key, count, rand::random()).await?;
-    println!("{} streams are open", streams.len());
-    let end = tokio::time::Instant::now() + hold;
-    while tokio::time::Instant::now() < end {
-        tokio::time::sleep(LOOK_EVERY).await;
-        streams.check()?;
+async fn streams(arguments: StreamsArguments) -> Result<()> {
+    let mut servers = Vec::new();
+    for url in &arguments.servers {
+        servers.push(Server::resolve(url, arguments.ca_file.as_deref()).await?);
     }
-    if !pids.is_empty() {
-        let grown = resident_bytes(pids)?.saturating_sub(before);
-        let each = grown.checked_div(count as u64).unwrap_or_default();
-        println!(
-            "memory of all replicas grew by {} MiB, {} KiB per stream",
-            grown >> 20,
-            each >> 10
-        );
+    let keys = match &arguments.auth_keys_file {
+        // The path is not named, because it may be a key that was given by mistake.
+        Some(file) => fs::read_to_string(file).context("read the file of pre-auth keys")?,
+        None => arguments.auth_key.unwrap_or_default(),
+    };
+    let load = Streams {
+        plan: Plan {
+            servers,
+            policy: arguments.policy,
+            auth_keys: keys.split_whitespace().map(str::to_owned).collect(),
+            size: arguments.count,
+            limit: Duration::from_secs(arguments.timeout),
+        },
+        at_once: arguments.at_once,
+        idle: Duration::from_secs(arguments.seconds),
+        changes: arguments.changes,
+        pids: arguments.pids,
+    };
+    for (workload, figure) in load.run().await? {
+        let mut line = serde_json::to_value(figure)?;
+        line["workload"] = workload.into();
+        line["n"] = arguments.count.into();
+        println!("{line}");
     }
     Ok(())
 }

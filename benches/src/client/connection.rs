@@ -1,6 +1,6 @@
 //! Connection of a node to the server: `/ts2021`, Noise, HTTP/2.
 
-use std::{net::SocketAddr, sync::Arc};
+use std::sync::Arc;
 
 use anyhow::{Context as _, Result, bail, ensure};
 use bytes::Bytes;
@@ -9,8 +9,7 @@ use h2::{RecvStream, client::SendRequest};
 use http::Request;
 use serde_json::{Value, json};
 use tokio::{
-    io::{AsyncReadExt as _, AsyncWriteExt as _, duplex},
-    net::TcpStream,
+    io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _},
     task::JoinSet,
 };
 
@@ -18,13 +17,15 @@ use super::{
     handshake::{CAPVER, Initiator, RESPONSE_BYTES},
     identity::Identity,
     map::MapStream,
-    record,
+    record::Records,
+    server::{Server, Wire},
 };
 
-/// Size of the buffers between HTTP/2 and the record layer, per direction: a few records.
-const PIPE_BYTES: usize = 16 * 1024;
+/// HTTP/2 receive windows of Go's client, in bytes.
+const STREAM_WINDOW_BYTES: u32 = 4 << 20;
+const CONNECTION_WINDOW_BYTES: u32 = 1 << 30;
 /// Maximum size of an HTTP/1.1 response in bytes.
-const HTTP1_BYTES_MAX: usize = 64 * 1024;
+const HTTP1_BYTES_MAX: u64 = 64 * 1024;
 /// Maximum size of a response to a registration or to a map request without a stream, in bytes.
 const ANSWER_BYTES_MAX: usize = 1024 * 1024;
 
@@ -32,24 +33,22 @@ const ANSWER_BYTES_MAX: usize = 1024 * 1024;
 ///
 /// # Errors
 /// The server does not respond with status 200 and a key.
-pub async fn fetch_server_key(server: SocketAddr) -> Result<[u8; 32]> {
-    let mut wire = TcpStream::connect(server).await?;
-    let ask =
-        format!("GET /key?v={CAPVER} HTTP/1.1\r\nHost: {server}\r\nConnection: close\r\n\r\n");
-    wire.write_all(ask.as_bytes()).await?;
+pub async fn fetch_server_key(server: impl Into<Server>) -> Result<[u8; 32]> {
+    let server = server.into();
+    let mut wire = server.connect().await?;
+    let host = server.authority();
+    let ask = format!("GET /key?v={CAPVER} HTTP/1.1\r\nHost: {host}\r\nConnection: close\r\n\r\n");
+    exchange_heads(&mut wire, &ask, 200)
+        .await
+        .context("request /key")?;
+    // The response is a flat JSON object. Not every server closes TLS properly after it.
     let mut answer = Vec::new();
-    wire.take(HTTP1_BYTES_MAX as u64)
-        .read_to_end(&mut answer)
-        .await?;
-    let answer = String::from_utf8(answer).context("response of /key is not UTF-8")?;
-    ensure!(
-        answer.starts_with("HTTP/1.1 200 "),
-        "/key returned {:?}",
-        answer.lines().next()
-    );
+    let mut body = wire.take(HTTP1_BYTES_MAX);
+    body.read_until(b'}', &mut answer).await?;
+    let answer = String::from_utf8_lossy(&answer);
     let (_, key) = answer
         .split_once("\"publicKey\":\"mkey:")
-        .with_context(|| format!("response of /key has no publicKey: {answer:?}"))?;
+        .context("response of /key has no publicKey")?;
     let key = HEXLOWER.decode(key.get(..64).context("short server key")?.as_bytes())?;
     key.try_into().ok().context("server key is not 32 bytes")
 }
@@ -81,7 +80,9 @@ pub struct Registered {
     pub error: String,
 }
 
-/// HTTP/2 connection of a node inside Noise. Closed on drop.
+/// HTTP/2 connection of a node inside Noise. Closed when its last clone and its map streams are
+/// dropped.
+#[derive(Clone)]
 pub struct Connection {
     requests: SendRequest<Bytes>,
     identity: Identity,
@@ -96,34 +97,40 @@ impl Connection {
     /// # Errors
     /// The server rejects the upgrade or the handshake.
     pub async fn open(
-        server: SocketAddr,
+        server: impl Into<Server>,
         server_key: &[u8; 32],
         identity: &Identity,
         capver: u16,
     ) -> Result<Self> {
+        let server = server.into();
+        let mut wire = server.connect().await?;
         let initiator = Initiator::new(identity.machine_private(), server_key, capver)?;
-        let mut wire = TcpStream::connect(server).await?;
-        wire.set_nodelay(true)?;
-        upgrade(&mut wire, server, &initiator.initiation).await?;
+        let ask = format!(
+            "POST /ts2021 HTTP/1.1\r\nHost: {}\r\nConnection: upgrade\r\n\
+             Upgrade: tailscale-control-protocol\r\nX-Tailscale-Handshake: {}\r\n\
+             Content-Length: 0\r\n\r\n",
+            server.authority(),
+            BASE64.encode(&initiator.initiation),
+        );
+        exchange_heads(&mut wire, &ask, 101)
+            .await
+            .context("request /ts2021")?;
         let mut response = [0u8; RESPONSE_BYTES];
         wire.read_exact(&mut response)
             .await
             .context("read the handshake response")?;
-        let keys = Arc::new(initiator.finish(&response)?);
+        let (sending, receiving) = initiator.finish(&response)?;
+        let mut records = Records::new(wire, &sending, &receiving)?;
+        records.skip_early_payload().await?;
 
-        let (plain, inner) = duplex(PIPE_BYTES);
-        let (inner_read, inner_write) = tokio::io::split(inner);
-        let (wire_read, wire_write) = wire.into_split();
+        let (requests, connection) = h2::client::Builder::new()
+            .initial_window_size(STREAM_WINDOW_BYTES)
+            .initial_connection_window_size(CONNECTION_WINDOW_BYTES)
+            .enable_push(false)
+            .handshake(records)
+            .await?;
         let mut tasks = JoinSet::new();
-        let outgoing = Arc::clone(&keys);
-        // If one direction ends, the HTTP/2 connection ends as well and reports it.
-        tasks.spawn(async move {
-            let _ = record::encrypt(&outgoing, inner_read, wire_write).await;
-        });
-        tasks.spawn(async move {
-            let _ = record::decrypt(&keys, wire_read, inner_write).await;
-        });
-        let (requests, connection) = h2::client::handshake(plain).await?;
+        // The requests report a failure of the connection.
         tasks.spawn(async move {
             let _ = connection.await;
         });
@@ -141,13 +148,23 @@ impl Connection {
     /// The server does not respond with status 200. A refusal is not an error: see
     /// [`Registered::error`].
     pub async fn register(&mut self, registration: &Registration) -> Result<Registered> {
+        let hostinfo = offering(&registration.hostname, &registration.routes);
+        self.register_with(registration, hostinfo).await
+    }
+
+    /// Like [`Connection::register`], with the given `Hostinfo`.
+    pub(super) async fn register_with(
+        &mut self,
+        registration: &Registration,
+        hostinfo: Value,
+    ) -> Result<Registered> {
         let mut body = json!({
             "Version": self.capver,
             "NodeKey": self.identity.node_key(),
             "OldNodeKey": format!("nodekey:{}", "0".repeat(64)),
             "Followup": registration.followup,
             "Ephemeral": registration.ephemeral,
-            "Hostinfo": offering(&registration.hostname, &registration.routes),
+            "Hostinfo": hostinfo,
         });
         if !registration.auth_key.is_empty()
             && let Some(fields) = body.as_object_mut()
@@ -179,14 +196,14 @@ impl Connection {
     ) -> Result<()> {
         let mut hostinfo = hostinfo(hostname);
         hostinfo["NetInfo"] = json!({ "PreferredDERP": home_derp });
-        let body = json!({
-            "Version": self.capver,
-            "NodeKey": self.identity.node_key(),
-            "DiscoKey": self.identity.disco_key(),
-            "OmitPeers": true,
-            "Hostinfo": hostinfo,
-            "Endpoints": endpoints,
-        });
+        self.update_with(json!({ "Hostinfo": hostinfo, "Endpoints": endpoints }))
+            .await
+    }
+
+    /// Like [`Connection::update`], with the fields of `MapRequest` that describe the node.
+    pub(super) async fn update_with(&mut self, fields: Value) -> Result<()> {
+        let mut body = self.map_request(fields);
+        body["OmitPeers"] = true.into();
         self.post("/machine/map", &body).await.map(drop)
     }
 
@@ -207,17 +224,25 @@ impl Connection {
         hostname: &str,
         routes: &[String],
     ) -> Result<MapStream> {
-        let body = json!({
-            "Version": self.capver,
-            "NodeKey": self.identity.node_key(),
-            "DiscoKey": self.identity.disco_key(),
-            "Stream": true,
-            "KeepAlive": true,
-            "Compress": "zstd",
-            "Hostinfo": offering(hostname, routes),
-        });
+        self.stream_with(json!({ "Hostinfo": offering(hostname, routes) }))
+            .await
+    }
+
+    /// Like [`Connection::stream`], with the fields of `MapRequest` that describe the node.
+    pub(super) async fn stream_with(&mut self, fields: Value) -> Result<MapStream> {
+        let mut body = self.map_request(fields);
+        body["Stream"] = true.into();
+        body["KeepAlive"] = true.into();
+        body["Compress"] = "zstd".into();
         let answer = self.request("/machine/map", &body).await?;
         Ok(MapStream::new(answer, Arc::clone(&self._tasks)))
+    }
+
+    fn map_request(&self, mut fields: Value) -> Value {
+        fields["Version"] = self.capver.into();
+        fields["NodeKey"] = self.identity.node_key().into();
+        fields["DiscoKey"] = self.identity.disco_key().into();
+        fields
     }
 
     async fn post(&mut self, path: &str, body: &Value) -> Result<Vec<u8>> {
@@ -245,36 +270,28 @@ impl Connection {
     }
 }
 
-async fn upgrade(wire: &mut TcpStream, server: SocketAddr, initiation: &[u8]) -> Result<()> {
-    let ask = format!(
-        "POST /ts2021 HTTP/1.1\r\nHost: {server}\r\nConnection: upgrade\r\n\
-         Upgrade: tailscale-control-protocol\r\nX-Tailscale-Handshake: {}\r\n\
-         Content-Length: 0\r\n\r\n",
-        BASE64.encode(initiation),
-    );
-    wire.write_all(ask.as_bytes()).await?;
-    // Read byte by byte up to the blank line: the following bytes belong to Noise.
-    let mut head = Vec::new();
-    while !head.ends_with(b"\r\n\r\n") {
-        ensure!(
-            head.len() < HTTP1_BYTES_MAX,
-            "response to the upgrade request is too long"
-        );
-        head.push(wire.read_u8().await.context("read the upgrade response")?);
-    }
-    let status = String::from_utf8_lossy(&head)
-        .lines()
-        .next()
-        .unwrap_or_default()
-        .to_owned();
+/// Sends an HTTP/1.1 request and reads the head of the response, which must have this status.
+async fn exchange_heads(wire: &mut Box<dyn Wire>, request: &str, status: u16) -> Result<()> {
+    wire.write_all(request.as_bytes()).await?;
+    wire.flush().await?;
+    let mut head = wire.take(HTTP1_BYTES_MAX);
+    let mut line = Vec::new();
+    head.read_until(b'\n', &mut line).await?;
+    ensure!(!line.is_empty(), "the server closed the connection");
     ensure!(
-        status.starts_with("HTTP/1.1 101"),
-        "/ts2021 returned {status:?}"
+        line.starts_with(format!("HTTP/1.1 {status}").as_bytes()),
+        "expected status {status}, got \"{:.80}\"",
+        line.trim_ascii().escape_ascii().to_string()
     );
+    while line != b"\r\n" {
+        line.clear();
+        let len = head.read_until(b'\n', &mut line).await?;
+        ensure!(len > 0, "the head of the response is cut off or too long");
+    }
     Ok(())
 }
 
-fn hostinfo(hostname: &str) -> Value {
+pub(super) fn hostinfo(hostname: &str) -> Value {
     json!({ "OS": "linux", "Hostname": hostname, "GoArch": "amd64", "IPNVersion": "1.106.4" })
 }
 

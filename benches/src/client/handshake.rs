@@ -8,7 +8,7 @@
 //! ```
 
 use anyhow::{Context as _, Result, ensure};
-use snow::{Builder, HandshakeState, StatelessTransportState};
+use snow::{Builder, HandshakeState};
 
 /// Capability version that this client sends: the newest one today.
 pub const CAPVER: u16 = 152;
@@ -45,10 +45,11 @@ impl Initiator {
         Ok(Self { state, initiation })
     }
 
+    /// Returns the keys for sending and for receiving.
     pub(crate) fn finish(
         mut self,
         response: &[u8; RESPONSE_BYTES],
-    ) -> Result<StatelessTransportState> {
+    ) -> Result<([u8; 32], [u8; 32])> {
         let body = response
             .strip_prefix(&[2, 0, 48])
             .with_context(|| format!("invalid handshake response: {:?}", &response[..3]))?;
@@ -61,7 +62,7 @@ impl Initiator {
             len == 0,
             "handshake response has an unexpected payload of {len} bytes"
         );
-        Ok(self.state.into_stateless_transport_mode()?)
+        Ok(self.state.dangerously_get_raw_split())
     }
 }
 

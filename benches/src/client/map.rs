@@ -1,12 +1,13 @@
 //! Map stream: a sequence of `u32le length | zstd frames of one JSON MapResponse`.
 
-use std::sync::Arc;
+use std::{cell::RefCell, io::Read as _, sync::Arc};
 
 use anyhow::{Context as _, Result, bail, ensure};
-use bytes::{Buf as _, BytesMut};
+use bytes::{Buf as _, Bytes, BytesMut};
 use h2::RecvStream;
 use serde_json::Value;
 use tokio::task::JoinSet;
+use zstd::{stream::read::Decoder, zstd_safe::DCtx};
 
 /// Maximum size of a message in bytes. A full map of 100,000 peers is smaller.
 const MESSAGE_BYTES_MAX: usize = 256 * 1024 * 1024;
@@ -37,11 +38,20 @@ impl MapStream {
     /// # Cancel safety
     /// Cancel safe: received data stays in the buffer.
     pub async fn next(&mut self) -> Result<Option<Value>> {
+        while let Some(packed) = self.next_packed().await? {
+            let message: Value = with_json(&packed, |json| Ok(serde_json::from_slice(json)?))?;
+            if message["KeepAlive"].as_bool() != Some(true) {
+                return Ok(Some(message));
+            }
+        }
+        Ok(None)
+    }
+
+    /// Like [`MapStream::next`], but returns every message, still compressed.
+    pub(crate) async fn next_packed(&mut self) -> Result<Option<Bytes>> {
         loop {
-            while let Some(message) = take_message(&mut self.buffer)? {
-                if message["KeepAlive"].as_bool() != Some(true) {
-                    return Ok(Some(message));
-                }
+            if let Some(packed) = take_message(&mut self.buffer)? {
+                return Ok(Some(packed));
             }
             let Some(piece) = self.body.data().await else {
                 ensure!(self.buffer.is_empty(), "stream ended inside a message");
@@ -67,7 +77,23 @@ impl MapStream {
     }
 }
 
-fn take_message(buffer: &mut BytesMut) -> Result<Option<Value>> {
+/// Decompresses a message and passes its JSON to `decode`.
+pub(crate) fn with_json<T>(packed: &[u8], decode: impl FnOnce(&[u8]) -> Result<T>) -> Result<T> {
+    thread_local! {
+        /// Context and buffer: creating them costs more than decompressing a short message.
+        static REUSED: RefCell<(DCtx<'static>, Vec<u8>)> = RefCell::default();
+    }
+    REUSED.with_borrow_mut(|(context, json)| {
+        json.clear();
+        Decoder::with_context(packed, context)
+            .take(MESSAGE_BYTES_MAX as u64)
+            .read_to_end(json)
+            .context("decompress a map message")?;
+        decode(json).context("decode the JSON of a map message")
+    })
+}
+
+fn take_message(buffer: &mut BytesMut) -> Result<Option<Bytes>> {
     let Some(len) = buffer.first_chunk::<4>() else {
         return Ok(None);
     };
@@ -77,11 +103,12 @@ fn take_message(buffer: &mut BytesMut) -> Result<Option<Value>> {
         return Ok(None);
     }
     buffer.advance(4);
-    let packed = buffer.split_to(len);
-    let json = zstd::stream::decode_all(packed.as_ref()).context("decompress a map message")?;
-    Ok(Some(
-        serde_json::from_slice(&json).context("decode the JSON of a map message")?,
-    ))
+    let packed = buffer.split_to(len).freeze();
+    if buffer.is_empty() {
+        // An idle stream does not keep the memory of its full map.
+        *buffer = BytesMut::new();
+    }
+    Ok(Some(packed))
 }
 
 #[cfg(test)]
@@ -99,7 +126,9 @@ mod tests {
         let mut buffer = BytesMut::from(&wire[..wire.len() - 1]);
         assert_eq!(take_message(&mut buffer).unwrap(), None);
         buffer.extend_from_slice(&wire[wire.len() - 1..]);
-        assert_eq!(take_message(&mut buffer).unwrap().unwrap()["Domain"], "x");
+        let packed = take_message(&mut buffer).unwrap().unwrap();
+        let json = with_json(&packed, |json| Ok(json.to_vec())).unwrap();
+        assert_eq!(json, br#"{"Domain":"x"}"#);
         assert!(buffer.is_empty());
     }
 }

@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use anyhow::Result;
 
-use super::thread_cpu_time;
+use super::{Figure, thread_cpu_time};
 
 pub use crypto::{handshake_cpu, seal_cpu_per_byte};
 pub use disk::{SyncRate, sync_rate};
@@ -20,18 +20,7 @@ pub use sockets::{WriteLoop, drain, write_loop};
 /// Number of sockets of the write loop in [`measure_all`].
 const SOCKETS: u32 = 1000;
 /// Approximate size of one changed endpoint on the wire.
-const DELTA_BYTES: usize = 200;
-
-/// Measured limit.
-#[derive(Clone, Copy, Debug)]
-pub struct Figure {
-    /// Name of the measurement.
-    pub metric: &'static str,
-    /// Value in `unit`.
-    pub value: f64,
-    /// Unit of the value.
-    pub unit: &'static str,
-}
+pub const DELTA_BYTES: usize = 200;
 
 /// Measures all limits: those of the disk of `folder` for the duration `seconds`, the others for
 /// about a second in total. `hs_load` is the executable for [`write_loop`].

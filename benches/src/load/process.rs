@@ -40,6 +40,23 @@ pub fn resident_bytes(pids: &[u32]) -> Result<u64> {
     Ok(1024 * pids.iter().map(kib).sum::<Result<u64>>()?)
 }
 
+/// Returns the highest resident memory of this process in bytes, since its start or the last
+/// [`reset_peak_resident_bytes`].
+///
+/// # Errors
+/// `/proc` is not readable.
+pub fn peak_resident_bytes() -> Result<u64> {
+    Ok(1024 * read("/proc/self/status", |status| kib_of(status, "\nVmHWM:"))?)
+}
+
+/// Lowers the peak of this process's resident memory to the current value.
+///
+/// # Errors
+/// `/proc` is not writable.
+pub fn reset_peak_resident_bytes() -> Result<()> {
+    fs::write("/proc/self/clear_refs", "5").context("reset the peak of resident memory")
+}
+
 /// Raises the soft limit of open files to the hard limit. Child processes inherit it.
 ///
 /// # Errors
@@ -66,7 +83,11 @@ fn cpu_ticks(stat: &str) -> Option<u32> {
 }
 
 fn resident_kib(status: &str) -> Option<u64> {
-    let (_, rest) = status.split_once("\nVmRSS:")?;
+    kib_of(status, "\nVmRSS:")
+}
+
+fn kib_of(status: &str, label: &str) -> Option<u64> {
+    let (_, rest) = status.split_once(label)?;
     rest.split_whitespace().next()?.parse().ok()
 }
 

@@ -1,120 +1,68 @@
-use std::net::SocketAddr;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::{Duration, Instant};
 
-use anyhow::{Context as _, Result, bail, ensure};
-use futures::{StreamExt as _, TryStreamExt as _, stream};
-use rand::SeedableRng as _;
-use rand::rngs::StdRng;
-use tokio::task::JoinSet;
+use anyhow::Result;
 
-use crate::client::{CAPVER, Connection, Identity, MapStream, Registration, fetch_server_key};
+use super::{Figure, cpu_time, resident_bytes};
+use crate::fleet::{Fleet, Plan, Start};
 
-/// Number of nodes that register concurrently.
-const AT_ONCE: usize = 16;
-
-/// Open map streams, one per node. Their messages are read as they arrive. Closed on drop.
+/// Load test in which nodes join a tailnet, stay idle, and then change their endpoints.
 pub struct Streams {
-    readers: JoinSet<Result<()>>,
-    messages: Arc<AtomicUsize>,
+    /// Nodes and their server.
+    pub plan: Plan,
+    /// True if all nodes connect at the same moment.
+    pub at_once: bool,
+    /// Time for which the streams stay idle.
+    pub idle: Duration,
+    /// Number of changed endpoints.
+    pub changes: u32,
+    /// Processes of the server; without any, there are no figures for CPU time and memory.
+    pub pids: Vec<u32>,
 }
 
 impl Streams {
-    /// Registers `count` nodes and opens a map stream for each, distributed over the replicas.
-    /// Returns once every stream has received its first message.
+    /// Runs the test, and returns each figure with the name of its phase.
     ///
     /// # Errors
-    /// A registration or a stream fails or is refused.
-    pub async fn open(
-        servers: &[SocketAddr],
-        auth_key: &str,
-        count: usize,
-        seed: u64,
-    ) -> Result<Self> {
-        let key = fetch_server_key(*servers.first().context("no server address given")?).await?;
-        let open = async |number: usize| open_one(servers, &key, auth_key, seed, number).await;
-        let mut opening = stream::iter((0..count).map(open)).buffer_unordered(AT_ONCE);
-        let mut streams = Self {
-            readers: JoinSet::new(),
-            messages: Arc::default(),
-        };
-        // Read each stream from the start: every new node causes a message on all earlier streams.
-        while let Some((connection, stream)) = opening.try_next().await? {
-            streams
-                .readers
-                .spawn(read(connection, stream, Arc::clone(&streams.messages)));
-        }
-        Ok(streams)
-    }
-
-    /// Returns the number of open streams.
-    pub fn len(&self) -> usize {
-        self.readers.len()
-    }
-
-    /// Returns true if no stream is open.
-    pub fn is_empty(&self) -> bool {
-        self.readers.is_empty()
-    }
-
-    /// Returns the number of messages read so far, without the first one of each stream and
-    /// keep-alives.
-    pub fn messages(&self) -> usize {
-        self.messages.load(Ordering::Relaxed)
-    }
-
-    /// Checks that no stream has ended.
-    ///
-    /// # Errors
-    /// A stream has ended; the error is its cause.
-    pub fn check(&mut self) -> Result<()> {
-        match self.readers.try_join_next() {
-            None => Ok(()),
-            Some(ended) => {
-                ended??;
-                bail!("the server ended a stream")
+    /// A registration is refused, a map stream is lost, or a netmap differs from the model.
+    pub async fn run(self) -> Result<Vec<(&'static str, Figure)>> {
+        let (size, pids) = (self.plan.size, self.pids.as_slice());
+        let mut fleet = Fleet::new(self.plan).await?;
+        let (memory_before, mut cpu_before) = (resident_bytes(pids)?, cpu_time(pids)?);
+        let mut results = Vec::new();
+        let mut end_phase = |phase, figures: &[Figure]| -> Result<()> {
+            results.extend(figures.iter().map(|figure| (phase, *figure)));
+            if !pids.is_empty() {
+                let cpu = cpu_time(pids)?;
+                let grown = resident_bytes(pids)? as f64 - memory_before as f64;
+                results.push((phase, Figure::seconds("cpu", cpu - cpu_before)));
+                results.push((
+                    phase,
+                    Figure::new("memory per node", grown / size as f64, "B"),
+                ));
+                cpu_before = cpu;
             }
+            Ok(())
+        };
+
+        let begin = Instant::now();
+        let start = Start {
+            at_once: self.at_once,
+            ..Start::default()
+        };
+        fleet.connect(start).await;
+        let wall = Figure::seconds("wall", fleet.converge().await? - begin);
+        end_phase(
+            "join",
+            &[&[wall][..], &fleet.traffic().figures(size)].concat(),
+        )?;
+        if !self.idle.is_zero() {
+            fleet.hold(self.idle).await?;
+            fleet.converge().await?;
+            end_phase("idle", &[Figure::seconds("wall", self.idle)])?;
         }
+        if self.changes > 0 {
+            end_phase("fan-out", &fleet.fan_out(self.changes).await?.figures())?;
+        }
+        Ok(results)
     }
-}
-
-async fn open_one(
-    servers: &[SocketAddr],
-    key: &[u8; 32],
-    auth_key: &str,
-    seed: u64,
-    number: usize,
-) -> Result<(Connection, MapStream)> {
-    let place = number
-        .checked_rem(servers.len())
-        .context("no server address given")?;
-    let server = *servers.get(place).context("no server address given")?;
-    let mut random = StdRng::seed_from_u64(seed.wrapping_add(u64::try_from(number)?));
-    let identity = Identity::generate(&mut random);
-    let mut connection = Connection::open(server, key, &identity, CAPVER).await?;
-    let hostname = format!("stream-{seed:x}-{number}");
-    let registration = Registration {
-        auth_key: auth_key.to_owned(),
-        hostname: hostname.clone(),
-        ..Registration::default()
-    };
-    let answer = connection.register(&registration).await?;
-    ensure!(answer.authorized, "registration refused: {}", answer.error);
-    let mut stream = connection.stream(&hostname).await?;
-    stream
-        .until(|message| message.get("Node").is_some())
-        .await?;
-    Ok((connection, stream))
-}
-
-async fn read(
-    connection: Connection,
-    mut stream: MapStream,
-    messages: Arc<AtomicUsize>,
-) -> Result<()> {
-    while stream.next().await?.is_some() {
-        messages.fetch_add(1, Ordering::Relaxed);
-    }
-    drop(connection);
-    Ok(())
 }

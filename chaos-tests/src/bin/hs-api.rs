@@ -11,7 +11,8 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
 use futures::future::try_join_all;
-use hydrascale_benches::load::{Streams, millis, quantile};
+use hydrascale_benches::fleet::{Fleet, Plan, Policy, Start};
+use hydrascale_benches::load::{millis, quantile};
 use hydrascale_chaos_tests::cluster::{Cluster, Options};
 use hydrascale_chaos_tests::program::Program;
 use hydrascale_chaos_tests::rest::Rest;
@@ -76,7 +77,7 @@ async fn measure(context: Context) -> Result<()> {
 }
 
 /// Registers the nodes. The policy gives them no peers, so that the load generator stays idle.
-async fn fill(context: &Context, rest: &Rest) -> Result<Vec<Streams>> {
+async fn fill(context: &Context, rest: &Rest) -> Result<Vec<Fleet>> {
     rest.ok("PUT", "/policy", json!({"policy": r#"{"acls": []}"#}))
         .await?;
     let mut streams = Vec::new();
@@ -89,12 +90,27 @@ async fn fill(context: &Context, rest: &Rest) -> Result<Vec<Streams>> {
                 .await
         };
         try_join_all((CONNECTED_PER_USER..NODES_PER_USER).map(&register)).await?;
-        streams.push(Streams::open(&rest.servers, &key, CONNECTED_PER_USER, rand::random()).await?);
+        streams.push(connect(rest, key).await?);
         if streams.len().is_multiple_of(20) {
             context.step(&format!("{} nodes", streams.len() * NODES_PER_USER));
         }
     }
     Ok(streams)
+}
+
+/// Opens the map streams of one user. Their netmaps are not compared with the model.
+async fn connect(rest: &Rest, auth_key: String) -> Result<Fleet> {
+    let plan = Plan {
+        servers: rest.servers.iter().copied().map(Into::into).collect(),
+        policy: Policy::AllowAll,
+        auth_keys: vec![auth_key],
+        size: CONNECTED_PER_USER,
+        limit: LIMIT,
+    };
+    let (mut fleet, begin) = (Fleet::new(plan).await?, Instant::now());
+    fleet.connect(Start::default()).await;
+    fleet.full_maps(begin).await?;
+    Ok(fleet)
 }
 
 fn describe(body: &[u8]) -> Result<String> {

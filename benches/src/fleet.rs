@@ -1,0 +1,282 @@
+//! Many simulated clients in one process, whose netmaps are checked against a model.
+//!
+//! [`Fleet::new`] -> optionally [`Fleet::register`] -> [`Fleet::connect`] -> [`Fleet::converge`] ->
+//! [`Fleet::fan_out`] or [`Fleet::hold`].
+
+mod backoff;
+mod client;
+mod fan_out;
+mod message;
+mod model;
+mod netmap;
+mod policy;
+#[cfg(test)]
+mod tests;
+
+use std::convert::Infallible;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use anyhow::{Context as _, Error, Result, ensure};
+use futures::{StreamExt as _, TryStreamExt as _, stream};
+use tokio::sync::Semaphore;
+use tokio::task::JoinSet;
+use tokio::time::{sleep, timeout};
+
+pub use fan_out::FanOut;
+pub use policy::Policy;
+
+use self::client::{Client, DIAL_LIMIT, Status};
+use self::model::Model;
+use crate::client::{Identity, Server, StandardNode, fetch_server_key};
+use crate::load::Figure;
+
+/// Number of clients that connect at a time, unless all do at once.
+const AT_A_TIME: usize = 128;
+/// Interval at which a condition is checked. Measured times come from the clients, not from these
+/// checks.
+const LOOK_EVERY: Duration = Duration::from_millis(20);
+
+/// Description of a fleet.
+#[derive(Clone)]
+pub struct Plan {
+    /// Replicas of one control server.
+    pub servers: Vec<Server>,
+    /// Policy that is in force.
+    pub policy: Policy,
+    /// Reusable pre-auth keys, in the order that the [`Policy`] requires.
+    pub auth_keys: Vec<String>,
+    /// Number of nodes.
+    pub size: usize,
+    /// Time limit for each wait for the server.
+    pub limit: Duration,
+}
+
+/// Way in which the clients open their map streams. By default they are spread over the servers,
+/// few connect at a time, and a lost stream is an error.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Start {
+    /// Index of the server to which all clients connect.
+    pub server: Option<usize>,
+    /// True if all clients connect at the same moment.
+    pub at_once: bool,
+    /// True if a client that loses its stream opens another one, at any server.
+    pub reconnects: bool,
+}
+
+/// Counters of one client or of all.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Traffic {
+    /// Messages on map streams, including keep-alives.
+    pub messages: usize,
+    /// Bytes of these messages, compressed and with their length prefix.
+    pub bytes: usize,
+    /// Failed attempts and lost streams.
+    pub retries: usize,
+}
+
+impl Traffic {
+    /// Returns the counters of `size` clients as figures.
+    pub fn figures(&self, size: usize) -> [Figure; 3] {
+        let each = |count: usize| count as f64 / size as f64;
+        [
+            Figure::new("bytes per client", each(self.bytes), "B"),
+            Figure::new("messages per client", each(self.messages), "1"),
+            Figure::new("attempts per client", 1.0 + each(self.retries), "1"),
+        ]
+    }
+}
+
+/// Simulated clients. Their connections are closed on drop.
+pub struct Fleet {
+    plan: Arc<Plan>,
+    clients: Vec<Arc<Client>>,
+    tasks: JoinSet<Result<Infallible>>,
+}
+
+impl Fleet {
+    /// Generates the nodes, and fetches the server's key once for all of them.
+    ///
+    /// # Errors
+    /// The plan is incomplete, or its first server is not a control server.
+    pub async fn new(plan: Plan) -> Result<Self> {
+        let first = plan.servers.first().context("no server address given")?;
+        let (needed, given) = (plan.policy.auth_keys(plan.size), plan.auth_keys.len());
+        ensure!(plan.size > 0, "a fleet needs at least one node");
+        ensure!(
+            given >= needed,
+            "{needed} pre-auth keys are needed, {given} are given"
+        );
+        ensure!(
+            !plan.auth_keys.iter().any(String::is_empty),
+            "a pre-auth key is empty"
+        );
+        let server_key = within(DIAL_LIMIT, fetch_server_key(first))
+            .await
+            .with_context(|| format!("no control server at {first}"))?;
+        let plan = Arc::new(plan);
+        // Names must differ from those of earlier fleets, or the server would change them.
+        let name: u32 = rand::random();
+        let clients = (0..plan.size).map(|number| {
+            let identity = Identity::generate(&mut rand::rng());
+            let hostname = format!("n{name:08x}-{number}");
+            let node = StandardNode::new(identity, hostname, number.try_into()?);
+            Ok(Arc::new(Client::new(
+                Arc::clone(&plan),
+                server_key,
+                number,
+                node,
+            )))
+        });
+        Ok(Self {
+            clients: clients.collect::<Result<_>>()?,
+            plan,
+            tasks: JoinSet::new(),
+        })
+    }
+
+    /// Registers all nodes and reports their endpoints. No connection stays open.
+    ///
+    /// # Errors
+    /// A registration is refused, or fails for longer than the time limit.
+    pub async fn register(&self) -> Result<()> {
+        let servers = self.plan.servers.iter().cycle();
+        stream::iter(self.clients.iter().zip(servers).enumerate())
+            .map(async |(number, (client, server))| {
+                let registered = client.register(server).await;
+                registered.with_context(|| format!("node {number}"))
+            })
+            .buffer_unordered(AT_A_TIME)
+            .try_collect()
+            .await
+    }
+
+    /// Closes all map streams and starts to open new ones. Nodes register first if necessary.
+    pub async fn connect(&mut self, start: Start) {
+        self.tasks.shutdown().await;
+        let turns = if start.at_once {
+            self.plan.size
+        } else {
+            AT_A_TIME
+        };
+        let turns = Arc::new(Semaphore::new(turns));
+        for (number, client) in self.clients.iter().enumerate() {
+            client.disconnect();
+            let index = start.server.unwrap_or(number) % self.plan.servers.len();
+            let server = self.plan.servers[index].clone();
+            let (client, turns) = (Arc::clone(client), Arc::clone(&turns));
+            self.tasks.spawn(async move {
+                let turn = turns.acquire_owned().await.ok();
+                let ended = client.run(&server, start.reconnects, turn).await;
+                ended.with_context(|| format!("node {number}"))
+            });
+        }
+    }
+
+    /// Waits until every client has a full map that arrived after `since`. Returns the time at which
+    /// the last one arrived.
+    ///
+    /// # Errors
+    /// A client fails, or the time limit passes.
+    pub async fn full_maps(&mut self, since: Instant) -> Result<Instant> {
+        self.until_all(|_, status| {
+            ensure!(status.full_map_at > Some(since), "it has no full map");
+            Ok(())
+        })
+        .await?;
+        self.latest(|status| status.full_map_at)
+    }
+
+    /// Waits until the netmap of every client equals the model. Returns the time of the last message.
+    ///
+    /// # Errors
+    /// A client fails, or a netmap still differs after the time limit.
+    pub async fn converge(&mut self) -> Result<Instant> {
+        let mut addresses = vec![Vec::new(); self.plan.size];
+        self.until_all(|number, status| {
+            let own = status.netmap.node.as_ref().context("it has no full map")?;
+            addresses[number].clone_from(&own.addresses);
+            Ok(())
+        })
+        .await?;
+        let nodes = self
+            .clients
+            .iter()
+            .map(|client| client.status().node.clone());
+        let model = Model::new(self.plan.policy, &nodes.zip(addresses).collect::<Vec<_>>())?;
+        self.until_all(|number, status| model.check(number, &status.netmap))
+            .await?;
+        self.latest(|status| status.changed_at)
+    }
+
+    /// Lets the clients read their streams for `duration`.
+    ///
+    /// # Errors
+    /// A client fails.
+    pub async fn hold(&mut self, duration: Duration) -> Result<()> {
+        tokio::select! {
+            biased;
+            Some(ended) = self.tasks.join_next() => {
+                let Err(error) = ended?;
+                Err(error)
+            }
+            () = sleep(duration) => Ok(()),
+        }
+    }
+
+    /// Returns the sums of all clients' counters.
+    pub fn traffic(&self) -> Traffic {
+        let mut sum = Traffic::default();
+        for client in &self.clients {
+            let traffic = client.status().traffic;
+            sum.messages += traffic.messages;
+            sum.bytes += traffic.bytes;
+            sum.retries += traffic.retries;
+        }
+        sum
+    }
+
+    /// Waits until `check` accepts all clients in sequence without a wait between them. It resumes
+    /// at the client that failed, so that waiting costs little CPU time.
+    async fn until_all(
+        &mut self,
+        mut check: impl FnMut(usize, &Status) -> Result<()>,
+    ) -> Result<()> {
+        let (begin, size, limit) = (Instant::now(), self.plan.size, self.plan.limit);
+        let mut first = 0;
+        loop {
+            let failed = (first..size).chain(0..first).find_map(|number| {
+                let checked = check(number, &self.clients[number].status());
+                Some(number).zip(checked.err())
+            });
+            let Some((number, error)) = failed else {
+                return Ok(());
+            };
+            if begin.elapsed() > limit {
+                return Err(self.explain(number, &error));
+            }
+            first = number;
+            self.hold(LOOK_EVERY).await?;
+        }
+    }
+
+    fn explain(&self, number: usize, error: &Error) -> Error {
+        let limit = self.plan.limit;
+        let text = format!("node {number} has a wrong netmap after {limit:?}: {error}");
+        Error::msg(match &self.clients[number].status().failure {
+            Some(failure) => format!("{text}; its last failure: {failure}"),
+            None => text,
+        })
+    }
+
+    fn latest(&self, time: impl Fn(&Status) -> Option<Instant>) -> Result<Instant> {
+        let times = self.clients.iter().map(|client| time(&client.status()));
+        times.max().flatten().context("no client has a netmap")
+    }
+}
+
+/// Runs `work`, and fails if it takes longer than `limit`.
+async fn within<T>(limit: Duration, work: impl Future<Output = Result<T>>) -> Result<T> {
+    let done = timeout(limit, work).await.ok();
+    done.with_context(|| format!("no response within {limit:?}"))?
+}
