@@ -157,6 +157,11 @@ impl Cluster {
         self.replicas.iter().map(Replica::client_address).collect()
     }
 
+    /// Returns the file with the certificate for clients, which exists if the cluster uses TLS.
+    pub fn certificate(&self) -> PathBuf {
+        certificate::certificate(self.context.scratch())
+    }
+
     /// Returns the process ids of the running replicas.
     pub fn pids(&self) -> Vec<u32> {
         self.replicas.iter().filter_map(Replica::pid).collect()

@@ -18,6 +18,7 @@ pub mod checker;
 pub mod clients;
 pub mod cluster;
 pub mod etcd;
+pub mod fleet;
 pub mod flood;
 pub mod history;
 pub mod homes;

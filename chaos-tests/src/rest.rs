@@ -1,13 +1,14 @@
 //! Client of the REST API v1 that sends each request to the next replica.
 
 use std::cell::Cell;
+use std::fs;
 use std::net::SocketAddr;
 
 use anyhow::{Context as _, Result, ensure};
 use hydrascale_benches::client::{CAPVER, Connection, Identity, Registration, fetch_server_key};
 use serde_json::{Value, json};
 
-use crate::cluster::{Cluster, Replica};
+use crate::cluster::Cluster;
 
 /// Client with an API key of its own.
 pub struct Rest {
@@ -15,6 +16,7 @@ pub struct Rest {
     pub key: String,
     /// Addresses of the replicas.
     pub servers: Vec<SocketAddr>,
+    scheme: &'static str,
     http: reqwest::Client,
     turn: Cell<usize>,
 }
@@ -25,17 +27,34 @@ impl Rest {
     /// # Errors
     /// Returns an error if the key cannot be created.
     pub async fn new(cluster: &Cluster) -> Result<Self> {
+        let http = reqwest::Client::builder().pool_max_idle_per_host(0);
+        Self::with_client(cluster, "http", http).await
+    }
+
+    /// Like [`Self::new`], for replicas that serve TLS with the scenario's certificate.
+    /// This client keeps its connections open.
+    ///
+    /// # Errors
+    /// Returns an error if the certificate cannot be read or the key cannot be created.
+    pub async fn with_tls(cluster: &Cluster) -> Result<Self> {
+        let trusted = reqwest::Certificate::from_pem(&fs::read(cluster.certificate())?)?;
+        let http = reqwest::Client::builder()
+            .tls_certs_only([trusted])
+            // The certificate names the balancer, not the replicas.
+            .tls_danger_accept_invalid_hostnames(true);
+        Self::with_client(cluster, "https", http).await
+    }
+
+    async fn with_client(
+        cluster: &Cluster,
+        scheme: &'static str,
+        http: reqwest::ClientBuilder,
+    ) -> Result<Self> {
         Ok(Self {
             key: cluster.create_api_key().await?,
-            servers: cluster
-                .replicas()
-                .iter()
-                .map(Replica::client_address)
-                .collect(),
-            http: reqwest::Client::builder()
-                .no_proxy()
-                .pool_max_idle_per_host(0)
-                .build()?,
+            servers: cluster.client_addresses(),
+            scheme,
+            http: http.no_proxy().build()?,
             turn: Cell::new(0),
         })
     }
@@ -55,7 +74,7 @@ impl Rest {
         path: &str,
         body: Option<Value>,
     ) -> Result<(u16, Value)> {
-        let url = format!("http://{}/api/v1{path}", self.next_server());
+        let url = format!("{}://{}/api/v1{path}", self.scheme, self.next_server());
         let request = self
             .http
             .request(method.parse()?, url)

@@ -7,6 +7,7 @@ use std::{fmt, fs};
 
 use anyhow::Result;
 use clap::ValueEnum;
+use hydrascale_benches::load::Figure;
 use hydrascale_chaos_tests::cluster::{Cluster, Options};
 use hydrascale_chaos_tests::{Context, runner};
 use serde::{Deserialize, Serialize};
@@ -47,6 +48,30 @@ pub(crate) struct Sample {
     pub(crate) metric: &'static str,
     pub(crate) value: f64,
     pub(crate) unit: &'static str,
+}
+
+impl Sample {
+    /// Returns the figures of one side as samples.
+    pub(crate) fn all(
+        workload: &'static str,
+        n: usize,
+        side: Side,
+        figures: &[Figure],
+    ) -> Vec<Self> {
+        let sample = |&Figure {
+                          metric,
+                          value,
+                          unit,
+                      }| Self {
+            workload,
+            n,
+            side,
+            metric,
+            value,
+            unit,
+        };
+        figures.iter().map(sample).collect()
+    }
 }
 
 /// One run of the program.

@@ -10,11 +10,13 @@
 mod arguments;
 mod bench;
 mod floor;
+mod isolated;
 mod profile;
 mod registrations;
 mod report;
 mod results;
 mod start;
+mod storm;
 
 use std::process::ExitCode;
 
@@ -37,6 +39,8 @@ const MODULES: &[(&[&str], Run)] = &[
     (&["registrations"], |bench| {
         registrations::run(bench).boxed_local()
     }),
+    (&["storm"], |bench| storm::run(bench).boxed_local()),
+    (&isolated::ROWS, |bench| isolated::run(bench).boxed_local()),
     (&["start"], |bench| start::run(bench).boxed_local()),
 ];
 

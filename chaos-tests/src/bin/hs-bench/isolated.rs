@@ -1,0 +1,189 @@
+//! Rows `memory`, `idle`, `fan-out` and `reconnect`. They share one fleet under the policy of
+//! isolated users, because building it takes longer than most of the measurements.
+
+mod memory;
+mod prober;
+mod reconnect;
+
+use std::collections::BTreeSet;
+use std::time::{Duration, Instant};
+
+use anyhow::Result;
+use hydrascale_benches::fleet::{Fleet, Policy, Start};
+use hydrascale_benches::load::{Figure, cpu_time, floor};
+use hydrascale_chaos_tests::{fleet, runner};
+
+use self::memory::Memory;
+use crate::bench::{Bench, Sample, Side};
+use crate::storm::OPTIONS;
+
+/// The rows in the order in which they use a fleet.
+pub(crate) const ROWS: [&str; 4] = [MEMORY, IDLE, FAN_OUT, RECONNECT];
+const MEMORY: &str = "memory";
+const IDLE: &str = "idle";
+const FAN_OUT: &str = "fan-out";
+const RECONNECT: &str = "reconnect";
+
+const SIZES: [usize; 4] = [1000, 2500, 5000, 10_000];
+/// Time after the last message in which the replicas finish their work and release memory.
+const SETTLE: Duration = Duration::from_secs(5);
+/// Time in which each idle stream gets about one keep-alive.
+const KEEP_ALIVE_PERIOD: Duration = Duration::from_secs(60);
+const CHANGES: u32 = 30;
+const CPU_PER_CHANGE: &str = "cpu per change";
+
+/// One run of all sides.
+struct Pair<'a> {
+    bench: &'a Bench,
+    n: usize,
+    number: usize,
+    /// Rows that lack this pair.
+    rows: Vec<&'static str>,
+}
+
+pub(crate) async fn run(bench: &Bench) -> Result<()> {
+    for n in bench.sizes(&SIZES) {
+        let wanted = ROWS.into_iter().filter(|row| bench.wants(row));
+        let missing: Vec<_> = wanted
+            .map(|row| (row, bench.missing_pairs(row, n, pairs(row, n))))
+            .collect();
+        let numbers: BTreeSet<usize> = missing.iter().flat_map(|(_, all)| all).copied().collect();
+        for number in numbers {
+            let lacking = missing.iter().filter(|(_, all)| all.contains(&number));
+            let rows = lacking.map(|(row, _)| *row).collect();
+            let pair = Pair {
+                bench,
+                n,
+                number,
+                rows,
+            };
+            bench.record(number, &pair.measure().await?)?;
+        }
+    }
+    Ok(())
+}
+
+/// Returns the number of pairs of a row at size `n`.
+fn pairs(row: &str, n: usize) -> usize {
+    match (row, n) {
+        (_, 10_000) => 3,
+        (FAN_OUT, 1000) => 5,
+        // A figure needs a whole period of keep-alives, which is too long for each size of a plot.
+        (IDLE, 2500 | 5000) => 0,
+        _ => 1,
+    }
+}
+
+impl Pair<'_> {
+    async fn measure(&self) -> Result<Vec<Sample>> {
+        let mut samples = Vec::new();
+        for side in self.bench.sides(&[Side::Current, Side::Baseline]) {
+            if side == Side::Current || self.needs_spread_streams() {
+                samples.extend(self.measure_side(side).await?);
+            }
+        }
+        // After the fleets: with their sockets, the write loop would exceed the limit of open files.
+        if self.has(FAN_OUT) && !self.bench.sides(&[Side::Floor]).is_empty() {
+            samples.extend(self.samples(FAN_OUT, Side::Floor, &self.write_loop().await?));
+        }
+        Ok(samples)
+    }
+
+    async fn measure_side(&self, side: Side) -> Result<Vec<Sample>> {
+        let mut cluster = self.bench.cluster(side, 3, OPTIONS).await?;
+        let pids = cluster.pids();
+        let mut memory = Memory::of_empty(&pids)?;
+        let plan = fleet::prepare(&cluster, Policy::Isolated, self.n);
+        let mut fleet = Fleet::new(self.timed(side, "created the users", plan).await?).await?;
+        self.timed(side, "registered the nodes", fleet.register())
+            .await?;
+
+        let mut samples = Vec::new();
+        if self.has(MEMORY) {
+            fleet.hold(SETTLE).await?;
+            memory.note_nodes(&pids)?;
+        }
+        if self.needs_spread_streams() {
+            fleet.connect(Start::default()).await;
+            self.timed(side, "opened the streams", fleet.converge())
+                .await?;
+            fleet.hold(SETTLE).await?;
+        }
+        if self.has(MEMORY) {
+            samples.extend(self.samples(MEMORY, side, &memory.figures(&pids, self.n)?));
+        }
+        if self.has(IDLE) {
+            samples.extend(self.samples(IDLE, side, &[self.idle(&mut fleet, &pids).await?]));
+        }
+        if self.has(FAN_OUT) {
+            samples.extend(self.samples(FAN_OUT, side, &self.fan_out(&mut fleet, &pids).await?));
+        }
+        if self.has(RECONNECT) && side == Side::Current {
+            samples.extend(reconnect::measure(self, &mut cluster, &mut fleet).await?);
+        }
+        Ok(samples)
+    }
+
+    async fn idle(&self, fleet: &mut Fleet, pids: &[u32]) -> Result<Figure> {
+        let periods = if self.n < 10_000 { 1 } else { 2 };
+        let duration = self.bench.seconds(KEEP_ALIVE_PERIOD * periods);
+        let work = async {
+            let (before, begin) = (cpu_time(pids)?, Instant::now());
+            fleet.hold(duration).await?;
+            anyhow::Ok((cpu_time(pids)? - before).div_duration_f64(begin.elapsed()))
+        };
+        let share = self.bench.profiled(IDLE, pids, work).await??;
+        fleet.converge().await?;
+        Ok(Figure::new("cpu", share * 100.0, "% of a core"))
+    }
+
+    async fn fan_out(&self, fleet: &mut Fleet, pids: &[u32]) -> Result<Vec<Figure>> {
+        let work = async {
+            let before = cpu_time(pids)?;
+            let mut figures = fleet.fan_out(CHANGES).await?.figures().to_vec();
+            let cpu = (cpu_time(pids)? - before) / CHANGES;
+            figures.push(Figure::millis(CPU_PER_CHANGE, cpu));
+            Ok(figures)
+        };
+        self.bench.profiled(FAN_OUT, pids, work).await?
+    }
+
+    async fn write_loop(&self) -> Result<[Figure; 2]> {
+        runner::wait_until_alone().await?;
+        let hs_load = self.bench.executable(Side::Floor)?;
+        let least = floor::write_loop(&hs_load, self.n, floor::DELTA_BYTES)?;
+        Ok([
+            Figure::millis(CPU_PER_CHANGE, least.cpu),
+            Figure::millis("last receiver", least.wall),
+        ])
+    }
+
+    /// Runs a step of the preparation, and prints its duration.
+    async fn timed<T>(
+        &self,
+        side: Side,
+        done: &str,
+        work: impl Future<Output = Result<T>>,
+    ) -> Result<T> {
+        let begin = Instant::now();
+        let result = work.await?;
+        let (n, took) = (self.n, begin.elapsed());
+        self.bench
+            .context()
+            .step(&format!("{side}, n = {n}: {done} in {took:.1?}"));
+        Ok(result)
+    }
+
+    fn has(&self, row: &str) -> bool {
+        self.rows.contains(&row)
+    }
+
+    /// Returns true if a row needs streams on all replicas, as all except `reconnect` do.
+    fn needs_spread_streams(&self) -> bool {
+        self.rows != [RECONNECT]
+    }
+
+    fn samples(&self, row: &'static str, side: Side, figures: &[Figure]) -> Vec<Sample> {
+        Sample::all(row, self.n, side, figures)
+    }
+}

@@ -1,0 +1,88 @@
+//! API calls at a fixed rate, from a thread that does not wait for the fleet's tasks.
+
+use std::ops::Range;
+use std::time::{Duration, Instant};
+
+use anyhow::{Result, ensure};
+use futures::stream::FuturesUnordered;
+use futures::{StreamExt as _, TryStreamExt as _};
+use hydrascale_benches::load::quantile;
+use hydrascale_chaos_tests::cluster::Cluster;
+use hydrascale_chaos_tests::rest::Rest;
+use tokio::runtime;
+use tokio::sync::oneshot;
+use tokio::task::{JoinHandle, spawn_blocking};
+use tokio::time::{interval, sleep, timeout};
+
+/// Interval between two calls, and between two attempts of one call.
+const EVERY: Duration = Duration::from_millis(20);
+/// Time limit for all attempts of one call.
+const CALL_LIMIT: Duration = Duration::from_secs(120);
+
+/// Running calls of `GET /api/v1/node/1`. They stop on drop.
+pub(super) struct Prober {
+    stop: oneshot::Sender<()>,
+    thread: JoinHandle<Result<Probes>>,
+}
+
+/// Time at which each call was due, and its latency from then.
+pub(super) struct Probes(Vec<(Instant, Duration)>);
+
+impl Prober {
+    /// Starts to call replica `index`.
+    pub(super) async fn start(cluster: &Cluster, index: usize) -> Result<Self> {
+        let mut rest = Rest::with_tls(cluster).await?;
+        rest.servers = vec![cluster.replica(index)?.client_address()];
+        let (stop, stopped) = oneshot::channel();
+        let thread = spawn_blocking(move || {
+            let runtime = runtime::Builder::new_current_thread()
+                .enable_all()
+                .build()?;
+            runtime.block_on(probe(&rest, stopped))
+        });
+        Ok(Self { stop, thread })
+    }
+
+    /// Waits for the calls that have started.
+    pub(super) async fn finish(self) -> Result<Probes> {
+        drop(self.stop);
+        self.thread.await?
+    }
+}
+
+impl Probes {
+    /// Returns the 99th percentile of the latency of the calls that were due in `period`.
+    pub(super) fn p99(&self, period: Range<Instant>) -> Result<Duration> {
+        let calls = self.0.iter().filter(|(due, _)| period.contains(due));
+        let mut latencies: Vec<Duration> = calls.map(|(_, latency)| *latency).collect();
+        ensure!(!latencies.is_empty(), "no API call was due; use more nodes");
+        latencies.sort_unstable();
+        Ok(quantile(&latencies, 0.99))
+    }
+}
+
+async fn probe(rest: &Rest, mut stopped: oneshot::Receiver<()>) -> Result<Probes> {
+    let mut ticks = interval(EVERY);
+    let (mut running, mut done) = (FuturesUnordered::new(), Vec::new());
+    loop {
+        tokio::select! {
+            due = ticks.tick() => running.push(call(rest, due.into_std())),
+            Some(call) = running.next() => done.push(call?),
+            _ = &mut stopped => break,
+        }
+    }
+    done.extend(running.try_collect::<Vec<_>>().await?);
+    Ok(Probes(done))
+}
+
+/// Repeats a call until it succeeds, so that a refusal counts as latency.
+async fn call(rest: &Rest, due: Instant) -> Result<(Instant, Duration)> {
+    let attempts = async {
+        while !matches!(rest.call("GET", "/node/1", None).await, Ok((200, _))) {
+            sleep(EVERY).await;
+        }
+    };
+    let succeeded = timeout(CALL_LIMIT, attempts).await.is_ok();
+    ensure!(succeeded, "an API call failed for {CALL_LIMIT:?}");
+    Ok((due, due.elapsed()))
+}

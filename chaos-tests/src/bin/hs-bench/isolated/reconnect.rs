@@ -1,0 +1,91 @@
+//! Row `reconnect`: the replica with all map streams is killed, and its clients move to the others.
+
+use std::ops::Range;
+use std::time::{Duration, Instant};
+
+use anyhow::{Result, ensure};
+use hydrascale_benches::fleet::{Fleet, Start};
+use hydrascale_benches::load::{Figure, cpu_time};
+use hydrascale_chaos_tests::cluster::Cluster;
+
+use super::prober::Prober;
+use super::{Pair, RECONNECT, SETTLE};
+use crate::bench::{Sample, Side};
+
+/// Time for which the API is probed before the kill.
+const CALM: Duration = Duration::from_secs(10);
+const API_P99: &str = "api p99";
+
+/// Kills the leader in even pairs and a follower in odd ones. The latency of the API before the kill
+/// is returned as [`Side::Floor`].
+pub(super) async fn measure(
+    pair: &Pair<'_>,
+    cluster: &mut Cluster,
+    fleet: &mut Fleet,
+) -> Result<Vec<Sample>> {
+    let leader = cluster.leader().await?;
+    let victim = (leader + pair.number % 2) % cluster.size();
+    let start = Start {
+        server: Some(victim),
+        at_once: false,
+        reconnects: true,
+    };
+    fleet.connect(start).await;
+    pair.timed(
+        Side::Current,
+        "moved the streams to one replica",
+        fleet.converge(),
+    )
+    .await?;
+    let streams = cluster
+        .replica(victim)?
+        .metric("hydrascale_map_streams")
+        .await?;
+    ensure!(
+        streams as usize == pair.n,
+        "the replica has only {streams} streams"
+    );
+
+    let prober = Prober::start(cluster, (victim + 1) % cluster.size()).await?;
+    fleet.hold(SETTLE).await?;
+    let calm_since = Instant::now();
+    fleet.hold(CALM).await?;
+    let was_leader = cluster.leader().await? == victim;
+    let mut survivors = cluster.pids();
+    survivors.remove(victim);
+    let work = kill(cluster, victim, &survivors, fleet);
+    let (outage, mut figures) = pair.bench.profiled(RECONNECT, &survivors, work).await??;
+    let probes = prober.finish().await?;
+    fleet.converge().await?;
+
+    figures.push(Figure::new(
+        "leader killed",
+        f64::from(u8::from(was_leader)),
+        "1",
+    ));
+    let calm = probes.p99(calm_since..calm_since + CALM)?;
+    figures.push(Figure::millis(API_P99, probes.p99(outage)?));
+    let mut samples = pair.samples(RECONNECT, Side::Current, &figures);
+    samples.extend(pair.samples(RECONNECT, Side::Floor, &[Figure::millis(API_P99, calm)]));
+    Ok(samples)
+}
+
+/// Kills a replica and waits for all new full maps. Returns this period and its figures.
+async fn kill(
+    cluster: &mut Cluster,
+    victim: usize,
+    survivors: &[u32],
+    fleet: &mut Fleet,
+) -> Result<(Range<Instant>, Vec<Figure>)> {
+    let own = [std::process::id()];
+    let (server_before, generator_before) = (cpu_time(survivors)?, cpu_time(&own)?);
+    let killed = Instant::now();
+    cluster.kill(victim).await?;
+    let complete = fleet.full_maps(killed).await?;
+    let figures = vec![
+        Figure::seconds("wall", complete - killed),
+        Figure::seconds("cpu", cpu_time(survivors)? - server_before),
+        Figure::seconds("generator cpu", cpu_time(&own)? - generator_before),
+    ];
+    Ok((killed..complete, figures))
+}

@@ -1,0 +1,66 @@
+//! Users, keys and policy for a fleet of simulated clients.
+
+use std::time::Duration;
+
+use anyhow::{Context as _, Result};
+use futures::{StreamExt as _, TryStreamExt as _, stream};
+use hydrascale_benches::client::Server;
+use hydrascale_benches::fleet::{Plan, Policy};
+use serde_json::json;
+
+use crate::cluster::{Cluster, Tls};
+use crate::rest::Rest;
+
+/// Time limit for each wait of the fleet, enough for 10,000 nodes on two cores.
+const LIMIT: Duration = Duration::from_secs(300);
+/// Number of users that are created at a time.
+const USERS_AT_A_TIME: usize = 32;
+/// User who owns the tag of the shared servers, and no node.
+const TAG_OWNER: &str = "operator";
+
+/// Prepares an empty cluster with [`Tls::Replicas`] for `size` nodes under `policy`. The clients of
+/// the returned plan connect to the replicas directly.
+///
+/// # Errors
+/// Returns an error if a request fails.
+pub async fn prepare(cluster: &Cluster, policy: Policy, size: usize) -> Result<Plan> {
+    let auth_keys = match policy {
+        Policy::AllowAll => vec![cluster.create_auth_key("people").await?],
+        Policy::Isolated => isolate(cluster, policy.auth_keys(size)).await?,
+    };
+    let balancer = Server::resolve(&Tls::Replicas.url(), Some(&cluster.certificate())).await?;
+    let replicas = cluster.client_addresses().into_iter();
+    Ok(Plan {
+        servers: replicas.map(|address| balancer.at(address)).collect(),
+        policy,
+        auth_keys,
+        size,
+        limit: LIMIT,
+    })
+}
+
+/// Creates the users and the policy of [`Policy::Isolated`], and returns `count` pre-auth keys.
+async fn isolate(cluster: &Cluster, count: usize) -> Result<Vec<String>> {
+    let rest = Rest::with_tls(cluster).await?;
+    let reusable = json!({ "reusable": true });
+    let create = async |user| {
+        rest.user_with_key(&format!("user{user}"), reusable.clone())
+            .await
+    };
+    let users = stream::iter(1..count).map(create).buffered(USERS_AT_A_TIME);
+    let mut keys: Vec<String> = users.try_collect().await?;
+
+    rest.ok("POST", "/user", json!({ "name": TAG_OWNER }))
+        .await?;
+    let policy = json!({ "policy": Policy::isolated_text(TAG_OWNER) });
+    rest.ok("PUT", "/policy", policy).await?;
+    let tagged = json!({
+        "reusable": true,
+        "aclTags": [Policy::SERVER_TAG],
+        "expiration": "2999-01-01T00:00:00Z",
+    });
+    let made = rest.ok("POST", "/preauthkey", tagged).await?;
+    let key = made["preAuthKey"]["key"].as_str().context("no key")?;
+    keys.insert(0, key.to_owned());
+    Ok(keys)
+}
