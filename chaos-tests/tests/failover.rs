@@ -11,15 +11,17 @@ use std::time::{Duration, Instant};
 use anyhow::{Context as _, Result, bail, ensure};
 use futures::{FutureExt as _, StreamExt as _, TryStreamExt as _, stream};
 use hydrascale_benches::client::{CAPVER, Connection, Identity, Registration, fetch_server_key};
+use hydrascale_benches::fleet::{Fleet, Plan, Policy, Start};
+use hydrascale_benches::load::Streams;
 use hydrascale_chaos_tests::balancer::Balancer;
 use hydrascale_chaos_tests::clients::{self, Ark, Caddy, ClientOptions, Forwarder};
-use hydrascale_chaos_tests::cluster::{Cluster, Options};
+use hydrascale_chaos_tests::cluster::{Cluster, Options, Tls};
 use hydrascale_chaos_tests::flood::Flood;
 use hydrascale_chaos_tests::log::{Log, Mark};
 use hydrascale_chaos_tests::observer::{Observer, PeerChangeKind};
 use hydrascale_chaos_tests::program::Program;
 use hydrascale_chaos_tests::requests::{RequestLoop, Samples};
-use hydrascale_chaos_tests::{Context, Scenario, homes, runner, wait};
+use hydrascale_chaos_tests::{Context, Scenario, fleet, homes, runner, wait};
 
 const LIMIT: Duration = Duration::from_secs(420);
 const EVERYTHING: &[Program] = &[
@@ -78,6 +80,12 @@ fn main() -> ExitCode {
                 LIMIT,
                 &[Program::Server],
                 |context| refuse(context).boxed_local(),
+            ),
+            Scenario::new(
+                "simulated clients follow the model over a kill, and hs-load reports every failure",
+                LIMIT,
+                &[Program::Server],
+                |context| simulated_clients(context).boxed_local(),
             ),
         ],
     )
@@ -495,4 +503,66 @@ fn check_no_flap(tailnet: &Tailnet, since: Instant) -> Result<()> {
         }
     }
     Ok(())
+}
+
+async fn simulated_clients(context: Context) -> Result<()> {
+    let options = Options {
+        tls: Tls::Replicas,
+        ..Options::default()
+    };
+    let mut cluster = Cluster::start_with(&context, 3, options).await?;
+    let plan = fleet::prepare(&cluster, Policy::Isolated, 32).await?;
+    let mut fleet = Fleet::new(plan.clone()).await?;
+    fleet
+        .connect(Start {
+            reconnects: true,
+            ..Start::default()
+        })
+        .await;
+    fleet.converge().await?;
+    fleet.fan_out(3).await?;
+
+    let wrong_key = "hskey-auth-000000000000-wrong";
+    let refused = Plan {
+        auth_keys: vec![wrong_key.to_owned(); 4],
+        ..plan.clone()
+    };
+    let error = load_error(refused, "the server refused the registration").await?;
+    ensure!(!error.contains(wrong_key), "the key is printed: {error}");
+
+    let interrupted = load_error(Plan { size: 3, ..plan }, "lost the map stream");
+    let kill = async {
+        let streaming = async || {
+            let streams = cluster.replica(2).ok()?.metric(MAP_STREAMS).await.ok()?;
+            // Ten streams of the fleet and one of the load.
+            (streams > 10.0).then_some(())
+        };
+        wait::until("the load has its streams", COMPLETE_LIMIT, streaming).await?;
+        // The replica counts a stream before it sends the full map.
+        tokio::time::sleep(Duration::from_secs(2)).await;
+        cluster.kill(2).await
+    };
+    tokio::try_join!(interrupted, kill)?;
+    fleet.converge().await?;
+    ensure!(fleet.traffic().retries >= 10, "the clients did not move");
+    Ok(())
+}
+
+/// Runs the load of `hs-load streams`, which must fail with the given reason. Returns its error.
+async fn load_error(plan: Plan, reason: &str) -> Result<String> {
+    let load = Streams {
+        plan,
+        at_once: false,
+        idle: COMPLETE_LIMIT,
+        changes: 0,
+        pids: Vec::new(),
+    };
+    let error = load
+        .run()
+        .await
+        .err()
+        .context("the load reported figures")?;
+    let error = format!("{error:#}");
+    ensure!(error.contains(reason), "expected {reason:?}: {error}");
+    Ok(error)
 }
