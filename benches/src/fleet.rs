@@ -48,7 +48,7 @@ pub struct Plan {
     pub auth_keys: Vec<String>,
     /// Number of nodes.
     pub size: usize,
-    /// Time limit for each wait for the server.
+    /// Time for which the fleet waits for the server without any progress.
     pub limit: Duration,
 }
 
@@ -242,8 +242,8 @@ impl Fleet {
         &mut self,
         mut check: impl FnMut(usize, &Status) -> Result<()>,
     ) -> Result<()> {
-        let (begin, size, limit) = (Instant::now(), self.plan.size, self.plan.limit);
-        let mut first = 0;
+        let size = self.plan.size;
+        let (mut first, mut furthest, mut advanced_at) = (0, 0, Instant::now());
         loop {
             let failed = (first..size).chain(0..first).find_map(|number| {
                 let checked = check(number, &self.clients[number].status());
@@ -252,7 +252,9 @@ impl Fleet {
             let Some((number, error)) = failed else {
                 return Ok(());
             };
-            if begin.elapsed() > limit {
+            if number > furthest {
+                (furthest, advanced_at) = (number, Instant::now());
+            } else if advanced_at.elapsed() > self.plan.limit {
                 return Err(self.explain(number, &error));
             }
             first = number;

@@ -80,7 +80,7 @@ struct StreamsArguments {
     /// Number of endpoint changes after that, two per second
     #[arg(long, default_value_t = 0)]
     changes: u32,
-    /// Time limit for each wait for the server, in seconds
+    /// Seconds without progress after which the run fails
     #[arg(long, default_value_t = 60)]
     timeout: u64,
     /// Process ids of the replicas, to measure their CPU time and memory

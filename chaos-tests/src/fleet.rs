@@ -11,8 +11,8 @@ use serde_json::json;
 use crate::cluster::{Cluster, Tls};
 use crate::rest::Rest;
 
-/// Time limit for each wait of the fleet, enough for 10,000 nodes on two cores.
-const LIMIT: Duration = Duration::from_secs(300);
+/// Time without progress after which a fleet fails. Overloaded replicas stall for a long time.
+const LIMIT: Duration = Duration::from_secs(180);
 /// Number of users that are created at a time.
 const USERS_AT_A_TIME: usize = 32;
 /// User who owns the tag of the shared servers, and no node.
