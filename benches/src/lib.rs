@@ -6,4 +6,5 @@
 
 pub mod client;
 pub mod fleet;
+pub mod derp;
 pub mod load;

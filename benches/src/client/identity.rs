@@ -29,6 +29,11 @@ impl Identity {
         }
     }
 
+    /// Replaces the node key, for a node that must prove to a relay that it owns the key.
+    pub fn with_node_key(self, node: [u8; 32]) -> Self {
+        Self { node, ..self }
+    }
+
     /// Returns the private machine key, 32 raw bytes.
     pub fn machine_private(&self) -> &[u8; 32] {
         &self.machine_private

@@ -1,0 +1,123 @@
+//! Load generator `derp-load`.
+
+#![allow(clippy::print_stdout, reason = "results go to standard output")]
+
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use anyhow::{Context as _, Result, ensure};
+use clap::builder::RangedU64ValueParser;
+use clap::{Args, Parser, Subcommand};
+use hydrascale_benches::derp::{Load, Node, Target, serve_proxy};
+use hydrascale_benches::load::cpu_time;
+use serde_json::json;
+use tokio::net::TcpListener;
+use tokio::runtime::{Builder, Runtime};
+
+/// Duration of the traffic before the measurement, in which buffers and TCP windows grow.
+const WARM_UP: Duration = Duration::from_millis(300);
+
+#[derive(Parser)]
+#[command(name = "derp-load", about = "Loads a DERP relay with packets")]
+struct Arguments {
+    #[command(subcommand)]
+    command: Command,
+}
+
+#[derive(Subcommand)]
+enum Command {
+    /// Send packets through a relay and print the result as a line of JSON
+    Run(Run),
+    /// Serve a TLS proxy that only copies bytes, for comparison with relays
+    Proxy {
+        /// Address to listen on, IP:PORT
+        listen: SocketAddr,
+    },
+}
+
+#[derive(Args)]
+struct Run {
+    /// Server to load: https://IP:PORT or http://IP:PORT for a relay, proxy://IP:PORT for the proxy
+    target: Target,
+    /// Number of pairs of a sender and a receiver
+    #[arg(long, default_value_t = 10, value_parser = positive())]
+    pairs: usize,
+    /// Maximum number of packets in flight per pair; relays queue 32 packets per client
+    #[arg(long, default_value_t = 32, value_parser = positive())]
+    window: usize,
+    /// Duration of the measurement in seconds
+    #[arg(long, default_value = "3", value_parser = seconds)]
+    seconds: Duration,
+    /// Process ids of the server, to measure packets per CPU-second
+    #[arg(long, value_delimiter = ',')]
+    pids: Vec<u32>,
+    /// Control server with which the nodes register first, IP:PORT
+    #[arg(long, requires = "auth_key")]
+    control: Option<SocketAddr>,
+    /// Reusable pre-auth key of the control server
+    #[arg(long, requires = "control")]
+    auth_key: Option<String>,
+}
+
+fn positive() -> RangedU64ValueParser<usize> {
+    RangedU64ValueParser::new().range(1..)
+}
+
+fn seconds(text: &str) -> Result<Duration> {
+    Ok(Duration::try_from_secs_f64(text.parse()?)?)
+}
+
+fn main() -> Result<()> {
+    match Arguments::parse().command {
+        Command::Run(arguments) => {
+            // One thread, so that the other cores are left to the server.
+            let runtime = Builder::new_current_thread().enable_all().build()?;
+            runtime.block_on(run(arguments))
+        }
+        Command::Proxy { listen } => Runtime::new()?.block_on(proxy(listen)),
+    }
+}
+
+async fn run(arguments: Run) -> Result<()> {
+    let pair = |_| [Node::generate(), Node::generate()];
+    let load = Load {
+        target: arguments.target,
+        nodes: (0..arguments.pairs).map(pair).collect(),
+        window: arguments.window,
+    };
+    if let Some((control, auth_key)) = arguments.control.zip(arguments.auth_key) {
+        for node in load.nodes.as_flattened() {
+            node.register(control, &auth_key).await?;
+        }
+    }
+    let mut pairs = load.connect().await?;
+    pairs.run(WARM_UP).await?;
+
+    let before = cpu_time(&arguments.pids)?;
+    let throughput = pairs.run(arguments.seconds).await?;
+    let cpu = cpu_time(&arguments.pids)?.saturating_sub(before);
+
+    let mut line = json!({
+        "pairs": arguments.pairs,
+        "window": arguments.window,
+        "packets": throughput.packets,
+        "packets_per_s": throughput.per_second,
+        "loss": throughput.loss,
+        "p50_ms": throughput.median.as_secs_f64() * 1000.0,
+        "p99_ms": throughput.p99.as_secs_f64() * 1000.0,
+    });
+    if !arguments.pids.is_empty() {
+        ensure!(!cpu.is_zero(), "the processes of --pids used no CPU time");
+        line["server_cpu_s"] = json!(cpu.as_secs_f64());
+        line["packets_per_cpu_s"] = json!(throughput.packets as f64 / cpu.as_secs_f64());
+    }
+    println!("{line}");
+    Ok(())
+}
+
+async fn proxy(listen: SocketAddr) -> Result<()> {
+    let listener = TcpListener::bind(listen).await;
+    let listener = listener.with_context(|| format!("cannot listen on {listen}"))?;
+    println!("listening on {}", listener.local_addr()?);
+    serve_proxy(listener).await
+}

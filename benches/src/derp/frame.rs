@@ -1,0 +1,89 @@
+//! DERP frames: `type (1) length (4, big-endian) payload`.
+
+use anyhow::{Context as _, Result, ensure};
+use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
+use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
+
+pub(super) const SERVER_KEY: u8 = 0x01;
+pub(super) const CLIENT_INFO: u8 = 0x02;
+pub(super) const SERVER_INFO: u8 = 0x03;
+pub(super) const SEND_PACKET: u8 = 0x04;
+pub(super) const RECV_PACKET: u8 = 0x05;
+
+const HEADER_BYTES: usize = 5;
+/// Maximum length of a payload that official clients accept.
+const PAYLOAD_BYTES_MAX: usize = 1024 * 1024;
+/// Free space for a read: a TLS record of maximum length.
+const READ_BYTES: usize = 16 * 1024;
+
+/// Received frame.
+#[derive(Debug)]
+pub(super) struct Frame {
+    pub(super) kind: u8,
+    pub(super) payload: Bytes,
+}
+
+/// Connection that transfers frames.
+pub(super) struct Frames<S> {
+    io: S,
+    incoming: BytesMut,
+    outgoing: Vec<u8>,
+}
+
+impl<S: AsyncRead + AsyncWrite + Unpin> Frames<S> {
+    pub(super) fn new(io: S) -> Self {
+        Self {
+            io,
+            incoming: BytesMut::new(),
+            outgoing: Vec::new(),
+        }
+    }
+
+    /// Sends a frame with the concatenation of `parts` as its payload. Like an official client, it
+    /// uses one TLS record and one system call.
+    pub(super) async fn send(&mut self, kind: u8, parts: &[&[u8]]) -> Result<()> {
+        let length: usize = parts.iter().map(|part| part.len()).sum();
+        self.outgoing.clear();
+        self.outgoing.put_u8(kind);
+        self.outgoing.put_u32(u32::try_from(length)?);
+        for part in parts {
+            self.outgoing.put_slice(part);
+        }
+        let write = async {
+            self.io.write_all(&self.outgoing).await?;
+            self.io.flush().await
+        };
+        write.await.context("connection to the relay lost")
+    }
+
+    /// Waits for the next frame.
+    pub(super) async fn receive(&mut self) -> Result<Frame> {
+        loop {
+            if let Some(frame) = self.buffered()? {
+                return Ok(frame);
+            }
+            self.incoming.reserve(READ_BYTES);
+            let read = self.io.read_buf(&mut self.incoming).await;
+            let read = read.context("connection to the relay lost")?;
+            ensure!(read > 0, "the relay closed the connection");
+        }
+    }
+
+    /// Returns the next frame if it was read completely.
+    pub(super) fn buffered(&mut self) -> Result<Option<Frame>> {
+        let Some(&[kind, a, b, c, d]) = self.incoming.first_chunk() else {
+            return Ok(None);
+        };
+        let length = usize::try_from(u32::from_be_bytes([a, b, c, d]))?;
+        ensure!(
+            length <= PAYLOAD_BYTES_MAX,
+            "the server does not speak DERP: frame of {length} bytes"
+        );
+        if self.incoming.len() < HEADER_BYTES + length {
+            return Ok(None);
+        }
+        self.incoming.advance(HEADER_BYTES);
+        let payload = self.incoming.split_to(length).freeze();
+        Ok(Some(Frame { kind, payload }))
+    }
+}

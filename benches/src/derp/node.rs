@@ -1,0 +1,51 @@
+//! Node key of a relay client.
+
+use std::net::SocketAddr;
+
+use anyhow::{Result, ensure};
+use crypto_box::{SalsaBox, SecretKey};
+
+use crate::client::{CAPVER, Connection, Identity, Registration, fetch_server_key};
+
+/// Node with a private node key, which a relay requires.
+#[derive(Clone, Debug)]
+pub struct Node {
+    secret: SecretKey,
+}
+
+impl Node {
+    /// Generates a new key.
+    pub fn generate() -> Self {
+        Self {
+            secret: SecretKey::from_bytes(rand::random()),
+        }
+    }
+
+    /// Registers the node with a control server, for a relay that admits only registered nodes.
+    ///
+    /// # Errors
+    /// The registration fails or is refused.
+    pub async fn register(&self, server: SocketAddr, auth_key: &str) -> Result<()> {
+        let identity = Identity::generate(&mut rand::rng()).with_node_key(self.key());
+        let server_key = fetch_server_key(server).await?;
+        let mut connection = Connection::open(server, &server_key, &identity, CAPVER).await?;
+        let registration = Registration {
+            auth_key: auth_key.to_owned(),
+            hostname: format!("derp-load-{:x}", rand::random::<u64>()),
+            ..Registration::default()
+        };
+        let answer = connection.register(&registration).await?;
+        ensure!(answer.authorized, "registration refused: {}", answer.error);
+        Ok(())
+    }
+
+    /// Returns the public node key.
+    pub(super) fn key(&self) -> [u8; 32] {
+        self.secret.public_key().to_bytes()
+    }
+
+    /// Returns the NaCl box between this node and the owner of `key`.
+    pub(super) fn shared_box(&self, key: [u8; 32]) -> SalsaBox {
+        SalsaBox::new(&key.into(), &self.secret)
+    }
+}
