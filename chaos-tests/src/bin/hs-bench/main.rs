@@ -13,6 +13,7 @@ mod floor;
 mod isolated;
 mod profile;
 mod registrations;
+mod relay;
 mod report;
 mod results;
 mod start;
@@ -41,6 +42,7 @@ const MODULES: &[(&[&str], Run)] = &[
     }),
     (&["storm"], |bench| storm::run(bench).boxed_local()),
     (&isolated::ROWS, |bench| isolated::run(bench).boxed_local()),
+    (&["relay"], |bench| relay::run(bench).boxed_local()),
     (&["start"], |bench| start::run(bench).boxed_local()),
 ];
 

@@ -1,0 +1,153 @@
+//! Row `relay`: packets per CPU-second of the relay, of `derper` and of a TLS proxy.
+
+use std::net::SocketAddr;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use anyhow::{Context as _, Result, bail, ensure};
+use hydrascale_chaos_tests::address::{RELAY_PORT, replica_ip};
+use hydrascale_chaos_tests::cluster::Options;
+use hydrascale_chaos_tests::process::Process;
+use hydrascale_chaos_tests::{runner, wait};
+use serde::Deserialize;
+use tokio::net::TcpStream;
+use tokio::process::Command;
+
+use crate::bench::{Bench, Sample, Side};
+
+const WORKLOAD: &str = "relay";
+const SIDES: [Side; 4] = [Side::Current, Side::Baseline, Side::Derper, Side::Floor];
+/// Numbers of pairs of clients.
+const SIZES: [usize; 3] = [1, 10, 100];
+/// Size that is measured only once, for the plot.
+const PLOT_SIZE: usize = 10;
+const SECONDS: Duration = Duration::from_secs(3);
+/// Time limit until `derper` or the proxy listens.
+const START_LIMIT: Duration = Duration::from_secs(20);
+
+/// Output of `derp-load run`, which has checked every packet.
+#[derive(Deserialize)]
+struct Figures {
+    packets_per_cpu_s: f64,
+    packets_per_s: f64,
+    p99_ms: f64,
+}
+
+/// Measures every side at every size.
+pub(crate) async fn run(bench: &Bench) -> Result<()> {
+    for n in bench.sizes(&SIZES) {
+        let count = if n == PLOT_SIZE { 1 } else { 5 };
+        for pair in bench.missing_pairs(WORKLOAD, n, count) {
+            let mut samples = Vec::new();
+            for side in bench.sides(&SIDES) {
+                let figures = measure(bench, side, n).await;
+                let figures = figures.with_context(|| format!("side {side}, n = {n}"))?;
+                samples.extend(figures.samples(side, n));
+            }
+            bench.record(pair, &samples)?;
+        }
+    }
+    Ok(())
+}
+
+async fn measure(bench: &Bench, side: Side, n: usize) -> Result<Figures> {
+    let address = SocketAddr::from((replica_ip(0), RELAY_PORT));
+    let mut load = Command::new(derp_load(bench)?);
+    let seconds = bench.seconds(SECONDS).as_secs_f64();
+    load.args([
+        "run",
+        &format!("--pairs={n}"),
+        &format!("--seconds={seconds}"),
+    ]);
+    match side {
+        Side::Current | Side::Baseline => {
+            let cluster = bench.cluster(side, 1, Options::PRODUCTION).await?;
+            let replica = cluster.replica(0)?;
+            let auth_key = cluster.create_auth_key("people").await?;
+            load.arg(format!("https://{address}"))
+                .arg(format!("--control={}", replica.client_address()))
+                .arg(format!("--auth-key={auth_key}"));
+            drive(bench, load, replica.pid().context("the replica is down")?).await
+        }
+        Side::Derper => {
+            let derper = start_derper(bench, address).await?;
+            load.arg(format!("https://{address}"));
+            drive(bench, load, derper.pid()).await
+        }
+        Side::Floor => {
+            let proxy = start_proxy(bench, address).await?;
+            load.arg(format!("proxy://{address}"));
+            drive(bench, load, proxy.pid()).await
+        }
+        Side::Etcd => bail!("etcd has no relay"),
+    }
+}
+
+/// Starts `derper` with a self-signed certificate. It admits every client.
+async fn start_derper(bench: &Bench, address: SocketAddr) -> Result<Process> {
+    let mut command = Command::new(bench.executable(Side::Derper)?);
+    command
+        .args(["--certmode=manual", "--certdir=.", "--http-port=-1"])
+        .args(["-c=derper.json", &format!("-a={address}")])
+        .arg(format!("--hostname={}", address.ip()));
+    start(bench, "derper", command, address).await
+}
+
+async fn start_proxy(bench: &Bench, address: SocketAddr) -> Result<Process> {
+    let mut command = Command::new(derp_load(bench)?);
+    command.args(["proxy", &address.to_string()]);
+    start(bench, "proxy", command, address).await
+}
+
+/// Starts a server in a fresh context, and waits until it listens on `address`.
+async fn start(
+    bench: &Bench,
+    name: &str,
+    mut command: Command,
+    address: SocketAddr,
+) -> Result<Process> {
+    runner::wait_until_alone().await?;
+    let context = bench.fresh_context()?;
+    command.current_dir(context.scratch()).env_clear();
+    let log = context.scratch().join(format!("{name}.log"));
+    let server = Process::start(name, command, &log)?;
+    let connect = async || TcpStream::connect(address).await.ok();
+    wait::until(&format!("{name} listens"), START_LIMIT, connect).await?;
+    Ok(server)
+}
+
+/// Runs the command `load` against the server with the process id `pid`.
+async fn drive(bench: &Bench, mut load: Command, pid: u32) -> Result<Figures> {
+    load.arg(format!("--pids={pid}")).kill_on_drop(true);
+    let loading = async { load.output().await };
+    let output = bench.profiled(WORKLOAD, &[pid], loading).await?;
+    let output = output.context("cannot start derp-load")?;
+    ensure!(
+        output.status.success(),
+        "derp-load failed: {}",
+        String::from_utf8_lossy(&output.stderr).trim()
+    );
+    Ok(serde_json::from_slice(&output.stdout)?)
+}
+
+fn derp_load(bench: &Bench) -> Result<PathBuf> {
+    Ok(bench.executable(Side::Floor)?.with_file_name("derp-load"))
+}
+
+impl Figures {
+    fn samples(&self, side: Side, n: usize) -> [Sample; 3] {
+        [
+            ("per_cpu_second", self.packets_per_cpu_s, "packets/CPU-s"),
+            ("rate", self.packets_per_s, "packets/s"),
+            ("p99", self.p99_ms, "ms"),
+        ]
+        .map(|(metric, value, unit)| Sample {
+            workload: WORKLOAD,
+            n,
+            side,
+            metric,
+            value,
+            unit,
+        })
+    }
+}
