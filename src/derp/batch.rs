@@ -10,11 +10,12 @@ use super::close_reason::CloseReason;
 use super::frame::{
     KEEP_ALIVE, PING_DATA_BYTES, PacketKind, PeerGone, Pong, RecvPacket, Restarting,
 };
-use super::limits::SLICES_PER_WRITE;
+use super::limits::{FRAMES_PER_TURN, SLICES_PER_WRITE};
 use super::metrics::{DropReason, RelayMetrics};
 
-/// Slices stored without allocation; most batches are short, and idle connections pay for these.
-const SLICES_INLINE: usize = 8;
+/// Slices stored without allocation; the frames of one turn of a reader. Idle connections pay for
+/// these.
+const SLICES_INLINE: usize = FRAMES_PER_TURN;
 
 /// Frames in order, with the write position.
 #[derive(Debug, Default)]

@@ -113,7 +113,7 @@ pub(crate) const POOLED_SLABS_MAX: usize = 16;
 /// Length below which frames are copied out of the read buffer instead of keeping it allocated.
 pub(crate) const COPY_BELOW_BYTES: usize = 256;
 
-/// Number of packets that a reader handles before it yields: half a queue, so that a receiver on
+/// Number of frames that a reader handles before it yields: half a queue, so that a receiver on
 /// the same thread drains before its queue overflows.
 pub(crate) const PACKETS_PER_TURN: usize = QUEUE_PACKETS_MAX / 2;
 

@@ -22,7 +22,7 @@ use crate::derp::frame::{
     ClientFrame, Decoder, PacketKind, PeerGone, PeerGoneReason, RecvPacket, SendPacket,
 };
 use crate::derp::limits::{
-    COPY_BELOW_BYTES, HOME_MOVE_AFTER, NOT_HERE_BURST, NOT_HERE_INTERVAL, PACKETS_PER_TURN,
+    COPY_BELOW_BYTES, FRAMES_PER_TURN, HOME_MOVE_AFTER, NOT_HERE_BURST, NOT_HERE_INTERVAL,
 };
 use crate::derp::metrics::{DropReason, RelayMetrics};
 use crate::derp::queue::Packet;
@@ -37,8 +37,8 @@ pub(super) struct Reader<'a, R> {
     clients: &'a Clients,
     routes: Routes,
     not_here: TokenBucket,
-    /// Packets handled since the last yield.
-    packets: usize,
+    /// Frames handled since the reader last waited or yielded.
+    frames: usize,
 }
 
 impl<'a, R: AsyncRead + Unpin> Reader<'a, R> {
@@ -57,7 +57,7 @@ impl<'a, R: AsyncRead + Unpin> Reader<'a, R> {
             clients,
             routes: Routes::default(),
             not_here: TokenBucket::new(NOT_HERE_BURST, NOT_HERE_INTERVAL, client.since),
-            packets: 0,
+            frames: 0,
         }
     }
 
@@ -84,6 +84,9 @@ impl<'a, R: AsyncRead + Unpin> Reader<'a, R> {
             let mut slab = self.slab.take().unwrap_or_else(Slab::take);
             slab.make_room(self.decoder.missing(&slab.buf));
             let poll = pin!(self.io.read_buf(&mut slab.buf)).poll(cx);
+            if poll.is_pending() {
+                self.frames = 0;
+            }
             match &poll {
                 Poll::Pending if slab.buf.is_empty() => slab.put(),
                 Poll::Pending | Poll::Ready(_) => self.slab = Some(slab),
@@ -95,18 +98,20 @@ impl<'a, R: AsyncRead + Unpin> Reader<'a, R> {
 
     /// Handles every complete frame in the slab.
     async fn drain_slab(&mut self) -> Result<(), CloseReason> {
+        let read_at = Instant::now();
         while let Some(slab) = &mut self.slab {
             let number = slab.number;
             match self.decoder.decode(&mut slab.buf) {
-                Ok(Some(frame)) => self.handle(frame, number),
+                Ok(Some(frame)) => self.handle(frame, number, read_at),
                 Ok(None) => break,
                 Err(error) => {
                     self.metrics().frame_errors.increment();
                     return Err(CloseReason::Frame(error));
                 }
             }
-            if self.packets >= PACKETS_PER_TURN {
-                self.packets = 0;
+            self.frames += 1;
+            if self.frames >= FRAMES_PER_TURN {
+                self.frames = 0;
                 tokio::task::yield_now().await;
             }
         }
@@ -117,7 +122,7 @@ impl<'a, R: AsyncRead + Unpin> Reader<'a, R> {
         Ok(())
     }
 
-    fn handle(&mut self, frame: ClientFrame, slab: u64) {
+    fn handle(&mut self, frame: ClientFrame, slab: u64, read_at: Instant) {
         if self.client.duplicate.load(Ordering::Relaxed) && !self.client.is_active() {
             self.clients.make_active(self.client);
         }
@@ -128,12 +133,11 @@ impl<'a, R: AsyncRead + Unpin> Reader<'a, R> {
                 self.metrics().got_ping.increment();
                 self.client.queue.push_pong(data);
             }
-            ClientFrame::SendPacket(packet) => self.send_packet(packet, slab),
+            ClientFrame::SendPacket(packet) => self.send_packet(packet, slab, read_at),
         }
     }
 
-    fn send_packet(&mut self, packet: SendPacket, slab: u64) {
-        self.packets += 1;
+    fn send_packet(&mut self, packet: SendPacket, slab: u64, read_at: Instant) {
         let kind = packet.kind();
         self.metrics().received.add(kind, 1, packet.packet().len());
         let dst = *packet.dst();
@@ -147,7 +151,7 @@ impl<'a, R: AsyncRead + Unpin> Reader<'a, R> {
         if let Some(client) = self.routes.find(&dst) {
             client
                 .queue
-                .push(keep(frame, slab), Instant::now(), self.metrics());
+                .push(keep(frame, slab), read_at, self.metrics());
         } else {
             // The connection ended after the lookup.
             self.metrics()

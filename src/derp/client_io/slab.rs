@@ -27,9 +27,15 @@ pub(super) struct Slab {
 }
 
 impl Slab {
-    /// Takes an empty slab from this thread's pool, or allocates one.
+    /// Takes the newest slab of this thread's pool that no frame references, or allocates one.
     pub(super) fn take() -> Self {
-        POOL.with_borrow_mut(Vec::pop)
+        let pooled = POOL.with_borrow_mut(|pool| {
+            let is_free = |slab: &mut Self| slab.buf.try_reclaim(READ_SLAB_BYTES);
+            let index = pool.iter_mut().rposition(is_free)?;
+            Some(pool.remove(index))
+        });
+        pooled
+            .filter(|slab| slab.buf.capacity() <= 2 * READ_SLAB_BYTES)
             .unwrap_or_else(|| Self::with_buffer(BytesMut::with_capacity(READ_SLAB_BYTES)))
     }
 
@@ -41,17 +47,15 @@ impl Slab {
         }
     }
 
-    /// Returns the slab to the pool. A slab that frames still reference is freed with the last of
-    /// them.
+    /// Returns the slab to the pool. Queued frames may still reference it. A full pool releases its
+    /// oldest slab.
     pub(super) fn put(mut self) {
         self.buf.clear();
-        if !self.buf.try_reclaim(READ_SLAB_BYTES) || self.buf.capacity() > 2 * READ_SLAB_BYTES {
-            return;
-        }
         POOL.with_borrow_mut(|pool| {
-            if pool.len() < POOLED_SLABS_MAX {
-                pool.push(self);
+            if pool.len() >= POOLED_SLABS_MAX {
+                pool.remove(0);
             }
+            pool.push(self);
         });
     }
 
@@ -89,6 +93,25 @@ mod tests {
         slab.put();
         let slab = Slab::take();
         assert_eq!((slab.number, slab.buf.len()), (number, 0));
+    }
+
+    #[test]
+    fn a_slab_is_reused_after_its_last_frame_was_sent() {
+        POOL.with_borrow_mut(Vec::clear);
+        let mut slab = Slab::take();
+        let number = slab.number;
+        slab.buf.extend_from_slice(b"frame");
+        let frame = slab.buf.split_to(5).freeze();
+        slab.put();
+        drop(frame);
+        assert_eq!(Slab::take().number, number);
+    }
+
+    #[test]
+    fn the_pool_is_bounded() {
+        let slabs: Vec<_> = (0..2 * POOLED_SLABS_MAX).map(|_| Slab::take()).collect();
+        slabs.into_iter().for_each(Slab::put);
+        assert_eq!(POOL.with_borrow(Vec::len), POOLED_SLABS_MAX);
     }
 
     #[test]

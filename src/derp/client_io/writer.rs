@@ -2,10 +2,10 @@
 
 use std::future::Future;
 use std::io;
-use std::pin::pin;
+use std::pin::{Pin, pin};
 
 use tokio::io::{AsyncWrite, AsyncWriteExt};
-use tokio::time::{Duration, Instant, sleep_until, timeout};
+use tokio::time::{Duration, Instant, Sleep, sleep, timeout};
 
 use crate::derp::batch::Batch;
 use crate::derp::client::Client;
@@ -62,6 +62,7 @@ impl<'a, W: AsyncWrite + Unpin> Writer<'a, W> {
     }
 
     async fn run_until_closed(&mut self) -> Result<CloseReason, CloseReason> {
+        let mut timer = pin!(sleep(self.keep_alive_after));
         let mut batches = 0;
         loop {
             self.client.queue.take(&mut self.batch, Instant::now());
@@ -72,7 +73,7 @@ impl<'a, W: AsyncWrite + Unpin> Writer<'a, W> {
             }
             if self.batch.is_written() {
                 self.flush().await?;
-                self.idle().await;
+                self.idle(timer.as_mut()).await;
                 batches = 0;
                 continue;
             }
@@ -84,18 +85,23 @@ impl<'a, W: AsyncWrite + Unpin> Writer<'a, W> {
         }
     }
 
-    /// Waits for frames to write. Queues a keep-alive when none arrive in time.
-    async fn idle(&mut self) {
+    /// Waits for frames to write. Queues a keep-alive when none arrive in time. `timer` is reset
+    /// only after it has fired, not after every write.
+    async fn idle(&mut self, mut timer: Pin<&mut Sleep>) {
+        let due = self.last_write + self.keep_alive_after;
         loop {
-            let due = self.last_write + self.keep_alive_after;
+            if timer.is_elapsed() {
+                timer.as_mut().reset(due);
+            }
             tokio::select! {
                 biased;
                 () = self.client.queue.changed() => return,
-                () = sleep_until(due) => {
-                    self.client.queue.shrink();
-                    self.batch.shrink();
-                    self.client.queue.push_keep_alive();
-                }
+                () = timer.as_mut() => {}
+            }
+            if timer.deadline() >= due {
+                self.client.queue.shrink();
+                self.batch.shrink();
+                return self.client.queue.push_keep_alive();
             }
         }
     }
