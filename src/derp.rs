@@ -19,6 +19,7 @@ mod close_reason;
 mod connection;
 mod connection_limiter;
 mod files;
+mod forwarding;
 mod frame;
 mod handle;
 mod handshake;

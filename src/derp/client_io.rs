@@ -5,6 +5,7 @@
 //! at the cost of a lock, a second stack and wake-ups between threads. Each yields after a bounded
 //! amount of work.
 
+mod buffered;
 mod reader;
 mod routes;
 mod slab;
@@ -20,6 +21,7 @@ use bytes::BytesMut;
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt};
 use tokio::time::timeout;
 
+pub(crate) use self::buffered::BufferedIo;
 use self::reader::Reader;
 use self::writer::Writer;
 use super::client::Client;

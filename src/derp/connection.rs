@@ -15,7 +15,7 @@ use tracing::{Instrument, Span};
 
 use super::admission::{DenyReason, Verdict};
 use super::client::{Client, ConnectionId};
-use super::client_io;
+use super::client_io::{self, BufferedIo};
 use super::close_reason::CloseReason;
 use super::connection_limiter::ConnectionPermit;
 use super::frame::{self, ClientInfoFrame, FrameError};
@@ -50,17 +50,18 @@ pub(crate) enum ConnectError {
     Tls(#[source] io::Error),
 }
 
-/// Serves one accepted connection until it ends, and then releases `permit`.
+/// Serves one accepted connection until it ends, or until its client is admitted and a forwarding
+/// task takes over. Releases `permit` when the connection ends.
 pub(crate) async fn serve(
     relay: Arc<Relay>,
     stream: TcpStream,
     remote: SocketAddr,
-    mut permit: ConnectionPermit,
+    permit: ConnectionPermit,
 ) {
     let id = relay.next_connection_id();
     let (counted, progress) = CountingIo::new(stream);
     let tls = async {
-        let accept = relay.tls_acceptor().accept(counted);
+        let accept = relay.tls_acceptor().accept(BufferedIo::new(counted));
         let io = timeout(TLS_HANDSHAKE_TIMEOUT, accept).await;
         io.unwrap_or_else(|elapsed| Err(elapsed.into()))
             .map_err(ConnectError::Tls)
@@ -71,7 +72,7 @@ pub(crate) async fn serve(
             relay: &relay,
             id,
             remote,
-            permit: &mut permit,
+            permit,
             progress,
             websocket_permit: None,
         };
@@ -80,7 +81,12 @@ pub(crate) async fn serve(
                 let _ = timeout(CLOSE_TIMEOUT, io.shutdown()).await;
                 Ok(())
             }
-            Outcome::Upgraded(read_ahead) => upgraded.serve(io, read_ahead).await,
+            Outcome::Upgraded(read_ahead) => {
+                let admitted = upgraded.handshake(&mut io, read_ahead).await?;
+                io.get_mut().0.enable();
+                admitted.spawn(io);
+                Ok(())
+            }
             Outcome::WebSocket(read_ahead) => {
                 let Ok(websocket_permit) =
                     Arc::clone(&relay.pending_websockets).try_acquire_owned()
@@ -92,8 +98,10 @@ pub(crate) async fn serve(
                     websocket_permit: Some(websocket_permit),
                     ..upgraded
                 };
-                let io = websocket::accept(io, read_ahead).await;
-                upgraded.serve(io, BytesMut::new()).await
+                let mut io = websocket::accept(io, read_ahead).await;
+                let admitted = upgraded.handshake(&mut io, BytesMut::new()).await?;
+                admitted.spawn(io);
+                Ok(())
             }
         }
     };
@@ -115,19 +123,6 @@ struct Registered {
     client: Arc<Client>,
 }
 
-impl Registered {
-    /// Forwards packets until the connection ends. `read_ahead` contains the bytes received after
-    /// the `ClientInfo` frame.
-    async fn run<S>(self, io: S, read_ahead: BytesMut, progress: WriteProgress)
-    where
-        S: AsyncRead + AsyncWrite + Unpin,
-    {
-        let Self { relay, client } = &self;
-        let reason = client_io::serve(io, read_ahead, progress, client, &relay.clients).await;
-        tracing::debug!(reason = reason.as_str(), "relay client disconnected");
-    }
-}
-
 impl Drop for Registered {
     fn drop(&mut self) {
         self.client
@@ -142,30 +137,68 @@ struct UpgradedConnection<'a> {
     relay: &'a Arc<Relay>,
     id: ConnectionId,
     remote: SocketAddr,
-    permit: &'a mut ConnectionPermit,
+    permit: ConnectionPermit,
     progress: WriteProgress,
     /// Permit of a WebSocket whose client is not admitted yet; released on admission.
     websocket_permit: Option<OwnedSemaphorePermit>,
 }
 
 impl UpgradedConnection<'_> {
-    /// Runs handshake, admission and registration, and then forwards packets until the connection
-    /// ends. `read_ahead` contains the bytes received after the HTTP request.
-    async fn serve<S>(self, mut io: S, mut read_ahead: BytesMut) -> Result<(), ConnectError>
+    /// Runs handshake, admission and registration. `read_ahead` contains the bytes received after
+    /// the HTTP request.
+    async fn handshake<S>(
+        mut self,
+        io: &mut S,
+        mut read_ahead: BytesMut,
+    ) -> Result<AdmittedConnection, ConnectError>
     where
         S: AsyncRead + AsyncWrite + Unpin,
     {
         let Self { relay, remote, .. } = self;
-        let client = authenticate(relay, &mut io, &mut read_ahead).await?;
+        let client = authenticate(relay, io, &mut read_ahead).await?;
         Span::current().record("node.key", field::display(client.key().short()));
         let closings = relay.clients.closings();
         admit(relay, client.key(), remote).await?;
         let registered = register(relay, self.id, &client);
-        complete_handshake(relay, &mut io, &client, remote, closings).await?;
+        complete_handshake(relay, io, &client, remote, closings).await?;
         self.permit.mark_admitted();
         drop(self.websocket_permit);
-        registered.run(io, read_ahead, self.progress).await;
-        Ok(())
+        Ok(AdmittedConnection {
+            registered,
+            read_ahead,
+            progress: self.progress,
+            permit: self.permit,
+        })
+    }
+}
+
+/// Connection whose handshake is complete.
+struct AdmittedConnection {
+    registered: Registered,
+    /// Bytes received after the `ClientInfo` frame.
+    read_ahead: BytesMut,
+    progress: WriteProgress,
+    permit: ConnectionPermit,
+}
+
+impl AdmittedConnection {
+    /// Starts the task that forwards packets until the connection ends.
+    fn spawn<S>(self, io: S)
+    where
+        S: AsyncRead + AsyncWrite + Send + Unpin + 'static,
+    {
+        let relay = Arc::clone(&self.registered.relay);
+        // Boxed, because each future that wraps it would contain another copy of the TLS state.
+        let io = Box::new(io);
+        let forward = async move {
+            let _permit = self.permit;
+            let registered = self.registered;
+            let Registered { relay, client } = &registered;
+            let reason =
+                client_io::serve(io, self.read_ahead, self.progress, client, &relay.clients).await;
+            tracing::debug!(reason = reason.as_str(), "relay client disconnected");
+        };
+        relay.spawn_forwarding(forward.in_current_span());
     }
 }
 

@@ -115,11 +115,19 @@ pub(crate) const COPY_BELOW_BYTES: usize = 256;
 
 /// Number of frames that a reader handles before it yields: half a queue, so that a receiver on
 /// the same thread drains before its queue overflows.
-pub(crate) const PACKETS_PER_TURN: usize = QUEUE_PACKETS_MAX / 2;
+pub(crate) const FRAMES_PER_TURN: usize = QUEUE_PACKETS_MAX / 2;
 
 /// Number of batches that a writer sends before it yields to its reader, if the queue never gets
 /// empty.
 pub(crate) const BATCHES_PER_TURN: usize = 16;
+
+/// Minimum time between two polls of the sockets by a forwarding thread. Linux extends a pause by up
+/// to 50 µs.
+pub(crate) const POLL_INTERVAL_MIN: Duration = Duration::from_micros(250);
+
+/// Number of processor cores per forwarding thread; the other cores are left to the control
+/// server and Raft.
+pub(crate) const CORES_PER_THREAD: usize = 2;
 
 /// Maximum number of frames in one vectored write.
 pub(crate) const SLICES_PER_WRITE: usize = 64;

@@ -5,6 +5,7 @@ use std::net::{IpAddr, SocketAddr};
 
 use socket2::{Domain, Protocol, SockRef, Socket, TcpKeepalive, Type};
 use tokio::net::{TcpListener, TcpStream};
+use tokio::runtime::Handle;
 
 use super::limits::{LISTEN_BACKLOG, TCP_KEEP_ALIVE, TCP_NOTSENT_LOWAT, TCP_USER_TIMEOUT};
 
@@ -40,14 +41,16 @@ impl RelayListener {
         self.0.local_addr()
     }
 
-    /// Accepts the next connection and sets its socket options. Cancel-safe.
-    pub(crate) async fn accept(&self) -> io::Result<(TcpStream, SocketAddr)> {
+    /// Accepts the next connection and sets its socket options. The threads of `poller` wait for
+    /// its socket. Cancel-safe.
+    pub(crate) async fn accept(&self, poller: &Handle) -> io::Result<(TcpStream, SocketAddr)> {
         let (stream, remote) = self.0.accept().await?;
         if let Err(error) = tune(&stream) {
             tracing::debug!(%error, "cannot set socket options");
         }
         let remote = SocketAddr::new(remote.ip().to_canonical(), remote.port());
-        Ok((stream, remote))
+        let _entered = poller.enter();
+        Ok((TcpStream::from_std(stream.into_std()?)?, remote))
     }
 }
 
@@ -71,7 +74,8 @@ mod tests {
     async fn connections_get_their_options() {
         let listener = RelayListener::bind("127.0.0.1:0".parse().unwrap()).unwrap();
         let dial = TcpStream::connect(listener.local_addr().unwrap());
-        let (accepted, dialled) = tokio::join!(listener.accept(), dial);
+        let poller = Handle::current();
+        let (accepted, dialled) = tokio::join!(listener.accept(&poller), dial);
         let (stream, remote) = accepted.unwrap();
         assert_eq!(remote, dialled.unwrap().local_addr().unwrap());
         assert!(stream.nodelay().unwrap());
@@ -90,7 +94,8 @@ mod tests {
         };
         let port = listener.local_addr().unwrap().port();
         let dial = TcpStream::connect(("127.0.0.1", port));
-        let (accepted, dialled) = tokio::join!(listener.accept(), dial);
+        let poller = Handle::current();
+        let (accepted, dialled) = tokio::join!(listener.accept(&poller), dial);
         assert!(dialled.is_ok());
         assert!(
             accepted.unwrap().1.is_ipv4(),

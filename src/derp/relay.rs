@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
+use tokio::runtime::Handle;
 use tokio::sync::{Notify, Semaphore, watch};
 use tokio::time::{Instant, sleep, sleep_until};
 use tokio_rustls::TlsAcceptor;
@@ -78,11 +79,13 @@ pub(crate) struct Relay {
     /// Aborts all tasks.
     pub(crate) abort: CancellationToken,
     pub(crate) tasks: TaskTracker,
+    /// Runtime of the [`super::forwarding`] threads.
+    pub(crate) forwarding: Handle,
 }
 
 impl Relay {
     /// Creates the state of a relay without connections.
-    pub(crate) fn new(config: RelayConfig) -> Self {
+    pub(crate) fn new(config: RelayConfig, forwarding: Handle) -> Self {
         let metrics = Arc::new(RelayMetrics::default());
         let health = RelayHealth::default();
         let limiter = ConnectionLimiter::new(config.connections_max, health.clone());
@@ -104,6 +107,7 @@ impl Relay {
             stop_accepting: CancellationToken::new(),
             abort: CancellationToken::new(),
             tasks: TaskTracker::new(),
+            forwarding,
         }
     }
 
@@ -167,6 +171,12 @@ impl Relay {
     /// Runs a task until it ends or the relay is aborted.
     pub(crate) fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
         self.tasks.spawn(until_aborted(self.abort.clone(), task));
+    }
+
+    /// Runs a task like [`Self::spawn`], on the forwarding threads.
+    pub(crate) fn spawn_forwarding(&self, task: impl Future<Output = ()> + Send + 'static) {
+        let task = until_aborted(self.abort.clone(), task);
+        self.tasks.spawn_on(task, &self.forwarding);
     }
 
     /// Wraps a task like [`Self::spawn`], for an owner that waits for its end.

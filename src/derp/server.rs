@@ -10,6 +10,7 @@ use tokio::time::{interval, sleep, timeout};
 
 use super::close_reason::CloseReason;
 use super::connection;
+use super::forwarding::ForwardingThreads;
 use super::handle::RelayHandle;
 use super::health::RelayHealth;
 use super::limits::{ACCEPT_RETRY_DELAY, DRAIN_TIMEOUT};
@@ -17,25 +18,27 @@ use super::listener::RelayListener;
 use super::relay::{Relay, RelayConfig};
 use crate::tasks::{Tasks, joined};
 
-/// Running relay, which owns all of its tasks. Dropping it aborts them.
+/// Running relay, which owns all of its tasks and threads. Dropping it aborts them.
 pub struct RelayServer {
     relay: Arc<Relay>,
     local_addr: SocketAddr,
     /// Tasks that run as long as the relay accepts connections.
     tasks: Tasks,
+    _threads: ForwardingThreads,
 }
 
 impl RelayServer {
     /// Starts to serve the connections of `listener`.
     ///
     /// # Errors
-    /// The listener has no address.
+    /// The listener has no address, or the process has no file descriptors left.
     ///
     /// # Panics
     /// Outside a tokio runtime.
     pub fn start(listener: RelayListener, config: RelayConfig) -> std::io::Result<Self> {
         let local_addr = listener.local_addr()?;
-        let relay = Arc::new(Relay::new(config));
+        let (threads, forwarding) = ForwardingThreads::start()?;
+        let relay = Arc::new(Relay::new(config, forwarding));
         let mut tasks = JoinSet::new();
         tasks.spawn(relay.track(accept_connections(Arc::clone(&relay), listener)));
         tasks.spawn(relay.track(refresh_certificate(Arc::clone(&relay))));
@@ -44,6 +47,7 @@ impl RelayServer {
             relay,
             local_addr,
             tasks: Tasks::new("the relay", tasks),
+            _threads: threads,
         })
     }
 
@@ -116,7 +120,7 @@ async fn accept_connections(relay: Arc<Relay>, listener: RelayListener) {
         let accepted = tokio::select! {
             biased;
             () = relay.stop_accepting.cancelled() => return,
-            accepted = listener.accept() => accepted,
+            accepted = listener.accept(&relay.forwarding) => accepted,
         };
         let (stream, remote) = match accepted {
             Ok(connection) => connection,
