@@ -1,6 +1,7 @@
 # make run             start three replicas on loopback behind one port
 # make check           check format, lints, docs, licences and dependencies; writes nothing
 # make test            run all tests, with real clients and killed replicas
+# make gate            compare instructions, allocations and bytes with the expected ones; part of make test
 # make simulate        run the replicated core under 300 seeds of crashes, partitions and lost writes
 # make planted         prove that the tests detect known bugs
 # make chaos           inject faults into real clusters for some minutes and check their histories
@@ -32,11 +33,12 @@ export HYDRASCALE_TEST_CACHE CARGO_TARGET_DIR ROCKSDB_LIB_DIR
 STAGE := .ci/stage
 CARGO_DENY := $(HYDRASCALE_TEST_CACHE)/tools/bin/cargo-deny
 SERVER := $(CARGO_TARGET_DIR)/debug/hydrascale
+GATE := $(CARGO_TARGET_DIR)/debug/cost-gate benches/gate/expected.json
 # The commit that production teams run today.
 IN_USE := 9094f20
 
 .DEFAULT_GOAL := help
-.PHONY: help check test simulate planted chaos chaos-long scenarios test-operator test-upgrade conformance run first-run \
+.PHONY: help check test gate simulate planted chaos chaos-long scenarios test-operator test-upgrade conformance run first-run \
   bench bench-failover bench-snapshot bench-logins bench-api bench-policy crash-loop build setup-build setup-test setup-tools
 
 help:
@@ -55,6 +57,13 @@ check: setup-build setup-tools
 test: setup-build setup-test
 	@$(STAGE) test-build cargo build --locked --workspace --bins --tests
 	@$(STAGE) tests cargo test --locked --workspace $(if $(TEST),--test $(TEST)) $(if $(FILTER),-- "$(FILTER)")
+	@$(if $(TEST)$(FILTER),,$(STAGE) gate $(GATE))
+
+# UPDATE=1 replaces the expected figures. PROFILES=folder keeps the profile of each workload, for callgrind_annotate.
+gate: setup-build
+	@.ci/packages test
+	@$(STAGE) test-build cargo build --locked --workspace --bins --tests
+	@$(STAGE) gate $(GATE) $(if $(UPDATE),--update) $(if $(PROFILES),--profiles $(PROFILES))
 
 # SEED=N SEEDS=1 repeats one seed. BUG=name plants a known bug (raft/machine/src/planted.rs), and the run must fail.
 simulate: setup-build
