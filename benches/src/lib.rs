@@ -5,6 +5,6 @@
 //! messages, the record layer and the framing are implemented again here.
 
 pub mod client;
-pub mod fleet;
 pub mod derp;
+pub mod fleet;
 pub mod load;
