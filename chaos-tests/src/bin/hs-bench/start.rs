@@ -9,7 +9,7 @@ use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
-use hydrascale_benches::load::Registrations;
+use hydrascale_benches::load::{Registrations, resident_bytes};
 use hydrascale_chaos_tests::cluster::{Cluster, Options};
 use hydrascale_chaos_tests::process::Signal;
 use hydrascale_chaos_tests::{Context, http, runner};
@@ -33,6 +33,8 @@ struct Store {
     cluster: Cluster,
     auth_key: String,
     nodes: usize,
+    /// Resident memory of the replica without nodes.
+    empty_bytes: u64,
     /// Backup with the same rows.
     backup: PathBuf,
 }
@@ -70,12 +72,14 @@ async fn create_stores(bench: &Bench) -> Result<Vec<Store>> {
         let mut cluster =
             Cluster::start_executable(&context, &executable, 1, Options::PRODUCTION).await?;
         let auth_key = cluster.create_auth_key("people").await?;
+        let empty_bytes = resident_bytes(&cluster.pids())?;
         cluster.terminate(0).await?;
         stores.push(Store {
             side,
             cluster,
             auth_key,
             nodes: 0,
+            empty_bytes,
             backup: PathBuf::new(),
         });
     }
@@ -93,7 +97,14 @@ async fn measure_pair(bench: &Bench, stores: &mut [Store], nodes: usize) -> Resu
     };
     let mut samples = Vec::new();
     for store in stores.iter_mut() {
-        samples.push(sample(store.side, "time", store.restart(bench).await?));
+        let (took, resident) = store.restart(bench).await?;
+        samples.push(sample(store.side, "time", took));
+        let per_node = resident.saturating_sub(store.empty_bytes) as f64 / nodes as f64;
+        samples.push(Sample {
+            value: per_node / 1024.0,
+            unit: "KiB",
+            ..sample(store.side, "memory per node", took)
+        });
         samples.push(sample(store.side, "backup verify", store.verify().await?));
     }
     for side in bench.sides(&[Side::Floor]) {
@@ -134,8 +145,8 @@ impl Store {
         self.cluster.terminate(0).await
     }
 
-    /// Starts and stops the replica. Returns the time to readiness.
-    async fn restart(&mut self, bench: &Bench) -> Result<Duration> {
+    /// Starts and stops the replica. Returns the time to readiness, and the resident bytes then.
+    async fn restart(&mut self, bench: &Bench) -> Result<(Duration, u64)> {
         let begin = Instant::now();
         self.cluster.start_replica(0)?;
         let replica = self.cluster.replica(0)?;
@@ -150,6 +161,7 @@ impl Store {
         };
         let pids = self.cluster.pids();
         let took = bench.profiled(WORKLOAD, &pids, ready).await??;
+        let resident = resident_bytes(&pids)?;
         let found = replica.metric("hydrascale_nodes").await?;
         ensure!(
             found == self.nodes as f64,
@@ -158,7 +170,7 @@ impl Store {
             self.nodes
         );
         self.cluster.terminate(0).await?;
-        Ok(took)
+        Ok((took, resident))
     }
 
     /// Like [`Cluster::wait_ready`], with a finer resolution.
