@@ -8,7 +8,7 @@ mod reconnect;
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
-use anyhow::Result;
+use anyhow::{Result, ensure};
 use hydrascale_benches::fleet::{Fleet, Policy, Start};
 use hydrascale_benches::load::{Figure, cpu_time, floor};
 use hydrascale_chaos_tests::{fleet, runner};
@@ -104,11 +104,18 @@ impl Pair<'_> {
             memory.note_nodes(&pids)?;
         }
         if self.needs_spread_streams() {
-            fleet.connect(Start::default()).await;
+            // An overloaded replica may end streams while the fleet is built.
+            fleet
+                .connect(Start {
+                    reconnects: true,
+                    ..Start::default()
+                })
+                .await;
             self.timed(side, "opened the streams", fleet.converge())
                 .await?;
             fleet.hold(SETTLE).await?;
         }
+        let retries = fleet.traffic().retries;
         if self.has(MEMORY) {
             samples.extend(self.samples(MEMORY, side, &memory.figures(&pids, self.n)?));
         }
@@ -118,6 +125,11 @@ impl Pair<'_> {
         if self.has(FAN_OUT) {
             samples.extend(self.samples(FAN_OUT, side, &self.fan_out(&mut fleet, &pids).await?));
         }
+        let lost = fleet.traffic().retries - retries;
+        ensure!(
+            lost == 0,
+            "{side} lost streams during a measurement: {lost} retries"
+        );
         if self.has(RECONNECT) && side == Side::Current {
             samples.extend(reconnect::measure(self, &mut cluster, &mut fleet).await?);
         }

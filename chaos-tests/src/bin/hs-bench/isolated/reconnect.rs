@@ -3,7 +3,7 @@
 use std::ops::Range;
 use std::time::{Duration, Instant};
 
-use anyhow::{Result, ensure};
+use anyhow::{Result, bail};
 use hydrascale_benches::fleet::{Fleet, Start};
 use hydrascale_benches::load::{Figure, cpu_time};
 use hydrascale_chaos_tests::cluster::Cluster;
@@ -14,6 +14,7 @@ use crate::bench::{Sample, Side};
 
 /// Time for which the API is probed before the kill.
 const CALM: Duration = Duration::from_secs(10);
+const MOVES_MAX: usize = 3;
 const API_P99: &str = "api p99";
 
 /// Kills the leader in even pairs and a follower in odd ones. The latency of the API before the kill
@@ -25,26 +26,9 @@ pub(super) async fn measure(
 ) -> Result<Vec<Sample>> {
     let leader = cluster.leader().await?;
     let victim = (leader + pair.number % 2) % cluster.size();
-    let start = Start {
-        server: Some(victim),
-        at_once: false,
-        reconnects: true,
-    };
-    fleet.connect(start).await;
-    pair.timed(
-        Side::Current,
-        "moved the streams to one replica",
-        fleet.converge(),
-    )
-    .await?;
-    let streams = cluster
-        .replica(victim)?
-        .metric("hydrascale_map_streams")
+    let moving = move_streams(cluster, victim, fleet, pair.n);
+    pair.timed(Side::Current, "moved the streams to one replica", moving)
         .await?;
-    ensure!(
-        streams as usize == pair.n,
-        "the replica has only {streams} streams"
-    );
 
     let prober = Prober::start(cluster, (victim + 1) % cluster.size()).await?;
     fleet.hold(SETTLE).await?;
@@ -68,6 +52,27 @@ pub(super) async fn measure(
     let mut samples = pair.samples(RECONNECT, Side::Current, &figures);
     samples.extend(pair.samples(RECONNECT, Side::Floor, &[Figure::millis(API_P99, calm)]));
     Ok(samples)
+}
+
+/// Moves all `n` streams to one replica. Starts again if the replica sends clients away meanwhile.
+async fn move_streams(cluster: &Cluster, index: usize, fleet: &mut Fleet, n: usize) -> Result<()> {
+    let start = Start {
+        server: Some(index),
+        at_once: false,
+        reconnects: true,
+    };
+    for _ in 0..MOVES_MAX {
+        fleet.connect(start).await;
+        fleet.converge().await?;
+        let streams = cluster
+            .replica(index)?
+            .metric("hydrascale_map_streams")
+            .await?;
+        if streams as usize == n {
+            return Ok(());
+        }
+    }
+    bail!("the replica did not keep all {n} streams in {MOVES_MAX} attempts")
 }
 
 /// Kills a replica and waits for all new full maps. Returns this period and its figures.
