@@ -319,6 +319,12 @@ impl<'a> Driver<'a> {
         match step {
             Step::Idle | Step::SendFullMap(_) => Ok(()),
             Step::Send(frame) => self.send(kind, frame, sink).await,
+            Step::SendEach(frames) => {
+                for frame in frames {
+                    self.send(kind, frame, sink).await?;
+                }
+                Ok(())
+            }
             Step::SendLast(frame) => {
                 self.send(kind, frame, sink).await?;
                 Err(StreamEnd::Gone)

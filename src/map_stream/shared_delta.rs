@@ -54,7 +54,9 @@ impl SharedDelta {
                 common.outline.is_too_long() || common.frames.get(&encoding).is_some()
             })
         };
-        self.delta.may_change_own_results_of(viewer) || (self.delta.is_heavy() && !made())
+        self.delta.may_change_own_results_of(viewer)
+            || self.delta.may_encode_peers_for(viewer)
+            || (self.delta.is_heavy() && !made())
     }
 
     /// Returns the frames for a viewer if they are those of its whole group, which needs no lookup
@@ -143,7 +145,7 @@ mod tests {
         let viewer = delta.basis().state.node(NodeId(viewer)).unwrap();
         match delta.frames_for(&world.config, viewer, encoding) {
             DeltaFrames::Frames(frame) => frame,
-            other @ (DeltaFrames::Empty | DeltaFrames::FullMap(_)) => {
+            other @ (DeltaFrames::Empty | DeltaFrames::Pieces(_) | DeltaFrames::FullMap(_)) => {
                 panic!("expected a frame, got {other:?}")
             }
         }

@@ -60,6 +60,8 @@ pub(super) struct MapStream {
 pub(super) enum Step {
     /// Send this frame.
     Send(Bytes),
+    /// Send these frames.
+    SendEach(Vec<Bytes>),
     /// Send a full map, preceded by this frame.
     SendFullMap(Option<Bytes>),
     /// Send nothing.
@@ -75,6 +77,7 @@ impl Step {
     pub(super) fn len(&self) -> usize {
         match self {
             Self::Send(frame) | Self::SendLast(frame) => frame.len(),
+            Self::SendEach(frames) => frames.iter().map(Bytes::len).sum(),
             Self::SendFullMap(first) => first.as_ref().map_or(0, Bytes::len),
             Self::Idle | Self::End => 0,
         }
@@ -158,6 +161,7 @@ impl MapStream {
         let step = match frames {
             DeltaFrames::Empty => Step::Idle,
             DeltaFrames::Frames(frames) => Step::Send(frames),
+            DeltaFrames::Pieces(pieces) => Step::SendEach(pieces),
             // `sent_index` does not change: the full map advances it.
             DeltaFrames::FullMap(first) => return Step::SendFullMap(first),
         };

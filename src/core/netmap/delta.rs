@@ -24,6 +24,8 @@ use crate::types::{NodeId, Timestamp};
 const LIGHT_NODES_MAX: usize = 64;
 /// Maximum number of changed nodes for which testing each costs less than an outline per class.
 const SEEN_NODES_MAX: usize = 4;
+/// Maximum size of frames that are copied into one buffer for a viewer, in bytes.
+const JOINED_BYTES_MAX: usize = 8 * 1024;
 
 /// Difference between a basis and a later one.
 #[derive(Debug)]
@@ -56,6 +58,9 @@ pub enum DeltaFrames {
     Empty,
     /// One or more consecutive frames.
     Frames(Bytes),
+    /// Consecutive frames that stay in their shared buffers, because they are too large for a copy
+    /// per viewer.
+    Pieces(Vec<Bytes>),
     /// A full map, because the delta would be too long. Sending the full map can be delayed, so the
     /// optional frames, which revoke access, are sent before it.
     FullMap(Option<Bytes>),
@@ -140,6 +145,13 @@ impl Delta {
             || new.may_differ(old, &self.change, viewer)
     }
 
+    /// Returns true if the viewer may need its own encoding of many peers.
+    pub fn may_encode_peers_for(&self, viewer: NodeId) -> bool {
+        let own = self.change.nodes.get(&viewer);
+        self.change.nodes.len() > LIGHT_NODES_MAX
+            && own.is_some_and(|own| own.needs_full_node() || concerns_itself(own))
+    }
+
     /// Returns true if the viewer gets exactly the [`Self::frame`] of its outline: neither its node
     /// nor its policy results have changed.
     pub fn is_shared_with(&self, viewer: NodeId) -> bool {
@@ -199,14 +211,12 @@ impl Delta {
         if outline.full.contains_key(&viewer.id) || own.is_some_and(concerns_itself) {
             return DeltaFrames::of(frame(self.message(config, viewer, outline)));
         }
-        let peers = match outline.patched.contains(&viewer.id) {
+        let mut frames = match outline.patched.contains(&viewer.id) {
             true => self.frames_without(config, viewer.id, outline, encoding, shared),
-            false => shared(outline),
+            false => Vec::from_iter(shared(outline)),
         };
-        match (peers, frame(self.policy_message(config, viewer))) {
-            (Some(peers), Some(own)) => DeltaFrames::Frames([peers, own].concat().into()),
-            (peers, own) => DeltaFrames::of(peers.or(own)),
-        }
+        frames.extend(frame(self.policy_message(config, viewer)));
+        DeltaFrames::join(frames)
     }
 
     /// Returns the frames of an outline that patches the viewer itself. The viewer must not get
@@ -220,7 +230,7 @@ impl Delta {
         outline: &Outline,
         encoding: Encoding,
         shared: impl Fn(&Outline) -> Option<Bytes>,
-    ) -> Option<Bytes> {
+    ) -> Vec<Bytes> {
         let parts = outline.parts();
         let frames = parts.iter().filter_map(|part| {
             if part.patched.contains(&viewer) {
@@ -229,8 +239,7 @@ impl Delta {
                 shared(part)
             }
         });
-        let frames: Vec<Bytes> = frames.collect();
-        (!frames.is_empty()).then(|| frames.concat().into())
+        frames.collect()
     }
 
     /// Returns all changes for a viewer in one message; `None` if there are none.
@@ -379,5 +388,15 @@ impl DeltaFrames {
     /// Returns the frame, or [`Self::Empty`] without one.
     pub fn of(frame: Option<Bytes>) -> Self {
         frame.map_or(Self::Empty, Self::Frames)
+    }
+
+    fn join(mut frames: Vec<Bytes>) -> Self {
+        if frames.len() <= 1 {
+            Self::of(frames.pop())
+        } else if frames.iter().map(Bytes::len).sum::<usize>() <= JOINED_BYTES_MAX {
+            Self::Frames(frames.concat().into())
+        } else {
+            Self::Pieces(frames)
+        }
     }
 }

@@ -117,7 +117,12 @@ impl Outline {
         let mut chunks = patched.chunks(PATCHES_PER_PART);
         let collect = |ids: Option<&[NodeId]>| ids.unwrap_or_default().iter().copied().collect();
         let first = Self {
-            patched: collect(chunks.next()),
+            // A viewer would otherwise encode many full nodes to leave out its own patch.
+            patched: collect(
+                (self.full.len() <= PATCHES_PER_PART)
+                    .then(|| chunks.next())
+                    .flatten(),
+            ),
             ..self.clone()
         };
         let others = chunks.map(|ids| Self {

@@ -289,6 +289,7 @@ impl Tailnet {
             match frames_for(&self.world, &delta, *id, Encoding::Raw) {
                 DeltaFrames::Empty => {}
                 DeltaFrames::Frames(frames) => client.take_frames(&frames),
+                DeltaFrames::Pieces(pieces) => client.take_frames(&pieces.concat()),
                 DeltaFrames::FullMap(_) => panic!("a few nodes never require a full map"),
             }
         }

@@ -33,7 +33,7 @@ fn message_for(world: &World, delta: &Delta, viewer: NodeId) -> Option<MapRespon
 fn frame(world: &World, delta: &Delta, viewer: NodeId, encoding: Encoding) -> bytes::Bytes {
     match frames_for(world, delta, viewer, encoding) {
         DeltaFrames::Frames(frame) => frame,
-        other @ (DeltaFrames::Empty | DeltaFrames::FullMap(_)) => {
+        other @ (DeltaFrames::Empty | DeltaFrames::Pieces(_) | DeltaFrames::FullMap(_)) => {
             panic!("expected a frame, got {other:?}")
         }
     }

@@ -188,6 +188,25 @@ fn a_storm_of_joins_sends_only_the_new_nodes() {
 }
 
 #[test]
+fn many_new_nodes_are_not_copied_for_each_viewer_with_a_new_filter() {
+    let mut world = world(ALICE_ONLY);
+    for device in 20..120 {
+        world.register(device, device + 100, "alice").unwrap();
+    }
+    let delta = world.take_delta();
+    let viewer = delta.basis().state.node(ALICE).unwrap();
+    let outline = delta.outline(ALICE);
+    let shared = delta.frame(&world.config, &outline, Encoding::Raw).unwrap();
+    let told = delta.frames_for(&world.config, viewer, &outline, Encoding::Raw, |_| {
+        Some(shared.clone())
+    });
+    let DeltaFrames::Pieces(pieces) = told else {
+        panic!("expected pieces, got {told:?}");
+    };
+    assert_eq!((pieces.len(), pieces[0].as_ptr()), (2, shared.as_ptr()));
+}
+
+#[test]
 fn a_new_node_causes_no_comparison_of_filters_that_admit_all_sources() {
     let mut world = world("");
     world.register(5, 15, "alice").unwrap();
