@@ -264,7 +264,8 @@ async fn kills(context: Context) -> Result<()> {
 }
 
 async fn snapshot(context: Context) -> Result<()> {
-    const SNAPSHOT_EVERY: u64 = 100;
+    // Concurrent registrations share an entry, so there may be as few as 50.
+    const SNAPSHOT_EVERY: u64 = 20;
     const JOINS: usize = 400;
     const AT_ONCE: usize = 8;
     const PURGED_LIMIT: Duration = Duration::from_secs(5);

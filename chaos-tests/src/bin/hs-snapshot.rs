@@ -27,7 +27,7 @@ const NODES: usize = 100_000;
 const CLIENTS: usize = 64;
 /// Log entries between two snapshots. Small enough that the last snapshot contains nearly all
 /// nodes, and that a new replica needs a snapshot.
-const SNAPSHOT_EVERY: u64 = 5_000;
+const SNAPSHOT_EVERY: u64 = 200;
 /// Time limit for a snapshot that is being built.
 const BUILD_LIMIT: Duration = Duration::from_secs(60);
 
@@ -85,7 +85,7 @@ async fn fill(context: &Context, cluster: &Cluster) -> Result<usize> {
         auth_key: cluster.create_auth_key("people").await?,
         clients: CLIENTS,
         // One more snapshot interval, so that the last snapshot contains the wanted number of nodes.
-        count: wanted + usize::try_from(SNAPSHOT_EVERY)?,
+        count: wanted + CLIENTS * usize::try_from(SNAPSHOT_EVERY)?,
         seed: rand::random(),
     };
     netns::skip_time_wait()?;
