@@ -21,14 +21,15 @@ use anyhow::{Context as _, Error, Result, ensure};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
-use tokio::time::{sleep, timeout};
+use tokio::time::sleep;
 
 pub use fan_out::FanOut;
 pub use policy::Policy;
 
-use self::client::{Client, DIAL_LIMIT, Status};
+use self::client::{Client, Status};
 use self::model::Model;
 use crate::client::{Identity, Server, StandardNode, fetch_server_key};
+use crate::limit::{DIAL_LIMIT, within};
 use crate::load::Figure;
 
 /// Number of clients that connect at a time, unless all do at once.
@@ -275,10 +276,4 @@ impl Fleet {
         let times = self.clients.iter().map(|client| time(&client.status()));
         times.max().flatten().context("no client has a netmap")
     }
-}
-
-/// Runs `work`, and fails if it takes longer than `limit`.
-async fn within<T>(limit: Duration, work: impl Future<Output = Result<T>>) -> Result<T> {
-    let done = timeout(limit, work).await.ok();
-    done.with_context(|| format!("no response within {limit:?}"))?
 }

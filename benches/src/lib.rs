@@ -7,4 +7,5 @@
 pub mod client;
 pub mod derp;
 pub mod fleet;
+mod limit;
 pub mod load;

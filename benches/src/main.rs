@@ -44,8 +44,8 @@ enum Command {
         #[arg(long, value_delimiter = ',', default_value = "1,16,64")]
         clients: Vec<NonZeroUsize>,
         /// Number of nodes per run; their connections are opened before it starts
-        #[arg(long, default_value_t = 5000)]
-        count: usize,
+        #[arg(long, default_value = "5000")]
+        count: NonZeroUsize,
     },
     /// Join nodes to any control server, check their netmaps, and print figures as JSON lines
     Streams(StreamsArguments),
@@ -119,20 +119,25 @@ async fn main() -> Result<()> {
     }
 }
 
-async fn register(target: Target, clients: &[NonZeroUsize], count: usize) -> Result<()> {
-    println!("| clients | registrations/s | median | p99 |\n|---|---|---|---|");
+async fn register(target: Target, clients: &[NonZeroUsize], count: NonZeroUsize) -> Result<()> {
+    let mut rows = Vec::new();
     for clients in clients {
         let load = Registrations {
             servers: target.servers.clone(),
             auth_key: target.auth_key.clone(),
             clients: clients.get(),
-            count,
+            count: count.get(),
             seed: rand::random(),
         };
         let rate = load.connect().await?.register().await?;
         let (median, p99) = (millis(rate.median), millis(rate.p99));
-        println!("| {clients} | {:.0} | {median} | {p99} |", rate.per_second);
+        rows.push(format!(
+            "| {clients} | {:.0} | {median} | {p99} |",
+            rate.per_second
+        ));
     }
+    println!("| clients | registrations/s | median | p99 |\n|---|---|---|---|");
+    println!("{}", rows.join("\n"));
     Ok(())
 }
 

@@ -174,13 +174,19 @@ impl Connection {
                 json!({ "AuthKey": registration.auth_key }),
             );
         }
-        let answer = self.post("/machine/register", &body).await?;
+        // A server may quote the key in its response.
+        let redact = |text: String| match registration.auth_key.as_str() {
+            "" => text,
+            key => text.replace(key, "<pre-auth key>"),
+        };
+        let answer = self.post("/machine/register", &body).await;
+        let answer = answer.map_err(|error| anyhow::Error::msg(redact(format!("{error:#}"))))?;
         let answer: Value = serde_json::from_slice(&answer)?;
         let text = |name: &str| answer[name].as_str().unwrap_or_default().to_owned();
         Ok(Registered {
             authorized: answer["MachineAuthorized"].as_bool().unwrap_or_default(),
             auth_url: text("AuthURL"),
-            error: text("Error"),
+            error: redact(text("Error")),
         })
     }
 

@@ -49,7 +49,12 @@ impl Server {
             }
             Some(_) => bail!(invalid()),
         };
-        let port = authority.port_u16().unwrap_or(default_port);
+        let has_port = !authority.as_str().ends_with(authority.host());
+        let port = if has_port {
+            authority.port_u16().with_context(invalid)?
+        } else {
+            default_port
+        };
         let unknown = || format!("resolve the host {host:?}");
         let addresses = lookup_host((host, port)).await.with_context(unknown)?;
         Ok(Self {
@@ -77,7 +82,8 @@ impl Server {
     }
 
     pub(super) async fn connect(&self) -> Result<Box<dyn Wire>> {
-        let tcp = TcpStream::connect(self.address).await?;
+        let tcp = TcpStream::connect(self.address).await;
+        let tcp = tcp.with_context(|| format!("dial {}", self.address))?;
         tcp.set_nodelay(true)?;
         let tcp = BufReader::with_capacity(READ_BYTES, tcp);
         let Some((connector, name)) = &self.tls else {

@@ -6,6 +6,7 @@ use anyhow::{Result, ensure};
 use crypto_box::{SalsaBox, SecretKey};
 
 use crate::client::{CAPVER, Connection, Identity, Registration, fetch_server_key};
+use crate::limit::{DIAL_LIMIT, SILENCE_LIMIT, within};
 
 /// Node with a private node key, which a relay requires.
 #[derive(Clone, Debug)]
@@ -27,14 +28,15 @@ impl Node {
     /// The registration fails or is refused.
     pub async fn register(&self, server: SocketAddr, auth_key: &str) -> Result<()> {
         let identity = Identity::generate(&mut rand::rng()).with_node_key(self.key());
-        let server_key = fetch_server_key(server).await?;
-        let mut connection = Connection::open(server, &server_key, &identity, CAPVER).await?;
+        let server_key = within(DIAL_LIMIT, fetch_server_key(server)).await?;
+        let opening = Connection::open(server, &server_key, &identity, CAPVER);
+        let mut connection = within(DIAL_LIMIT, opening).await?;
         let registration = Registration {
             auth_key: auth_key.to_owned(),
             hostname: format!("derp-load-{:x}", rand::random::<u64>()),
             ..Registration::default()
         };
-        let answer = connection.register(&registration).await?;
+        let answer = within(SILENCE_LIMIT, connection.register(&registration)).await?;
         ensure!(answer.authorized, "registration refused: {}", answer.error);
         Ok(())
     }

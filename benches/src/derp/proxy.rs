@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use anyhow::Result;
-use tokio::io::copy_bidirectional_with_sizes;
+use tokio::io::{BufReader, copy_bidirectional_with_sizes};
 use tokio::net::{TcpListener, TcpStream};
 use tokio_rustls::TlsAcceptor;
 use tokio_rustls::rustls::ServerConfig;
@@ -28,11 +28,17 @@ pub async fn serve_proxy(listener: TcpListener) -> Result<()> {
 }
 
 /// Returns the next connection that completes the TLS handshake.
-async fn accept(listener: &TcpListener, acceptor: &TlsAcceptor) -> Result<TlsStream<TcpStream>> {
+async fn accept(
+    listener: &TcpListener,
+    acceptor: &TlsAcceptor,
+) -> Result<TlsStream<BufReader<TcpStream>>> {
     loop {
         let (tcp, _) = listener.accept().await?;
         tcp.set_nodelay(true)?;
-        if let Ok(tls) = acceptor.accept(tcp).await {
+        if let Ok(tls) = acceptor
+            .accept(BufReader::with_capacity(BUFFER_BYTES, tcp))
+            .await
+        {
             return Ok(tls);
         }
     }

@@ -2,7 +2,7 @@
 
 use std::convert::Infallible;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use anyhow::{Context as _, Error, Result, anyhow, bail};
 use parking_lot::{Mutex, MutexGuard};
@@ -12,13 +12,9 @@ use tokio::sync::OwnedSemaphorePermit;
 use super::backoff::Backoff;
 use super::message::{Digest, Message};
 use super::netmap::Netmap;
-use super::{Plan, Traffic, within};
+use super::{Plan, Traffic};
 use crate::client::{CAPVER, Connection, MapStream, Server, StandardNode};
-
-/// Time limit for opening a connection, as in the official client.
-pub(super) const DIAL_LIMIT: Duration = Duration::from_secs(10);
-/// Time limit for a response and for the next message of a stream, as in the official client.
-const SILENCE_LIMIT: Duration = Duration::from_secs(120);
+use crate::limit::{DIAL_LIMIT, SILENCE_LIMIT, within};
 
 /// Client with its node. The fleet reads its status while its task runs.
 pub(super) struct Client {
@@ -190,12 +186,9 @@ impl Client {
             return Ok(());
         }
         let (node, key) = (self.node(), self.auth_key());
-        let answer = within(SILENCE_LIMIT, node.register(connection, key)).await;
-        // A server may quote the key in its response.
-        let redact = |text: String| text.replace(key, "<pre-auth key>");
-        let answer = answer.map_err(|error| Error::msg(redact(format!("{error:#}"))))?;
+        let answer = within(SILENCE_LIMIT, node.register(connection, key)).await?;
         if !answer.error.is_empty() {
-            bail!(Refused(redact(answer.error)));
+            bail!(Refused(answer.error));
         } else if !answer.authorized {
             bail!(Refused("the node needs a login or an approval".to_owned()));
         }

@@ -13,6 +13,7 @@ use rand::rngs::StdRng;
 
 use super::closed_loop::{Rate, closed_loop};
 use crate::client::{CAPVER, Connection, Identity, Registration, fetch_server_key};
+use crate::limit::{DIAL_LIMIT, SILENCE_LIMIT, within};
 
 /// Number of concurrent handshakes of [`Registrations::connect`].
 const HANDSHAKES: usize = 64;
@@ -82,7 +83,9 @@ impl Registrations {
     }
 
     async fn server_key(&self) -> Result<[u8; 32]> {
-        fetch_server_key(*self.servers.first().context("no server address given")?).await
+        let first = *self.servers.first().context("no server address given")?;
+        let key = within(DIAL_LIMIT, fetch_server_key(first)).await;
+        key.with_context(|| format!("no control server at {first}"))
     }
 
     fn nodes(&self) -> impl Iterator<Item = NewNode> {
@@ -114,13 +117,17 @@ impl Connected {
 
 impl NewNode {
     async fn connect(self, key: &[u8; 32]) -> Result<(Connection, Registration)> {
-        let connection = Connection::open(self.server, key, &self.identity, CAPVER).await?;
+        let connection = within(
+            DIAL_LIMIT,
+            Connection::open(self.server, key, &self.identity, CAPVER),
+        )
+        .await?;
         Ok((connection, self.registration))
     }
 }
 
 async fn register(connection: &mut Connection, registration: &Registration) -> Result<()> {
-    let answer = connection.register(registration).await?;
+    let answer = within(SILENCE_LIMIT, connection.register(registration)).await?;
     ensure!(answer.authorized, "registration refused: {}", answer.error);
     Ok(())
 }
