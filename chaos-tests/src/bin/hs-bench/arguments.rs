@@ -33,7 +33,7 @@ pub(crate) struct Arguments {
     pub(crate) rows: Vec<String>,
     /// Server executable under test [default: the one beside this program]
     #[arg(long, value_name = "FILE")]
-    server: Option<PathBuf>,
+    pub(crate) server: Option<PathBuf>,
     /// Server executable of the earlier version
     #[arg(long, value_name = "FILE")]
     baseline: Option<PathBuf>,

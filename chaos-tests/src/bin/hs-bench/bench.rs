@@ -139,6 +139,8 @@ impl Bench {
     /// Returns true if the run is not a regular measurement of a commit.
     fn is_trial(&self) -> bool {
         self.results.is_dirty()
+            || cfg!(debug_assertions)
+            || self.arguments.server.is_some()
             || self.arguments.profile
             || self.arguments.seconds.is_some()
             || !self.arguments.sides.is_empty()

@@ -74,6 +74,13 @@ fn pairs(row: &str, n: usize) -> usize {
     }
 }
 
+/// Returns the share of a core that the processes use while the clients only read their streams.
+async fn idle_share(fleet: &mut Fleet, pids: &[u32], duration: Duration) -> Result<f64> {
+    let (before, begin) = (cpu_time(pids)?, Instant::now());
+    fleet.hold(duration).await?;
+    Ok((cpu_time(pids)? - before).div_duration_f64(begin.elapsed()))
+}
+
 impl Pair<'_> {
     async fn measure(&self) -> Result<Vec<Sample>> {
         let mut samples = Vec::new();
@@ -113,9 +120,9 @@ impl Pair<'_> {
                 .await;
             self.timed(side, "opened the streams", fleet.converge())
                 .await?;
-            fleet.hold(SETTLE).await?;
         }
         let retries = fleet.traffic().retries;
+        fleet.hold(SETTLE).await?;
         if self.has(MEMORY) {
             samples.extend(self.samples(MEMORY, side, &memory.figures(&pids, self.n)?));
         }
@@ -139,22 +146,24 @@ impl Pair<'_> {
     async fn idle(&self, fleet: &mut Fleet, pids: &[u32]) -> Result<Figure> {
         let periods = if self.n < 10_000 { 1 } else { 2 };
         let duration = self.bench.seconds(KEEP_ALIVE_PERIOD * periods);
-        let work = async {
-            let (before, begin) = (cpu_time(pids)?, Instant::now());
-            fleet.hold(duration).await?;
-            anyhow::Ok((cpu_time(pids)? - before).div_duration_f64(begin.elapsed()))
-        };
+        let work = idle_share(fleet, pids, duration);
         let share = self.bench.profiled(IDLE, pids, work).await??;
         fleet.converge().await?;
         Ok(Figure::new("cpu", share * 100.0, "% of a core"))
     }
 
     async fn fan_out(&self, fleet: &mut Fleet, pids: &[u32]) -> Result<Vec<Figure>> {
+        let idle_share = idle_share(fleet, pids, SETTLE).await?;
         let work = async {
-            let before = cpu_time(pids)?;
+            let (before, begin) = (cpu_time(pids)?, Instant::now());
             let mut figures = fleet.fan_out(CHANGES).await?.figures().to_vec();
-            let cpu = (cpu_time(pids)? - before) / CHANGES;
-            figures.push(Figure::millis(CPU_PER_CHANGE, cpu));
+            let cpu = cpu_time(pids)? - before;
+            let above_idle = cpu.saturating_sub(begin.elapsed().mul_f64(idle_share));
+            figures.push(Figure::millis(CPU_PER_CHANGE, above_idle / CHANGES));
+            figures.push(Figure::millis(
+                "cpu per change with idle work",
+                cpu / CHANGES,
+            ));
             Ok(figures)
         };
         self.bench.profiled(FAN_OUT, pids, work).await?

@@ -1,6 +1,6 @@
 //! Results of one commit: a file with one JSON object per sample and line.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
 use std::io::{ErrorKind, Write as _};
 use std::path::{Path, PathBuf};
@@ -138,13 +138,17 @@ pub(crate) fn read(file: &Path) -> Result<Vec<Record>> {
     Ok(without_repeated(&records))
 }
 
-/// Keeps one run of each pair, so that a ratio never mixes two runs: the last regular one, or else
-/// the last trial.
+/// Keeps one run of each pair, so that a ratio never mixes two runs: the last regular one, or, in
+/// a workload without regular runs, the last trial.
 fn without_repeated(records: &[Record]) -> Vec<Record> {
     let key = |it: &Record| (it.workload.clone(), it.n, it.metric.clone(), it.pair);
     let (trials, regular): (Vec<&Record>, Vec<&Record>) = records.iter().partition(|it| it.trial);
     let mut dates = BTreeMap::new();
-    for record in trials.into_iter().chain(regular) {
+    let measured: BTreeSet<&String> = regular.iter().map(|it| &it.workload).collect();
+    let trials = trials
+        .into_iter()
+        .filter(|it| !measured.contains(&it.workload));
+    for record in trials.chain(regular) {
         dates.insert(key(record), &record.date);
     }
     let is_kept = |record: &&Record| dates.get(&key(record)) == Some(&&record.date);
@@ -184,7 +188,14 @@ pub(crate) mod tests {
     fn a_trial_does_not_replace_a_regular_pair() {
         let regular = run("monday", false, Side::Current);
         let trial = run("tuesday", true, Side::Current);
-        assert_eq!(without_repeated(&[regular.clone(), trial]), [regular]);
+        let other_size = Record {
+            n: 20,
+            ..trial.clone()
+        };
+        assert_eq!(
+            without_repeated(&[regular.clone(), trial, other_size]),
+            [regular]
+        );
     }
 
     fn run(date: &str, trial: bool, side: Side) -> Record {

@@ -9,7 +9,8 @@ use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
-use hydrascale_benches::load::{Registrations, resident_bytes};
+use hydrascale_benches::fleet::{Fleet, Plan, Policy};
+use hydrascale_benches::load::resident_bytes;
 use hydrascale_chaos_tests::cluster::{Cluster, Options};
 use hydrascale_chaos_tests::process::Signal;
 use hydrascale_chaos_tests::{Context, http, runner};
@@ -22,8 +23,6 @@ const NODES: [usize; 4] = [12_500, 25_000, 50_000, 100_000];
 /// Number of nodes that gets [`PAIRS`] pairs; the others get one.
 const MAIN_NODES: usize = 100_000;
 const PAIRS: usize = 5;
-/// Number of requests in flight while a store is filled.
-const CLIENTS: usize = 256;
 const READY_LIMIT: Duration = Duration::from_secs(60);
 const LOOK_EVERY: Duration = Duration::from_millis(1);
 
@@ -118,17 +117,25 @@ async fn measure_pair(bench: &Bench, stores: &mut [Store], nodes: usize) -> Resu
 }
 
 impl Store {
-    /// Registers nodes until there are `nodes`, and writes a backup.
+    /// Registers nodes with their endpoints until there are `nodes`, and writes a backup.
     async fn fill(&mut self, context: &Context, nodes: usize) -> Result<()> {
         self.cluster.up(0).await?;
-        let registrations = Registrations {
-            servers: self.cluster.client_addresses(),
-            auth_key: self.auth_key.clone(),
-            clients: CLIENTS,
-            count: nodes - self.nodes,
-            seed: rand::random(),
+        let size = nodes - self.nodes;
+        let plan = Plan {
+            servers: self
+                .cluster
+                .client_addresses()
+                .into_iter()
+                .map(Into::into)
+                .collect(),
+            policy: Policy::AllowAll,
+            auth_keys: vec![self.auth_key.clone()],
+            size,
+            limit: READY_LIMIT,
         };
-        let rate = registrations.run().await?.per_second;
+        let begin = Instant::now();
+        Fleet::new(plan).await?.register().await?;
+        let rate = size as f64 / begin.elapsed().as_secs_f64();
         self.nodes = nodes;
         let replica = self.cluster.replica(0)?;
         self.backup = replica.folder().join(format!("{nodes}.backup"));
