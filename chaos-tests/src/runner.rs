@@ -298,8 +298,7 @@ pub async fn wait_until_alone() -> Result<()> {
     Ok(())
 }
 
-/// Returns true if no other process runs in the namespace. Zombies do not count, because they have
-/// no resources.
+/// Returns true if no other process runs in the namespace.
 fn is_alone() -> bool {
     let own = std::process::id();
     let Ok(entries) = fs::read_dir("/proc") else {
@@ -308,9 +307,15 @@ fn is_alone() -> bool {
     let names = entries.filter_map(|entry| entry.ok()?.file_name().into_string().ok());
     let mut others = names.filter(|name| name.parse().is_ok_and(|pid: u32| pid != own));
     others.all(|pid| {
-        let stat = fs::read_to_string(format!("/proc/{pid}/stat"));
-        stat.map_or(true, |stat| stat.contains(") Z "))
+        let status = fs::read_to_string(format!("/proc/{pid}/status"));
+        status.map_or(true, |status| has_exited(&status))
     })
+}
+
+/// Returns true if the process with this `/proc/PID/status` has released its resources. It is a
+/// zombie as soon as its first thread has exited, but its sockets stay open until the last one has.
+fn has_exited(status: &str) -> bool {
+    status.contains("\nState:\tZ") && status.contains("\nThreads:\t1\n")
 }
 
 async fn run_one(scenario: &Scenario, context: Context, counts: &mut Counts) {
@@ -417,5 +422,13 @@ mod tests {
         assert!(ended.is_err());
         assert!(folder.join("0").is_dir());
         fs::remove_dir_all(folder).unwrap();
+    }
+
+    #[test]
+    fn a_killed_process_that_still_holds_its_port_has_not_exited() {
+        let status = |state, threads| format!("Name:\tx\nState:\t{state}\nThreads:\t{threads}\n");
+        assert!(!has_exited(&status("Z (zombie)", 12)));
+        assert!(!has_exited(&status("S (sleeping)", 1)));
+        assert!(has_exited(&status("Z (zombie)", 1)));
     }
 }
