@@ -6,8 +6,8 @@
 //!
 //! Peers are sent in pages. Viewers share a page if they see the same nodes of it and can use the
 //! same routes through them. Within a class, that is every viewer except the nodes of the page
-//! itself, which get it in smaller pages and share all but one of these. With compression, every page is a zstd frame: clients decode frame after frame until the
-//! message ends.
+//! itself, which get it in smaller pages and share all but one of these. With compression, every
+//! page is a zstd frame: clients decode frame after frame until the message ends.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -26,9 +26,10 @@ use crate::types::{NodeId, Timestamp};
 /// Minimum number of node IDs per page. Smaller pages compress worse; with larger ones, more must
 /// be encoded separately for each node on the page.
 const PAGE_IDS_MIN: u64 = 64;
-/// Maximum number of pages per message: Go's decoder copies its buffer at each frame.
+/// Maximum number of pages per message before one is split: Go's decoder copies its buffer at each
+/// frame.
 const PAGES_MAX: u64 = 48;
-/// Number of IDs per small page, as a fraction of those of a page.
+/// Number of small pages into which the viewer's page is split.
 const SMALL_PAGES: u64 = 8;
 /// Minimum number of IDs per small page.
 const SMALL_PAGE_IDS_MIN: u64 = 8;

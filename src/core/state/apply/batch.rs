@@ -1,7 +1,7 @@
 //! Batches: several operations in one command, each with its own outcome.
 //!
-//! After a savepoint every change of a map copies a path of its tree, which is most of the cost of
-//! a registration. The operations that come in storms therefore share one savepoint if they can.
+//! After a savepoint every change of a map copies a path of its tree. The operations that come in
+//! storms therefore share one savepoint if they can.
 
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{BatchOutcome, Command, Outcome, outcome};
