@@ -77,3 +77,42 @@ impl State {
         assert_eq!(batched.finish(), separate.finish());
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use hydrascale_proto::state::v1::{OpenMapStream, SetApprovedRoutes, UpdateNode};
+
+    use super::*;
+    use crate::state::ApplyContext;
+    use crate::state::testing::World;
+
+    #[test]
+    fn routers_that_come_online_in_one_batch_elect_the_primary_as_in_sequence() {
+        let mut world = World::new();
+        world.replica_up(1, 1);
+        let opens = [1, 2].map(|device| {
+            let node_id = world.add_node(device).0;
+            world.ok(UpdateNode {
+                node_id,
+                hostinfo_json: r#"{"RoutableIPs":["10.0.0.0/8"]}"#.into(),
+                ..Default::default()
+            });
+            let routes = vec!["10.0.0.0/8".to_owned()];
+            world.ok(SetApprovedRoutes { node_id, routes });
+            let op = Op::OpenMapStream(OpenMapStream {
+                node_id,
+                replica_id: 1,
+                incarnation: 1,
+                known: None,
+            });
+            Command { op: Some(op) }
+        });
+        let ctx = ApplyContext {
+            index: world.index + 1,
+            now: world.now,
+            level: world.level,
+        };
+        let [first, second] = opens;
+        world.state.assert_batch_is_sequence(&ctx, &[second, first]);
+    }
+}
