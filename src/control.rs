@@ -30,6 +30,7 @@ mod plain;
 mod rate_limits;
 mod register;
 mod reply;
+mod request_limit;
 mod session;
 mod source;
 mod ssh;
@@ -43,11 +44,11 @@ mod tests;
 
 pub use self::context::Control;
 pub use self::grpc_port::serve_grpc;
-pub use self::listener::{Connection, Transport, serve, serve_connection};
+pub use self::listener::{Transport, serve};
 pub use self::metrics::{ControlMetrics, Limit};
 pub use self::options::{
     BootstrapNames, Clock, ControlOptions, HEADSCALE_API, HEADSCALE_CLI, NoiseKeyError,
     NoiseKeySource, ToolchainInfo, VersionInfo,
 };
 pub use self::plain::{router, with_security_headers};
-pub use self::source::ClientAddress;
+pub use self::source::{ClientAddress, report_refusal};

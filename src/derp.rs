@@ -17,7 +17,6 @@ mod client_io;
 mod clients;
 mod close_reason;
 mod connection;
-mod connection_limiter;
 mod files;
 mod forwarding;
 mod frame;

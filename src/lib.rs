@@ -26,12 +26,14 @@
 //! derp                  relay
 //! backup, config        backup files; configuration
 //! page                  web pages
+//! acceptor, proxy_protocol   source and limits of the connections of public listeners
 //! http2                 transport of gRPC
 //! noise                 encrypted transport of the sessions
 //! certificate, encryption, imported_hash, reloadable, retry_after, tasks, timers, unverified_tls,
 //! websocket, write_progress   helpers for secrets, tasks and transports
 //! hydrascale_raft       replication, storage, membership        package in raft/
 //! hydrascale_core       state, policy, netmaps                  package in src/core/
+//! hydrascale_budget     limits on connections by source         package in raft/budget/
 //! hydrascale_machine    interface of the state machine          package in raft/machine/
 //! hydrascale_rpc        services between replicas               package in proto/rpc/
 //! hydrascale_proto      messages and stored rows                package in proto/
@@ -41,6 +43,7 @@
 //! `derp::frame` and `stun::message` are pure: no async, clock, randomness, IO or lock. Thin
 //! drivers do the IO.
 
+pub mod acceptor;
 pub mod acme;
 pub mod api;
 pub mod backup;
@@ -62,6 +65,7 @@ mod migration;
 pub mod noise;
 pub mod oidc;
 pub mod page;
+pub mod proxy_protocol;
 pub mod reloadable;
 mod retry_after;
 pub mod scim;

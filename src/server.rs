@@ -1,10 +1,12 @@
 //! Composition root of a replica: binds listeners early, builds each part in dependency order,
 //! serves, and drains in the opposite order.
 
+mod acceptors;
 mod acme;
 mod backups;
 mod boot;
 mod bootstrap_dns;
+mod capacity;
 mod client_port;
 mod clock;
 mod derp_sources;
@@ -23,7 +25,6 @@ mod mesh;
 mod metrics;
 mod new_cluster;
 mod noise_key;
-mod open_files;
 mod policy_file;
 mod process_metrics;
 mod reachability;
@@ -75,7 +76,7 @@ pub async fn serve(
     stop: CancellationToken,
     reload: Arc<Notify>,
 ) -> Result<(), ServeError> {
-    open_files::raise_limit();
+    capacity::raise_open_files_limit();
     for notice in config.notices.iter().chain(&check_reachability(&config)) {
         tracing::warn!("{}", notice.0);
     }

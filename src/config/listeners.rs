@@ -8,6 +8,7 @@ use ipnet::IpNet;
 use super::address::parse_listen_addr;
 use super::debug_access::DebugAccess;
 use super::grpc;
+use super::proxy_protocol::ProxyProtocolConfig;
 use super::reader::Reader;
 
 const UNIX_SOCKET: &str = "/var/run/headscale/headscale.sock";
@@ -30,6 +31,8 @@ pub struct Listeners {
     pub unix_socket_mode: u32,
     /// Networks of load balancers, whose `X-Forwarded-For` header is trusted (`trusted_proxies`).
     pub trusted_proxies: Vec<IpNet>,
+    /// Load balancers that send the PROXY protocol.
+    pub proxy_protocol: ProxyProtocolConfig,
 }
 
 /// PEM files of the client port's certificate.
@@ -59,6 +62,7 @@ impl Listeners {
                 .parse("unix_socket_permission", parse_mode)
                 .unwrap_or(UNIX_SOCKET_MODE),
             trusted_proxies: reader.parse_list("trusted_proxies", parse_proxy),
+            proxy_protocol: ProxyProtocolConfig::read(reader),
         }
     }
 }
@@ -85,7 +89,7 @@ fn parse_mode(text: &str) -> Result<u32, &'static str> {
         .ok_or("must be a file mode in octal, such as \"0770\"")
 }
 
-fn parse_proxy(text: &str) -> Result<IpNet, String> {
+pub(super) fn parse_proxy(text: &str) -> Result<IpNet, String> {
     let net: IpNet = text
         .parse()
         .or_else(|_| text.parse::<IpAddr>().map(IpNet::from))

@@ -38,6 +38,7 @@ const RELOADABLE: &[&str] = &[
     "policy.path",
     "preauth_keys",
     "prefixes",
+    "proxy_protocol",
     "taildrop",
     "trusted_proxies",
     "tuning",

@@ -39,10 +39,10 @@ struct Inner {
     login_limiter: LoginLimiter,
     ssh_check_limiter: LoginLimiter,
     source_limiter: SourceLimiter,
-    handshakes: Arc<Semaphore>,
     tls_pacer: Pacer,
     noise_pacer: Pacer,
     large_bodies: Semaphore,
+    anonymous_large_bodies: Semaphore,
     drain: CancellationToken,
     tasks: TaskTracker,
     last_session_id: AtomicU64,
@@ -65,10 +65,10 @@ impl Control {
             login_limiter: LoginLimiter::new(),
             ssh_check_limiter: LoginLimiter::new(),
             source_limiter: SourceLimiter::new(metrics.clone()),
-            handshakes: Arc::new(Semaphore::new(limits::HANDSHAKES_MAX)),
             tls_pacer: Pacer::default(),
             noise_pacer: Pacer::default(),
             large_bodies: Semaphore::new(limits::LARGE_BODIES_MAX),
+            anonymous_large_bodies: Semaphore::new(limits::LARGE_BODIES_MAX),
             drain: CancellationToken::new(),
             tasks: TaskTracker::new(),
             last_session_id: AtomicU64::new(0),
@@ -160,8 +160,8 @@ impl Control {
         &self.inner.ssh_check_limiter
     }
 
-    pub(super) fn handshakes(&self) -> Arc<Semaphore> {
-        Arc::clone(&self.inner.handshakes)
+    pub(super) fn anonymous_large_bodies(&self) -> &Semaphore {
+        &self.inner.anonymous_large_bodies
     }
 
     pub(super) fn large_bodies(&self) -> &Semaphore {

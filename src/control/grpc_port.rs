@@ -12,29 +12,31 @@ use tokio_rustls::TlsAcceptor;
 use tokio_util::either::Either;
 
 use super::context::Control;
-use super::limits::{GRPC_CONNECTIONS_MAX, HANDSHAKE_TIMEOUT};
-use super::listener::{Connection, Transport, accept, serve_connection};
+use super::limits::HANDSHAKE_TIMEOUT;
+use super::listener::{Transport, accept, serve_connection};
 use super::metrics::Limit;
+use super::request_limit::limit_requests;
+use crate::acceptor::{Acceptor, Connection};
 use crate::http2;
 
 /// Accepts connections until the replica drains. `transport` is that of the client port.
 pub async fn serve_grpc(
     control: Control,
-    listener: TcpListener,
+    listener: (TcpListener, Acceptor),
     transport: Transport,
     router: Router,
 ) {
-    let limit = (GRPC_CONNECTIONS_MAX, Limit::GrpcConnections);
-    let serve = |tcp, connection| {
-        Box::pin(serve_tcp(
-            control.clone(),
+    let (shared, router) = (control.clone(), limit_requests(router, &control));
+    let serve = move |tcp, connection| {
+        serve_tcp(
+            shared.clone(),
             tcp,
             transport.clone(),
             connection,
             router.clone(),
-        ))
+        )
     };
-    accept(&control, listener, limit, serve).await;
+    accept(&control, listener, serve).await;
 }
 
 async fn serve_tcp(
@@ -48,12 +50,12 @@ async fn serve_tcp(
     match control.drain().run_until_cancelled(opening).await {
         None => {}
         Some(Err(_)) => control.metrics().limit_hit(Limit::HandshakeTime),
-        Some(Ok(Err(error))) => {
-            tracing::debug!(remote.addr = %connection.remote, %error, "grpc handshake failed");
-        }
+        Some(Ok(Err(error))) => connection.report(&format_args!("handshake failed: {error}")),
         Some(Ok(Ok((io, false)))) => serve_connection(&control, io, connection, router).await,
         Some(Ok(Ok((io, true)))) => {
-            let extend = |request: &mut Request| connection.extend(&control, request);
+            let extend = |request: &mut Request| {
+                request.extensions_mut().insert(connection.clone());
+            };
             http2::serve(io, router, extend, control.drain().cancelled()).await;
         }
     }
@@ -64,7 +66,6 @@ async fn handshake(
     tcp: TcpStream,
     transport: Transport,
 ) -> io::Result<(impl AsyncRead + AsyncWrite + Unpin, bool)> {
-    tcp.set_nodelay(true)?;
     let config = match transport {
         Transport::Plain => None,
         Transport::Tls(acceptor) => Some(Arc::clone(acceptor.config())),

@@ -11,18 +11,17 @@ use axum::http::{Method, Request, StatusCode, request};
 use bytes::Bytes;
 use futures::future::{BoxFuture, FutureExt};
 use futures::stream::{FuturesUnordered, StreamExt};
-use h2::RecvStream;
 use h2::server::{self, SendResponse};
+use h2::{Reason, RecvStream};
 use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 use tracing::Instrument;
 
 use super::context::Control;
 use super::identity::{device_attributes, token, web_client};
 use super::limits::{
-    DRAIN_GRACE, DRAIN_SPREAD, HANDSHAKE_TIMEOUT, IDLE_TIMEOUT, INNER_HEAD_BYTES_MAX,
-    REQUESTS_PER_SESSION_MAX,
+    ANONYMOUS_REQUESTS_MAX, DRAIN_GRACE, DRAIN_SPREAD, HANDSHAKE_TIMEOUT, IDLE_TIMEOUT,
+    INNER_HEAD_BYTES_MAX, REQUESTS_PER_SESSION_MAX,
 };
 use super::lock::{self, LockRoute};
 use super::metrics::{Handshake, Limit, SessionEnd};
@@ -37,33 +36,31 @@ const OLDEST_SERVED_CAPVER: u16 = 113;
 /// Size of the compression table for request headers, in bytes: requests of one client hardly
 /// differ.
 const HEADER_TABLE_BYTES: u32 = 1024;
-/// Flow-control window for all requests of a session, in bytes.
+/// Flow-control window for all requests of an authenticated session, in bytes. An anonymous one keeps
+/// the 64 KiB with which HTTP/2 starts.
 const CONNECTION_WINDOW: u32 = 1024 * 1024;
 /// Flow-control window for one request, in bytes.
 const REQUEST_WINDOW: u32 = 256 * 1024;
 /// Send buffer of one request, in bytes: limits the memory that a slow reader occupies.
 const SEND_BUFFER: usize = 128 * 1024;
 
-/// Serves a session until it ends. `permit` is the slot of its pending handshake, released once the
-/// client speaks HTTP/2.
+/// Serves a session until it ends.
 pub(super) async fn serve<T: AsyncRead + AsyncWrite + Unpin>(
     control: Control,
     io: Box<NoiseStream<T>>,
     peer: Peer,
-    permit: OwnedSemaphorePermit,
 ) {
     // Boxed, so that the session keeps no memory for the handshake.
-    let Some(connection) = Box::pin(handshake(&control, io)).await else {
+    let Some(Some(connection)) = Box::pin(peer.permit.run(handshake(&control, io))).await else {
         return;
     };
-    drop(permit);
     control.metrics().handshake(Handshake::Done);
     let span = tracing::info_span!(
         "session",
         session.id = control.next_session_id(),
         machine.key = %peer.machine_key.short(),
         capver = peer.capver,
-        remote.addr = peer.remote.map(tracing::field::display),
+        remote.addr = %peer.address,
     );
     let session = Arc::new(Session::new(control, peer));
     run(session, connection).instrument(span).await;
@@ -83,6 +80,8 @@ enum Event {
     Leave,
     /// The client does not answer pings.
     Silent,
+    /// The connection must make room for another one.
+    Evicted,
 }
 
 async fn handshake<T: AsyncRead + AsyncWrite + Unpin>(
@@ -93,7 +92,6 @@ async fn handshake<T: AsyncRead + AsyncWrite + Unpin>(
     builder
         .header_table_size(HEADER_TABLE_BYTES)
         .max_concurrent_streams(REQUESTS_PER_SESSION_MAX)
-        .initial_connection_window_size(CONNECTION_WINDOW)
         .initial_window_size(REQUEST_WINDOW)
         .max_header_list_size(INNER_HEAD_BYTES_MAX)
         .max_send_buffer_size(SEND_BUFFER);
@@ -129,7 +127,13 @@ async fn drive<T: AsyncRead + AsyncWrite + Unpin>(
     work.push(Box::pin(leave(Arc::clone(session))));
     let wakeups = Wakeups::new();
     let (mut requests, mut idle_since) = (0, Instant::now());
+    let mut is_authenticated = false;
     let end = loop {
+        // Not before the HTTP/2 preface: an eavesdropper can repeat the client's Noise handshake.
+        if !is_authenticated && session.authenticate_connection() {
+            is_authenticated = true;
+            connection.set_target_window_size(CONNECTION_WINDOW);
+        }
         let next_event = poll_fn(|cx| {
             wakeups.suppress();
             work.poll_next_unpin(cx)
@@ -142,16 +146,17 @@ async fn drive<T: AsyncRead + AsyncWrite + Unpin>(
                 Event::Stream(stream) => work.push(stream),
                 Event::Leave => break SessionEnd::Drained,
                 Event::Silent => return SessionEnd::Silent,
+                Event::Evicted => return SessionEnd::Refused,
             },
             accepted = next_request => match accepted {
-                Some(Ok((request, respond))) => {
-                    work.push(Box::pin(handle(Arc::clone(session), request, respond)));
-                    requests += 1;
-                    if requests >= REQUESTS_PER_SESSION_MAX {
-                        // HTTP/2 refuses the next request.
-                        session.control.metrics().limit_hit(Limit::RequestsPerSession);
+                Some(Ok((request, mut respond))) => match admit(session, requests) {
+                    Admission::Serve => {
+                        work.push(Box::pin(handle(Arc::clone(session), request, respond)));
+                        requests += 1;
                     }
-                }
+                    Admission::Refuse => respond.send_reset(Reason::REFUSED_STREAM),
+                    Admission::Close => return SessionEnd::Refused,
+                },
                 Some(Err(error)) => {
                     tracing::debug!(%error, "session failed");
                     return SessionEnd::Error;
@@ -165,7 +170,37 @@ async fn drive<T: AsyncRead + AsyncWrite + Unpin>(
     end
 }
 
-/// Resolves when the client must move to another replica.
+/// Decision about a new request.
+enum Admission {
+    Serve,
+    /// Reset the request; the client can repeat it.
+    Refuse,
+    /// End the session.
+    Close,
+}
+
+/// Applies the limits of a session that has `open` requests to a further one.
+fn admit(session: &Session, open: u32) -> Admission {
+    let metrics = session.control.metrics();
+    if session.authenticate_connection() {
+        if open + 1 >= REQUESTS_PER_SESSION_MAX {
+            // HTTP/2 refuses the next request.
+            metrics.limit_hit(Limit::RequestsPerSession);
+        }
+        return Admission::Serve;
+    }
+    if let Err(refusal) = session.charge() {
+        metrics.limit_hit(refusal.into());
+        return Admission::Close;
+    }
+    if open >= ANONYMOUS_REQUESTS_MAX {
+        metrics.limit_hit(Limit::AnonymousRequests);
+        return Admission::Refuse;
+    }
+    Admission::Serve
+}
+
+/// Resolves when the client must leave this replica.
 async fn leave(session: Arc<Session>) -> Event {
     let drained = async {
         session.control.drain().cancelled().await;
@@ -174,6 +209,7 @@ async fn leave(session: Arc<Session>) -> Event {
     tokio::select! {
         () = drained => Event::Leave,
         () = session.handed_off() => Event::Leave,
+        () = session.peer.permit.evicted() => Event::Evicted,
     }
 }
 

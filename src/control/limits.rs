@@ -1,13 +1,14 @@
 //! Limits on client requests, each with its reason and a counter:
-//! `hydrascale_client_limit_hits_total{limit}`.
+//! `hydrascale_client_limit_hits_total{limit}`. The limits on connections depend on the host
+//! (`server/capacity.rs`).
 
 use std::time::Duration;
 
-/// Maximum number of connections to the client port, upgraded ones included: below common limits on
-/// open files.
-pub const CONNECTIONS_MAX: usize = 60_000;
-/// Maximum number of connections to the gRPC port, which only the tools of administrators use.
-pub const GRPC_CONNECTIONS_MAX: usize = 512;
+/// Maximum size of the read buffer of an HTTP/1.1 connection, in bytes; hyper's default is 400 KiB.
+pub const BUFFER_BYTES_MAX: usize = 64 * 1024;
+/// Maximum number of unsent bytes in the kernel, per connection: a client that reads nothing would
+/// otherwise occupy megabytes.
+pub const UNSENT_BYTES_MAX: u32 = 128 * 1024;
 /// Maximum size of a request head on the client port, in bytes: real ones stay below 1 KiB.
 pub const HEAD_BYTES_MAX: usize = 16 * 1024;
 /// Timeout for a request head, as in headscale: no legitimate client is slower.
@@ -22,19 +23,21 @@ pub const VERIFY_BODY_BYTES_MAX: usize = 4 * 1024;
 /// Timeout from the accepted TCP connection to the end of the TLS handshake, and from the 101
 /// response to the client's HTTP/2 preface: the client itself gives up after 10 s.
 pub const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
-/// Maximum number of Noise handshakes that wait for their client: enough for a burst of clients, at
-/// a few KiB each.
-pub const HANDSHAKES_MAX: usize = 4096;
 
 /// Maximum number of open requests in one session, as in Go's server: clients never open a second
 /// connection, so a small number would lock them out.
 pub const REQUESTS_PER_SESSION_MAX: u32 = 250;
+/// The same for an anonymous session, whose machine key is not that of a node with access. Such a
+/// client waits for a login or for its approval.
+pub const ANONYMOUS_REQUESTS_MAX: u32 = 8;
 /// Maximum number of bodies read at once in one session; further ones wait in HTTP/2 flow control.
 pub const BODIES_PER_SESSION_MAX: usize = 8;
 /// Size in bytes above which a body needs one of [`LARGE_BODIES_MAX`] slots.
 pub const LARGE_BODY_BYTES: usize = 64 * 1024;
-/// Maximum number of large bodies being read in the whole process: limits the memory that unknown
-/// clients can occupy to 32 MiB.
+/// The same in an anonymous session; a registration has about 1 KiB.
+pub const ANONYMOUS_LARGE_BODY_BYTES: usize = 16 * 1024;
+/// Maximum number of large bodies being read in all anonymous sessions, and again in all other
+/// sessions: 32 MiB each.
 pub const LARGE_BODIES_MAX: usize = 32;
 /// Time after which a session without requests gets a GOAWAY; the client reconnects for its next
 /// request.

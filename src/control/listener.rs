@@ -5,7 +5,6 @@
 
 use std::convert::Infallible;
 use std::io;
-use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -15,16 +14,18 @@ use hyper::server::conn::http1;
 use hyper_util::rt::{TokioIo, TokioTimer};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::timeout;
 use tokio_rustls::TlsAcceptor;
 use tokio_rustls::server::TlsStream;
 use tower::util::ServiceExt;
 
 use super::context::Control;
-use super::limits::{CONNECTIONS_MAX, HANDSHAKE_TIMEOUT, HEAD_BYTES_MAX, HEAD_TIMEOUT};
+use super::limits::{
+    BUFFER_BYTES_MAX, HANDSHAKE_TIMEOUT, HEAD_BYTES_MAX, HEAD_TIMEOUT, UNSENT_BYTES_MAX,
+};
 use super::metrics::Limit;
-use super::source::ClientAddress;
+use super::request_limit::limit_requests;
+use crate::acceptor::{Acceptor, Connection, Rejection};
 use crate::acme::Responder;
 
 /// Pause after a failed accept, for example for lack of file descriptors.
@@ -48,65 +49,41 @@ pub enum Transport {
     },
 }
 
-/// Connection on which a request arrived; an extension of the request.
-#[derive(Clone, Debug)]
-pub struct Connection {
-    /// Remote address, which may be that of a load balancer.
-    pub remote: SocketAddr,
-    /// Released when the last user of the connection is dropped.
-    _slot: Option<Arc<OwnedSemaphorePermit>>,
-}
-
-impl Connection {
-    /// Creates a connection that counts towards no limit.
-    pub const fn unlimited(remote: SocketAddr) -> Self {
-        Self {
-            remote,
-            _slot: None,
-        }
-    }
-
-    /// Adds the connection and the address of its client to a request.
-    pub(super) fn extend(&self, control: &Control, request: &mut Request) {
-        request.extensions_mut().insert(self.clone());
-        let proxies = &control.options().trusted_proxies.get();
-        let address = ClientAddress::of(self.remote.ip(), request.headers(), proxies);
-        request.extensions_mut().insert(address);
-    }
-}
-
 /// Accepts connections until the replica drains; each connection is served in its own task.
 ///
 /// `router` is [`super::router`], merged with all other routes of the client port.
-pub async fn serve(control: Control, listener: TcpListener, transport: Transport, router: Router) {
-    let serve = |tcp, connection| {
+pub async fn serve(
+    control: Control,
+    (listener, acceptor): (TcpListener, Acceptor),
+    mut transport: Transport,
+    router: Router,
+) {
+    let router = limit_requests(router, &control);
+    if let Transport::Acme { plain, .. } = &mut transport {
+        *plain = limit_requests(plain.clone(), &control);
+    }
+    let shared = control.clone();
+    let serve = move |tcp, connection| {
         serve_tcp(
-            control.clone(),
+            shared.clone(),
             tcp,
             transport.clone(),
             connection,
             router.clone(),
         )
     };
-    accept(
-        &control,
-        listener,
-        (CONNECTIONS_MAX, Limit::Connections),
-        serve,
-    )
-    .await;
+    accept(&control, (listener, acceptor), serve).await;
 }
 
-/// Runs `serve` for at most `max` connections at once, until the replica drains.
+/// Runs `serve` for each connection that `acceptor` admits, until the replica drains.
 pub(super) async fn accept<F>(
     control: &Control,
-    listener: TcpListener,
-    (max, limit): (usize, Limit),
-    serve: impl Fn(TcpStream, Connection) -> F,
+    (listener, acceptor): (TcpListener, Acceptor),
+    serve: impl Fn(TcpStream, Connection) -> F + Send + Sync + 'static,
 ) where
     F: Future<Output = ()> + Send + 'static,
 {
-    let slots = Arc::new(Semaphore::new(max));
+    let shared = Arc::new((control.clone(), acceptor, serve));
     loop {
         let accepted = tokio::select! {
             () = control.drain().cancelled() => return,
@@ -120,16 +97,42 @@ pub(super) async fn accept<F>(
                 continue;
             }
         };
-        let Ok(slot) = Arc::clone(&slots).try_acquire_owned() else {
-            control.metrics().limit_hit(limit);
-            continue;
-        };
-        let connection = Connection {
-            remote,
-            _slot: Some(Arc::new(slot)),
-        };
-        control.tasks().spawn(serve(tcp, connection));
+        match shared.1.admit(remote) {
+            Ok(connection) => {
+                let shared = Arc::clone(&shared);
+                control.tasks().spawn(async move {
+                    let (control, acceptor, serve) = &*shared;
+                    identify_and_serve(control, acceptor, (tcp, connection), serve).await;
+                });
+            }
+            Err(refusal) => control.metrics().limit_hit(refusal.into()),
+        }
     }
+}
+
+async fn identify_and_serve<F: Future<Output = ()>>(
+    control: &Control,
+    acceptor: &Acceptor,
+    (mut tcp, connection): (TcpStream, Connection),
+    serve: impl Fn(TcpStream, Connection) -> F,
+) {
+    let connection = match acceptor.identify(connection, &mut tcp).await {
+        Ok(connection) => connection,
+        Err(Rejection::Budget(refusal)) => return control.metrics().limit_hit(refusal.into()),
+        Err(Rejection::ProxyHeader) => return control.metrics().limit_hit(Limit::ProxyHeader),
+    };
+    if let Err(error) = tune(&tcp) {
+        tracing::debug!(%error, "cannot set socket options");
+    }
+    let permit = Arc::clone(&connection.permit);
+    // Boxed, so that a connection that is refused above does not cost this memory.
+    permit.run(Box::pin(serve(tcp, connection))).await;
+}
+
+fn tune(tcp: &TcpStream) -> io::Result<()> {
+    #[cfg(target_os = "linux")]
+    socket2::SockRef::from(tcp).set_tcp_notsent_lowat(UNSENT_BYTES_MAX)?;
+    tcp.set_nodelay(true)
 }
 
 async fn serve_tcp(
@@ -139,9 +142,6 @@ async fn serve_tcp(
     connection: Connection,
     router: Router,
 ) {
-    if let Err(error) = tcp.set_nodelay(true) {
-        tracing::debug!(%error, "set nodelay failed");
-    }
     match transport {
         Transport::Plain => serve_connection(&control, tcp, connection, router).await,
         Transport::Tls(tls) => {
@@ -189,22 +189,26 @@ async fn serve_tls(
     match timeout(HANDSHAKE_TIMEOUT, handshake).await {
         Ok(Ok(Some(stream))) => serve_connection(control, stream, connection, router).await,
         Ok(Ok(None)) => {}
-        Ok(Err(error)) => {
-            tracing::debug!(remote.addr = %connection.remote, %error, "tls handshake failed");
+        Ok(Err(error)) => connection.report(&format_args!("TLS handshake failed: {error}")),
+        Err(_) => {
+            control.metrics().limit_hit(Limit::HandshakeTime);
+            connection.report(&"TLS handshake timed out");
         }
-        Err(_) => control.metrics().limit_hit(Limit::HandshakeTime),
     }
 }
 
 /// Serves HTTP/1.1 on one connection until it ends, is upgraded, or the replica drains.
-pub async fn serve_connection<T>(control: &Control, io: T, connection: Connection, router: Router)
-where
+pub(super) async fn serve_connection<T>(
+    control: &Control,
+    io: T,
+    connection: Connection,
+    router: Router,
+) where
     T: AsyncRead + AsyncWrite + Unpin + Send + 'static,
 {
-    let remote = connection.remote;
-    let service = hyper::service::service_fn(move |request: hyper::Request<_>| {
+    let service = hyper::service::service_fn(|request: hyper::Request<_>| {
         let mut request: Request = request.map(axum::body::Body::new);
-        connection.extend(control, &mut request);
+        request.extensions_mut().insert(connection.clone());
         let router = router.clone();
         async move { Ok::<_, Infallible>(router.oneshot(request).await.unwrap_or_else(never)) }
     });
@@ -212,6 +216,7 @@ where
         .timer(TokioTimer::new())
         .header_read_timeout(HEAD_TIMEOUT)
         .max_header_size(HEAD_BYTES_MAX)
+        .max_buf_size(BUFFER_BYTES_MAX)
         .serve_connection(TokioIo::new(io), service)
         .with_upgrades();
     let mut serving = std::pin::pin!(serving);
@@ -226,7 +231,11 @@ where
         if error.is_timeout() || error.is_parse_too_large() {
             control.metrics().limit_hit(Limit::Http1);
         }
-        tracing::debug!(remote.addr = %remote, %error, "client connection failed");
+        if error.is_parse() {
+            connection.report(&error);
+        } else {
+            tracing::debug!(remote.addr = %connection.remote, %error, "client connection failed");
+        }
     }
 }
 

@@ -1,5 +1,6 @@
 //! Metrics of the client port and its sessions.
 
+use hydrascale_budget::Refusal;
 use prometheus_client::encoding::{EncodeLabelSet, EncodeLabelValue};
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
@@ -9,12 +10,16 @@ use prometheus_client::registry::Registry;
 /// Limits of [`super::limits`], as label values.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, EncodeLabelValue)]
 pub enum Limit {
-    /// `CONNECTIONS_MAX`
+    /// [`Refusal::Connections`]
     Connections,
-    /// `GRPC_CONNECTIONS_MAX`
-    GrpcConnections,
-    /// `HANDSHAKES_MAX`
-    Handshakes,
+    /// [`Refusal::SourceConnections`]
+    SourceConnections,
+    /// [`Refusal::SourceRate`]
+    SourceRate,
+    /// Connections of a load balancer without a valid PROXY protocol header
+    ProxyHeader,
+    /// `ANONYMOUS_REQUESTS_MAX`
+    AnonymousRequests,
     /// `HANDSHAKE_TIMEOUT`
     HandshakeTime,
     /// `BODY_BYTES_MAX` and `VERIFY_BODY_BYTES_MAX`
@@ -27,7 +32,7 @@ pub enum Limit {
     BodiesPerSession,
     /// `REQUESTS_PER_SESSION_MAX`
     RequestsPerSession,
-    /// `state::MAX_HOSTINFO_BYTES`
+    /// `state::MAX_HOSTINFO_BYTES`, and `login_hostinfo::BYTES_MAX`
     HostinfoBytes,
     /// `state::MAX_PENDING_LOGINS`
     PendingLogins,
@@ -75,6 +80,16 @@ pub enum Limit {
     Http1,
 }
 
+impl From<Refusal> for Limit {
+    fn from(refusal: Refusal) -> Self {
+        match refusal {
+            Refusal::Connections => Self::Connections,
+            Refusal::SourceConnections => Self::SourceConnections,
+            Refusal::SourceRate => Self::SourceRate,
+        }
+    }
+}
+
 /// Result of a Noise handshake.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, EncodeLabelValue)]
 pub(super) enum Handshake {
@@ -101,6 +116,8 @@ pub(super) enum SessionEnd {
     Idle,
     /// This replica is draining.
     Drained,
+    /// The session was anonymous, and was evicted or exceeded the rate of its source.
+    Refused,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]

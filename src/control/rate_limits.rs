@@ -5,6 +5,7 @@ use std::num::NonZeroU32;
 
 use governor::clock::{Clock, DefaultClock};
 use governor::{DefaultDirectRateLimiter, DefaultKeyedRateLimiter, Quota, RateLimiter};
+use hydrascale_budget::Source;
 use hydrascale_core::types::NodeId;
 
 use super::limits::{
@@ -13,7 +14,6 @@ use super::limits::{
     SSH_ASKS_PER_SECOND,
 };
 use super::metrics::{ControlMetrics, Limit};
-use super::source::Source;
 
 /// Rate limiter for the logins of all clients of this replica, or for the requests of one session
 /// about SSH logins.
@@ -126,8 +126,6 @@ impl SourceLimiter {
 
 #[cfg(test)]
 mod tests {
-    use axum::http::HeaderMap;
-
     use super::*;
 
     #[test]
@@ -151,7 +149,7 @@ mod tests {
 
     fn source(number: u32) -> Option<Source> {
         let address = std::net::Ipv4Addr::from_bits(0xc000_0000 + number);
-        Source::of(address.into(), &HeaderMap::new(), &[])
+        Some(std::net::IpAddr::from(address).into())
     }
 
     #[test]

@@ -5,6 +5,7 @@
 
 mod answer;
 mod lock;
+mod login_hostinfo;
 mod step;
 mod tags;
 
@@ -220,7 +221,8 @@ impl Registration {
     /// replica.
     fn take_login(&self) -> Result<(), u32> {
         let control = &self.session.control;
-        control.source_limiter().check(self.session.peer.source)?;
+        let source = self.session.peer.source.filter(|it| it.is_public());
+        control.source_limiter().check(source)?;
         let taken = control.login_limiter().check();
         taken.inspect_err(|_| control.metrics().limit_hit(Limit::Logins))
     }
@@ -228,6 +230,12 @@ impl Registration {
     /// Starts an interactive login and returns its URL.
     async fn begin(&self) -> Result<RegisterResponse, Reply> {
         let control = &self.session.control;
+        let Some(hostinfo_json) = login_hostinfo::shorten(&self.hostinfo_json) else {
+            control.metrics().limit_hit(Limit::HostinfoBytes);
+            return Ok(answer::refused(
+                "the host name or the list of tags is too long",
+            ));
+        };
         if let Err(wait) = self.take_login() {
             return Err(Reply::too_many("too many logins at once", wait));
         }
@@ -240,7 +248,7 @@ impl Registration {
             auth_id: auth_id.to_string(),
             machine_key: self.machine_key(),
             node_key: self.node_key(),
-            hostinfo_json: self.hostinfo_json.clone(),
+            hostinfo_json,
             capver: self.capver(),
             ephemeral: self.request.ephemeral,
             requested_expiry_ms: self.requested_expiry_ms(),

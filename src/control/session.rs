@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 use std::future::poll_fn;
-use std::net::SocketAddr;
+use std::net::IpAddr;
 use std::pin::Pin;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::sync::{Arc, LazyLock};
@@ -14,6 +14,7 @@ use std::sync::{Arc, LazyLock};
 use axum::http::StatusCode;
 use bytes::{Bytes, BytesMut};
 use h2::RecvStream;
+use hydrascale_budget::{Permit, Refusal, Source};
 use hydrascale_core::state::Node;
 use hydrascale_core::tailcfg::{self, DecodeError};
 use hydrascale_core::types::{MachineKey, NodeKey};
@@ -27,29 +28,30 @@ use tokio_util::sync::CancellationToken;
 use super::context::Control;
 use super::keep_alive::Progress;
 use super::limits::{
-    BODIES_PER_SESSION_MAX, BODY_BYTES_MAX, BODY_TIMEOUT, LARGE_BODIES_MAX, LARGE_BODY_BYTES,
-    LOGIN_RECHECK, STALE_SERVICE_MAX,
+    ANONYMOUS_LARGE_BODY_BYTES, BODIES_PER_SESSION_MAX, BODY_BYTES_MAX, BODY_TIMEOUT,
+    LARGE_BODIES_MAX, LARGE_BODY_BYTES, LOGIN_RECHECK, STALE_SERVICE_MAX,
 };
 use super::metrics::Limit;
 use super::rate_limits::LoginLimiter;
 use super::reply::Reply;
-use super::source::Source;
 
 /// Number of refused requests of one session that are logged at info level. Clients repeat a
 /// refused request as long as their session lasts.
 const REFUSALS_LOGGED_MAX: u32 = 10;
 
 /// Client of a session.
-#[derive(Clone, Copy, Debug)]
+#[derive(Debug)]
 pub(super) struct Peer {
     /// Machine key, authenticated by the handshake.
     pub(super) machine_key: MachineKey,
     /// Capability version, authenticated by the handshake.
     pub(super) capver: u16,
-    /// Remote address, if this is a network connection.
-    pub(super) remote: Option<SocketAddr>,
-    /// Source of the client for rate limits, if known.
+    /// Address of the client.
+    pub(super) address: IpAddr,
+    /// Source of the client for limits; `None` behind a proxy that did not name it.
     pub(super) source: Option<Source>,
+    /// Share of the connection in the budget of the client port.
+    pub(super) permit: Arc<Permit>,
 }
 
 /// Noise session, as used by its requests.
@@ -87,6 +89,31 @@ impl Session {
         }
     }
 
+    /// Authenticates the connection if a node with access has the machine key of the session.
+    /// Returns true if the connection is authenticated afterwards.
+    pub(super) fn authenticate_connection(&self) -> bool {
+        let Peer {
+            machine_key,
+            permit,
+            ..
+        } = &self.peer;
+        let has_access = || {
+            let (state, now) = (self.control.cluster().state(), self.control.now());
+            let mut nodes = state.nodes_by_machine(*machine_key);
+            nodes.any(|node| node.has_access(now))
+        };
+        if !permit.is_authenticated() && has_access() {
+            permit.authenticate(machine_key);
+        }
+        permit.is_authenticated()
+    }
+
+    /// Counts a request of an anonymous session towards the rate of its source.
+    pub(super) fn charge(&self) -> Result<(), Refusal> {
+        let source = self.peer.source.unwrap_or(Source::PROXY);
+        self.peer.permit.charge(source)
+    }
+
     /// Makes the client leave this replica, with a GOAWAY.
     pub(super) fn hand_off(&self) {
         self.handed_off.cancel();
@@ -115,7 +142,15 @@ impl Session {
 
     /// Logs a refused request with its reason.
     pub(super) fn log_refusal(&self, request: &'static str, reason: &str) {
-        if self.refusals.fetch_add(1, Ordering::Relaxed) < REFUSALS_LOGGED_MAX {
+        let Peer {
+            permit, address, ..
+        } = &self.peer;
+        let is_logged = if permit.is_authenticated() {
+            self.refusals.fetch_add(1, Ordering::Relaxed) < REFUSALS_LOGGED_MAX
+        } else {
+            permit.budget().may_log((*address).into())
+        };
+        if is_logged {
             tracing::info!(request, reason, "request refused");
         } else {
             tracing::debug!(request, reason, "request refused");
@@ -147,10 +182,8 @@ impl Session {
                 Ok(node)
             }
             Ok(Some(node)) => {
-                tracing::warn!(
-                    node.id = node.id.0,
-                    "node key presented with another machine key"
-                );
+                let reason = format!("key of node {} presented with another machine key", node.id);
+                self.log_refusal("authenticate", &reason);
                 Err(Reply::text(StatusCode::NOT_FOUND, "node not found"))
             }
             Ok(None) => Err(Reply::text(StatusCode::NOT_FOUND, "node not found")),
@@ -234,6 +267,14 @@ impl Session {
         bytes_max: usize,
     ) -> Result<Bytes, BodyError> {
         let _slot = self.acquire_body_slot().await;
+        let (large_bytes, large_bodies) = if self.peer.permit.is_authenticated() {
+            (LARGE_BODY_BYTES, self.control.large_bodies())
+        } else {
+            (
+                ANONYMOUS_LARGE_BODY_BYTES,
+                self.control.anonymous_large_bodies(),
+            )
+        };
         let mut large_body_slot = None;
         let mut read = BytesMut::new();
         while let Some(chunk) = poll_fn(|cx| body.poll_data(cx)).await {
@@ -241,8 +282,8 @@ impl Session {
             if read.len() + chunk.len() > bytes_max {
                 return Err(BodyError::TooLong(bytes_max));
             }
-            if read.len() + chunk.len() > LARGE_BODY_BYTES && large_body_slot.is_none() {
-                let slot = self.control.large_bodies().try_acquire();
+            if read.len() + chunk.len() > large_bytes && large_body_slot.is_none() {
+                let slot = large_bodies.try_acquire();
                 large_body_slot = Some(slot.map_err(|_| BodyError::Busy)?);
             }
             read.extend_from_slice(&chunk);

@@ -1,47 +1,20 @@
 //! Network location of a client, as far as it is known: for rate limits that keep one client from
 //! using up the limit of all.
 
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
+use std::fmt::Display;
+use std::net::IpAddr;
 
-use axum::http::HeaderMap;
-use ipnet::{IpNet, Ipv4Net};
+use axum::http::{Extensions, HeaderMap};
+use hydrascale_budget::Source;
+use ipnet::IpNet;
+
+use crate::acceptor::Connection;
 
 /// Header to which proxies append the address of their caller.
 const FORWARDED_FOR: &str = "x-forwarded-for";
-/// Addresses behind carrier-grade NAT (RFC 6598).
-const SHARED: Ipv4Net = Ipv4Net::new_assert(Ipv4Addr::new(100, 64, 0, 0), 10);
-/// Network part of an IPv6 address: a customer has at least a /64 and chooses the remaining bits
-/// freely.
-const NETWORK: u128 = !0 << 64;
 
-/// An IPv4 address, or an IPv6 network of 64 bits.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub(super) struct Source(IpAddr);
-
-impl Source {
-    /// Returns the source of a request that arrived from `remote`.
-    ///
-    /// Behind a trusted proxy the header contains it; without the header it is unknown. An address
-    /// of a private network may be that of a load balancer, which all clients share, so the source
-    /// is unknown as well.
-    pub(super) fn of(remote: IpAddr, headers: &HeaderMap, proxies: &[IpNet]) -> Option<Self> {
-        let remote = remote.to_canonical();
-        let is_proxy = |address: &IpAddr| proxies.iter().any(|net| net.contains(address));
-        if is_proxy(&remote) {
-            return forwarded(headers, is_proxy).map(Self::at);
-        }
-        is_public(remote).then(|| Self::at(remote))
-    }
-
-    fn at(address: IpAddr) -> Self {
-        match address {
-            IpAddr::V4(_) => Self(address),
-            IpAddr::V6(address) => Self(Ipv6Addr::from_bits(address.to_bits() & NETWORK).into()),
-        }
-    }
-}
-
-/// Address of a client for the audit log; an extension of each request on the client port.
+/// Address of a client for limits, logs and the audit log; an extension of each request on the
+/// public listeners.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ClientAddress(pub IpAddr);
 
@@ -49,7 +22,8 @@ impl ClientAddress {
     /// Returns the address or IPv6 network by which the client is limited; `None` for a private
     /// address, which may be that of a load balancer.
     pub fn network(self) -> Option<IpAddr> {
-        is_public(self.0).then(|| Source::at(self.0).0)
+        let source = Source::from(self.0);
+        source.is_public().then(|| source.address())
     }
 
     /// Returns the address that a trusted proxy reports, or else `remote`.
@@ -58,6 +32,20 @@ impl ClientAddress {
         let is_proxy = |address: &IpAddr| proxies.iter().any(|net| net.contains(address));
         let reported = is_proxy(&remote).then(|| forwarded(headers, is_proxy));
         Self(reported.flatten().unwrap_or(remote))
+    }
+
+    /// Returns the source of the address; `None` for that of a proxy, which all clients share.
+    pub(super) fn source(self, proxies: &[IpNet]) -> Option<Source> {
+        let is_proxy = proxies.iter().any(|net| net.contains(&self.0));
+        (!is_proxy).then(|| self.0.into())
+    }
+}
+
+/// Logs the refusal of a request with these extensions, at info level once per minute and source.
+pub fn report_refusal(extensions: &Extensions, reason: &dyn Display) {
+    let client = extensions.get::<ClientAddress>();
+    if let Some((connection, client)) = extensions.get::<Connection>().zip(client) {
+        connection.permit.budget().report(client.0.into(), reason);
     }
 }
 
@@ -76,24 +64,6 @@ fn forwarded(headers: &HeaderMap, is_proxy: impl Fn(&IpAddr) -> bool) -> Option<
     None
 }
 
-fn is_public(address: IpAddr) -> bool {
-    match address {
-        IpAddr::V4(address) => {
-            !(address.is_private()
-                || address.is_loopback()
-                || address.is_link_local()
-                || address.is_unspecified()
-                || SHARED.contains(&address))
-        }
-        IpAddr::V6(address) => {
-            !(address.is_loopback()
-                || address.is_unspecified()
-                || address.is_unique_local()
-                || address.is_unicast_link_local())
-        }
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -104,20 +74,8 @@ mod tests {
             headers.append(FORWARDED_FOR, line.parse().unwrap());
         }
         let proxies: Vec<IpNet> = proxies.iter().map(|net| net.parse().unwrap()).collect();
-        let source = Source::of(remote.parse().unwrap(), &headers, &proxies);
-        source.map(|source| source.0.to_string())
-    }
-
-    #[test]
-    fn a_public_address_is_a_source_and_one_that_a_balancer_may_have_is_none() {
-        let some = |text: &str| Some(text.to_owned());
-        assert_eq!(source("192.0.2.1", &[], &[]), some("192.0.2.1"));
-        assert_eq!(source("::ffff:192.0.2.1", &[], &[]), some("192.0.2.1"));
-        let network = source("2001:db8:1:2:3:4:5:6", &[], &[]);
-        assert_eq!(network, some("2001:db8:1:2::"));
-        for inside in ["10.0.0.1", "127.0.0.1", "100.64.0.1", "::1", "fd00::1"] {
-            assert_eq!(source(inside, &[], &[]), None, "{inside}");
-        }
+        let client = ClientAddress::of(remote.parse().unwrap(), &headers, &proxies);
+        client.source(&proxies).map(|source| source.to_string())
     }
 
     #[test]

@@ -25,10 +25,10 @@ use tokio::io::{DuplexStream, duplex};
 
 pub(super) use self::client::TestClient;
 pub(super) use self::session::{TestFrames, TestSession};
-use super::{
-    Connection, Control, ControlMetrics, ControlOptions, VersionInfo, router, serve_connection,
-    with_security_headers,
-};
+use super::listener::serve_connection;
+use super::request_limit::limit_requests;
+use super::{Control, ControlMetrics, ControlOptions, VersionInfo, router, with_security_headers};
+use crate::acceptor::Acceptor;
 use crate::cluster::{Cluster, LocalControl};
 use crate::map_stream::MapStreams;
 
@@ -40,7 +40,7 @@ pub(super) const CAPVER: u16 = CURRENT_CAPVER;
 pub(super) const SERVER_URL: &str = "https://hydra.example";
 const NOISE_KEY: [u8; 32] = [0x11; 32];
 const NOW: Timestamp = Timestamp::from_unix_ms(1_800_000_000_000);
-const REMOTE: SocketAddr = SocketAddr::new(
+pub(super) const REMOTE: SocketAddr = SocketAddr::new(
     std::net::IpAddr::V4(std::net::Ipv4Addr::new(192, 0, 2, 1)),
     4321,
 );
@@ -50,6 +50,7 @@ pub(super) struct TestServer {
     pub(super) control: Control,
     pub(super) cluster: Cluster,
     pub(super) log: LocalControl,
+    pub(super) acceptor: Acceptor,
     router: Router,
 }
 
@@ -97,11 +98,12 @@ impl TestServer {
         };
         let streams = test_streams(&cluster);
         let control = Control::new(cluster.clone(), streams, options, ControlMetrics::default());
-        let router = with_security_headers(router(control.clone()));
+        let router = test_router(&control);
         Self {
             control,
             cluster,
             log,
+            acceptor: Acceptor::default(),
             router,
         }
     }
@@ -113,7 +115,7 @@ impl TestServer {
         let (cluster, streams) = (self.cluster.clone(), self.control.streams().clone());
         let control = Control::new(cluster, streams, options, ControlMetrics::default());
         Self {
-            router: with_security_headers(router(control.clone())),
+            router: test_router(&control),
             control,
             ..self
         }
@@ -123,8 +125,9 @@ impl TestServer {
     pub(super) fn connect(&self) -> DuplexStream {
         let (near, far) = duplex(64 * 1024);
         let (control, router) = (self.control.clone(), self.router.clone());
+        let connection = self.acceptor.admit(REMOTE).unwrap();
         self.control.tasks().spawn(async move {
-            serve_connection(&control, far, Connection::unlimited(REMOTE), router).await;
+            serve_connection(&control, far, connection, router).await;
         });
         near
     }
@@ -200,6 +203,10 @@ impl TestServer {
         };
         self.cluster.propose(Op::ApproveLogin(op)).await.unwrap();
     }
+}
+
+fn test_router(control: &Control) -> Router {
+    limit_requests(with_security_headers(router(control.clone())), control)
 }
 
 fn test_streams(cluster: &Cluster) -> MapStreams {

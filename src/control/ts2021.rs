@@ -1,5 +1,7 @@
 //! `/ts2021`: upgrade from an HTTP/1.1 request to a Noise session.
 
+use std::sync::Arc;
+
 use axum::extract::ws::{CloseFrame, Message, WebSocket, WebSocketUpgrade, close_code};
 use axum::extract::{FromRequestParts, Request, State};
 use axum::http::{HeaderValue, StatusCode, header, request};
@@ -8,16 +10,15 @@ use bytes::BytesMut;
 use hyper::upgrade::OnUpgrade;
 use hyper_util::rt::TokioIo;
 use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::timeout;
 
 use super::context::Control;
 use super::http2;
-use super::limits::{HANDSHAKE_TIMEOUT, HANDSHAKES_MAX};
-use super::listener::Connection;
+use super::limits::HANDSHAKE_TIMEOUT;
 use super::metrics::{Handshake, Limit};
 use super::session::Peer;
-use super::source::Source;
+use super::source::{ClientAddress, report_refusal};
+use crate::acceptor::Connection;
 use crate::noise::upgrade::PROTOCOL;
 use crate::noise::{self, Accepted, Initiation, NoiseStream, UpgradeRequest};
 use crate::websocket::WebSocketIo;
@@ -40,7 +41,7 @@ pub(super) async fn upgrade(State(control): State<Control>, request: Request) ->
             upgrade_websocket(control, &initiation, &mut parts).await
         }
         Err(error) => {
-            tracing::debug!(%error, "noise upgrade refused");
+            report_refusal(&parts.extensions, &error);
             control.metrics().handshake(Handshake::Malformed);
             if UpgradeRequest::is_websocket(&parts.method, &parts.headers) {
                 close_websocket(&mut parts, error.to_string()).await
@@ -51,12 +52,10 @@ pub(super) async fn upgrade(State(control): State<Control>, request: Request) ->
     }
 }
 
-/// Finished handshake with its slot among those that still wait for their client.
+/// Finished handshake with its client.
 struct Ready {
     accepted: Accepted,
-    permit: OwnedSemaphorePermit,
-    connection: Option<Connection>,
-    source: Option<Source>,
+    peer: Peer,
 }
 
 fn accept(
@@ -64,35 +63,27 @@ fn accept(
     initiation: &Initiation,
     parts: &request::Parts,
 ) -> Result<Ready, (StatusCode, String)> {
+    let client = parts.extensions.get::<ClientAddress>();
+    let Some((connection, client)) = parts.extensions.get::<Connection>().zip(client) else {
+        let reason = "sessions are served on the client port only";
+        return Err((StatusCode::BAD_REQUEST, reason.to_owned()));
+    };
     let private = control
         .noise_key()
         .map_err(|error| (StatusCode::SERVICE_UNAVAILABLE, error.to_string()))?;
-    let Ok(permit) = control.handshakes().try_acquire_owned() else {
-        control.metrics().limit_hit(Limit::Handshakes);
-        let reason = format!("{HANDSHAKES_MAX} handshakes are already in progress");
-        return Err((StatusCode::SERVICE_UNAVAILABLE, reason));
+    let accepted = noise::accept(&private, initiation, &rand::random()).map_err(|error| {
+        report_refusal(&parts.extensions, &error);
+        control.metrics().handshake(Handshake::Unauthentic);
+        (StatusCode::BAD_REQUEST, error.to_string())
+    })?;
+    let peer = Peer {
+        machine_key: accepted.machine_key,
+        capver: accepted.capver,
+        address: client.0,
+        source: client.source(&control.options().trusted_proxies.get()),
+        permit: Arc::clone(&connection.permit),
     };
-    noise::accept(&private, initiation, &rand::random())
-        .map(|accepted| {
-            let connection = parts.extensions.get::<Connection>().cloned();
-            let source = connection.as_ref().and_then(|connection| {
-                let proxies = &control.options().trusted_proxies.get();
-                Source::of(connection.remote.ip(), &parts.headers, proxies)
-            });
-            Ready {
-                accepted,
-                permit,
-                connection,
-                source,
-            }
-        })
-        .map_err(|error| {
-            let connection = parts.extensions.get::<Connection>();
-            let remote = connection.map(|connection| tracing::field::display(connection.remote));
-            tracing::info!(remote.addr = remote, %error, "noise handshake refused");
-            control.metrics().handshake(Handshake::Unauthentic);
-            (StatusCode::BAD_REQUEST, error.to_string())
-        })
+    Ok(Ready { accepted, peer })
 }
 
 fn upgrade_raw(control: Control, initiation: &Initiation, parts: &mut request::Parts) -> Response {
@@ -182,26 +173,13 @@ async fn serve<T: AsyncRead + AsyncWrite + Unpin + Send + 'static>(
     ready: Ready,
     challenge: Option<[u8; 32]>,
 ) {
-    let Ready {
-        accepted,
-        permit,
-        connection,
-        source,
-    } = ready;
-    let peer = Peer {
-        machine_key: accepted.machine_key,
-        capver: accepted.capver,
-        remote: connection.as_ref().map(|connection| connection.remote),
-        source,
-    };
+    let Ready { accepted, peer } = ready;
     let leftover = BytesMut::new();
     let stream = NoiseStream::from_accepted(io, &accepted, leftover, challenge.as_ref());
     match stream.map(Box::new) {
-        Ok(stream) => http2::serve(control, stream, peer, permit).await,
+        Ok(stream) => http2::serve(control, stream, peer).await,
         Err(error) => tracing::error!(%error, "cannot encrypt the early payload"),
     }
-    // The connection counts towards the limit until its session has ended.
-    drop(connection);
 }
 
 /// Returns the public half of a discarded key: no message answers the challenge yet.

@@ -5,10 +5,10 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use bytes::BytesMut;
+use hydrascale_budget::Permit;
 use hydrascale_core::types::NodeKey;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::TcpStream;
-use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::{Instant, timeout};
 use tracing::field::{self, Empty};
 use tracing::{Instrument, Span};
@@ -17,7 +17,6 @@ use super::admission::{DenyReason, Verdict};
 use super::client::{Client, ConnectionId};
 use super::client_io::{self, BufferedIo};
 use super::close_reason::CloseReason;
-use super::connection_limiter::ConnectionPermit;
 use super::frame::{self, ClientInfoFrame, FrameError};
 use super::handshake::{AuthenticatedClient, HandshakeError};
 use super::http::{self, HttpError, Outcome};
@@ -28,6 +27,7 @@ use super::limits::{
 use super::metrics::DropReason;
 use super::relay::Relay;
 use super::websocket;
+use crate::acceptor::Connection;
 use crate::write_progress::{CountingIo, WriteProgress};
 
 /// Free space for a read: a `ClientInfo` frame of usual size.
@@ -38,6 +38,8 @@ const READ_BYTES: usize = 1024;
 pub(crate) enum ConnectError {
     #[error("client denied: {}", .0.as_str())]
     Denied(DenyReason),
+    #[error("the node key has too many connections")]
+    Crowded,
     #[error("invalid client info frame")]
     Frame(#[from] FrameError),
     #[error("client info rejected")]
@@ -51,70 +53,60 @@ pub(crate) enum ConnectError {
 }
 
 /// Serves one accepted connection until it ends, or until its client is admitted and a forwarding
-/// task takes over. Releases `permit` when the connection ends.
-pub(crate) async fn serve(
-    relay: Arc<Relay>,
-    stream: TcpStream,
-    remote: SocketAddr,
-    permit: ConnectionPermit,
-) {
+/// task takes over.
+pub(crate) async fn serve(relay: Arc<Relay>, mut stream: TcpStream, connection: Connection) {
+    let Ok(connection) = relay.acceptor.identify(connection, &mut stream).await else {
+        return relay.metrics.connections_refused.increment();
+    };
     let id = relay.next_connection_id();
-    let (counted, progress) = CountingIo::new(stream);
-    let tls = async {
-        let accept = relay.tls_acceptor().accept(BufferedIo::new(counted));
-        let io = timeout(TLS_HANDSHAKE_TIMEOUT, accept).await;
-        io.unwrap_or_else(|elapsed| Err(elapsed.into()))
-            .map_err(ConnectError::Tls)
-    };
-    let served = async {
-        let mut io = tls.await?;
-        let upgraded = UpgradedConnection {
-            relay: &relay,
-            id,
-            remote,
-            permit,
-            progress,
-            websocket_permit: None,
-        };
-        match http::serve(&mut io, &relay.route_context()).await? {
-            Outcome::Done => {
-                let _ = timeout(CLOSE_TIMEOUT, io.shutdown()).await;
-                Ok(())
-            }
-            Outcome::Upgraded(read_ahead) => {
-                let admitted = upgraded.handshake(&mut io, read_ahead).await?;
-                io.get_mut().0.enable();
-                admitted.spawn(io);
-                Ok(())
-            }
-            Outcome::WebSocket(read_ahead) => {
-                let Ok(websocket_permit) =
-                    Arc::clone(&relay.pending_websockets).try_acquire_owned()
-                else {
-                    relay.metrics.connections_refused.increment();
-                    return Ok(());
-                };
-                let upgraded = UpgradedConnection {
-                    websocket_permit: Some(websocket_permit),
-                    ..upgraded
-                };
-                let mut io = websocket::accept(io, read_ahead).await;
-                let admitted = upgraded.handshake(&mut io, BytesMut::new()).await?;
-                admitted.spawn(io);
-                Ok(())
-            }
-        }
-    };
     let span = tracing::debug_span!(
         "derp_client",
         connection = id.0,
-        remote.addr = %remote,
+        remote.addr = %connection.remote,
         node.key = Empty,
     );
-    if let Err(error) = served.instrument(span.clone()).await {
+    // Boxed, so that a connection that is refused above does not cost this memory.
+    let connecting = Box::pin(connect(&relay, id, stream, &connection));
+    let connected = connection.permit.run(connecting).instrument(span.clone());
+    if let Some(Err(error)) = connected.await {
         let _entered = span.enter();
-        report_failure(&relay, &error);
+        report_failure(&relay, &connection, &error);
     }
+}
+
+async fn connect(
+    relay: &Arc<Relay>,
+    id: ConnectionId,
+    stream: TcpStream,
+    connection: &Connection,
+) -> Result<(), ConnectError> {
+    let (counted, progress) = CountingIo::new(stream);
+    let accept = relay.tls_acceptor().accept(BufferedIo::new(counted));
+    let io = timeout(TLS_HANDSHAKE_TIMEOUT, accept).await;
+    let io = io.unwrap_or_else(|elapsed| Err(elapsed.into()));
+    let mut io = io.map_err(ConnectError::Tls)?;
+    let upgraded = UpgradedConnection {
+        relay,
+        id,
+        connection,
+        progress,
+    };
+    match http::serve(&mut io, &relay.route_context()).await? {
+        Outcome::Done => {
+            let _ = timeout(CLOSE_TIMEOUT, io.shutdown()).await;
+        }
+        Outcome::Upgraded(read_ahead) => {
+            let admitted = upgraded.handshake(&mut io, read_ahead).await?;
+            io.get_mut().0.enable();
+            admitted.spawn(io);
+        }
+        Outcome::WebSocket(read_ahead) => {
+            let mut io = websocket::accept(io, read_ahead).await;
+            let admitted = upgraded.handshake(&mut io, BytesMut::new()).await?;
+            admitted.spawn(io);
+        }
+    }
+    Ok(())
 }
 
 /// Connection in the registry, removed on drop, however its task ends.
@@ -136,38 +128,37 @@ impl Drop for Registered {
 struct UpgradedConnection<'a> {
     relay: &'a Arc<Relay>,
     id: ConnectionId,
-    remote: SocketAddr,
-    permit: ConnectionPermit,
+    connection: &'a Connection,
     progress: WriteProgress,
-    /// Permit of a WebSocket whose client is not admitted yet; released on admission.
-    websocket_permit: Option<OwnedSemaphorePermit>,
 }
 
 impl UpgradedConnection<'_> {
     /// Runs handshake, admission and registration. `read_ahead` contains the bytes received after
     /// the HTTP request.
     async fn handshake<S>(
-        mut self,
+        self,
         io: &mut S,
         mut read_ahead: BytesMut,
     ) -> Result<AdmittedConnection, ConnectError>
     where
         S: AsyncRead + AsyncWrite + Unpin,
     {
-        let Self { relay, remote, .. } = self;
+        let (relay, Connection { remote, permit }) = (self.relay, self.connection);
         let client = authenticate(relay, io, &mut read_ahead).await?;
         Span::current().record("node.key", field::display(client.key().short()));
         let closings = relay.clients.closings();
-        admit(relay, client.key(), remote).await?;
+        admit(relay, client.key(), *remote).await?;
+        permit.authenticate(client.key());
+        if !permit.is_authenticated() {
+            return Err(ConnectError::Crowded);
+        }
         let registered = register(relay, self.id, &client);
-        complete_handshake(relay, io, &client, remote, closings).await?;
-        self.permit.mark_admitted();
-        drop(self.websocket_permit);
+        complete_handshake(relay, io, &client, *remote, closings).await?;
         Ok(AdmittedConnection {
             registered,
             read_ahead,
             progress: self.progress,
-            permit: self.permit,
+            permit: Arc::clone(permit),
         })
     }
 }
@@ -178,7 +169,7 @@ struct AdmittedConnection {
     /// Bytes received after the `ClientInfo` frame.
     read_ahead: BytesMut,
     progress: WriteProgress,
-    permit: ConnectionPermit,
+    permit: Arc<Permit>,
 }
 
 impl AdmittedConnection {
@@ -301,20 +292,17 @@ where
     io.flush().await.map_err(ConnectError::HandshakeIo)
 }
 
-/// Counts and logs the failure of a connection. Unauthenticated clients can cause these, so the log
-/// level is debug.
-fn report_failure(relay: &Relay, error: &ConnectError) {
+/// Counts and logs the failure of a connection.
+fn report_failure(relay: &Relay, connection: &Connection, error: &ConnectError) {
     let metrics = &relay.metrics;
     match error {
         ConnectError::Denied(reason) => metrics.deny(*reason),
+        ConnectError::Crowded => metrics.connections_refused.increment(),
         ConnectError::Frame(_) | ConnectError::Handshake(_) | ConnectError::HandshakeIo(_) => {
             metrics.handshake_errors.increment();
         }
         ConnectError::Http(_) => metrics.http_errors.increment(),
         ConnectError::Tls(_) => metrics.tls_handshake_errors.increment(),
     }
-    let cause = std::error::Error::source(error)
-        .map(ToString::to_string)
-        .unwrap_or_default();
-    tracing::debug!(%error, cause, "relay connection failed");
+    connection.report(&hydrascale_raft::chain(error));
 }

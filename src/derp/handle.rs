@@ -95,7 +95,7 @@ impl RelayHandle {
             clients: metrics.current_clients.value(),
             connections: metrics.current_connections.value(),
             home_connections: metrics.current_home_connections.value(),
-            pending: self.0.limiter.pending(),
+            pending: self.0.acceptor.budget.usage().anonymous,
             healthy: self.0.health.is_healthy(),
             draining: self.0.is_draining(),
         }

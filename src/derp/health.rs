@@ -6,6 +6,8 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use hydrascale_budget::Budget;
+
 /// Health of a relay, shared by all clones.
 #[derive(Clone, Debug, Default)]
 pub struct RelayHealth(Arc<Flags>);
@@ -13,28 +15,31 @@ pub struct RelayHealth(Arc<Flags>);
 #[derive(Debug, Default)]
 struct Flags {
     accepting: AtomicBool,
-    full: AtomicBool,
+    budget: Budget,
     quiet: AtomicBool,
 }
 
 impl RelayHealth {
+    /// Creates the health of a relay that has this budget and does not accept connections yet.
+    pub(crate) fn new(budget: Budget) -> Self {
+        Self(Arc::new(Flags {
+            budget,
+            ..Flags::default()
+        }))
+    }
+
     /// Returns true if the relay accepts connections, is below its connection limit, and has not
     /// been set to quiet.
     pub fn is_healthy(&self) -> bool {
         let flags = &self.0;
         flags.accepting.load(Ordering::Relaxed)
-            && !flags.full.load(Ordering::Relaxed)
+            && !flags.budget.is_full()
             && !flags.quiet.load(Ordering::Relaxed)
     }
 
     /// Marks the accept loop as running or ended.
     pub(crate) fn set_accepting(&self, accepting: bool) {
         self.0.accepting.store(accepting, Ordering::Relaxed);
-    }
-
-    /// Marks the connection limit as reached or not reached.
-    pub(crate) fn set_full(&self, full: bool) {
-        self.0.full.store(full, Ordering::Relaxed);
     }
 
     /// Marks the relay as quiet, so that new clients choose another one, for example before a
@@ -49,15 +54,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn healthy_needs_accepting_room_and_no_drain() {
+    fn healthy_needs_accepting_and_no_drain() {
         let health = RelayHealth::default();
         assert!(!health.is_healthy(), "not before the relay serves");
         let clone = health.clone();
         clone.set_accepting(true);
         assert!(health.is_healthy());
-        health.set_full(true);
-        assert!(!clone.is_healthy());
-        health.set_full(false);
         health.set_quiet(true);
         assert!(!health.is_healthy());
     }

@@ -16,8 +16,7 @@ pub(crate) const FRAME_BYTES_MAX: usize = 1024 * 1024;
 pub(crate) const CLIENT_INFO_BYTES_MAX: usize = 256 * 1024;
 
 /// Maximum length of a `ClientInfo` payload that this relay buffers. The sender is not
-/// authenticated yet, and real payloads are below 300 bytes: with [`PENDING_CONNECTIONS_MAX`]
-/// pending connections this limits their memory to 32 MiB. The protocol's limit would allow 1 GiB.
+/// authenticated yet, and real payloads are below 300 bytes.
 pub(crate) const CLIENT_INFO_BUDGET_BYTES: usize = 8 * 1024;
 
 /// Maximum length of a `Ping` payload (derper refuses longer ones).
@@ -139,17 +138,8 @@ pub(crate) const CONNECTIONS_PER_KEY_MAX: usize = 16;
 /// Time after connecting before which a home change is not counted as a move (derper).
 pub(crate) const HOME_MOVE_AFTER: Duration = Duration::from_secs(5);
 
-/// Maximum number of connections that are not admitted yet, over all sources.
-pub(crate) const PENDING_CONNECTIONS_MAX: usize = 4096;
-
-/// Maximum number of connections that are not admitted yet, from one IPv4 address or IPv6 /64.
-/// High, because all nodes of an organization may share one address or connect through one load
-/// balancer.
-pub(crate) const PENDING_PER_SOURCE_MAX: usize = 1024;
-
-/// Default of the maximum number of connections per relay; each needs about 64 KiB of kernel and
-/// user memory.
-pub(crate) const CONNECTIONS_MAX: usize = 65_536;
+/// Upper bound on the connections of any relay; its own limit depends on its host.
+const CONNECTIONS_MAX: usize = 65_536;
 
 /// Backlog of the listener; after a relay restart all clients reconnect within a second.
 pub(crate) const LISTEN_BACKLOG: i32 = 4096;
@@ -200,10 +190,6 @@ pub(crate) const WEBSOCKET_MESSAGE_BYTES_MAX: usize = PACKET_BYTES_MAX + 8 * 102
 
 /// Size of the read buffer of a WebSocket, in bytes.
 pub(crate) const WEBSOCKET_READ_BYTES: usize = 8 * 1024;
-
-/// Maximum number of WebSockets whose clients are not authenticated yet. The relay decodes a
-/// message only when it is complete, so each of them may buffer two messages: 9 MiB in total.
-pub(crate) const PENDING_WEBSOCKETS_MAX: usize = 64;
 
 /// Maximum number of queued packets per other relay. Its stream serves all clients there; a stall
 /// of one second at 50 Mbit/s queues as many.

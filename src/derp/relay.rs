@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use tokio::runtime::Handle;
-use tokio::sync::{Notify, Semaphore, watch};
+use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, sleep, sleep_until};
 use tokio_rustls::TlsAcceptor;
 use tokio_util::sync::CancellationToken;
@@ -17,13 +17,12 @@ use super::bootstrap::BootstrapDns;
 use super::client::ConnectionId;
 use super::clients::Clients;
 use super::close_reason::CloseReason;
-use super::connection_limiter::ConnectionLimiter;
 use super::health::RelayHealth;
 use super::http::RouteContext;
 use super::key::RelayPrivateKey;
-use super::limits::{CONNECTIONS_MAX, PENDING_WEBSOCKETS_MAX};
 use super::metrics::RelayMetrics;
 use super::tls::RelayTls;
+use crate::acceptor::Acceptor;
 
 /// Configuration of a relay.
 pub struct RelayConfig {
@@ -35,12 +34,12 @@ pub struct RelayConfig {
     pub admission: Arc<dyn Admission>,
     /// Source of the `/bootstrap-dns` response.
     pub bootstrap: Arc<dyn BootstrapDns>,
-    /// Maximum number of open connections; each needs a file descriptor.
-    pub connections_max: usize,
+    /// Limits and load balancers of the connections.
+    pub acceptor: Acceptor,
 }
 
 impl RelayConfig {
-    /// Creates a configuration with the default limit of 65,536 connections.
+    /// Creates a configuration with the highest limits on connections.
     pub fn new(
         key: RelayPrivateKey,
         tls: RelayTls,
@@ -52,7 +51,7 @@ impl RelayConfig {
             tls,
             admission,
             bootstrap,
-            connections_max: CONNECTIONS_MAX,
+            acceptor: Acceptor::default(),
         }
     }
 }
@@ -66,8 +65,7 @@ pub(crate) struct Relay {
     pub(crate) clients: Arc<Clients>,
     pub(crate) metrics: Arc<RelayMetrics>,
     next_connection: AtomicU64,
-    pub(crate) limiter: Arc<ConnectionLimiter>,
-    pub(crate) pending_websockets: Arc<Semaphore>,
+    pub(crate) acceptor: Acceptor,
     pub(crate) health: RelayHealth,
     pub(crate) tls: RelayTls,
     pub(crate) cert_name: watch::Sender<Option<String>>,
@@ -87,8 +85,7 @@ impl Relay {
     /// Creates the state of a relay without connections.
     pub(crate) fn new(config: RelayConfig, forwarding: Handle) -> Self {
         let metrics = Arc::new(RelayMetrics::default());
-        let health = RelayHealth::default();
-        let limiter = ConnectionLimiter::new(config.connections_max, health.clone());
+        let health = RelayHealth::new(config.acceptor.budget.clone());
         Self {
             public_key_hex: config.key.public_hex(),
             key: config.key,
@@ -97,8 +94,7 @@ impl Relay {
             clients: Arc::new(Clients::new(Arc::clone(&metrics))),
             metrics,
             next_connection: AtomicU64::new(1),
-            limiter: Arc::new(limiter),
-            pending_websockets: Arc::new(Semaphore::new(PENDING_WEBSOCKETS_MAX)),
+            acceptor: config.acceptor,
             health,
             cert_name: watch::Sender::new(config.tls.cert_name()),
             tls: config.tls,

@@ -133,16 +133,9 @@ async fn accept_connections(relay: Arc<Relay>, listener: RelayListener) {
             }
         };
         relay.metrics.accepts.increment();
-        match relay.limiter.try_acquire(remote.ip()) {
-            Some(permit) => {
-                relay.spawn(connection::serve(
-                    Arc::clone(&relay),
-                    stream,
-                    remote,
-                    permit,
-                ));
-            }
-            None => relay.metrics.connections_refused.increment(),
+        match relay.acceptor.admit(remote) {
+            Ok(admitted) => relay.spawn(connection::serve(Arc::clone(&relay), stream, admitted)),
+            Err(_) => relay.metrics.connections_refused.increment(),
         }
     }
 }

@@ -17,6 +17,7 @@ use tokio_rustls::TlsAcceptor;
 
 use super::clock::now;
 use super::dns_challenges;
+use crate::acceptor::Acceptor;
 use crate::acme::{
     AcmeMetrics, Driver, Keys, Responder, challenge_routes, next_change, plain_client_routes,
     redirect_routes,
@@ -106,7 +107,7 @@ impl Acme {
     pub(super) fn spawn_listener(
         &self,
         config: &Config,
-        control: &Control,
+        (control, acceptor): (&Control, &Acceptor),
         tasks: &mut JoinSet<()>,
     ) {
         let addr = config.acme.as_ref().and_then(|acme| acme.listen);
@@ -114,7 +115,7 @@ impl Acme {
             let routes = redirect_routes(Arc::clone(&self.responder), config.server_url.clone());
             let errors = self.listener_error.clone();
             tasks.spawn(listen(
-                addr,
+                (addr, acceptor.clone()),
                 self.cluster.clone(),
                 control.clone(),
                 routes,
@@ -170,7 +171,7 @@ async fn announce(
 
 /// Serves `routes` while ACME is on. An address that is in use does not stop the replica.
 async fn listen(
-    addr: SocketAddr,
+    (addr, acceptor): (SocketAddr, Acceptor),
     cluster: Cluster,
     control: Control,
     routes: Router,
@@ -181,6 +182,7 @@ async fn listen(
         match TcpListener::bind(addr).await {
             Ok(listener) => {
                 errors.send_replace(String::new());
+                let listener = (listener, acceptor.clone());
                 let serving =
                     control::serve(control.clone(), listener, Transport::Plain, routes.clone());
                 tokio::select! {

@@ -9,6 +9,7 @@ use axum::Router;
 use tokio::net::TcpListener;
 use tokio::time::sleep;
 
+use crate::acceptor::Acceptor;
 use crate::control::{Control, Transport, serve_grpc, with_security_headers};
 
 const BIND_INTERVAL: Duration = Duration::from_secs(2);
@@ -16,7 +17,7 @@ const BIND_INTERVAL: Duration = Duration::from_secs(2);
 /// Serves `router` as soon as the address is free. An address in use does not stop the replica:
 /// replicas on one host have the same default.
 pub(super) async fn listen(
-    addr: SocketAddr,
+    (addr, acceptor): (SocketAddr, Acceptor),
     control: Control,
     transport: Transport,
     router: Router,
@@ -33,7 +34,13 @@ pub(super) async fn listen(
         bound = bind(addr).await;
     };
     tracing::info!(%addr, "listening for grpc");
-    serve_grpc(control, listener, transport, with_security_headers(router)).await;
+    serve_grpc(
+        control,
+        (listener, acceptor),
+        transport,
+        with_security_headers(router),
+    )
+    .await;
     // The replica drains.
     pending().await
 }

@@ -8,6 +8,7 @@ use axum::extract::State as AxumState;
 use axum::http::{HeaderMap, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
+use hydrascale_budget::Budget;
 use hydrascale_raft::{Replica, Role, Status};
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::{DescriptorEncoder, EncodeMetric, text};
@@ -71,6 +72,8 @@ pub(super) struct MetricsSources {
     pub(super) dns: Option<DnsMetrics>,
     /// Scheduled backups.
     pub(super) backups: Arc<BackupMetrics>,
+    /// Connections of the client port and of the relay.
+    pub(super) budgets: [Budget; 2],
 }
 
 /// Returns the routes of the metrics listener.
@@ -92,6 +95,7 @@ pub(super) fn metrics_router(sources: MetricsSources) -> Router {
         control,
         dns,
         backups,
+        budgets,
     } = sources;
     let mut plain = headscale_registry(cluster.clone(), &streams, http);
     let mut own = Registry::with_prefix("hydrascale");
@@ -118,6 +122,10 @@ pub(super) fn metrics_router(sources: MetricsSources) -> Router {
         }),
     );
     register(&mut own, Box::new(move || backups.samples()));
+    for budget in budgets {
+        let listener = own.sub_registry_with_prefix(budget.listener());
+        register(listener, Box::new(move || budget_samples(&budget)));
+    }
     let raft = own.sub_registry_with_prefix("raft");
     register(raft, Box::new(move || raft_samples(&replica)));
     // Relay metrics have the names of derper's, which existing dashboards use, so they get no
@@ -205,6 +213,42 @@ fn raft_samples(replica: &Replica) -> Vec<Sample> {
         value,
     };
     replica.metrics().entries().map(counter).collect()
+}
+
+fn budget_samples(budget: &Budget) -> Vec<Sample> {
+    let (usage, limits) = (budget.usage(), budget.limits());
+    let gauges = [
+        (
+            "connections_max",
+            "Limit on all connections",
+            limits.connections,
+        ),
+        (
+            "anonymous_connections_max",
+            "Limit on anonymous connections",
+            limits.anonymous,
+        ),
+        (
+            "anonymous_connections",
+            "Connections without valid credentials",
+            usage.anonymous,
+        ),
+        (
+            "authenticated_connections",
+            "Connections with valid credentials",
+            usage.authenticated,
+        ),
+    ];
+    let evictions = Sample {
+        is_gauge: false,
+        ..gauge(
+            "evictions",
+            "Anonymous connections closed to make room",
+            usage.evicted,
+        )
+    };
+    let gauges = gauges.map(|(name, help, value)| gauge(name, help, count(value)));
+    gauges.into_iter().chain([evictions]).collect()
 }
 
 fn cluster_samples(cluster: &Cluster, streams: &MapStreams) -> Vec<Sample> {

@@ -18,6 +18,7 @@ use tokio::time::{Instant, MissedTickBehavior, interval, timeout};
 use super::clock::now;
 use super::error::ServeError;
 use super::noise_key;
+use crate::acceptor::Acceptor;
 use crate::certificate::CertificateFiles;
 use crate::cluster::{AppliedChange, Cluster};
 use crate::config::{Config, DerpConfig, RelayCertificate};
@@ -49,7 +50,7 @@ const DRAIN_CHECK_INTERVAL: Duration = Duration::from_millis(500);
 /// The relay's key or certificate cannot be used.
 pub(super) fn start(
     config: &Config,
-    listener: RelayListener,
+    (listener, acceptor): (RelayListener, Acceptor),
     cluster: &Cluster,
     bootstrap: Arc<dyn BootstrapDns>,
 ) -> Result<RelayServer, ServeError> {
@@ -63,13 +64,15 @@ pub(super) fn start(
     } else {
         Arc::new(OpenAdmission)
     };
-    RelayServer::start(listener, RelayConfig::new(key, tls, admission, bootstrap)).map_err(
-        |source| ServeError::Listen {
-            what: "the relay",
-            addr: derp.listen,
-            source,
-        },
-    )
+    let config = RelayConfig {
+        acceptor,
+        ..RelayConfig::new(key, tls, admission, bootstrap)
+    };
+    RelayServer::start(listener, config).map_err(|source| ServeError::Listen {
+        what: "the relay",
+        addr: derp.listen,
+        source,
+    })
 }
 
 /// Loads the relay's key. A copy of the Noise key's file is only reported, because a replica that has

@@ -11,6 +11,7 @@ use tokio::task::JoinSet;
 use tokio_rustls::TlsAcceptor;
 use tokio_util::sync::CancellationToken;
 
+use super::acceptors::Acceptors;
 use super::acme::Acme;
 use super::boot::BootError;
 use super::clock::now;
@@ -23,8 +24,8 @@ use super::reload::Reloader;
 use super::tls::{self, ClientTls};
 use super::version::version;
 use super::{
-    backups, boot, bootstrap_dns, derp_sources, dns_challenges, extra_records, grpc, http, mesh,
-    noise_key, relay, reserved_labels, sealing, webhooks,
+    backups, boot, bootstrap_dns, capacity, derp_sources, dns_challenges, extra_records, grpc,
+    http, mesh, noise_key, relay, reserved_labels, sealing, webhooks,
 };
 use crate::api::grpc::GrpcMetrics;
 use crate::api::{self, ApiState};
@@ -109,7 +110,9 @@ impl RunningReplica {
         // them most.
         let mut tasks = JoinSet::new();
         let names = bootstrap_dns::spawn(config.server_url.host(), &cluster, &mut tasks);
-        let relay = relay::start(config, listeners.relay, &cluster, names.clone())?;
+        let acceptors = Acceptors::new(&mut reloader, capacity::connection_limits());
+        let relay_listener = (listeners.relay, acceptors.relay.clone());
+        let relay = relay::start(config, relay_listener, &cluster, names.clone())?;
         let stun = StunServer::start(listeners.stun, &relay.handle().health());
         let keyring = replica.keyring().clone();
         let keys = keyring.keys();
@@ -123,7 +126,7 @@ impl RunningReplica {
         let sources = (names, keyring.clone());
         let clients = serve_clients(
             &mut reloader,
-            listeners.clients,
+            (listeners.clients, &acceptors),
             (tls, &acme),
             &cluster,
             sources,
@@ -148,6 +151,7 @@ impl RunningReplica {
                 oidc: clients.sso.metrics().clone(),
                 dns: clients.dns_metrics.clone(),
                 backups,
+                budgets: [acceptors.client.budget, acceptors.relay.budget],
             };
             let pages = debug::router(&cluster, &clients.streams, reloader.config(), now);
             let router = control::with_security_headers(metrics_router(sources).merge(pages));
@@ -240,7 +244,7 @@ struct ClientServices {
 
 fn serve_clients(
     reloader: &mut Reloader,
-    listeners: ClientListeners,
+    (listeners, acceptors): (ClientListeners, &Acceptors),
     (tls, acme): (Option<TlsAcceptor>, &Acme),
     cluster: &Cluster,
     (names, keyring): (Arc<ResolvedNames>, Keyring),
@@ -256,7 +260,7 @@ fn serve_clients(
         noise_key: sealing::noise_key_source(keyring),
         bootstrap_names: Arc::new(move || names.addresses()),
         challenges,
-        trusted_proxies: reloader.select(|config| config.listeners.trusted_proxies.clone()),
+        trusted_proxies: acceptors.client.trusted_proxies.clone(),
         ..ControlOptions::new(config.server_url.as_str(), version())
     };
     let oidc = reloader.select(|config| config.oidc.clone());
@@ -281,13 +285,13 @@ fn serve_clients(
     let router = control::with_security_headers(router.merge(acme.routes()));
     let http_metrics = HttpMetrics::new();
     let router = http_metrics.observe(router);
-    acme.spawn_listener(config, &control, tasks);
+    acme.spawn_listener(config, (&control, &acceptors.challenges), tasks);
     let transport = acme.transport(config, tls, &router);
     let grpc_metrics = GrpcMetrics::default();
     let with_grpc = |rest: Router| api::grpc::router(rest.clone(), &grpc_metrics).merge(rest);
     if let Some(addr) = config.listeners.grpc {
         tasks.spawn(grpc::listen(
-            addr,
+            (addr, acceptors.grpc.clone()),
             control.clone(),
             transport.clone(),
             with_grpc(remote),
@@ -295,7 +299,7 @@ fn serve_clients(
     }
     tasks.spawn(control::serve(
         control.clone(),
-        client_port,
+        (client_port, acceptors.client.clone()),
         transport,
         router,
     ));

@@ -34,6 +34,9 @@ const STREAMS_MAX: u32 = IN_FLIGHT_MAX as u32 + 128;
 /// Concurrent calls of a connection without a certificate: a joining replica makes one.
 const UNCERTIFIED_STREAMS_MAX: u32 = 4;
 
+/// Window of a connection without a certificate, whose messages are short.
+const UNCERTIFIED_WINDOW: u32 = 64 << 10;
+
 /// Window for a log batch or a snapshot chunk in flight; votes and heartbeats have their own
 /// connection.
 const STREAM_WINDOW: u32 = 1 << 20;
@@ -102,15 +105,19 @@ impl Connections {
             services.clone().call(request, certified)
         });
         let silence = self.timing.reachable_within();
-        let streams = if certified {
-            STREAMS_MAX
+        let (streams, stream_window, connection_window) = if certified {
+            (STREAMS_MAX, STREAM_WINDOW, CONNECTION_WINDOW)
         } else {
-            UNCERTIFIED_STREAMS_MAX
+            (
+                UNCERTIFIED_STREAMS_MAX,
+                UNCERTIFIED_WINDOW,
+                UNCERTIFIED_WINDOW,
+            )
         };
         let connection = http2::Builder::new(self.tasks.clone())
             .timer(TokioTimer::new())
-            .initial_stream_window_size(STREAM_WINDOW)
-            .initial_connection_window_size(CONNECTION_WINDOW)
+            .initial_stream_window_size(stream_window)
+            .initial_connection_window_size(connection_window)
             .max_concurrent_streams(streams)
             .keep_alive_interval(silence)
             .keep_alive_timeout(silence)

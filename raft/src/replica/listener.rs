@@ -4,8 +4,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use hydrascale_budget::{Budget, Limits, Permit, Source};
 use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::{sleep, timeout};
 use tokio_rustls::TlsAcceptor;
 
@@ -15,14 +15,12 @@ use crate::replication::network::PeerInfo;
 use crate::timing::Timing;
 use crate::trust::tls::Tls;
 
-/// Maximum number of connections: four lanes of each other replica, and some reserve.
-const CONNECTIONS_MAX: usize = 256;
-
-/// Maximum number of connections without a certificate: joins are rare and short.
-const UNCERTIFIED_MAX: usize = 16;
-
-/// Maximum number of concurrent handshakes: each costs a signature, and any host can start one.
-const HANDSHAKES_MAX: usize = 64;
+/// Limits of the peer port: four lanes of each other replica with some reserve, and as many
+/// handshakes and joins.
+const LIMITS: Limits = Limits {
+    connections: 256,
+    anonymous: 128,
+};
 
 /// Maximum lifetime of a connection without a certificate; long enough for a join.
 const UNCERTIFIED_LIFETIME: Duration = Duration::from_secs(30);
@@ -35,9 +33,7 @@ pub(crate) struct Listener {
     tls: Tls,
     serving: Connections,
     timing: Timing,
-    connections: Arc<Semaphore>,
-    uncertified: Arc<Semaphore>,
-    handshakes: Arc<Semaphore>,
+    budget: Budget,
     counters: Arc<Counters>,
 }
 
@@ -53,9 +49,7 @@ impl Listener {
             tls,
             serving,
             timing,
-            connections: Arc::new(Semaphore::new(CONNECTIONS_MAX)),
-            uncertified: Arc::new(Semaphore::new(UNCERTIFIED_MAX)),
-            handshakes: Arc::new(Semaphore::new(HANDSHAKES_MAX)),
+            budget: Budget::new("peer", LIMITS),
             counters,
         }
     }
@@ -68,59 +62,52 @@ impl Listener {
 
     async fn accept(self: Arc<Self>, tcp: TcpListener) {
         loop {
-            let stream = match tcp.accept().await {
-                Ok((stream, _)) => stream,
+            let (stream, source) = match tcp.accept().await {
+                Ok((stream, remote)) => (stream, Source::from(remote.ip())),
                 Err(error) => {
                     tracing::warn!(%error, "peer listener failed to accept a connection");
                     sleep(ACCEPT_PAUSE).await;
                     continue;
                 }
             };
-            let slots = (
-                Arc::clone(&self.connections).try_acquire_owned(),
-                Arc::clone(&self.handshakes).try_acquire_owned(),
-            );
-            let (Ok(connection), Ok(shaking)) = slots else {
+            let Ok(permit) = self.budget.admit(source) else {
                 self.counters.connections_refused.add_one();
                 continue;
             };
             let listener = Arc::clone(&self);
-            let serving = listener.shake_hands_and_serve(stream, (connection, shaking));
-            self.serving.spawn(serving);
+            self.serving.spawn(async move {
+                let serving = Box::pin(listener.shake_hands_and_serve(stream, source, &permit));
+                if permit.run(serving).await.is_none() {
+                    listener.counters.connections_refused.add_one();
+                }
+            });
         }
     }
 
-    async fn shake_hands_and_serve(
-        self: Arc<Self>,
-        stream: TcpStream,
-        (_connection, shaking): (OwnedSemaphorePermit, OwnedSemaphorePermit),
-    ) {
+    async fn shake_hands_and_serve(&self, stream: TcpStream, source: Source, permit: &Permit) {
         // Heartbeats are small and urgent.
         let _ = stream.set_nodelay(true);
         let acceptor = TlsAcceptor::from(self.tls.server());
         let accepted = timeout(self.timing.handshake(), acceptor.accept(stream)).await;
         let Ok(Ok(stream)) = accepted else {
             self.counters.handshakes_failed.add_one();
-            tracing::debug!("peer handshake failed");
-            return;
+            return self
+                .budget
+                .report(source, &"TLS handshake failed or timed out");
         };
-        drop(shaking);
         // The handshake verified the chain; only the certificate itself may be absent here.
         let (_, session) = stream.get_ref();
         let chain = session.peer_certificates();
         let info = PeerInfo::of(chain.and_then(|chain| chain.first()));
-        let certified = info.name().is_some();
-        let serving = self.serving.serve(stream, info);
-        if certified {
-            self.counters.connections_accepted.add_one();
-            serving.await;
-        } else if let Ok(_stranger) = self.uncertified.try_acquire() {
-            self.counters.connections_accepted.add_one();
-            if timeout(UNCERTIFIED_LIFETIME, serving).await.is_err() {
-                tracing::debug!("connection without a certificate timed out");
-            }
-        } else {
-            self.counters.connections_refused.add_one();
+        self.counters.connections_accepted.add_one();
+        if let Some(name) = info.name() {
+            permit.authenticate(name.replica_id);
+            return self.serving.serve(stream, info).await;
+        }
+        let serving = timeout(UNCERTIFIED_LIFETIME, self.serving.serve(stream, info));
+        if serving.await.is_err() {
+            self.budget
+                .report(source, &"connection without a certificate timed out");
         }
     }
 }

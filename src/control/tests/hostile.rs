@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use axum::http::{Method, StatusCode};
 use bytes::{Bytes, BytesMut};
+use hydrascale_budget::{Budget, Limits};
 use hydrascale_core::types::MachineKey;
 use proptest::prelude::*;
 use tokio::io::{AsyncReadExt, AsyncWriteExt, duplex};
@@ -13,7 +14,8 @@ use super::super::http2;
 use super::super::limits::{self, LARGE_BODIES_MAX, LARGE_BODY_BYTES};
 use super::super::metrics::Limit;
 use super::super::session::Peer;
-use super::super::testing::{CAPVER, TestClient, TestServer, within};
+use super::super::testing::{CAPVER, REMOTE, TestClient, TestServer, within};
+use super::map::registered;
 use crate::noise::{NoiseStream, SessionKeys};
 
 #[tokio::test]
@@ -86,7 +88,7 @@ async fn long_bodies_are_few_and_short_ones_pass_them_by() {
         sessions.push(session);
     }
     within(async {
-        while server.control.large_bodies().available_permits() > 0 {
+        while server.control.anonymous_large_bodies().available_permits() > 0 {
             tokio::time::sleep(Duration::from_millis(1)).await;
         }
     })
@@ -102,6 +104,74 @@ async fn long_bodies_are_few_and_short_ones_pass_them_by() {
         .exchange(Method::POST, "/machine/register", "short")
         .await;
     assert_eq!(status, StatusCode::BAD_REQUEST);
+}
+
+#[tokio::test]
+async fn long_bodies_of_strangers_do_not_block_those_of_a_node() {
+    let (server, _, session) = registered().await;
+    let strangers = server.control.anonymous_large_bodies();
+    strangers.forget_permits(LARGE_BODIES_MAX);
+    let long = vec![b' '; LARGE_BODY_BYTES + 1];
+    let (status, _) = session.exchange(Method::POST, "/machine/map", long).await;
+    assert_eq!(status, StatusCode::BAD_REQUEST);
+}
+
+#[tokio::test]
+async fn a_stranger_has_few_open_requests_and_a_node_many() {
+    let (server, _, node) = registered().await;
+    let stranger = TestClient::new(9).dial(&server).await;
+    for (session, is_served) in [(stranger, false), (node, true)] {
+        let mut held = Vec::new();
+        for _ in 0..limits::ANONYMOUS_REQUESTS_MAX {
+            held.push(session.open(Method::POST, "/machine/map").await.unwrap());
+        }
+        let (response, _body) = session.open(Method::GET, "/machine/whoami").await.unwrap();
+        assert_eq!(within(response).await.is_ok(), is_served);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_full_replica_evicts_the_session_of_a_stranger_and_not_that_of_a_node() {
+    let (mut server, client, _) = registered().await;
+    let limits = Limits {
+        connections: 2,
+        anonymous: 2,
+    };
+    server.acceptor.budget = Budget::new("test", limits);
+    let node = client.dial(&server).await;
+    node.exchange(Method::GET, "/machine/whoami", "").await;
+    let stranger = TestClient::new(9).dial(&server).await;
+    let (waiting, _body) = stranger.open(Method::POST, "/machine/map").await.unwrap();
+    tokio::time::sleep(Duration::from_secs(6)).await;
+    let _new = server.connect();
+    assert!(within(waiting).await.is_err());
+    let (status, _) = node.exchange(Method::GET, "/machine/whoami", "").await;
+    assert_eq!(status, StatusCode::OK);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_stranger_above_its_rate_loses_its_session_and_gets_429() {
+    let server = TestServer::start().await;
+    let session = TestClient::new(1).dial(&server).await;
+    let mut http = server.connect();
+    let mut answered = 0;
+    while let Ok((response, _)) = session.open(Method::GET, "/machine/whoami").await
+        && response.await.is_ok()
+    {
+        answered += 1;
+        assert!(answered < 500);
+    }
+    http.write_all(
+        b"GET /health HTTP/1.1
+
+",
+    )
+    .await
+    .unwrap();
+    let mut response = String::new();
+    within(http.read_to_string(&mut response)).await.unwrap();
+    assert!(response.starts_with("HTTP/1.1 429"), "{response}");
+    assert_eq!(server.control.metrics().limit_hits(Limit::SourceRate), 2);
 }
 
 /// Waits cost no time with a paused clock: every wait for bytes times out eventually.
@@ -135,16 +205,11 @@ async fn serve_http2(bytes: &[u8]) {
     let peer = Peer {
         machine_key,
         capver: CAPVER,
-        remote: None,
+        address: REMOTE.ip(),
         source: None,
+        permit: server.acceptor.admit(REMOTE).unwrap().permit,
     };
-    let permit = server.control.handshakes().try_acquire_owned().unwrap();
-    let serving = Box::pin(http2::serve(
-        server.control.clone(),
-        Box::new(stream),
-        peer,
-        permit,
-    ));
+    let serving = Box::pin(http2::serve(server.control.clone(), Box::new(stream), peer));
     let served = timeout(LAST, serving).await;
     assert!(served.is_ok(), "the session did not end");
 }

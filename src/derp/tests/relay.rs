@@ -3,6 +3,7 @@
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
+use hydrascale_budget::{Budget, Limits};
 use hydrascale_core::types::Timestamp;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
@@ -10,7 +11,7 @@ use tokio::time::{Instant, timeout};
 
 use super::client::key;
 use super::*;
-use crate::derp::limits::PENDING_WEBSOCKETS_MAX;
+use crate::derp::RelayConfig;
 use crate::derp::{CertificateSource, DenyReason, RelayTls};
 use crate::telemetry::testing::Exports;
 
@@ -79,18 +80,21 @@ async fn a_client_in_a_browser_exchanges_packets_with_one_that_is_not() {
 
 #[tokio::test]
 async fn strangers_with_websockets_cannot_fill_the_memory() {
-    let relay = TestRelay::start(allow);
-    let mut strangers = Vec::new();
-    for _ in 0..PENDING_WEBSOCKETS_MAX {
-        strangers.push(TestClient::websocket(&relay, 9).await);
-    }
-    let mut io = TestClient::open_websocket(&relay).await;
-    assert!(io.read_u8().await.is_err(), "the limit is reached");
+    let relay = TestRelay::start_with(allow, |config| limit(config, 10, 1));
+    let mut first = TestClient::websocket(&relay, 9).await;
+    assert!(dial(&relay, &[]).await.is_err(), "the limit is reached");
     assert_eq!(relay.handle.metrics().connections_refused.value(), 1);
-    let mut admitted = strangers.pop().unwrap();
-    admitted.send_client_info(br#"{"version":2}"#).await;
-    admitted.expect_server_info().await;
+    first.send_client_info(br#"{"version":2}"#).await;
+    first.expect_server_info().await;
     TestClient::websocket(&relay, 1).await;
+}
+
+fn limit(config: &mut RelayConfig, connections: usize, anonymous: usize) {
+    let limits = Limits {
+        connections,
+        anonymous,
+    };
+    config.acceptor.budget = Budget::new("relay", limits);
 }
 
 #[tokio::test]
@@ -355,7 +359,7 @@ async fn http_2_is_not_negotiated() {
 
 #[tokio::test]
 async fn a_full_relay_refuses_connections_and_is_unhealthy() {
-    let relay = TestRelay::start_with(allow, |config| config.connections_max = 1);
+    let relay = TestRelay::start_with(allow, |config| limit(config, 1, 1));
     let mut a = relay.client(1).await;
     assert!(dial(&relay, &[]).await.is_err());
     assert!(!relay.handle.health().is_healthy());

@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
+use hydrascale_budget::{Budget, Limits};
 use hydrascale_proto::raft::v1 as pb;
 use hydrascale_proto::raft::v1::greeting_answer::State;
 use hydrascale_rpc::join_server::{Join, JoinServer};
@@ -27,8 +28,13 @@ use super::greeting::{GreetingError, open_greeting, random, seal_answer};
 use crate::SealingKeys;
 use crate::replication::network::JOIN_BYTES_MAX;
 
-/// Maximum number of connections: each other replica opens one at a time.
-const CONNECTIONS_MAX: usize = 64;
+/// Limits on connections: each other replica opens one at a time.
+const LIMITS: Limits = Limits {
+    connections: 64,
+    anonymous: 64,
+};
+/// Flow-control window of a connection, in bytes: greetings are short.
+const WINDOW: u32 = 64 << 10;
 /// Timeout of handshake, greeting and answer together.
 const CONNECTION_LIFETIME: Duration = Duration::from_secs(5);
 /// Interval between warnings about greetings that cannot be opened: any host can send them.
@@ -84,13 +90,15 @@ pub(super) async fn serve(
 ) -> Infallible {
     let acceptor = TlsAcceptor::from(tls);
     let mut connections = FuturesUnordered::new();
+    let budget = Budget::new("peer", LIMITS);
     loop {
-        let has_room = connections.len() < CONNECTIONS_MAX;
         tokio::select! {
-            accepted = listener.accept(), if has_room => match accepted {
-                Ok((stream, _)) => {
+            accepted = listener.accept() => match accepted {
+                Ok((stream, remote)) => {
+                    let Ok(permit) = budget.admit(remote.ip().into()) else { continue };
                     let serving = serve_connection(acceptor.clone(), stream, greetings.clone());
-                    connections.push(timeout(CONNECTION_LIFETIME, serving));
+                    let serving = Box::pin(timeout(CONNECTION_LIFETIME, serving));
+                    connections.push(async move { permit.run(serving).await });
                 }
                 Err(error) => {
                     tracing::warn!(%error, "peer listener failed to accept a connection");
@@ -98,7 +106,7 @@ pub(super) async fn serve(
                 }
             },
             Some(ended) = connections.next() => {
-                if let Ok(Err(error)) = ended {
+                if let Some(Ok(Err(error))) = ended {
                     tracing::debug!(%error, "greeting connection failed");
                 }
             }
@@ -120,6 +128,7 @@ async fn serve_connection(
     http2::Builder::new(TokioExecutor::new())
         .timer(TokioTimer::new())
         .max_concurrent_streams(1)
+        .initial_connection_window_size(WINDOW)
         .serve_connection(TokioIo::new(stream), service)
         .await
         .map_err(io::Error::other)

@@ -1,0 +1,225 @@
+//! Budget of a listener, and the permits of its connections.
+
+use std::fmt::Display;
+use std::hash::{BuildHasher, Hash, RandomState};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use parking_lot::Mutex;
+use tokio::time::Instant;
+use tokio_util::sync::CancellationToken;
+
+use crate::ledger::{Id, Ledger};
+use crate::rate::Rates;
+use crate::recent::{AuthenticatedSources, LoggedSources};
+use crate::{Limits, Refusal, Source, Usage};
+
+/// Limits and open connections of a listener. Clones share them.
+#[derive(Clone, Debug)]
+pub struct Budget(Arc<Shared>);
+
+#[derive(Debug)]
+struct Shared {
+    listener: &'static str,
+    limits: Limits,
+    principals: RandomState,
+    tables: Mutex<Tables>,
+    logged: Mutex<LoggedSources>,
+}
+
+#[derive(Debug, Default)]
+struct Tables {
+    ledger: Ledger,
+    rates: Rates,
+    authenticated: AuthenticatedSources,
+    last_id: Id,
+}
+
+impl Tables {
+    /// Counts an action. Returns true if the source is not preferred.
+    fn charge(&mut self, source: Source, now: Instant) -> Result<bool, Refusal> {
+        let is_stranger = source.is_public() && !self.authenticated.contains(source);
+        if is_stranger && !self.rates.try_charge(source, now) {
+            return Err(Refusal::SourceRate);
+        }
+        Ok(is_stranger)
+    }
+}
+
+impl Budget {
+    /// Creates an empty budget; `listener` names it in the log.
+    pub fn new(listener: &'static str, limits: Limits) -> Self {
+        Self(Arc::new(Shared {
+            listener,
+            limits,
+            principals: RandomState::new(),
+            tables: Mutex::default(),
+            logged: Mutex::default(),
+        }))
+    }
+
+    /// Admits an anonymous connection, which may evict another one.
+    ///
+    /// # Errors
+    /// The connection must be closed. The refusal is already logged.
+    pub fn admit(&self, source: Source) -> Result<Permit, Refusal> {
+        let mut permit = Permit {
+            budget: self.clone(),
+            id: 0,
+            evicted: CancellationToken::new(),
+            is_authenticated: AtomicBool::new(false),
+        };
+        self.change(source, |tables, now| {
+            let share = (source, tables.charge(source, now)?);
+            let evicted = tables.ledger.make_room(self.0.limits, share, now)?;
+            tables.last_id += 1;
+            permit.id = tables.last_id;
+            let evict = permit.evicted.clone();
+            tables.ledger.insert(permit.id, share, evict, now);
+            Ok(evicted)
+        })?;
+        Ok(permit)
+    }
+
+    /// Returns the name of the listener.
+    pub fn listener(&self) -> &'static str {
+        self.0.listener
+    }
+
+    /// Returns the limits.
+    pub fn limits(&self) -> Limits {
+        self.0.limits
+    }
+
+    /// Returns the current numbers of connections.
+    pub fn usage(&self) -> Usage {
+        self.0.tables.lock().ledger.usage
+    }
+
+    /// Returns true if authenticated connections leave no room for a new one.
+    pub fn is_full(&self) -> bool {
+        self.usage().authenticated >= self.0.limits.connections
+    }
+
+    /// Returns true at most once per minute and source. Any host can cause a refusal, so its log
+    /// line depends on this.
+    pub fn may_log(&self, source: Source) -> bool {
+        self.0.logged.lock().insert(source, Instant::now())
+    }
+
+    /// Logs a refusal: at info level if [`Self::may_log`] allows it, else at debug level.
+    pub fn report(&self, source: Source, reason: &dyn Display) {
+        let listener = self.0.listener;
+        if self.may_log(source) {
+            tracing::info!(listener, remote.addr = %source, %reason, "client refused");
+        } else {
+            tracing::debug!(listener, remote.addr = %source, %reason, "client refused");
+        }
+    }
+
+    /// Runs a change that returns the source of an evicted connection, and logs outside the lock.
+    fn change(
+        &self,
+        source: Source,
+        change: impl FnOnce(&mut Tables, Instant) -> Result<Option<Source>, Refusal>,
+    ) -> Result<(), Refusal> {
+        let changed = change(&mut self.0.tables.lock(), Instant::now());
+        let evicted = changed.inspect_err(|refusal| self.report(source, refusal))?;
+        if let Some(evicted) = evicted {
+            self.report(evicted, &"a connection without credentials was evicted");
+        }
+        Ok(())
+    }
+
+    #[cfg(test)]
+    pub(crate) fn is_empty(&self) -> bool {
+        self.0.tables.lock().ledger.is_empty()
+    }
+}
+
+impl Default for Budget {
+    fn default() -> Self {
+        Self::new("default", Limits::MAX)
+    }
+}
+
+/// Share of one connection in a budget, until it is dropped.
+#[derive(Debug)]
+pub struct Permit {
+    budget: Budget,
+    id: Id,
+    evicted: CancellationToken,
+    is_authenticated: AtomicBool,
+}
+
+impl Permit {
+    /// Returns the budget of this permit.
+    pub const fn budget(&self) -> &Budget {
+        &self.budget
+    }
+
+    /// Resolves when the connection must close to make room for another one. Cancel-safe.
+    pub async fn evicted(&self) {
+        self.evicted.cancelled().await;
+    }
+
+    /// Runs `work` unless the connection is evicted first.
+    pub async fn run<F: Future>(&self, work: F) -> Option<F::Output> {
+        self.evicted.run_until_cancelled(work).await
+    }
+
+    /// Counts a request from `source`. If that is not the source of the connection, because a proxy
+    /// has named a client, the connection becomes an anonymous one of `source`.
+    ///
+    /// # Errors
+    /// The request must be refused. The refusal is already logged.
+    pub fn charge(&self, source: Source) -> Result<(), Refusal> {
+        self.budget.change(source, |tables, now| {
+            let share = (source, tables.charge(source, now)?);
+            if tables.ledger.source(self.id) == Some(source) {
+                return Ok(None);
+            }
+            let evicted = tables.ledger.make_room(self.budget.0.limits, share, now)?;
+            // This connection may be the evicted one.
+            tables.ledger.source(self.id).ok_or(Refusal::Connections)?;
+            tables.ledger.remove(self.id);
+            let evict = self.evicted.clone();
+            tables.ledger.insert(self.id, share, evict, now);
+            self.is_authenticated.store(false, Ordering::Relaxed);
+            Ok(evicted)
+        })
+    }
+
+    /// Records that the client has proved to be `principal`, which makes its source preferred. The
+    /// connection stays anonymous if the principal has too many.
+    pub fn authenticate(&self, principal: impl Hash) {
+        let principal = self.budget.0.principals.hash_one(principal);
+        let mut tables = self.budget.0.tables.lock();
+        self.prefer_source(&mut tables);
+        let is_authenticated = tables.ledger.authenticate(self.id, principal);
+        self.is_authenticated
+            .store(is_authenticated, Ordering::Relaxed);
+    }
+
+    /// Returns true if the connection is authenticated, and is therefore never evicted.
+    pub fn is_authenticated(&self) -> bool {
+        self.is_authenticated.load(Ordering::Relaxed)
+    }
+
+    fn prefer_source(&self, tables: &mut Tables) {
+        if let Some(source) = tables.ledger.source(self.id).filter(|it| it.is_public()) {
+            tables.authenticated.insert(source, Instant::now());
+        }
+    }
+}
+
+impl Drop for Permit {
+    fn drop(&mut self) {
+        let mut tables = self.budget.0.tables.lock();
+        // The connection may have lasted for weeks, and its client reconnects now.
+        if self.is_authenticated() {
+            self.prefer_source(&mut tables);
+        }
+        tables.ledger.remove(self.id);
+    }
+}

@@ -1,0 +1,201 @@
+//! Open connections of a budget, and the choice of the one to evict.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::time::Duration;
+
+use tokio::time::Instant;
+use tokio_util::sync::CancellationToken;
+
+use crate::{Limits, Refusal, Source};
+
+/// Age before which only a source with a better [`Rank`] evicts a connection: enough for the
+/// handshakes of a client on a slow link.
+pub(crate) const GRACE: Duration = Duration::from_secs(5);
+/// Maximum number of authenticated connections of one principal; further ones stay anonymous. A
+/// node has one or two, a replica a few, and Terraform ten.
+pub(crate) const PER_PRINCIPAL_MAX: usize = 64;
+
+/// Number of a connection; later ones have greater numbers.
+pub(crate) type Id = u64;
+
+/// Numbers of connections of a budget.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Usage {
+    /// Open anonymous connections.
+    pub anonymous: usize,
+    /// Open authenticated connections.
+    pub authenticated: usize,
+    /// Evicted connections that have not closed yet.
+    pub closing: usize,
+    /// Connections that were evicted since the start.
+    pub evicted: u64,
+}
+
+/// Order in which sources lose connections, the greatest first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct Rank {
+    is_stranger: bool,
+    connections: usize,
+}
+
+#[derive(Clone, Copy, Debug)]
+enum Slot {
+    Anonymous(Source),
+    Authenticated(Source, u64),
+    Closing,
+}
+
+/// Anonymous connections of one source; never empty.
+#[derive(Debug, Default)]
+struct Share {
+    is_stranger: bool,
+    connections: BTreeMap<Id, (Instant, CancellationToken)>,
+}
+
+impl Share {
+    fn key(&self, source: Source) -> Option<(Rank, Reverse<Id>, Source)> {
+        let rank = Rank {
+            is_stranger: self.is_stranger,
+            connections: self.connections.len(),
+        };
+        Some((rank, Reverse(*self.connections.keys().next()?), source))
+    }
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct Ledger {
+    slots: HashMap<Id, Slot>,
+    shares: HashMap<Source, Share>,
+    /// The keys of all shares; the last one loses its oldest connection next.
+    order: BTreeSet<(Rank, Reverse<Id>, Source)>,
+    principals: HashMap<u64, usize>,
+    pub(crate) usage: Usage,
+}
+
+impl Ledger {
+    /// Makes room for an anonymous connection. Returns the source of the evicted one, if any.
+    pub(crate) fn make_room(
+        &mut self,
+        limits: Limits,
+        (source, is_stranger): (Source, bool),
+        now: Instant,
+    ) -> Result<Option<Source>, Refusal> {
+        let connections = self
+            .shares
+            .get(&source)
+            .map_or(0, |it| it.connections.len());
+        let open = self.usage.anonymous + self.usage.authenticated;
+        let (victim, refusal) =
+            if source.is_public() && connections >= limits.anonymous_per_source() {
+                let own = self.shares.get(&source).and_then(|share| share.key(source));
+                (own, Refusal::SourceConnections)
+            } else if self.usage.anonymous >= limits.anonymous || open >= limits.connections {
+                (self.order.last().copied(), Refusal::Connections)
+            } else {
+                return Ok(None);
+            };
+        let (rank, Reverse(id), owner) = victim.ok_or(refusal)?;
+        let oldest = self
+            .shares
+            .get(&owner)
+            .and_then(|it| it.connections.get(&id));
+        let (since, evict) = oldest.cloned().ok_or(refusal)?;
+        let own_rank = Rank {
+            is_stranger,
+            connections,
+        };
+        let yields = (owner != source && rank > own_rank) || now - since >= GRACE;
+        if !yields || self.usage.closing >= Limits::CLOSING {
+            return Err(refusal);
+        }
+        self.remove(id);
+        self.slots.insert(id, Slot::Closing);
+        self.usage.closing += 1;
+        self.usage.evicted += 1;
+        evict.cancel();
+        Ok(Some(owner))
+    }
+
+    /// Adds an anonymous connection, for which [`Self::make_room`] has succeeded.
+    pub(crate) fn insert(
+        &mut self,
+        id: Id,
+        (source, is_stranger): (Source, bool),
+        evict: CancellationToken,
+        now: Instant,
+    ) {
+        self.slots.insert(id, Slot::Anonymous(source));
+        self.usage.anonymous += 1;
+        self.edit_share(source, |share| {
+            share.is_stranger = is_stranger;
+            share.connections.insert(id, (now, evict));
+        });
+    }
+
+    /// Returns the source of a connection; `None` if it was evicted.
+    pub(crate) fn source(&self, id: Id) -> Option<Source> {
+        match self.slots.get(&id)? {
+            Slot::Anonymous(source) | Slot::Authenticated(source, _) => Some(*source),
+            Slot::Closing => None,
+        }
+    }
+
+    /// Returns true if the connection is authenticated afterwards.
+    pub(crate) fn authenticate(&mut self, id: Id, principal: u64) -> bool {
+        let source = match self.slots.get(&id) {
+            Some(Slot::Anonymous(source)) => *source,
+            Some(Slot::Authenticated(..)) => return true,
+            Some(Slot::Closing) | None => return false,
+        };
+        self.edit_share(source, |share| share.is_stranger = false);
+        let count = self.principals.entry(principal).or_default();
+        if *count >= PER_PRINCIPAL_MAX {
+            return false;
+        }
+        *count += 1;
+        self.remove(id);
+        self.slots
+            .insert(id, Slot::Authenticated(source, principal));
+        self.usage.authenticated += 1;
+        true
+    }
+
+    pub(crate) fn remove(&mut self, id: Id) {
+        match self.slots.remove(&id) {
+            Some(Slot::Anonymous(source)) => {
+                self.usage.anonymous -= 1;
+                self.edit_share(source, |share| drop(share.connections.remove(&id)));
+            }
+            Some(Slot::Authenticated(_, principal)) => {
+                self.usage.authenticated -= 1;
+                let left = self
+                    .principals
+                    .remove(&principal)
+                    .filter(|count| *count > 1);
+                self.principals
+                    .extend(left.map(|count| (principal, count - 1)));
+            }
+            Some(Slot::Closing) => self.usage.closing -= 1,
+            None => {}
+        }
+    }
+
+    fn edit_share(&mut self, source: Source, edit: impl FnOnce(&mut Share)) {
+        let mut share = self.shares.remove(&source).unwrap_or_default();
+        if let Some(key) = share.key(source) {
+            self.order.remove(&key);
+        }
+        edit(&mut share);
+        if let Some(key) = share.key(source) {
+            self.order.insert(key);
+            self.shares.insert(source, share);
+        }
+    }
+
+    #[cfg(test)]
+    pub(crate) fn is_empty(&self) -> bool {
+        let tables = [self.slots.len(), self.shares.len(), self.order.len()];
+        tables == [0; 3] && self.principals.is_empty()
+    }
+}

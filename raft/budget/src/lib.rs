@@ -1,0 +1,20 @@
+//! Limits on the connections of a listener, by source and in total. `DESIGN.md` defines the terms.
+//!
+//! ```text
+//! Budget::admit -> Permit (anonymous) -> Permit::authenticate -> dropped with the connection
+//!                        \-> Permit::evicted: the connection must close
+//! ```
+
+mod budget;
+mod ledger;
+mod limits;
+mod rate;
+mod recent;
+mod source;
+#[cfg(test)]
+mod tests;
+
+pub use self::budget::{Budget, Permit};
+pub use self::ledger::Usage;
+pub use self::limits::{Limits, Refusal};
+pub use self::source::Source;

@@ -1,0 +1,65 @@
+//! Rate of the actions of sources that are not preferred: connections and requests.
+//!
+//! Each limit is one time that every action advances (the generic cell rate algorithm). An action
+//! is refused if that time would be too far in the future.
+
+use std::collections::HashMap;
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+use crate::Source;
+
+/// Cost of an action for its source: 20 per second.
+const SOURCE_COST: Duration = Duration::from_millis(50);
+/// The same while all sources together exceed their rate. A quiet source then has 10 actions; a
+/// client needs 5 to register.
+const OVERLOAD_COST: Duration = Duration::from_millis(2500);
+/// Credit of a quiet source: 500 actions.
+const SOURCE_CREDIT: Duration = Duration::from_secs(25);
+/// Cost of an action for all sources together: 200 per second, a few percent of a core in
+/// handshakes.
+const TOTAL_COST: Duration = Duration::from_millis(5);
+/// Credit of all sources together: 2,000 actions.
+const TOTAL_CREDIT: Duration = Duration::from_secs(10);
+/// Maximum number of sources with a rate of their own, at about 40 bytes each. Further ones are
+/// refused under overload.
+const SOURCES_MAX: usize = 65_536;
+/// Minimum time between two removals of quiet sources.
+const SWEEP_INTERVAL: Duration = Duration::from_secs(5);
+
+#[derive(Debug, Default)]
+pub(crate) struct Rates {
+    sources: HashMap<Source, Instant>,
+    total: Option<Instant>,
+    swept_at: Option<Instant>,
+}
+
+impl Rates {
+    /// Counts an action; returns false if it exceeds the rate.
+    pub(crate) fn try_charge(&mut self, source: Source, now: Instant) -> bool {
+        self.sweep(now);
+        let advance = |time: Option<Instant>, cost, credit| {
+            Some(time.map_or(now, |time| time.max(now)) + cost).filter(|to| *to <= now + credit)
+        };
+        let total = advance(self.total, TOTAL_COST, TOTAL_CREDIT);
+        let cost = total.map_or(OVERLOAD_COST, |_| SOURCE_COST);
+        let old = self.sources.get(&source).copied();
+        let Some(own) = advance(old, cost, SOURCE_CREDIT) else {
+            return false;
+        };
+        self.total = total.or(self.total);
+        if old.is_none() && self.sources.len() >= SOURCES_MAX {
+            return total.is_some();
+        }
+        self.sources.insert(source, own);
+        true
+    }
+
+    fn sweep(&mut self, now: Instant) {
+        if self.swept_at.is_none_or(|at| now - at >= SWEEP_INTERVAL) {
+            self.sources.retain(|_, time| *time > now);
+            self.swept_at = Some(now);
+        }
+    }
+}

@@ -1,0 +1,177 @@
+//! Tests of budgets, with a paused clock.
+
+use std::net::{IpAddr, Ipv4Addr};
+use std::pin::pin;
+use std::task::{Context, Waker};
+use std::time::Duration;
+
+use tokio::time::advance;
+
+use crate::ledger::{GRACE, PER_PRINCIPAL_MAX};
+use crate::{Budget, Limits, Permit, Refusal, Source};
+
+#[test]
+fn a_source_is_an_ipv4_address_or_an_ipv6_network() {
+    let source = |text: &str| Source::from(text.parse::<IpAddr>().unwrap());
+    assert_eq!(source("::ffff:192.0.2.1").to_string(), "192.0.2.1");
+    assert_eq!(source("2001:db8:1:2::6").to_string(), "2001:db8:1:2::/64");
+    assert!(source("100.128.0.1").is_public() && source("2001:db8::1").is_public());
+    for private in ["10.0.0.1", "127.0.0.1", "100.127.0.1", "::1", "fd00::1"] {
+        assert!(!source(private).is_public(), "{private}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn one_source_gets_a_quarter_and_then_replaces_its_own_old_connections() {
+    let budget = budget(100, 8);
+    let held = admit(&budget, [1, 1]);
+    assert_eq!(
+        refusal(&budget, public(1)),
+        Some(Refusal::SourceConnections)
+    );
+    assert_eq!(refusal(&budget, public(2)), None);
+    advance(GRACE).await;
+    assert_eq!(refusal(&budget, public(1)), None);
+    assert_eq!(evicted(&held), [0]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn slow_handshakes_of_many_sources_do_not_lock_out_a_new_one() {
+    let budget = budget(100, 8);
+    let held = admit(&budget, [1, 2, 3, 3, 4, 5, 6, 7]);
+    let _new = admit(&budget, [8, 9]);
+    assert_eq!(evicted(&held), [0, 2], "the largest share, then the oldest");
+    assert_eq!(budget.usage().anonymous, 8);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_flood_does_not_evict_the_handshake_of_a_preferred_source() {
+    let budget = budget(100, 8);
+    admit(&budget, [0])[0].authenticate("node");
+    let handshakes = admit(&budget, [0, 0]);
+    let mut flood = Vec::new();
+    for number in 1..1000 {
+        flood.retain(|permit| !is_evicted(permit));
+        flood.extend(admit(&budget, [number]));
+    }
+    assert_eq!(evicted(&handshakes), []);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_storm_behind_a_balancer_does_not_evict_its_own_handshakes() {
+    let budget = budget(100, 8);
+    let held = [(); 8].map(|()| budget.admit(Source::PROXY).unwrap());
+    assert_eq!(refusal(&budget, Source::PROXY), Some(Refusal::Connections));
+    held[0].authenticate("node");
+    assert_eq!(refusal(&budget, Source::PROXY), None);
+    assert_eq!(evicted(&held), []);
+}
+
+#[tokio::test(start_paused = true)]
+async fn authenticated_connections_are_never_evicted() {
+    let budget = budget(2, 2);
+    let held = admit(&budget, [1, 2]);
+    held.iter().for_each(|permit| permit.authenticate("node"));
+    advance(GRACE).await;
+    assert_eq!(refusal(&budget, public(3)), Some(Refusal::Connections));
+    assert!(budget.is_full());
+    drop(held);
+    assert!(!budget.is_full() && budget.is_empty());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_stolen_key_does_not_fill_the_budget() {
+    let budget = Budget::default();
+    let held = admit(&budget, 0..100);
+    held.iter().for_each(|permit| permit.authenticate("key"));
+    assert_eq!(budget.usage().authenticated, PER_PRINCIPAL_MAX);
+    drop(held);
+    assert!(budget.is_empty());
+}
+
+#[tokio::test(start_paused = true)]
+async fn connections_that_do_not_close_stop_the_evictions() {
+    let budget = budget(100, 8);
+    let held = (0..1000).filter_map(|number| budget.admit(public(number)).ok());
+    let held: Vec<Permit> = held.collect();
+    assert_eq!(held.len(), 8 + Limits::CLOSING);
+    drop(held);
+    assert!(budget.is_empty());
+}
+
+#[tokio::test(start_paused = true)]
+async fn under_overload_a_quiet_source_is_served_and_a_preferred_one_is_not_limited() {
+    let budget = Budget::default();
+    let served = |number| {
+        (0..1000)
+            .filter(|_| budget.admit(public(number)).is_ok())
+            .count()
+    };
+    admit(&budget, [0])[0].authenticate("node");
+    assert_eq!(served(1), 500);
+    assert!((2..6).map(served).sum::<usize>() < 1520);
+    assert_eq!((served(6), served(0)), (10, 1000));
+    advance(Duration::from_secs(1)).await;
+    assert_eq!(served(1), 20);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_connection_of_a_proxy_belongs_to_its_latest_client() {
+    let budget = budget(100, 4);
+    let [first, second] = [(); 2].map(|()| budget.admit(Source::PROXY).unwrap());
+    first.charge(public(1)).unwrap();
+    assert_eq!(second.charge(public(1)), Err(Refusal::SourceConnections));
+    first.authenticate("key");
+    first.charge(public(1)).unwrap();
+    assert!(first.is_authenticated());
+    first.charge(public(2)).unwrap();
+    assert!(!first.is_authenticated());
+    drop((first, second));
+    assert!(budget.is_empty());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_source_is_logged_once_per_minute_and_a_flood_not_completely() {
+    let budget = Budget::default();
+    let logged = || {
+        (0..5000)
+            .filter(|number| budget.may_log(public(*number)))
+            .count()
+    };
+    assert_eq!((logged(), logged()), (1024, 0));
+    advance(Duration::from_secs(60)).await;
+    assert_eq!(logged(), 1024);
+}
+
+fn budget(connections: usize, anonymous: usize) -> Budget {
+    let limits = Limits {
+        connections,
+        anonymous,
+    };
+    Budget::new("test", limits)
+}
+
+fn public(number: u32) -> Source {
+    IpAddr::from(Ipv4Addr::from_bits(0xc612_0000 + number)).into()
+}
+
+fn admit(budget: &Budget, sources: impl IntoIterator<Item = u32>) -> Vec<Permit> {
+    let admit = |number| budget.admit(public(number)).unwrap();
+    sources.into_iter().map(admit).collect()
+}
+
+fn refusal(budget: &Budget, source: Source) -> Option<Refusal> {
+    budget.admit(source).err()
+}
+
+fn is_evicted(permit: &Permit) -> bool {
+    let mut context = Context::from_waker(Waker::noop());
+    pin!(permit.evicted()).poll(&mut context).is_ready()
+}
+
+/// Returns the positions of the evicted permits.
+fn evicted(permits: &[Permit]) -> Vec<usize> {
+    (0..permits.len())
+        .filter(|at| is_evicted(&permits[*at]))
+        .collect()
+}

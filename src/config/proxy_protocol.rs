@@ -1,0 +1,31 @@
+//! The `proxy_protocol:` block: load balancers that name their clients.
+
+use super::listeners::parse_proxy;
+use super::reader::Reader;
+use crate::proxy_protocol::ProxySenders;
+
+/// Senders of the PROXY protocol, by listener.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ProxyProtocolConfig {
+    /// Client port, including the REST API (`proxy_protocol.client`).
+    pub client: ProxySenders,
+    /// gRPC port (`proxy_protocol.grpc`).
+    pub grpc: ProxySenders,
+    /// Relay (`proxy_protocol.relay`).
+    pub relay: ProxySenders,
+}
+
+impl ProxyProtocolConfig {
+    pub(super) fn read(reader: &mut Reader<'_>) -> Self {
+        let is_optional = reader.bool("proxy_protocol.optional").unwrap_or(false);
+        let mut senders = |key| ProxySenders {
+            networks: reader.parse_list(key, parse_proxy),
+            is_optional,
+        };
+        Self {
+            client: senders("proxy_protocol.client"),
+            grpc: senders("proxy_protocol.grpc"),
+            relay: senders("proxy_protocol.relay"),
+        }
+    }
+}

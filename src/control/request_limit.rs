@@ -1,0 +1,40 @@
+//! Rate limit of the HTTP requests on the public listeners, by their source.
+
+use axum::Router;
+use axum::extract::{Request, State};
+use axum::http::{StatusCode, header};
+use axum::middleware::{Next, from_fn_with_state};
+use axum::response::{IntoResponse, Response};
+use hydrascale_budget::Source;
+
+use super::context::Control;
+use super::source::ClientAddress;
+use crate::acceptor::Connection;
+
+/// Seconds after which a refused source can send a request again, even under overload.
+const RETRY_AFTER: &str = "3";
+
+/// Makes `router` count each request towards the budget of its connection, and adds the extension
+/// [`ClientAddress`]. The requests must have the extension [`Connection`].
+pub(super) fn limit_requests(router: Router, control: &Control) -> Router {
+    router.layer(from_fn_with_state(control.clone(), charge))
+}
+
+async fn charge(State(control): State<Control>, mut request: Request, next: Next) -> Response {
+    let Some(connection) = request.extensions().get::<Connection>() else {
+        return StatusCode::INTERNAL_SERVER_ERROR.into_response();
+    };
+    let proxies = control.options().trusted_proxies.get();
+    let address = ClientAddress::of(connection.remote.ip(), request.headers(), &proxies);
+    let source = address.source(&proxies).unwrap_or(Source::PROXY);
+    if let Err(refusal) = connection.permit.charge(source) {
+        control.metrics().limit_hit(refusal.into());
+        let head = [
+            (header::RETRY_AFTER, RETRY_AFTER),
+            (header::CONNECTION, "close"),
+        ];
+        return (StatusCode::TOO_MANY_REQUESTS, head, refusal.to_string()).into_response();
+    }
+    request.extensions_mut().insert(address);
+    next.run(request).await
+}

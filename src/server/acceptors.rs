@@ -1,0 +1,36 @@
+//! Budgets and load balancers of the public listeners.
+
+use hydrascale_budget::{Budget, Limits};
+
+use super::reload::Reloader;
+use crate::acceptor::Acceptor;
+use crate::config::ProxyProtocolConfig;
+use crate::proxy_protocol::ProxySenders;
+
+/// Acceptors by listener. All but the relay's share one budget.
+pub(super) struct Acceptors {
+    pub(super) client: Acceptor,
+    pub(super) grpc: Acceptor,
+    /// Port 80, for HTTP-01.
+    pub(super) challenges: Acceptor,
+    pub(super) relay: Acceptor,
+}
+
+impl Acceptors {
+    pub(super) fn new(reloader: &mut Reloader, limits: Limits) -> Self {
+        let trusted_proxies = reloader.select(|config| config.listeners.trusted_proxies.clone());
+        let mut acceptor =
+            |budget: &Budget, senders: fn(&ProxyProtocolConfig) -> ProxySenders| Acceptor {
+                budget: budget.clone(),
+                senders: reloader.select(move |config| senders(&config.listeners.proxy_protocol)),
+                trusted_proxies: trusted_proxies.clone(),
+            };
+        let [client, relay] = ["client", "relay"].map(|name| Budget::new(name, limits));
+        Self {
+            client: acceptor(&client, |all| all.client.clone()),
+            grpc: acceptor(&client, |all| all.grpc.clone()),
+            challenges: acceptor(&client, |_| ProxySenders::default()),
+            relay: acceptor(&relay, |all| all.relay.clone()),
+        }
+    }
+}
