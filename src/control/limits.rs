@@ -4,6 +4,8 @@
 
 use std::time::Duration;
 
+pub use crate::map_stream::STALE_SERVICE_MAX;
+
 /// Maximum size of the read buffer of an HTTP/1.1 connection, in bytes; hyper's default is 400 KiB.
 pub const BUFFER_BYTES_MAX: usize = 64 * 1024;
 /// Maximum number of unsent bytes in the kernel, per connection: a client that reads nothing would
@@ -80,9 +82,6 @@ pub const BARRIER_TIMEOUT: Duration = Duration::from_secs(2);
 /// Time after which a map stream is ended whose client reads nothing: the client is gone or far too
 /// slow, and reconnects with a new full map. Counted among the ends of map streams.
 pub const STALL_TIMEOUT: Duration = Duration::from_secs(30);
-/// Time for which a replica without a leader continues to serve its state; after a longer time the
-/// state would miss too many changes by administrators.
-pub const STALE_SERVICE_MAX: Duration = Duration::from_secs(15 * 60);
 
 /// Requests of Tailnet Lock per minute and node: a client sends two for each change of the trusted
 /// keys, and does not repeat a refused one.

@@ -8,6 +8,9 @@ use hydrascale_raft::Status;
 
 /// Time without contact to any other replica after which clients are sent to other replicas.
 const HAND_OFF_AFTER: Duration = Duration::from_secs(30);
+/// Time for which a replica without a leader continues to serve its state; after a longer time the
+/// state would miss too many changes by administrators.
+pub const STALE_SERVICE_MAX: Duration = Duration::from_secs(15 * 60);
 /// First capability version with display messages (`tailcfg.DisplayMessages`).
 const DISPLAY_MESSAGES_CAPVER: u16 = 117;
 /// Id of the warning in `tailcfg.MapResponse.DisplayMessages`.
@@ -25,7 +28,8 @@ pub enum ServiceState {
     /// There is no leader: netmaps may be outdated.
     Degraded,
     /// No other replica has answered this one for a while: clients should use another replica. A
-    /// replica without a quorum that another replica answers is not cut off; its clients stay.
+    /// replica without a quorum that another replica answers is cut off only after
+    /// [`STALE_SERVICE_MAX`].
     CutOff,
     /// Clients should move to other replicas, which are available.
     Drained,
@@ -38,6 +42,7 @@ impl ServiceState {
     pub fn of(status: &Status, lacks_leader: Option<Duration>, drained: bool) -> Self {
         match lacks_leader {
             Some(without) if status.cut_off && without >= HAND_OFF_AFTER => Self::CutOff,
+            Some(without) if without > STALE_SERVICE_MAX => Self::CutOff,
             // Also when drained: the other replicas have no leader either.
             Some(_) => Self::Degraded,
             None if drained => Self::Drained,
@@ -107,6 +112,12 @@ mod tests {
         );
         assert_eq!(ServiceState::of(&alone, None, false), ServiceState::Normal);
         assert_eq!(ServiceState::of(&alone, None, true), ServiceState::Drained);
+    }
+
+    #[test]
+    fn a_minority_of_several_replicas_does_not_keep_its_streams_forever() {
+        let without = Some(STALE_SERVICE_MAX + Duration::from_secs(1));
+        assert!(ServiceState::of(&Status::default(), without, false).should_move_clients());
     }
 
     #[test]

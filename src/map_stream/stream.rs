@@ -53,6 +53,8 @@ pub(super) struct MapStream {
     /// each stream one pointer, and no list of sent peers is needed.
     basis: Option<Arc<Basis>>,
     service: ServiceState,
+    /// True if the last full map was that of an expired node, which gets no deltas.
+    is_expired: bool,
 }
 
 /// Next action of the driver.
@@ -95,6 +97,7 @@ impl MapStream {
             found: Some(found),
             basis: None,
             service: ServiceState::Normal,
+            is_expired: false,
         }
     }
 
@@ -113,7 +116,12 @@ impl MapStream {
         let Some(viewer) = self.viewer(&basis.state) else {
             return self.end(config, &basis.state, builder.now);
         };
-        let (mut message, mut peers) = builder.message(config, viewer);
+        let is_expired = builder.is_expired(viewer);
+        let (mut message, mut peers) = if is_expired {
+            (builder.expired_message(config, viewer), Vec::new())
+        } else {
+            builder.message(config, viewer)
+        };
         if self.request.kind == MapKind::Unlock {
             message.tka_info = Some(TkaInfo::DISABLED);
             peers.clear();
@@ -125,7 +133,7 @@ impl MapStream {
         if service.warns() || self.service.warns() {
             service.announce(&mut message, self.request.capver);
         }
-        self.service = service;
+        (self.service, self.is_expired) = (service, is_expired);
         self.sent_index = basis.index;
         self.basis = Some(Arc::clone(basis));
         self.found = None;
@@ -139,7 +147,7 @@ impl MapStream {
 
     /// Returns true if computing the step for a delta takes long.
     pub(super) fn is_heavy(&self, delta: &SharedDelta) -> bool {
-        delta.is_heavy_for(self.request.node_id, self.encoding())
+        !self.is_expired && delta.is_heavy_for(self.request.node_id, self.encoding())
     }
 
     /// Returns the step that a delta requires.
@@ -153,9 +161,7 @@ impl MapStream {
         if self.has_sent(basis.index) {
             return Step::Idle;
         }
-        let shared = delta.shared_frames(config, self.request.node_id, self.encoding());
-        let own = || Some(delta.frames_for(config, self.viewer(&basis.state)?, self.encoding()));
-        let Some(frames) = shared.or_else(own) else {
+        let Some(frames) = self.frames(config, delta, now) else {
             return self.end(config, &basis.state, now);
         };
         let step = match frames {
@@ -168,6 +174,30 @@ impl MapStream {
         self.sent_index = basis.index;
         self.basis = Some(Arc::clone(basis));
         step
+    }
+
+    /// Returns the frames of a delta; `None` if the node was deleted or has another key.
+    fn frames(
+        &self,
+        config: &NetmapConfig,
+        delta: &SharedDelta,
+        now: Timestamp,
+    ) -> Option<DeltaFrames> {
+        // Every change of a node's expiry is a change of that node, so these frames have none.
+        if !self.is_expired
+            && let Some(shared) = delta.shared_frames(config, self.request.node_id, self.encoding())
+        {
+            return Some(shared);
+        }
+        let state = &delta.basis().state;
+        let viewer = self.viewer(state)?;
+        Some(
+            match (self.is_expired, viewer.is_expired(state.effective_now(now))) {
+                (false, false) => delta.frames_for(config, viewer, self.encoding()),
+                (true, true) => DeltaFrames::Empty,
+                (false, true) | (true, false) => DeltaFrames::FullMap(None),
+            },
+        )
     }
 
     /// Returns the message that reports a new service state to the client, if it needs one.
@@ -210,7 +240,8 @@ impl MapStream {
     /// Returns the peers that the client has.
     fn sent_peers(&self) -> Vec<NodeId> {
         let id = self.request.node_id;
-        let peers = self.basis.iter().flat_map(|basis| basis.engine.peers(id));
+        let basis = self.basis.iter().filter(|_| !self.is_expired);
+        let peers = basis.flat_map(|basis| basis.engine.peers(id));
         peers.collect()
     }
 

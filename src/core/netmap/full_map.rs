@@ -20,7 +20,7 @@ use super::node::NodeContext;
 use super::profile::{owner, user_profile};
 use super::{BASE_FILTER, Basis, Encoding, NetmapConfig};
 use crate::state::Node;
-use crate::tailcfg::{Debug, MapResponse};
+use crate::tailcfg::{Debug, DnsConfig, MapResponse, SshPolicy};
 use crate::types::{NodeId, Timestamp};
 
 /// Minimum number of node IDs per page. Smaller pages compress worse; with larger ones, more must
@@ -84,6 +84,22 @@ impl FullMapBuilder {
             viewer_fields(self.context(config), viewer, &peers, self.now),
             peers,
         )
+    }
+
+    /// Returns true if the key of `viewer` has expired at the time of these maps.
+    pub fn is_expired(&self, viewer: &Node) -> bool {
+        viewer.is_expired(self.basis.state.effective_now(self.now))
+    }
+
+    /// Returns the full map of a viewer whose key has expired: its own node, from which it learns
+    /// that it must log in, and nothing about other nodes or the policy.
+    pub fn expired_message(&self, config: &NetmapConfig, viewer: &Node) -> MapResponse {
+        MapResponse {
+            dns_config: Some(DnsConfig::default()),
+            packet_filters: [(BASE_FILTER.to_owned(), Some(Vec::new()))].into(),
+            ssh_policy: Some(SshPolicy::default()),
+            ..viewer_fields(self.context(config), viewer, &[], self.now)
+        }
     }
 
     /// Splits the peers of a viewer into pages. The flag is true if other viewers can share the

@@ -331,3 +331,35 @@ async fn the_streams_of_a_drained_replica_leave_without_a_warning_until_it_is_un
     sleep(Duration::from_secs(60)).await;
     assert_eq!(tailnet.streams.count(), 1);
 }
+
+#[tokio::test(start_paused = true)]
+async fn an_expired_node_learns_nothing_about_its_peers_until_its_key_is_extended() {
+    let mut tailnet = Tailnet::with_nodes(2).await;
+    let cluster = tailnet.cluster.clone();
+    let set_expiry = async |expires_at_ms| {
+        let op = pb::SetNodeExpiry {
+            node_id: 1,
+            expires_at_ms,
+        };
+        cluster.propose(Op::SetNodeExpiry(op)).await.unwrap();
+    };
+    let mut frames = tailnet.stream(NodeId(1));
+    settled(&mut frames).await;
+    set_expiry(Some(NOW.unix_ms() - 1)).await;
+    let last = next(&mut frames).await;
+    assert!(last.node.unwrap().expired && last.peers_removed == [NodeId(2)]);
+    tailnet.update_endpoint(NodeId(2), 1);
+    tailnet.register(3).await;
+    assert_eq!(settled(&mut frames).await, []);
+
+    let mut frames = tailnet.stream(NodeId(1));
+    let first = next_frame(&mut frames).await;
+    let text = String::from_utf8_lossy(&first);
+    assert!(
+        !text.contains("host2") && !text.contains("SrcIPs"),
+        "{text}"
+    );
+    set_expiry(None).await;
+    let again = next_frame(&mut frames).await;
+    assert!(String::from_utf8_lossy(&again).contains("host3"));
+}
