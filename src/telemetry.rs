@@ -10,6 +10,7 @@
 #[cfg(test)]
 mod log_lines;
 mod logs;
+mod one_line;
 mod replica_id;
 mod traces;
 

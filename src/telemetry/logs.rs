@@ -12,6 +12,7 @@ use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::util::{SubscriberInitExt, TryInitError};
 use tracing_subscriber::{Layer, Registry, reload};
 
+use super::one_line::OneLine;
 use super::replica_id::{JsonWithReplicaId, REPLICA_ID, TimeAndReplicaId};
 use super::traces::{self, own_spans};
 use crate::config::{LogConfig, LogFormat, OtlpConfig};
@@ -109,7 +110,10 @@ where
 {
     let layer = tracing_subscriber::fmt::layer::<Registry>()
         .with_timer(TimeAndReplicaId(replica_id))
-        .with_writer(writer);
+        .with_writer(OneLine {
+            inner: writer,
+            has_colors: colors_allowed,
+        });
     if colors_allowed {
         layer.boxed()
     } else {
