@@ -11,6 +11,7 @@ use hydrascale::cli::{self, DemoArgs, Hooks, Output};
 use hydrascale::config::{Config, Environment};
 use hydrascale::{demo, server, telemetry};
 use mimalloc::MiMalloc;
+use rustix::process::{self, Resource, Rlimit, setrlimit};
 use tokio::runtime::{Builder, Runtime};
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::Notify;
@@ -23,6 +24,7 @@ static ALLOCATOR: MiMalloc = MiMalloc;
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(5);
 
 fn main() -> ExitCode {
+    disable_core_dumps();
     let argv: Vec<_> = env::args_os().collect();
     let environment = Environment::new(text_variables(), host_name());
     let hooks = Hooks {
@@ -37,6 +39,19 @@ fn main() -> ExitCode {
     let mut out = Output::new(&mut stdout, &mut stderr, &mut stdin, color);
     out.set_show_progress(show_progress);
     ExitCode::from(cli::run(&argv, &environment, &hooks, &mut out))
+}
+
+/// Keeps the keys in memory from reaching a core file, or another process of the same user. Neither
+/// call fails with these arguments.
+fn disable_core_dumps() {
+    let none = Rlimit {
+        current: Some(0),
+        maximum: Some(0),
+    };
+    let _ = setrlimit(Resource::Core, none);
+    // A handler such as systemd-coredump gets the dump regardless of the limit.
+    #[cfg(target_os = "linux")]
+    let _ = process::set_dumpable_behavior(process::DumpableBehavior::NotDumpable);
 }
 
 /// Returns the environment variables whose names and values are UTF-8; others are ignored.
