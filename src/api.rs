@@ -65,12 +65,14 @@ use hydrascale_core::state::State;
 use tracing::Instrument;
 
 use self::caller::Caller;
+pub use self::caller::LocalUser;
 pub use self::clock::Clock;
 use self::credential::{AcceptsOauth, Credential};
 use self::error::{ApiError, ErrorKind};
 pub use self::limits::ApiLimits;
 use self::state::ReadState;
 pub use self::state::{Access, ApiState};
+use crate::acceptor::Connection;
 use crate::cluster::Cluster;
 use crate::telemetry::{TRACEPARENT, continue_trace};
 
@@ -148,6 +150,7 @@ async fn authenticate(
     let response = async {
         match identify(&api, &parts, has_effect).await {
             Ok((state, caller)) => {
+                record_use(&api, &parts, &caller);
                 parts.extensions.insert(ReadState(Arc::clone(&state)));
                 parts.extensions.insert(caller.clone());
                 let request = Request::from_parts(parts, body);
@@ -166,8 +169,7 @@ async fn authenticate(
                 response
             }
             Err(error) => {
-                // Not at info level: any host can send these requests.
-                tracing::debug!(reason = %error, "api request refused before authentication");
+                api.record_refusal(&parts.extensions, &error);
                 error.into_response()
             }
         }
@@ -181,6 +183,16 @@ async fn authenticate(
         .headers_mut()
         .insert(APPLIED_INDEX, HeaderValue::from(cluster.applied_index()));
     response
+}
+
+/// Records the use of the caller's key, and that its connection is authenticated.
+fn record_use(api: &ApiState, request: &Parts, caller: &Caller) {
+    if let Some(key) = &caller.key {
+        api.cluster.record_key_use(key, api.clock.now());
+    }
+    if let Some(connection) = request.extensions.get::<Connection>() {
+        connection.permit.authenticate(&caller.name);
+    }
 }
 
 /// Returns the parent span in the headers of an authenticated request. That of other callers is
@@ -215,7 +227,7 @@ async fn identify(
     let now = api.clock.now();
     let verify = |state: &State| match &key {
         Some(key) => key.verify(state, now),
-        None => Ok(Caller::local()),
+        None => Ok(Caller::local(request.extensions.get())),
     };
     if let Some(Credential(secret)) = &key {
         api.limits
@@ -225,6 +237,9 @@ async fn identify(
         wait_applied(&api.cluster, index).await?;
     }
     if stale {
+        if key.is_some() {
+            api.cluster.confirm_fresh().await?;
+        }
         let state = api.cluster.state();
         if let Ok(caller) = verify(&state)
             && !(has_effect && caller.user.is_some())

@@ -18,9 +18,11 @@ mod concurrent_proposals;
 mod config_report;
 mod consensus;
 mod error;
+mod freshness;
 mod handle;
 mod hash_queue;
 mod imported_secrets;
+mod key_uses;
 #[cfg(test)]
 mod local;
 mod machine;

@@ -8,6 +8,7 @@
 
 mod acme;
 mod address;
+mod audit;
 mod backup;
 mod bootstrap;
 mod client;
@@ -35,6 +36,7 @@ mod proxy_protocol;
 mod reader;
 mod reload;
 mod scim;
+mod sealing;
 mod summary;
 mod tailnet;
 mod telemetry;
@@ -54,6 +56,7 @@ use hydrascale_core::netmap::{FeatureConfig, NetmapConfig};
 pub use self::acme::AcmeConfig;
 pub(crate) use self::address::parse_ascii_domain;
 pub use self::address::{HostPort, ServerUrl};
+pub use self::audit::{AuditConfig, AuditRetention, SyslogAddress};
 pub use self::backup::BackupConfig;
 pub use self::bootstrap::BootstrapConfig;
 pub use self::client::{ApiSecret, ClientConfig, OutputForm};
@@ -76,6 +79,7 @@ pub use self::probes::ProbeConfig;
 pub use self::proxy_protocol::ProxyProtocolConfig;
 use self::reader::Reader;
 pub use self::scim::{ScimConfig, read_scim_token};
+pub use self::sealing::SealingKeySource;
 pub use self::tailnet::TailnetConfig;
 pub use self::telemetry::{LogConfig, LogFormat, OtlpConfig};
 use self::values::Values;
@@ -122,6 +126,8 @@ pub struct Config {
     pub probes: ProbeConfig,
     /// Delivery of events.
     pub webhooks: WebhooksConfig,
+    /// Retention and export of the audit log.
+    pub audit: AuditConfig,
     /// Log output.
     pub log: LogConfig,
     /// Trace export; absent = none.
@@ -195,6 +201,7 @@ impl Config {
         let policy = PolicyConfig::read(&mut reader);
         let probes = ProbeConfig::read(&mut reader);
         let webhooks = WebhooksConfig::read(&mut reader);
+        let audit = AuditConfig::read(&mut reader);
         let log = LogConfig::read(&mut reader);
         let otlp = OtlpConfig::read(&mut reader);
         let client = ClientConfig::read(&mut reader);
@@ -222,6 +229,7 @@ impl Config {
             policy,
             probes,
             webhooks,
+            audit,
             log,
             otlp,
             client,

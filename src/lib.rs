@@ -13,6 +13,7 @@
 //! debug                 debug pages
 //! scim                  provisioning of users and groups by identity providers
 //! api                   REST API v1 for administrators
+//! audit                 verification, retention and export of the audit log
 //! migration             import from headscale, and export
 //! oidc                  single sign-on
 //! webhooks              delivery of events
@@ -46,6 +47,7 @@
 pub mod acceptor;
 pub mod acme;
 pub mod api;
+mod audit;
 pub mod backup;
 pub mod c2n;
 pub mod certificate;

@@ -4,10 +4,10 @@ use std::collections::BTreeSet;
 
 use axum::extract::{Path, State as AxumState};
 use axum::{Extension, Json, Router, routing};
-use hydrascale_core::rights::Rights;
+use hydrascale_core::rights::{OwnerLimit, Rights};
 use hydrascale_core::state::State;
 use hydrascale_core::state::secret::{PREFIX_DIGITS, SecretKind, SecretText};
-use hydrascale_core::types::Timestamp;
+use hydrascale_core::types::{Timestamp, UserId};
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{CreateApiKey, DeleteApiKey, ExpireApiKey};
 use serde::{Deserialize, Serialize};
@@ -20,6 +20,9 @@ use super::json::{ApiKeyJson, Empty};
 use super::schema::Time;
 use super::state::{ApiState, ReadState};
 use crate::cluster::AuditEvent;
+
+/// Maximum length of the name of a tag in a scope.
+const TAG_BYTES_MAX: usize = 128;
 
 pub(super) fn routes() -> Router<ApiState> {
     Router::new()
@@ -71,7 +74,7 @@ async fn create(
     let no_tailnet = || ApiError::new(ErrorKind::Unavailable, "the tailnet does not exist yet");
     let pepper = state.secret_pepper().ok_or_else(no_tailnet)?;
     let secret = SecretText::from_random(SecretKind::ApiKey, rand::random(), &rand::random());
-    let scopes = new_scopes(&caller, body.scopes.unwrap_or_default())?;
+    let scopes = new_scopes(&caller, &state, body.scopes.unwrap_or_default())?;
     AuditEvent::set_target(format!("API key {}", secret.prefix()));
     if !scopes.is_empty() {
         AuditEvent::extend_target(&format!("scopes [{}]", scopes.join(" ")));
@@ -144,16 +147,46 @@ async fn delete(
 }
 
 /// Returns the scopes of a new key, which are by default those of the caller's key.
-fn new_scopes(caller: &Caller, wanted: BTreeSet<String>) -> Result<Vec<String>, ApiError> {
-    for name in &wanted {
-        let rights = Rights::of_scope(name)
-            .map_err(|error| ApiError::bad_request(error.to_string()).at("body.scopes"))?;
-        caller.require(rights, "creating a key with this scope")?;
+fn new_scopes(
+    caller: &Caller,
+    state: &State,
+    wanted: BTreeSet<String>,
+) -> Result<Vec<String>, ApiError> {
+    let invalid = |detail: String| ApiError::bad_request(detail).at("body.scopes");
+    let (owners, permissions): (Vec<String>, Vec<String>) = wanted
+        .iter()
+        .cloned()
+        .partition(|name| OwnerLimit::is_owner(name));
+    for name in &permissions {
+        let rights = Rights::of_scope(name).map_err(|error| invalid(error.to_string()))?;
+        caller.require_authority(rights, "creating a key with this scope")?;
+    }
+    if let Some(owner) = owners.iter().find(|owner| !is_valid_owner(state, owner)) {
+        return Err(invalid(format!(
+            "invalid scope \"{owner:.64}\": must be user: and the id of a user, or a tag"
+        )));
+    }
+    let can_be_limited = OwnerLimit::RIGHTS.covers(Rights::of_scopes(&permissions));
+    if !owners.is_empty() && (permissions.is_empty() || !can_be_limited) {
+        return Err(invalid(format!(
+            "a key that is limited to users or tags needs one or both of the scopes {}, and no other",
+            OwnerLimit::RIGHTS
+        )));
     }
     Ok(match &caller.key {
         Some(key) if wanted.is_empty() => key.scopes.clone(),
         Some(_) | None => wanted.into_iter().collect(),
     })
+}
+
+fn is_valid_owner(state: &State, owner: &str) -> bool {
+    let Some(text) = owner.strip_prefix("user:") else {
+        let name = owner.trim_start_matches("tag:");
+        let is_valid = |c: char| c.is_ascii_alphanumeric() || "-_.".contains(c);
+        return (1..=TAG_BYTES_MAX).contains(&name.len()) && name.chars().all(is_valid);
+    };
+    let user = text.parse().ok().and_then(|id| state.user(UserId(id)));
+    user.is_some_and(|user| user.id.to_string() == text)
 }
 
 /// Refuses to revoke a key with rights that the caller lacks; the scope `all` can revoke any key.

@@ -12,7 +12,7 @@ use hydrascale_core::types::{NodeId, UserId};
 use super::caller::Caller;
 use super::error::ApiError;
 use super::fields::name_field;
-use super::route_table::{Need, Route};
+use super::route_table::{FOR_LIMITED_KEYS, Need, Route};
 use crate::cluster::{AuditEvent, Cluster, audit_name};
 use crate::control::ClientAddress;
 
@@ -38,9 +38,11 @@ pub(super) async fn run(
         target,
     };
     let mut allowed = caller.require(need.rights_for(caller.rights), action);
-    if allowed.is_ok() && need.has_effect() {
-        allowed = caller.require(target_rights, "changing a user with this role");
+    if allowed.is_ok() && need.has_effect() && !caller.is_unrestricted_key() {
+        allowed = caller.require_authority(target_rights, "changing a user with this role");
     }
+    allowed =
+        allowed.and_then(|()| check_owner(state, caller, (path, action), parameters.as_ref()));
     if allowed.is_ok() && parameters.is_none() {
         allowed = Err(ApiError::bad_request("the path is not encoded in UTF-8").at("path"));
     }
@@ -66,6 +68,29 @@ pub(super) async fn run(
         _ => {}
     }
     name_field(path, response)
+}
+
+/// Refuses a key that is limited to users or tags, unless the route supports the limit and its node
+/// is within it.
+fn check_owner(
+    state: &State,
+    caller: &Caller,
+    (path, action): (&str, &str),
+    parameters: Option<&RawPathParams>,
+) -> Result<(), ApiError> {
+    caller.require_within_limit(FOR_LIMITED_KEYS.contains(&path), action)?;
+    let id = parameters
+        .into_iter()
+        .flatten()
+        .find(|(name, _)| *name == "id");
+    let Some((_, id)) = id.filter(|_| caller.owners.is_some()) else {
+        return Ok(());
+    };
+    let node = id.parse().ok().and_then(|id| state.node(NodeId(id)));
+    match node {
+        Some(node) if caller.sees(node.user_id, &node.tags) => Ok(()),
+        Some(_) | None => Err(ApiError::not_found(format!("there is no node {id:.20}"))),
+    }
 }
 
 /// Describes the parameters of the path. If they name a user, also returns the rights of its role:

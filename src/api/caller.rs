@@ -2,14 +2,21 @@
 
 use std::sync::Arc;
 
+use axum::extract::ConnectInfo;
 use hydrascale_core::policy::Owner;
-use hydrascale_core::rights::Rights;
+use hydrascale_core::rights::{OwnerLimit, Rights};
 use hydrascale_core::state::{ApiKey, State, User};
+use hydrascale_core::types::UserId;
 use hydrascale_proto::state::v1::OauthTokenRow;
 
 use super::error::{ApiError, ErrorKind};
 use super::json::role_name;
 use crate::cluster::{Cluster, audit_name};
+
+/// User ID of the process that has connected to the local socket; its requests have it as
+/// `ConnectInfo`.
+#[derive(Clone, Copy, Debug)]
+pub struct LocalUser(pub Option<u32>);
 
 /// Caller of a request; set by the authentication.
 #[derive(Clone)]
@@ -22,12 +29,18 @@ pub(super) struct Caller {
     pub(super) user: Option<Arc<User>>,
     /// Tags to which an OAuth client is limited; `None` allows all.
     tags: Option<Vec<String>>,
+    /// Users and tags to which an API key is limited; `None` allows all.
+    pub(super) owners: Option<OwnerLimit>,
 }
 
 impl Caller {
-    pub(super) fn local() -> Self {
+    pub(super) fn local(user: Option<&ConnectInfo<LocalUser>>) -> Self {
+        let uid = user
+            .and_then(|user| user.0.0)
+            .map(|uid| format!(", uid {uid}"));
         Self {
-            name: "local socket".to_owned(),
+            name: format!("local socket{}", uid.unwrap_or_default()),
+            owners: None,
             rights: Rights::UNLIMITED,
             key: None,
             user: None,
@@ -43,6 +56,7 @@ impl Caller {
         Self {
             name: format!("API key {}{}", key.prefix, owner.unwrap_or_default()),
             rights: Rights::of_key(key, state),
+            owners: OwnerLimit::of_scopes(&key.scopes),
             key: Some(Arc::clone(key)),
             user,
             tags: None,
@@ -60,6 +74,7 @@ impl Caller {
         Some(Self {
             name: format!("OAuth client {}", client.id),
             rights,
+            owners: None,
             key: None,
             user: None,
             tags: (!rights.covers(Rights::ALL)).then_some(tags),
@@ -103,6 +118,42 @@ impl Caller {
             }
         }
         Ok(())
+    }
+
+    /// Returns true unless the key is limited to other users or tags than those of an object.
+    pub(super) fn sees(&self, user: Option<UserId>, tags: &[String]) -> bool {
+        self.owners
+            .as_ref()
+            .is_none_or(|it| it.includes(user, tags))
+    }
+
+    /// Refuses a key that is limited to users or tags, unless `subject` is within its limit.
+    pub(super) fn require_within_limit(
+        &self,
+        is_within: bool,
+        subject: &str,
+    ) -> Result<(), ApiError> {
+        let Some(owners) = self.owners.as_ref().filter(|_| !is_within) else {
+            return Ok(());
+        };
+        let detail =
+            format!("{subject} is not possible with an API key that is limited to {owners}");
+        Err(ApiError::new(ErrorKind::Forbidden, detail))
+    }
+
+    /// Returns true for a key with neither scopes nor a user, as all keys of headscale.
+    pub(super) fn is_unrestricted_key(&self) -> bool {
+        self.user.is_none() && self.key.as_ref().is_some_and(|key| key.scopes.is_empty())
+    }
+
+    /// Like [`Self::require`], for rights that the caller gives or takes away. An owner's key without
+    /// scopes can pass on the rights on secrets, but cannot use them.
+    pub(super) fn require_authority(&self, needed: Rights, subject: &str) -> Result<(), ApiError> {
+        let has_scopes = self.key.as_ref().is_some_and(|key| !key.scopes.is_empty());
+        match &self.user {
+            Some(user) if !has_scopes && Rights::of_user(user).covers(needed) => Ok(()),
+            Some(_) | None => self.require(needed, subject),
+        }
     }
 
     /// Refuses the caller unless it has the rights that `subject` needs.

@@ -84,6 +84,10 @@ pub(super) struct ApiError {
 }
 
 impl ApiError {
+    pub(super) const fn kind(&self) -> ErrorKind {
+        self.kind
+    }
+
     /// Creates an error; `detail` names the input and the remedy.
     pub(super) fn new(kind: ErrorKind, detail: impl Into<String>) -> Self {
         Self {

@@ -12,7 +12,7 @@ use std::sync::Arc;
 
 use axum::Router;
 use axum::body::{Body, to_bytes};
-use axum::extract::{Path, Request, State};
+use axum::extract::{ConnectInfo, Path, Request, State};
 use axum::http::HeaderValue;
 use axum::http::header::{CONTENT_LENGTH, CONTENT_TYPE, RETRY_AFTER};
 use axum::http::request::Parts;
@@ -31,10 +31,11 @@ use tonic::Code;
 use tower::ServiceExt;
 
 use self::methods::{Fields, METHODS, build_request};
-use super::APPLIED_INDEX;
 use super::blocking::run_blocking;
 use super::error::{ApiError, ErrorKind};
 use super::limits::Admission;
+use super::{APPLIED_INDEX, LocalUser};
+use crate::acceptor::Connection;
 use crate::control::ClientAddress;
 
 const SERVICE: &str = "headscale.v1.HeadscaleService";
@@ -124,6 +125,12 @@ async fn handle(
     response
 }
 
+fn copy_extension<T: Clone + Send + Sync + 'static>(from: &Parts, to: &mut Request) {
+    if let Some(value) = from.extensions.get::<T>() {
+        to.extensions_mut().insert(value.clone());
+    }
+}
+
 impl Service {
     async fn call(&self, name: &str, request: Request) -> Result<Response, Refused> {
         let entry = METHODS.iter().find(|entry| entry.0 == name);
@@ -175,9 +182,9 @@ impl Service {
         headers.clone_from(&call.headers);
         headers.remove(CONTENT_LENGTH);
         headers.insert(CONTENT_TYPE, HeaderValue::from_static("application/json"));
-        if let Some(address) = call.extensions.get::<ClientAddress>() {
-            request.extensions_mut().insert(*address);
-        }
+        copy_extension::<ClientAddress>(call, &mut request);
+        copy_extension::<Connection>(call, &mut request);
+        copy_extension::<ConnectInfo<LocalUser>>(call, &mut request);
         let Ok(response) = self.rest.clone().oneshot(request).await;
         if !response.status().is_success() {
             return Err(Refused(Box::new(response)));

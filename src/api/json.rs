@@ -209,7 +209,7 @@ pub(super) struct ApiKeyJson {
     expiration: Option<Timestamp>,
     #[schema(value_type = Time)]
     created_at: Timestamp,
-    /// Always null, as in headscale.
+    /// Time of the last request with the key, exact to five minutes.
     #[schema(value_type = Option<Time>)]
     last_seen: Option<Timestamp>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
@@ -225,7 +225,7 @@ impl ApiKeyJson {
             prefix: masked(SecretKind::ApiKey, &key.prefix),
             expiration: key.expires_at,
             created_at: key.created_at,
-            last_seen: None,
+            last_seen: key.last_used_at,
             scopes: key.scopes.clone(),
             user_id: key.user_id.map(|id| id.to_string()),
         }

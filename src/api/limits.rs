@@ -119,6 +119,7 @@ pub struct ApiLimits {
     callers: Mutex<HashMap<String, Weak<Slots>>>,
     sources: DefaultKeyedRateLimiter<Option<IpAddr>>,
     hits: Family<LimitLabel, Counter>,
+    failures: Counter,
 }
 
 impl Default for ApiLimits {
@@ -127,6 +128,7 @@ impl Default for ApiLimits {
             callers: Mutex::default(),
             sources: RateLimiter::keyed(UNKNOWN_CREDENTIALS),
             hits: Family::default(),
+            failures: Counter::default(),
         }
     }
 }
@@ -136,6 +138,12 @@ impl ApiLimits {
     pub fn register(&self, registry: &mut Registry) {
         let help = "API requests refused because a limit was reached";
         registry.register("api_bound_hits", help, self.hits.clone());
+        let help = "API requests without valid credentials";
+        registry.register("api_authentication_failures", help, self.failures.clone());
+    }
+
+    pub(super) fn count_failure(&self) {
+        self.failures.inc();
     }
 
     /// Runs a request within the limits of its caller. It counts until its response is sent. The

@@ -112,22 +112,24 @@ async fn list(
         None => None,
     };
     let waiting: Option<bool> = params.parsed("waiting", "true or false")?;
-    if user.is_none() && waiting.is_none() {
+    if user.is_none() && waiting.is_none() && caller.owners.is_none() {
         return api.node_list.respond(&api.cluster, &api.clock).await;
     }
+    let name = caller.name.clone();
     let list = run_blocking(move || {
         let routes = RouteTable::of(&state);
         let now = api.clock.now();
         let nodes = state
             .nodes()
             .filter(|node| user.is_none() || node.user_id == user)
+            .filter(|node| caller.sees(node.user_id, &node.tags))
             .filter(|node| waiting.is_none_or(|waiting| node.awaits_approval == waiting))
             .map(|node| NodeJson::new(&state, node, NodeView::List(&routes), now))
             .collect();
         Json(NodesResponse { nodes }).into_response()
     });
     let list = async { list.await.into_response() };
-    Ok(api.limits.run(&caller.name, true, list).await)
+    Ok(api.limits.run(&name, true, list).await)
 }
 
 async fn get(
@@ -233,11 +235,13 @@ async fn move_to_user(
 async fn set_tags(
     AxumState(api): AxumState<ApiState>,
     ReadState(state): ReadState,
+    Extension(caller): Extension<Caller>,
     Path(id): Path<String>,
     JsonBody(body): JsonBody<TagsRequest>,
 ) -> Result<Json<NodeResponse>, ApiError> {
-    let node_id = find(&state, &id)?.id;
-    propose_tags(&api, &state, node_id, body.tags.unwrap_or_default()).await?;
+    let (node_id, tags) = (find(&state, &id)?.id, body.tags.unwrap_or_default());
+    caller.require_within_limit(caller.sees(None, &tags), "setting these tags")?;
+    propose_tags(&api, &state, node_id, tags).await?;
     NodeResponse::after(&api, node_id, NodeView::Single)
 }
 

@@ -1,15 +1,17 @@
 //! Routes under `/preauthkey`.
 
 use axum::extract::State as AxumState;
-use axum::{Json, Router, routing};
+use axum::{Extension, Json, Router, routing};
+use hydrascale_core::state::State;
 use hydrascale_core::state::secret::{SecretKind, SecretText};
-use hydrascale_core::types::Timestamp;
+use hydrascale_core::types::{Timestamp, UserId};
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{CreatePreAuthKey, DeletePreAuthKey, ExpirePreAuthKey};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use super::body::{IdText, JsonBody, Params, parse_id};
+use super::caller::Caller;
 use super::error::{ApiError, ErrorKind};
 use super::json::{Empty, PreAuthKeyJson};
 use super::schema::Time;
@@ -56,11 +58,16 @@ pub(super) struct ExpireRequest {
 }
 
 /// Lists pre-auth keys. Clients of headscale up to 0.27 send the filter `?user=<id>`.
-async fn list(ReadState(state): ReadState, params: Params) -> Result<Json<KeysResponse>, ApiError> {
+async fn list(
+    ReadState(state): ReadState,
+    Extension(caller): Extension<Caller>,
+    params: Params,
+) -> Result<Json<KeysResponse>, ApiError> {
     let user = params.id("user")?;
     let pre_auth_keys = state
         .pre_auth_keys()
         .filter(|key| user.is_none_or(|user| key.user_id.is_some_and(|id| id.0 == user)))
+        .filter(|key| caller.sees(key.user_id, &key.tags))
         .map(|key| PreAuthKeyJson::new(&state, key, None))
         .collect();
     Ok(Json(KeysResponse { pre_auth_keys }))
@@ -71,6 +78,7 @@ async fn list(ReadState(state): ReadState, params: Params) -> Result<Json<KeysRe
 async fn create(
     AxumState(api): AxumState<ApiState>,
     ReadState(state): ReadState,
+    Extension(caller): Extension<Caller>,
     JsonBody(body): JsonBody<CreateRequest>,
 ) -> Result<Json<KeyResponse>, ApiError> {
     let user = body
@@ -99,6 +107,10 @@ async fn create(
         preapproved: body.preapproved.unwrap_or_default(),
         ..Default::default()
     };
+    let is_own = caller.sees(user_id.map(UserId), &op.tags);
+    caller.require_within_limit(is_own, "creating a key of this user or with these tags")?;
+    let skips_approval = op.preapproved && op.tags.is_empty();
+    caller.require_within_limit(!skips_approval, "creating a preapproved key of a user")?;
     AuditEvent::set_target(describe(&op));
     let done = api.cluster.propose(Op::CreatePreAuthKey(op)).await?;
     let state = api.cluster.state();
@@ -122,10 +134,13 @@ pub(super) fn describe(key: &CreatePreAuthKey) -> String {
 
 async fn expire(
     AxumState(api): AxumState<ApiState>,
+    ReadState(state): ReadState,
+    Extension(caller): Extension<Caller>,
     JsonBody(body): JsonBody<ExpireRequest>,
 ) -> Result<Json<Empty>, ApiError> {
     let missing = || ApiError::bad_request("the id of the key is missing").at("body.id");
     let key_id = parse_id(body.id.ok_or_else(missing)?.as_str(), "body.id")?;
+    check_owner(&caller, &state, key_id)?;
     let op = ExpirePreAuthKey {
         key_id,
         ..Default::default()
@@ -136,12 +151,26 @@ async fn expire(
 
 async fn delete(
     AxumState(api): AxumState<ApiState>,
+    ReadState(state): ReadState,
+    Extension(caller): Extension<Caller>,
     params: Params,
 ) -> Result<Json<Empty>, ApiError> {
     let missing = || ApiError::bad_request("the key's id is missing: add ?id=ID").at("query.id");
     let key_id = params.id("id")?.ok_or_else(missing)?;
+    check_owner(&caller, &state, key_id)?;
     api.cluster
         .propose(Op::DeletePreAuthKey(DeletePreAuthKey { key_id }))
         .await?;
     Ok(Json(Empty {}))
+}
+
+/// Refuses a caller that is limited to other users or tags than those of the key.
+fn check_owner(caller: &Caller, state: &State, key_id: u64) -> Result<(), ApiError> {
+    let key = state.pre_auth_key(key_id);
+    if caller.owners.is_none() || key.is_some_and(|key| caller.sees(key.user_id, &key.tags)) {
+        return Ok(());
+    }
+    Err(ApiError::not_found(format!(
+        "auth-key not found: no id {key_id}"
+    )))
 }

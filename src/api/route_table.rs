@@ -144,6 +144,20 @@ pub(super) const ROUTES: &[Route] = &[
     ("POST", "/cluster/replica/{id}/undrain", "replica.undrain", Write(Cluster)),
 ];
 
+/// Paths that accept a key that is limited to users or tags. Their `{id}` is that of a node, which
+/// `authorize` checks; their handlers check everything else.
+pub(super) const FOR_LIMITED_KEYS: &[&str] = &[
+    "/health",
+    "/session",
+    "/node",
+    "/node/{id}",
+    "/node/{id}/expire",
+    "/node/{id}/rename/{name}",
+    "/node/{id}/tags",
+    "/preauthkey",
+    "/preauthkey/expire",
+];
+
 /// Returns the entry for the path that the router has matched.
 pub(super) fn find(method: &Method, matched: Option<&str>) -> Result<Route, ApiError> {
     let path = matched.and_then(|path| path.strip_prefix("/api/v1"));

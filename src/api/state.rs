@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use axum::extract::FromRequestParts;
+use axum::http::Extensions;
 use axum::http::request::Parts;
 use hydrascale_core::state::State;
 
@@ -10,8 +11,9 @@ use super::clock::Clock;
 use super::error::{ApiError, ErrorKind};
 use super::limits::ApiLimits;
 use super::node_list::NodeList;
-use crate::cluster::Cluster;
+use crate::cluster::{AuditEvent, Cluster};
 use crate::config::PolicyMode;
+use crate::control::{ClientAddress, report_refusal};
 use crate::map_stream::MapStreams;
 use crate::reloadable::Reloadable;
 use crate::webhooks::WebhookOptions;
@@ -71,6 +73,26 @@ impl ApiState {
             access: Access::LocalTrust,
             ..self.clone()
         }
+    }
+
+    /// Logs a request that was refused before its caller was known. A failed authentication is also
+    /// counted and recorded.
+    pub(super) fn record_refusal(&self, request: &Extensions, error: &ApiError) {
+        if !matches!(
+            error.kind(),
+            ErrorKind::Unauthorized | ErrorKind::TooManyRequests
+        ) {
+            return tracing::debug!(reason = %error, "api request refused before authentication");
+        }
+        report_refusal(request, error);
+        self.limits.count_failure();
+        let event = AuditEvent {
+            actor: String::new(),
+            source: request.get::<ClientAddress>().map(|address| address.0),
+            action: "api.authenticate".to_owned(),
+            target: String::new(),
+        };
+        self.cluster.audit_refusal(event, &error.to_string());
     }
 }
 

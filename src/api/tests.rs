@@ -4,6 +4,7 @@ mod bad_input;
 mod headplane;
 mod limits;
 mod permissions;
+mod scopes;
 mod stale;
 mod tags;
 mod warnings;

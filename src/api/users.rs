@@ -142,7 +142,7 @@ pub(super) async fn propose_role(
     user_id: u64,
     role: UserRole,
 ) -> Result<(), ApiError> {
-    caller.require(Rights::of_role(role), "granting this role")?;
+    caller.require_authority(Rights::of_role(role), "granting this role")?;
     let role = role.into();
     api.cluster
         .propose(Op::SetUserRole(SetUserRole { user_id, role }))

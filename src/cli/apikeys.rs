@@ -22,7 +22,8 @@ pub(super) enum ApikeysCommand {
         #[arg(short, long, default_value = "90d", value_parser = parse_duration)]
         expiration: Duration,
         /// Limit the key to these scopes, such as all:read, devices:core, auth_keys or
-        /// policy_file:read [default: the rights of the caller]
+        /// policy_file:read; add user:ID or tag:NAME to limit it to their nodes and pre-auth keys
+        /// [default: the rights of the caller, without cluster:secrets]
         #[arg(long = "scope", value_name = "SCOPE", value_delimiter = ',')]
         scopes: Vec<String>,
     },
@@ -85,15 +86,24 @@ pub(super) async fn run(
 async fn list(context: &mut Context<'_, '_>) -> anyhow::Result<()> {
     let answer = context.api()?.get("/apikey").await?;
     let keys = answer.get("apiKeys");
-    // Without limited keys, the table is that of headscale.
-    let is_limited =
-        |key: &Value| !key.texts("scopes").is_empty() || !key.text("userId").is_empty();
-    let columns = if keys.items().iter().any(is_limited) {
-        6
+    // Without limited or used keys, the table is that of headscale.
+    let has_more = |key: &Value| {
+        !key.texts("scopes").is_empty() || ["userId", "lastSeen"].map(|it| key.text(it)) != [""; 2]
+    };
+    let columns = if keys.items().iter().any(has_more) {
+        7
     } else {
         4
     };
-    let header = ["ID", "Prefix", "Expiration", "Created", "Scopes", "User"];
+    let header = [
+        "ID",
+        "Prefix",
+        "Expiration",
+        "Created",
+        "Last used",
+        "Scopes",
+        "User",
+    ];
     let mut table = Table::new(&header[..columns]);
     for key in keys.items() {
         let cells = [
@@ -101,6 +111,7 @@ async fn list(context: &mut Context<'_, '_>) -> anyhow::Result<()> {
             key.text("prefix").into(),
             time::expiry(key, "expiration", "-"),
             time::shown(key, "createdAt").into(),
+            time::shown(key, "lastSeen").into(),
             key.texts("scopes").join(", ").into(),
             key.text("userId").into(),
         ];

@@ -41,15 +41,15 @@ impl Cluster {
         });
         let recorded = tokio::time::timeout(REQUEST_WAIT_MAX, self.propose(op)).await;
         if !matches!(recorded, Ok(Ok(_))) {
-            self.inner.audit_queue.push(entry);
+            self.inner.audit_queues.push(entry);
         }
     }
 
-    /// Records a refused attempt in the background, within seconds. Frequent attempts are
+    /// Records a refused attempt in the background, within a minute. Frequent attempts are
     /// summarised, so this can be called for requests of any host.
     pub fn audit_refusal(&self, event: AuditEvent, reason: &str) {
         let entry = event.entry(self.replica_id(), Some(reason));
-        self.inner.audit_queue.push(entry);
+        self.inner.audit_queues.push(entry);
     }
 }
 
@@ -99,6 +99,22 @@ mod tests {
         create("bob").await.unwrap_err();
         let targets = entries(&cluster).into_iter().map(|entry| entry.target);
         assert_eq!(targets.collect::<Vec<_>>(), ["bob"]);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn strangers_cause_one_log_entry_per_minute() {
+        let (cluster, _control) = start().await;
+        cluster.finalize_upgrade().await.unwrap();
+        let index = cluster.applied_index();
+        for number in 0..170 {
+            let stranger = AuditEvent {
+                actor: String::new(),
+                ..event("login", &number.to_string())
+            };
+            cluster.audit_refusal(stranger, "forged");
+            sleep(Duration::from_secs(1)).await;
+        }
+        assert_eq!(cluster.applied_index(), index + 3);
     }
 
     #[tokio::test(start_paused = true)]

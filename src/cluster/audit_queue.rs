@@ -1,5 +1,5 @@
-//! Queue of refused attempts for the audit log. Any host can cause them, so a replica proposes at
-//! most one bounded command per [`INTERVAL`].
+//! Queues of refused attempts for the audit log. Each proposes at most one bounded command per
+//! interval.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,41 +17,70 @@ use super::proposals::Proposals;
 
 /// Minimum time between two commands; an operator who looks for a refusal waits this long.
 const INTERVAL: Duration = Duration::from_secs(5);
+/// The same for callers without valid credentials, which any host can be.
+const ANONYMOUS_INTERVAL: Duration = Duration::from_secs(60);
 /// Maximum number of detailed entries of one action in a command; further attempts are counted.
 const DETAILS_PER_ACTION_MAX: usize = 16;
 /// Maximum number of detailed entries in a command, which keeps it below the size of a batch.
 const DETAILS_MAX: usize = 96;
 
-pub(super) struct AuditQueue {
+/// Queues of authenticated and of anonymous callers.
+pub(super) struct AuditQueues {
+    authenticated: Arc<AuditQueue>,
+    anonymous: Arc<AuditQueue>,
+}
+
+impl AuditQueues {
+    /// Starts the proposing tasks in `tasks`.
+    pub(super) fn spawn(
+        proposals: &Proposals,
+        consensus: &Arc<dyn Consensus>,
+        tasks: &mut JoinSet<()>,
+    ) -> Self {
+        let [authenticated, anonymous] = [INTERVAL, ANONYMOUS_INTERVAL].map(|interval| {
+            let queue = Arc::new(AuditQueue {
+                entries: Mutex::default(),
+                filled: Notify::new(),
+                proposals: proposals.clone(),
+            });
+            tasks.spawn(Arc::clone(&queue).run(Arc::clone(consensus), interval));
+            queue
+        });
+        Self {
+            authenticated,
+            anonymous,
+        }
+    }
+
+    pub(super) fn push(&self, entry: AuditEntry) {
+        if entry.actor.is_empty() {
+            self.anonymous.push(entry);
+        } else {
+            self.authenticated.push(entry);
+        }
+    }
+}
+
+struct AuditQueue {
     entries: Mutex<Vec<AuditEntry>>,
     filled: Notify,
     proposals: Proposals,
 }
 
 impl AuditQueue {
-    /// Starts the proposing task in `tasks`.
-    pub(super) fn spawn(
-        proposals: Proposals,
-        consensus: Arc<dyn Consensus>,
-        tasks: &mut JoinSet<()>,
-    ) -> Arc<Self> {
-        let queue = Arc::new(Self {
-            entries: Mutex::default(),
-            filled: Notify::new(),
-            proposals,
-        });
-        tasks.spawn(Arc::clone(&queue).run(consensus));
-        queue
-    }
-
-    pub(super) fn push(&self, mut entry: AuditEntry) {
+    fn push(&self, mut entry: AuditEntry) {
         let mut entries = self.entries.lock();
         let same_action = entries.iter().filter(|old| old.action == entry.action);
         let is_full = same_action.count() >= DETAILS_PER_ACTION_MAX || entries.len() >= DETAILS_MAX;
         if is_full && !entries.iter().any(|old| is_repeated(old, &entry)) {
             self.proposals.metrics().limit_hit(Limit::AuditDetails);
+            let actor = if entry.actor.is_empty() {
+                ""
+            } else {
+                "several callers"
+            };
             entry = AuditEntry {
-                actor: String::new(),
+                actor: actor.to_owned(),
                 source: String::new(),
                 target: String::new(),
                 refusal: entry
@@ -67,7 +96,7 @@ impl AuditQueue {
         self.filled.notify_one();
     }
 
-    async fn run(self: Arc<Self>, consensus: Arc<dyn Consensus>) {
+    async fn run(self: Arc<Self>, consensus: Arc<dyn Consensus>, interval: Duration) {
         loop {
             self.filled.notified().await;
             let entries = std::mem::take(&mut *self.entries.lock());
@@ -84,7 +113,7 @@ impl AuditQueue {
                 }
                 Err(error) => tracing::warn!(%error, "audit records may be lost"),
             }
-            tokio::time::sleep(INTERVAL).await;
+            tokio::time::sleep(interval).await;
         }
     }
 }

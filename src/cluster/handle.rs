@@ -15,11 +15,13 @@ use tokio::sync::broadcast;
 use tokio::task::JoinSet;
 
 use super::audit_event::{AuditEvent, has_audit_log};
-use super::audit_queue::AuditQueue;
+use super::audit_queue::AuditQueues;
 use super::catch_up::CaughtUp;
 use super::consensus::Consensus;
 use super::error::{ProposeError, ReadError};
+use super::freshness::Freshness;
 use super::hash_queue::HashQueue;
+use super::key_uses::KeyUses;
 use super::machine::{Applied, Machine};
 use super::metrics::ClusterMetrics;
 use super::policy::PolicyReader;
@@ -38,7 +40,9 @@ pub(super) struct Inner {
     pub(super) consensus: Arc<dyn Consensus>,
     machine: Arc<Machine>,
     proposals: Proposals,
-    pub(super) audit_queue: Arc<AuditQueue>,
+    pub(super) audit_queues: AuditQueues,
+    pub(super) key_uses: Arc<KeyUses>,
+    pub(super) freshness: Freshness,
     soft: Arc<SoftState>,
     caught_up: CaughtUp,
     policy: PolicyReader,
@@ -76,12 +80,15 @@ impl Cluster {
         let proposals = Proposals::spawn(Arc::clone(&consensus), metrics, &mut tasks);
         let soft = SoftState::spawn(proposals.clone(), Arc::clone(&machine), replica, &mut tasks);
         let caught_up = CaughtUp::spawn(Arc::clone(&consensus), &mut tasks);
-        let audit_queue = AuditQueue::spawn(proposals.clone(), Arc::clone(&consensus), &mut tasks);
+        let audit_queues = AuditQueues::spawn(&proposals, &consensus, &mut tasks);
+        let key_uses = KeyUses::spawn(proposals.clone(), &mut tasks);
         let inner = Inner {
             consensus,
             machine,
             proposals,
-            audit_queue,
+            audit_queues,
+            key_uses,
+            freshness: Freshness::default(),
             soft,
             caught_up,
             policy: PolicyReader::default(),

@@ -9,6 +9,7 @@ use super::address::{HostPort, parse_listen_addr};
 use super::bootstrap::BootstrapConfig;
 use super::data_folder;
 use super::reader::Reader;
+use super::sealing::SealingKeySource;
 
 const PEER_PORT: u16 = 7443;
 /// Keys that only a replica with peers needs.
@@ -47,9 +48,8 @@ pub struct ClusterConfig {
     pub join_token_file: Option<PathBuf>,
     /// Automatic bootstrap of a cluster by replicas without data; excludes a join token.
     pub bootstrap: Option<BootstrapConfig>,
-    /// File with the keys that seal the cluster's secrets (`sealing_key_file`); without one they
-    /// are stored unsealed.
-    pub sealing_key_file: Option<PathBuf>,
+    /// Source of the keys that seal the cluster's secrets; without one they are stored unsealed.
+    pub sealing_keys: Option<SealingKeySource>,
     /// True if the replica joins as non-voting (`non_voting`): it serves clients and relays
     /// traffic, and no commit waits for it. Has no effect after the join.
     pub non_voting: bool,
@@ -104,7 +104,7 @@ impl ClusterConfig {
                 .unwrap_or_else(|| default_advertise(peer_listen, host_name)),
             join_token_file: reader.path("cluster.join_token_file"),
             bootstrap,
-            sealing_key_file: reader.path("cluster.sealing_key_file"),
+            sealing_keys: SealingKeySource::read(reader),
             non_voting: reader.bool("cluster.non_voting").unwrap_or(false),
             feature_level_max: reader
                 .integer(

@@ -14,9 +14,14 @@ use super::{Config, Values};
 /// Keys and groups that take effect without a restart. All others name sockets, storage or the
 /// identity of a replica, or are read by a part that runs only once.
 const RELOADABLE: &[&str] = &[
+    "audit",
     "auto_update",
     "backup",
     "cli",
+    "cluster.sealing_key_command",
+    "cluster.sealing_key_credential",
+    "cluster.sealing_key_env",
+    "cluster.sealing_key_file",
     "derp.auto_update_enabled",
     "derp.paths",
     "derp.update_frequency",

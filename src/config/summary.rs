@@ -106,6 +106,8 @@ impl Config {
             ("derp.urls", json!(origins)),
             ("derp.paths", json!(paths.len())),
             ("derp.update_frequency", json!(self.derp_sources.update_interval)),
+            ("audit.max_age", json!(self.audit.retention.age_max)),
+            ("audit.max_size_mib", json!(self.audit.retention.bytes_max)),
             ("policy.mode", json!(self.policy.mode)),
             ("webhooks.allowed_networks", json!(sorted(&self.webhooks.allowed_networks))),
         ]

@@ -9,12 +9,15 @@ use super::file::{Environment, Source};
 use super::tree::Value;
 
 /// Last parts of the keys whose values can contain credentials.
-const SECRET_NAMES: [&str; 6] = [
+const SECRET_NAMES: [&str; 9] = [
     "api_key",
     "client_secret",
     "endpoint",
     "extra_params",
     "pass",
+    "sealing_key_command",
+    "sealing_key_credential",
+    "sealing_key_env",
     "urls",
 ];
 

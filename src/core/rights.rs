@@ -5,6 +5,7 @@
 use std::fmt;
 
 use crate::state::{ApiKey, State, User, UserRole};
+use crate::types::UserId;
 
 /// Part of the tailnet or the cluster that can be read or changed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -76,9 +77,9 @@ pub struct Rights {
 impl Rights {
     /// No permission.
     pub const NONE: Self = Self { read: 0, write: 0 };
-    /// Every permission: the rights of the local socket, of owners and of keys without scopes.
+    /// Every permission: the rights of the local socket and of owners.
     pub const UNLIMITED: Self = Self::both((1 << SCOPES.len()) - 1);
-    /// The scope `all`, which excludes [`Area::Secrets`].
+    /// The scope `all`, which excludes [`Area::Secrets`]: also the rights of a key without scopes.
     pub const ALL: Self = Self::UNLIMITED.without(Self::write(Secrets));
 
     /// Returns the rights of a role.
@@ -113,9 +114,14 @@ impl Rights {
                 .map_or(Self::NONE, |user| Self::of_user(user))
         });
         if key.scopes.is_empty() {
-            return user;
+            return Self::ALL.within(user);
         }
         Self::of_scopes(&key.scopes).within(user)
+    }
+
+    /// Returns the names of the scopes of single areas.
+    pub fn scope_names() -> impl Iterator<Item = &'static str> {
+        SCOPES.iter().map(|(name, _)| *name)
     }
 
     /// Returns the rights of stored scopes. An unknown scope grants nothing.
@@ -208,6 +214,42 @@ impl Rights {
 impl fmt::Display for Rights {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.scopes().join(", "))
+    }
+}
+
+/// Users and tags to whose nodes and pre-auth keys an API key is limited, by its scopes `user:ID` and
+/// `tag:NAME`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct OwnerLimit(Vec<String>);
+
+impl OwnerLimit {
+    /// Rights that such a key can have.
+    pub const RIGHTS: Rights = Rights::write(Devices).with(Rights::write(AuthKeys));
+
+    /// Returns true if the scope names a user or a tag instead of a permission.
+    pub fn is_owner(scope: &str) -> bool {
+        scope.starts_with("user:") || scope.starts_with("tag:")
+    }
+
+    /// Returns the limit of a key with these scopes; `None` if it has none.
+    pub fn of_scopes(scopes: &[String]) -> Option<Self> {
+        let owners = scopes.iter().filter(|scope| Self::is_owner(scope));
+        Some(Self(owners.cloned().collect())).filter(|limit| !limit.0.is_empty())
+    }
+
+    /// Returns true if the limit includes the user and all tags of an object that has an owner.
+    pub fn includes(&self, user: Option<UserId>, tags: &[String]) -> bool {
+        (user.is_some() || !tags.is_empty())
+            && user.is_none_or(|id| self.0.contains(&format!("user:{id}")))
+            && tags
+                .iter()
+                .all(|tag| tag.starts_with("tag:") && self.0.contains(tag))
+    }
+}
+
+impl fmt::Display for OwnerLimit {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.0.join(", "))
     }
 }
 

@@ -23,9 +23,10 @@ use super::query::{self, Query};
 use super::schema::ResourceType::{self, Group, User};
 use super::token::{self, CachedToken};
 use super::{discovery, groups, patch, users};
+use crate::acceptor::Connection;
 use crate::cluster::{AuditEvent, Cluster};
 use crate::config::{OidcConfig, ProviderConfig};
-use crate::control::ClientAddress;
+use crate::control::{ClientAddress, report_refusal};
 use crate::reloadable::Reloadable;
 
 /// Returns the routes below `/scim/v2`.
@@ -115,10 +116,16 @@ async fn serve(
         Some(provider) => {
             event.actor = format!("scim:{}", provider.config.name);
             event.action = "scim.request".to_owned();
+            if let Some(connection) = request.extensions().get::<Connection>() {
+                connection.permit.authenticate(&event.actor);
+            }
             let path = path.map(|path| path.0).unwrap_or_default();
             service.run(provider, path, request, event.clone()).await
         }
-        None => Err(ScimError::Token),
+        None => {
+            report_refusal(request.extensions(), &ScimError::Token);
+            Err(ScimError::Token)
+        }
     };
     let response = result.unwrap_or_else(|error| {
         if let ScimError::Limit(limit, _) = &error {

@@ -8,13 +8,13 @@ use std::{fs, io};
 use hydrascale_core::types::{KeyParseError, MachinePrivateKey};
 use hydrascale_proto::state::v1 as pb;
 use hydrascale_raft::{
-    Bootstrap, BootstrapError, BootstrapOutcome, InitError, JoinError, JoinToken, Replica,
+    Bootstrap, BootstrapError, BootstrapOutcome, InitError, JoinError, JoinToken, Keyring, Replica,
     ReplicaConfig, SealingFileError, SealingKeys, StartError, StateMachine, UnsealError,
 };
 use rand::RngCore;
 use tokio::net::TcpListener;
 
-use super::sealing;
+use super::sealing_source::{self, SealingSourceError};
 use crate::cluster::seal_noise_key;
 use crate::config::{ClusterConfig, Config};
 use crate::telemetry::continue_trace;
@@ -89,6 +89,9 @@ pub enum BootError {
     /// The sealing keys cannot be used.
     #[error(transparent)]
     Sealing(#[from] SealingFileError),
+    /// The source of the sealing keys cannot be read.
+    #[error(transparent)]
+    SealingSource(#[from] SealingSourceError),
     /// The tailnet's secrets cannot be sealed or unsealed.
     #[error(transparent)]
     Sealed(#[from] UnsealError),
@@ -112,7 +115,8 @@ impl BootError {
             | Self::Read { .. }
             | Self::Token(_)
             | Self::NoiseKey { .. }
-            | Self::Sealing(_) => false,
+            | Self::Sealing(_)
+            | Self::SealingSource(_) => false,
         }
     }
 }
@@ -148,7 +152,7 @@ pub(crate) fn raft_config(config: &ClusterConfig) -> Result<ReplicaConfig, BootE
     raft.log_kept = config.log_kept;
     raft.continue_trace = continue_trace;
     raft.non_voting = config.non_voting;
-    raft.keyring = sealing::keyring(config.sealing_key_file.as_deref())?;
+    raft.keyring = Keyring::new(sealing_source::read(config.sealing_keys.as_ref())?);
     raft.levels.max = config.feature_level_max;
     raft.auto_upgrade = config.auto_upgrade;
     raft.bootstrap = bootstrap(config)?;

@@ -3,7 +3,7 @@
 use hydrascale_raft::{Replica, chain};
 
 use super::policy_file::PolicyFile;
-use super::{boot, derp_sources, extra_records, relay, sealing};
+use super::{boot, derp_sources, extra_records, relay, sealing_source};
 use crate::config::Config;
 use crate::derp::RelayPrivateKey;
 use crate::oidc;
@@ -25,7 +25,7 @@ pub(crate) async fn check_files(config: &Config) -> FileProblems {
             .await
             .err()
             .map(|it| it.to_string()),
-        sealing::keyring(cluster.sealing_key_file.as_deref())
+        sealing_source::read(cluster.sealing_keys.as_ref())
             .err()
             .map(|it| chain(&it)),
         boot::bootstrap(cluster).err().map(|it| chain(&it)),

@@ -6,10 +6,31 @@ use std::io;
 use std::os::unix::fs::{DirBuilderExt, PermissionsExt};
 use std::path::Path;
 
+use axum::serve::Listener;
 use tokio::net::{UnixListener, UnixStream};
+
+use crate::api::LocalUser;
 
 /// Name of the socket before it is moved to its path.
 const STAGED_NAME: &str = "s";
+
+/// Listener whose connections have the user of their process as their address.
+pub(super) struct WithUsers(pub(super) UnixListener);
+
+impl Listener for WithUsers {
+    type Io = UnixStream;
+    type Addr = LocalUser;
+
+    async fn accept(&mut self) -> (UnixStream, LocalUser) {
+        let (stream, _) = Listener::accept(&mut self.0).await;
+        let user = LocalUser(stream.peer_cred().ok().map(|peer| peer.uid()));
+        (stream, user)
+    }
+
+    fn local_addr(&self) -> io::Result<LocalUser> {
+        Ok(LocalUser(None))
+    }
+}
 
 /// Binds the socket with the given mode. Replaces a stale socket without a listener.
 ///

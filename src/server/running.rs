@@ -4,6 +4,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::Router;
+use futures::FutureExt;
+use futures::future::OptionFuture;
 use hydrascale_proto::state::v1 as pb;
 use hydrascale_raft::{FEATURE_LEVELS, Keyring, Replica, SealingKeys, UnsealError};
 use tokio::sync::{Notify, oneshot};
@@ -18,6 +20,7 @@ use super::clock::now;
 use super::error::ServeError;
 use super::http_metrics::HttpMetrics;
 use super::listeners::{ClientListeners, Listeners, cannot_listen};
+use super::local_socket::WithUsers;
 use super::metrics::{MetricsSources, metrics_router};
 use super::policy_file::{self, PolicyFile, PolicyFileError};
 use super::reload::Reloader;
@@ -29,6 +32,8 @@ use super::{
 };
 use crate::api::grpc::GrpcMetrics;
 use crate::api::{self, ApiState};
+use crate::audit::retention;
+use crate::audit::syslog::Exporter;
 use crate::c2n::Prober;
 use crate::cluster::{
     Announcement, AnnouncementRefused, Cluster, Machine, spawn_announcer, spawn_membership_task,
@@ -306,7 +311,7 @@ fn serve_clients(
     let local = control::router(control.clone())
         .merge(with_grpc(api::router(api_state.local())))
         .merge(api::grpc::reflection());
-    tasks.spawn(http::serve(listeners.local_socket, local));
+    tasks.spawn(http::serve(WithUsers(listeners.local_socket), local));
     Ok(ClientServices {
         control,
         sso,
@@ -369,7 +374,7 @@ fn spawn_reload_tasks(
     let paths = reloader.select(|config| config.tls.clone());
     then.extend(reload.client_tls.map(|tls| tls::spawn(tls, paths, tasks)));
     let unseal_failed = sealing::spawn(
-        config.get().cluster.sealing_key_file.clone(),
+        reloader.select(|config| config.cluster.sealing_keys.clone()),
         keyring.clone(),
         cluster,
         reload_keys.clone(),
@@ -430,6 +435,7 @@ fn spawn_cluster_tasks(
     spawn_route_approval(cluster.clone(), tasks);
     let retention = reloader.select(|config| config.tailnet.revoked_retention);
     super::revoked_keys::spawn(retention, cluster.clone(), tasks);
+    spawn_audit_tasks(reloader, cluster, tasks);
     let dns = reloader.select(|config| config.dns.clone());
     reserved_labels::spawn(dns, cluster.clone(), tasks);
     spawn_membership_task(cluster.clone(), tasks);
@@ -439,4 +445,20 @@ fn spawn_cluster_tasks(
         relay::spawn_evictor(cluster.clone(), relay.clone(), tasks);
     }
     Ok(announcement_refused)
+}
+
+fn spawn_audit_tasks(reloader: &mut Reloader, cluster: &Cluster, tasks: &mut JoinSet<()>) {
+    let limits = reloader.select(|config| config.audit.retention);
+    tasks.spawn(retention::run(limits, cluster.clone(), now));
+    let config = reloader.config().get();
+    let exporter = Exporter {
+        cluster: cluster.clone(),
+        host_name: config.cluster.replica_name.clone(),
+        position_file: config.cluster.data_dir.join("audit_syslog_position"),
+    };
+    let address = reloader.select(|config| config.audit.syslog.clone());
+    tasks.spawn(address.run(move |address| {
+        let export = Option::clone(&address).map(|address| exporter.clone().run(address));
+        OptionFuture::from(export).map(drop)
+    }));
 }

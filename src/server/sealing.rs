@@ -1,26 +1,23 @@
 //! Sealing keys of a running replica: read at the start and again on SIGHUP. The replica stops if
 //! it cannot unseal the Noise key with them.
 
-use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use hydrascale_raft::{KeyId, Keyring, SealingFileError, SealingKeys, UnsealError};
+use hydrascale_raft::{KeyId, Keyring, UnsealError};
 use tokio::sync::{Notify, oneshot};
-use tokio::task::JoinSet;
+use tokio::task::{JoinSet, spawn_blocking};
 use tokio::time::{MissedTickBehavior, interval};
 
+use super::sealing_source;
 use crate::cluster::{Cluster, unseal_noise_key};
+use crate::config::SealingKeySource;
 use crate::control::{NoiseKeyError, NoiseKeySource};
+use crate::reloadable::Reloadable;
+use crate::tasks::joined;
 
 /// Interval between checks that the Noise key can be unsealed.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
-
-/// Reads the configured sealing keys; an empty keyring without a key file.
-pub(super) fn keyring(path: Option<&Path>) -> Result<Keyring, SealingFileError> {
-    let keys = path.map(SealingKeys::read).transpose()?;
-    Ok(Keyring::new(keys.unwrap_or_default()))
-}
 
 /// Returns a source that unseals the Noise key for each handshake, so that the plain key is in
 /// memory only for that time. It does not log why unsealing fails: the task of [`spawn`] reports
@@ -35,11 +32,11 @@ pub(super) fn noise_key_source(keyring: Keyring) -> NoiseKeySource {
     )
 }
 
-/// Starts the task that reads the key file again on `reload` and then notifies each of `then`. The
+/// Starts the task that reads the keys again on `reload` and then notifies each of `then`. The
 /// returned channel reports when the Noise key can no longer be unsealed, because of this replica's
 /// keys or of a change by another replica.
 pub(super) fn spawn(
-    path: Option<PathBuf>,
+    source: Reloadable<Option<SealingKeySource>>,
     keyring: Keyring,
     cluster: &Cluster,
     reload: Arc<Notify>,
@@ -54,7 +51,7 @@ pub(super) fn spawn(
         loop {
             tokio::select! {
                 () = reload.notified() => {
-                    reload_keys(path.as_deref(), &keyring, &cluster);
+                    reload_keys(source.get(), &keyring, &cluster).await;
                     then.iter().for_each(|part| part.notify_one());
                 }
                 _ = ticks.tick() => {
@@ -80,13 +77,17 @@ async fn check_noise_key(keyring: &Keyring, cluster: &Cluster) -> Result<(), Uns
     check()
 }
 
-/// Replaces the keys with those of the file, unless the sealed secrets cannot be unsealed with
+/// Replaces the keys with those of the source, unless the sealed secrets cannot be unsealed with
 /// them.
-fn reload_keys(path: Option<&Path>, keyring: &Keyring, cluster: &Cluster) {
-    let Some(path) = path else {
+async fn reload_keys(source: Arc<Option<SealingKeySource>>, keyring: &Keyring, cluster: &Cluster) {
+    if source.is_none() && keyring.keys().current().is_none() {
+        return;
+    }
+    let reading = spawn_blocking(move || sealing_source::read(Option::as_ref(&source)));
+    let Some(read) = joined(reading.await) else {
         return;
     };
-    let keys = match SealingKeys::read(path) {
+    let keys = match read {
         Ok(keys) => keys,
         Err(error) => {
             let error = hydrascale_raft::chain(&error);
@@ -100,7 +101,7 @@ fn reload_keys(path: Option<&Path>, keyring: &Keyring, cluster: &Cluster) {
     } else if let Some(key) = in_use.filter(lacks) {
         tracing::error!(
             %key,
-            "cannot reload sealing keys: the file lacks the active key"
+            "cannot reload sealing keys: the active key is missing"
         );
     } else {
         tracing::info!(?keys, "sealing keys reloaded");
@@ -112,6 +113,7 @@ fn reload_keys(path: Option<&Path>, keyring: &Keyring, cluster: &Cluster) {
 mod tests {
     use hydrascale_core::types::{MachinePrivateKey, Timestamp};
     use hydrascale_proto::state::v1::InitTailnet;
+    use hydrascale_raft::SealingKeys;
 
     use super::*;
     use crate::cluster::{plain_tailnet, seal_noise_key};

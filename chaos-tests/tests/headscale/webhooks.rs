@@ -129,7 +129,7 @@ fn check_events(events: &[Value]) -> Result<()> {
     let deleted = &unique[7]["data"];
     let fields = ["nodeID", "managedBy", "actor"].map(|key| &deleted[key]);
     ensure!(
-        fields == ["1", "alice", "local socket"],
+        fields == ["1", "alice", "local socket, uid 0"],
         "the data is {deleted}"
     );
     Ok(())

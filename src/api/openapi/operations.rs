@@ -49,7 +49,10 @@ fn general() -> Vec<Op> {
             .query("target", Text, "Part of the target.")
             .query("result", OneOf(&["done", "requested", "refused"]), "")
             .query("since", Time, "Time of the oldest record.")
+            .query("until", Time, "Time of the newest record.")
+            .query("source", Text, "IP address of the caller.")
             .query("before", Id, "Value of next in the previous page.")
+            .query("after", Id, "Lists the records after this id instead, oldest first.")
             .query("limit", Count, "Size of the page: 100 by default, at most 1000.")
             .returns::<audit::RecordsResponse>(),
     ]

@@ -9,6 +9,7 @@ use hydrascale_proto::state::v1::CreateApiKey;
 use hydrascale_proto::state::v1::command::Op;
 use serde_json::{Value, json};
 
+use super::scopes::local_key;
 use crate::api::route_table::{ROUTES, find};
 use crate::api::testing::TestTailnet;
 use crate::api::{Access, v2};
@@ -18,15 +19,12 @@ async fn every_route_needs_exactly_its_permission() {
     let tailnet = start().await;
     let member = person(&tailnet, "member").await;
     let auditor = person(&tailnet, "auditor").await;
-    let root = tailnet.api_key(9, None).await;
     let routes_v2 = v2::route_table::ROUTES.iter().map(|it| (v2::PREFIX, it));
     let routes = ROUTES.iter().map(|it| ("", it)).chain(routes_v2);
     for (prefix, (method, path, _, need)) in routes.filter(|it| it.1.3.rights() != Rights::NONE) {
         let path = path.replace("{tailnet}", "-").replace(['{', '}'], "");
         let request = format!("{method} {prefix}{path}");
-        let scoped = create(&tailnet, &root, json!(need.rights().scopes()))
-            .await
-            .unwrap();
+        let scoped = local_key(&tailnet, json!(need.rights().scopes())).await;
         assert_eq!(status(&tailnet, &member, &request).await, 403, "{request}");
         let is_refused = status(&tailnet, &auditor, &request).await == 403;
         assert_eq!(is_refused, need.has_effect(), "{request}");
@@ -189,14 +187,14 @@ async fn a_whole_key_as_prefix_is_revoked_and_not_repeated() {
     }
 }
 
-async fn start() -> TestTailnet {
+pub(super) async fn start() -> TestTailnet {
     let tailnet = TestTailnet::new().await;
     tailnet.cluster.finalize_upgrade().await.unwrap();
     tailnet
 }
 
 /// Creates a user with this role and name, and returns a key of the user.
-async fn person(tailnet: &TestTailnet, role: &str) -> String {
+pub(super) async fn person(tailnet: &TestTailnet, role: &str) -> String {
     let created = tailnet.ok("POST", "/user", json!({ "name": role })).await;
     let id: u8 = created["user"]["id"].as_str().unwrap().parse().unwrap();
     tailnet
@@ -214,17 +212,22 @@ async fn person(tailnet: &TestTailnet, role: &str) -> String {
     secret.expose().to_string()
 }
 
-async fn create(tailnet: &TestTailnet, key: &str, scopes: Value) -> Result<String, u16> {
+pub(super) async fn create(tailnet: &TestTailnet, key: &str, scopes: Value) -> Result<String, u16> {
     let body = json!({"scopes": scopes, "expiration": "2030-01-01T00:00:00Z"});
     let (status, body) = call(tailnet, key, "POST /apikey", body).await;
     body["apiKey"].as_str().map(str::to_owned).ok_or(status)
 }
 
-async fn status(tailnet: &TestTailnet, key: &str, request: &str) -> u16 {
+pub(super) async fn status(tailnet: &TestTailnet, key: &str, request: &str) -> u16 {
     call(tailnet, key, request, json!({})).await.0
 }
 
-async fn call(tailnet: &TestTailnet, key: &str, request: &str, body: Value) -> (u16, Value) {
+pub(super) async fn call(
+    tailnet: &TestTailnet,
+    key: &str,
+    request: &str,
+    body: Value,
+) -> (u16, Value) {
     let (method, path) = request.split_once(' ').unwrap();
     let bearer = format!("Bearer {key}");
     let headers = [("authorization", bearer.as_str())];

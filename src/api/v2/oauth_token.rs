@@ -63,10 +63,11 @@ async fn issue(
     Extension(limiter): Extension<Limiter>,
     request: Request,
 ) -> Result<Response, TokenError> {
-    let source = request.extensions().get().copied();
+    let extensions = request.extensions().clone();
     let (form, secret) = read(request).await?;
     api.limits
-        .count_unknown(&api.cluster.state(), &secret, source.as_ref())?;
+        .count_unknown(&api.cluster.state(), &secret, extensions.get())
+        .inspect_err(|error| api.record_refusal(&extensions, error))?;
     api.cluster.linearizable().await.map_err(ApiError::from)?;
     let state = api
         .cluster
@@ -76,7 +77,9 @@ async fn issue(
     let client = state
         .oauth_client(secret.prefix())
         .filter(|_| state.has_secret(&secret));
-    let client = client.ok_or_else(invalid_client)?;
+    let client = client
+        .ok_or_else(invalid_client)
+        .inspect_err(|error| api.record_refusal(&extensions, error))?;
     let (scopes, tags) = narrow(client, &form)?;
     limiter.retain_recent();
     if limiter.check_key(&client.id).is_err() {

@@ -175,8 +175,9 @@ impl Txn<'_> {
                 "the command or its audit entry is missing",
             ));
         };
+        let before = self.state.clone();
         let done = self.dispatch(op, position)?;
-        self.audit(entry, done)
+        self.audit(entry, &before, done)
     }
 
     fn dispatch(&mut self, op: &Op, position: u32) -> OpResult {
@@ -188,6 +189,7 @@ impl Txn<'_> {
             )),
             Op::Audited(op) => self.audited(op, position),
             Op::RecordAudit(op) => self.record_audit(op),
+            Op::TrimAudit(op) => self.trim_audit(op),
             Op::Tick(_) => Ok(Done::default()),
             Op::ReplicaUp(op) => self.replica_up(op),
             Op::SetDerpSources(op) => self.set_derp_sources(op),
@@ -236,6 +238,7 @@ impl Txn<'_> {
             Op::CreateApiKey(op) => self.create_api_key(op),
             Op::ExpireApiKey(op) => self.expire_api_key(op),
             Op::DeleteApiKey(op) => self.delete_api_key(op),
+            Op::RecordApiKeyUses(op) => self.record_api_key_uses(op),
             Op::StartCliLogin(op) => self.start_cli_login(op),
             Op::DecideCliLogin(op) => self.decide_cli_login(op),
             Op::RedeemCliLogin(op) => self.redeem_cli_login(op),

@@ -1,27 +1,93 @@
-//! Audit log: records of changes and of refused attempts, and their retention.
+//! Audit log: records of changes and of refused attempts, their hash chains and their retention.
 
-use std::cmp::Reverse;
+mod changes;
+
 use std::sync::Arc;
 
-use hydrascale_proto::state::v1::AuditRow;
+use bytes::Bytes;
+use hydrascale_proto::state::v1::{AuditEntry, AuditRow, TrimAudit};
 use imbl::{OrdMap, OrdSet};
+use prost::Message;
+
+pub(super) use self::changes::describe_changes;
 
 /// Maximum size of each text of a record, in bytes: enough for an e-mail address or a reason.
 pub const AUDIT_TEXT_BYTES_MAX: usize = 256;
-/// Number of changes that are kept: several logins of each of 10,000 nodes, in about 20 MB.
-const CHANGES_KEPT: usize = 50_000;
-/// Number of refusals that are kept. They do not count as changes, because any host can cause them.
-const REFUSALS_KEPT: usize = 5_000;
 
-/// IDs of records by action; no set is empty.
-type IdsByAction = OrdMap<String, OrdSet<u64>>;
+/// Sequence of records in which each contains the hash of the previous one. Each chain has its own
+/// size limit, so that a flood of records removes only records of callers with the same trust.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum AuditChain {
+    /// Changes by administrators and programs.
+    Changes,
+    /// Logins, which every user can cause.
+    Logins,
+    /// Refused attempts of authenticated callers.
+    Refusals,
+    /// Refused attempts without valid credentials, which any host can cause.
+    Anonymous,
+}
+
+impl AuditChain {
+    /// Returns the chain of a record.
+    pub fn of(row: &AuditRow) -> Self {
+        row.entry.as_ref().map_or(Self::Changes, Self::of_entry)
+    }
+
+    fn of_entry(entry: &AuditEntry) -> Self {
+        let action = entry.action.as_str();
+        match entry.refusal {
+            Some(_) if entry.actor.is_empty() => Self::Anonymous,
+            Some(_) => Self::Refusals,
+            None if matches!(action, "node.login" | "user.refresh" | "session.delete")
+                || action.ends_with(".sign_in")
+                || action.starts_with("cli_login.") =>
+            {
+                Self::Logins
+            }
+            None => Self::Changes,
+        }
+    }
+
+    /// Returns the name that the API shows.
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Changes => "changes",
+            Self::Logins => "logins",
+            Self::Refusals => "refusals",
+            Self::Anonymous => "anonymous",
+        }
+    }
+
+    const fn bytes_max(self, limits: &TrimAudit) -> u64 {
+        match self {
+            Self::Changes | Self::Logins => limits.bytes_max,
+            Self::Refusals | Self::Anonymous => limits.bytes_max / 4,
+        }
+    }
+}
+
+/// Returns the value that the field `hash` of this record must have.
+pub fn audit_hash(row: &AuditRow) -> Bytes {
+    let without_hash = AuditRow {
+        hash: Bytes::new(),
+        ..row.clone()
+    };
+    Bytes::copy_from_slice(blake3::hash(&without_hash.encode_to_vec()).as_bytes())
+}
 
 /// Records of the audit log.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct AuditLog {
     pub(super) records: OrdMap<u64, Arc<AuditRow>>,
-    changes: IdsByAction,
-    refusals: IdsByAction,
+    chains: OrdMap<AuditChain, Members>,
+}
+
+/// Records of one chain.
+#[derive(Clone, Debug, Default, PartialEq)]
+struct Members {
+    ids: OrdSet<u64>,
+    encoded_bytes: u64,
 }
 
 impl AuditLog {
@@ -30,82 +96,104 @@ impl AuditLog {
         self.records.range(..id).rev().map(|(_, record)| &**record)
     }
 
-    pub(super) fn next_id(&self) -> u64 {
-        self.records.get_max().map_or(1, |(id, _)| id + 1)
+    /// Returns the records with a greater ID than `id`, the oldest first.
+    pub fn after(&self, id: u64) -> impl Iterator<Item = &AuditRow> {
+        let later = self.records.range(id.saturating_add(1)..);
+        later.map(|(_, record)| &**record)
+    }
+
+    /// Returns the IDs of the records that are beyond these limits, the oldest of each chain first.
+    pub fn excess<'a>(&'a self, limits: &'a TrimAudit) -> impl Iterator<Item = u64> + 'a {
+        self.chains.iter().flat_map(move |(chain, members)| {
+            let mut bytes = members.encoded_bytes;
+            // The newest record stays: the next one needs its hash and its ID.
+            let older = members.ids.iter().take(members.ids.len().saturating_sub(1));
+            let records = older.filter_map(|id| self.records.get(id));
+            let excess = records.take_while(move |record| {
+                let is_excess = record.at_ms < limits.before_ms || bytes > chain.bytes_max(limits);
+                bytes -= encoded_bytes(record);
+                is_excess
+            });
+            excess.map(|record| record.id)
+        })
+    }
+
+    /// Returns the record with its ID and its hashes as the next one.
+    pub(super) fn link(&self, mut record: AuditRow) -> AuditRow {
+        let members = self.chains.get(&AuditChain::of(&record));
+        let previous = members.and_then(|it| self.records.get(it.ids.get_max()?));
+        record.previous_hash = previous.map(|it| it.hash.clone()).unwrap_or_default();
+        record.id = self.records.get_max().map_or(1, |(id, _)| id + 1);
+        record.hash = audit_hash(&record);
+        record
     }
 
     pub(super) fn insert(&mut self, record: AuditRow) {
-        let entry = record.entry.as_ref();
-        let index = if entry.is_some_and(|entry| entry.refusal.is_some()) {
-            &mut self.refusals
-        } else {
-            &mut self.changes
-        };
-        let action = entry.map(|entry| entry.action.clone()).unwrap_or_default();
-        index.entry(action).or_default().insert(record.id);
+        let members = self.chains.entry(AuditChain::of(&record)).or_default();
+        members.ids.insert(record.id);
+        members.encoded_bytes += encoded_bytes(&record);
         self.records.insert(record.id, Arc::new(record));
     }
 
-    /// Removes a record above the limits and returns its ID.
-    pub(super) fn remove_excess(&mut self) -> Option<u64> {
-        let id = remove_above(&mut self.changes, CHANGES_KEPT)
-            .or_else(|| remove_above(&mut self.refusals, REFUSALS_KEPT))?;
-        self.records.remove(&id);
-        Some(id)
+    pub(super) fn remove(&mut self, id: u64) {
+        if let Some(record) = self.records.remove(&id)
+            && let Some(members) = self.chains.get_mut(&AuditChain::of(&record))
+        {
+            members.ids.remove(&id);
+            members.encoded_bytes -= encoded_bytes(&record);
+        }
     }
 }
 
-/// Removes the oldest ID of the most frequent action if there are more than `kept` IDs, so that a
-/// flood of one action does not remove the others.
-fn remove_above(index: &mut IdsByAction, kept: usize) -> Option<u64> {
-    if index.values().map(OrdSet::len).sum::<usize>() <= kept {
-        return None;
-    }
-    let actions = index.iter();
-    let largest = actions.min_by_key(|(_, ids)| (Reverse(ids.len()), ids.get_min().copied()));
-    let action = largest?.0.clone();
-    let ids = index.get_mut(&action)?;
-    let id = ids.remove_min()?;
-    if ids.is_empty() {
-        index.remove(&action);
-    }
-    Some(id)
+fn encoded_bytes(record: &AuditRow) -> u64 {
+    record.encoded_len() as u64
 }
 
 #[cfg(test)]
 mod tests {
-    use hydrascale_proto::state::v1::AuditEntry;
-
     use super::*;
 
-    fn add(log: &mut AuditLog, action: &str, refusal: Option<&str>) -> Option<u64> {
-        log.insert(AuditRow {
-            id: log.next_id(),
+    fn add(log: &mut AuditLog, at_ms: i64, action: &str, refusal: Option<&str>) {
+        log.insert(log.link(AuditRow {
+            at_ms,
             entry: Some(AuditEntry {
                 action: action.to_owned(),
                 refusal: refusal.map(str::to_owned),
                 ..AuditEntry::default()
             }),
             ..AuditRow::default()
-        });
-        log.remove_excess()
+        }));
+    }
+
+    fn excess(log: &AuditLog, before_ms: i64, bytes_max: u64) -> Vec<u64> {
+        let limits = TrimAudit {
+            before_ms,
+            bytes_max,
+        };
+        log.excess(&limits).collect()
     }
 
     #[test]
-    fn a_flood_of_refusals_removes_only_its_own_records() {
-        let mut log = AuditLog::default();
-        add(&mut log, "login", None);
-        add(&mut log, "backup", Some("forbidden"));
-        let flood = (0..=REFUSALS_KEPT).filter_map(|_| add(&mut log, "login", Some("forged")));
-        assert_eq!(flood.collect::<Vec<_>>(), [3, 4]);
+    fn floods_of_logins_and_refusals_do_not_erase_changes() {
+        for refusal in [None, Some("forged")] {
+            let mut log = AuditLog::default();
+            add(&mut log, 1, "policy.set", None);
+            add(&mut log, 1, "policy.set", None);
+            (0..100).for_each(|_| add(&mut log, 1, "node.login", refusal));
+            let ids = excess(&log, 0, 4000);
+            assert_eq!(ids[..2], [3, 4]);
+            ids.into_iter().for_each(|id| log.remove(id));
+            assert!(excess(&log, 0, 4000).is_empty() && log.records.len() > 10);
+        }
     }
 
     #[test]
-    fn a_flood_of_logins_does_not_erase_other_changes() {
+    fn old_records_are_removed_except_the_newest_of_each_chain() {
         let mut log = AuditLog::default();
-        add(&mut log, "policy.set", None);
-        add(&mut log, "login", Some("forged"));
-        let changes = (0..=CHANGES_KEPT).filter_map(|_| add(&mut log, "login", None));
-        assert_eq!(changes.collect::<Vec<_>>(), [3, 4]);
+        for (at_ms, refusal) in [(1, None), (2, Some("no")), (3, None), (4, None)] {
+            add(&mut log, at_ms, "user.create", refusal);
+        }
+        assert_eq!(excess(&log, 3, u64::MAX), [1]);
+        assert_eq!(excess(&log, 9, 0), [1, 3]);
     }
 }

@@ -123,6 +123,7 @@ pub(super) fn api_key(row: v1::ApiKeyRow) -> Result<ApiKey, RowError> {
         secret_hash: array("secret_hash", &row.secret_hash)?,
         expires_at: timestamp(row.expires_at_ms),
         created_at: Timestamp::from_unix_ms(row.created_at_ms),
+        last_used_at: timestamp(row.last_used_at_ms),
         scopes: row.scopes,
         imported_hash: row.imported_hash,
         owner_id: row.owner_id.map(UserId),

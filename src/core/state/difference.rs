@@ -37,7 +37,7 @@ impl State {
 }
 
 /// Returns the keys that only one map has, or whose values are not the same.
-fn differing<K: Copy + Ord, V>(
+pub(super) fn differing<K: Clone + Ord, V>(
     one: &OrdMap<K, V>,
     other: &OrdMap<K, V>,
     is_same: impl Fn(&V, &V) -> bool,
@@ -54,12 +54,12 @@ fn differing<K: Copy + Ord, V>(
                 has_same = is_same(value, other_value);
                 break;
             }
-            keys.insert(*other_key);
+            keys.insert(other_key.clone());
         }
         if !has_same {
-            keys.insert(*key);
+            keys.insert(key.clone());
         }
     }
-    keys.extend(others.map(|(key, _)| *key));
+    keys.extend(others.map(|(key, _)| key.clone()));
     keys
 }

@@ -22,6 +22,8 @@ pub fn required_level(op: &Op) -> u32 {
         Op::CreatePreAuthKey(op) if op.lifetime_ms.is_some() => 3,
         Op::CreateApiKey(op) if !op.scopes.is_empty() || op.user_id.is_some() => 3,
         Op::RecordAudit(_)
+        | Op::TrimAudit(_)
+        | Op::RecordApiKeyUses(_)
         | Op::StartCliLogin(_)
         | Op::DecideCliLogin(_)
         | Op::RedeemCliLogin(_)

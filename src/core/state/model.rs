@@ -165,7 +165,9 @@ pub struct ApiKey {
     pub expires_at: Option<Timestamp>,
     /// Time at which the key was created.
     pub created_at: Timestamp,
-    /// Scopes that limit the key; empty means no limit.
+    /// Time of the last recorded request with the key.
+    pub last_used_at: Option<Timestamp>,
+    /// Scopes that limit the key; empty means all rights except those on secrets.
     pub scopes: Vec<String>,
     /// User of an imported key, who owns the untagged pre-auth keys that it creates in API v2.
     pub owner_id: Option<UserId>,

@@ -181,6 +181,7 @@ pub(super) fn api_key(key: &ApiKey) -> Row {
         secret_hash: key.secret_hash.to_vec().into(),
         expires_at_ms: key.expires_at.map(|at| at.unix_ms()),
         created_at_ms: key.created_at.unix_ms(),
+        last_used_at_ms: key.last_used_at.map(|at| at.unix_ms()),
         scopes: key.scopes.clone(),
         imported_hash: key.imported_hash.clone(),
         owner_id: key.owner_id.map(|id| id.0),

@@ -16,7 +16,7 @@ const PREFIX: &str = "hssealkey:";
 /// Maximum number of keys in a file: the current key, the next one, and old ones not yet removed.
 const KEYS_MAX: usize = 16;
 /// Maximum size of a key file in bytes; a key file has a few lines.
-const FILE_BYTES_MAX: u64 = 16 << 10;
+const FILE_BYTES_MAX: u16 = 16 << 10;
 /// Permission bits of the group and of other users, none of which may be set.
 const OTHERS: u32 = 0o077;
 
@@ -40,8 +40,9 @@ impl SealingKeys {
                 mode: about.mode() & 0o777,
             });
         }
-        let mut text = Zeroizing::new(String::new());
-        file.take(FILE_BYTES_MAX)
+        // A text that grows would leave copies in memory.
+        let mut text = Zeroizing::new(String::with_capacity(2 * usize::from(FILE_BYTES_MAX)));
+        file.take(FILE_BYTES_MAX.into())
             .read_to_string(&mut text)
             .map_err(unreadable)?;
         Self::parse(&text).map_err(|(line, reason)| SealingFileError::Line {
@@ -91,7 +92,7 @@ impl SealingKeys {
     /// # Errors
     /// Returns the number of the first invalid line, from 1, and the reason; never the line's
     /// content.
-    pub(crate) fn parse(text: &str) -> Result<Self, (usize, &'static str)> {
+    pub fn parse(text: &str) -> Result<Self, (usize, &'static str)> {
         let mut found = Self::default();
         for (number, line) in (1..).zip(text.lines()) {
             let line = line.split('#').next().unwrap_or_default().trim();

@@ -1,40 +1,71 @@
-//! Recording of changes and refused attempts in the audit log.
+//! Recording of changes and refused attempts in the audit log, and deletion of old records.
 
-use hydrascale_proto::state::v1::{AuditEntry, AuditRow, Done, RecordAudit};
+use hydrascale_proto::state::v1::{AuditEntry, AuditRow, Done, RecordAudit, Refusal, TrimAudit};
 
 use super::result::{OpResult, done, invalid};
 use super::txn::Txn;
-use crate::state::AUDIT_TEXT_BYTES_MAX;
+use crate::state::audit::describe_changes;
 use crate::state::rows::{self, Table};
+use crate::state::{AUDIT_TEXT_BYTES_MAX, State};
+use crate::types::ReplicaId;
+
+/// Maximum number of records that one command deletes; the leader proposes further ones.
+const TRIMMED_MAX: usize = 2000;
 
 impl Txn<'_> {
     pub(super) fn record_audit(&mut self, op: &RecordAudit) -> OpResult {
         for entry in &op.entries {
-            self.audit(entry, done(0))?;
+            self.append_record(entry.clone(), AuditRow::default())?;
         }
         Ok(done(0))
     }
 
-    /// Records the operation that had this result, and returns the result.
-    pub(super) fn audit(&mut self, entry: &AuditEntry, result: Done) -> OpResult {
+    /// Records the operation that started in `before` and had this result, and returns the result.
+    pub(super) fn audit(&mut self, entry: &AuditEntry, before: &State, result: Done) -> OpResult {
+        let mut entry = entry.clone();
+        if let Some((kind, _)) = entry.action.split_once('.')
+            && entry.target.is_empty()
+            && result.id != 0
+        {
+            entry.target = format!("{kind} {}", result.id);
+        }
+        let (changes, has_more_changes) = describe_changes(before, &self.state, &self.change);
+        let record = AuditRow {
+            changes,
+            has_more_changes,
+            ..AuditRow::default()
+        };
+        self.append_record(entry, record)?;
+        Ok(result)
+    }
+
+    pub(super) fn trim_audit(&mut self, op: &TrimAudit) -> OpResult {
+        let ids: Vec<u64> = self.state.audit.excess(op).take(TRIMMED_MAX).collect();
+        for id in ids {
+            self.state.audit.remove(id);
+            self.delete(Table::Audit.id_key(id));
+        }
+        Ok(done(0))
+    }
+
+    fn append_record(&mut self, entry: AuditEntry, record: AuditRow) -> Result<(), Refusal> {
         let texts = [&entry.actor, &entry.source, &entry.action, &entry.target];
-        let mut texts = texts.into_iter().chain(&entry.refusal);
-        if texts.any(|text| text.len() > AUDIT_TEXT_BYTES_MAX) {
+        let is_too_long = |text: &String| text.len() > AUDIT_TEXT_BYTES_MAX;
+        if texts.into_iter().chain(&entry.refusal).any(is_too_long) {
             return Err(invalid(format!(
                 "a text of an audit record can have at most {AUDIT_TEXT_BYTES_MAX} bytes"
             )));
         }
-        let record = AuditRow {
-            id: self.state.audit.next_id(),
+        let replica = self.state.replica(ReplicaId(entry.replica_id));
+        let record = self.state.audit.link(AuditRow {
             at_ms: self.now().unix_ms(),
-            entry: Some(entry.clone()),
-            object_id: result.id,
-        };
+            replica_name: replica
+                .map_or_else(|| entry.replica_id.to_string(), |it| it.name.clone()),
+            entry: Some(entry),
+            ..record
+        });
         self.put(rows::audit(&record));
         self.state.audit.insert(record);
-        if let Some(id) = self.state.audit.remove_excess() {
-            self.delete(Table::Audit.id_key(id));
-        }
-        Ok(result)
+        Ok(())
     }
 }

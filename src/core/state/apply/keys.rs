@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use hydrascale_proto::state::v1::{
     CreateApiKey, CreatePreAuthKey, DeleteApiKey, DeletePreAuthKey, ExpireApiKey, ExpirePreAuthKey,
-    Refusal, RefusalCode,
+    RecordApiKeyUses, Refusal, RefusalCode,
 };
 
 use super::result::{OpResult, done, invalid, refuse};
@@ -123,6 +123,18 @@ impl Txn<'_> {
         self.existing_api_key(op.key_id)?;
         self.delete_api_key_row(op.key_id);
         Ok(done(op.key_id))
+    }
+
+    pub(super) fn record_api_key_uses(&mut self, op: &RecordApiKeyUses) -> OpResult {
+        for id in &op.key_ids {
+            if let Ok(key) = self.existing_api_key(*id) {
+                self.put_api_key(ApiKey {
+                    last_used_at: Some(self.now()),
+                    ..key
+                });
+            }
+        }
+        Ok(done(0))
     }
 
     pub(super) fn delete_api_keys(&mut self, is_due: impl Fn(&ApiKey) -> bool) {

@@ -35,9 +35,35 @@ pub(super) fn scenario() -> World {
     log_in(&mut world, "denied", None);
     log_in(&mut world, "approved", Some(user_id));
     assert_eq!(world.state.api_keys().count(), 1);
-    world.ok(v1::DestroyUser { user_id });
+    let key_ids = vec![2, 9];
+    world.ok(Op::RecordApiKeyUses(v1::RecordApiKeyUses { key_ids }));
+    audited(&mut world, Op::DestroyUser(v1::DestroyUser { user_id }));
     assert_eq!(world.state.api_keys().count(), 0);
+    audited(
+        &mut world,
+        Op::SetDeviceApproval(v1::SetDeviceApproval { required: true }),
+    );
+    audited(&mut world, Op::DeleteNode(v1::DeleteNode { node_id: 1 }));
+    audited(
+        &mut world,
+        Op::DeletePreAuthKey(v1::DeletePreAuthKey { key_id: 1 }),
+    );
+    world.ok(Op::TrimAudit(v1::TrimAudit {
+        before_ms: 0,
+        bytes_max: 500,
+    }));
     world
+}
+
+fn audited(world: &mut World, op: Op) {
+    let entry = v1::AuditEntry {
+        action: "object.change".into(),
+        ..Default::default()
+    };
+    world.ok(Op::Audited(Box::new(v1::Audited {
+        command: Some(Box::new(v1::Command { op: Some(op) })),
+        entry: Some(entry),
+    })));
 }
 
 /// Runs a login, in which each step works once and only in its turn.

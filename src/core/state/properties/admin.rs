@@ -14,7 +14,16 @@ pub(super) fn admin_op() -> impl Strategy<Value = Op> {
         3 => oauth::secret_hash(id, ""),
         _ => oauth::token(id, token),
     });
-    prop_oneof![audited_op(), client]
+    let trim = (0..400_u64).prop_map(|bytes_max| {
+        Op::TrimAudit(v1::TrimAudit {
+            before_ms: 0,
+            bytes_max,
+        })
+    });
+    let uses = Just(Op::RecordApiKeyUses(v1::RecordApiKeyUses {
+        key_ids: vec![1],
+    }));
+    prop_oneof![4 => audited_op(), 4 => client, 1 => trim, 1 => uses]
 }
 
 fn audited_op() -> impl Strategy<Value = Op> {

@@ -1,0 +1,225 @@
+//! Scopes of API keys against all routes, and keys that are limited to users or tags.
+
+use std::fmt::Write as _;
+use std::time::Duration;
+
+use axum::body::Body;
+use axum::http::Request;
+use hydrascale_core::rights::Rights;
+use serde_json::{Value, json};
+use tower::ServiceExt;
+
+use super::permissions::{call, create, person, start, status};
+use crate::api::route_table::ROUTES;
+use crate::api::testing::TestTailnet;
+use crate::api::{Access, v2};
+
+const TABLE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/deploy/SCOPES.md");
+const HEAD: &str = "# Scopes and routes
+
+For each route, the API keys that it accepts; it refuses all others with 403. `unscoped` is a key without scopes,
+and `limited` one with `devices:core`, `auth_keys` and a user or tag ([LOGINS.md](LOGINS.md#roles-and-scopes)).
+A test sends every request with a key of every scope, and writes this file with `UPDATE_GOLDENS=1`.
+
+| route | keys |
+|---|---|
+";
+
+#[tokio::test]
+async fn every_scope_reaches_exactly_the_routes_in_the_table() {
+    let tailnet = start().await;
+    let (keys, router) = (
+        keys_of_all_scopes(&tailnet).await,
+        tailnet.router(Access::ApiKey),
+    );
+    let routes_v2 = v2::route_table::ROUTES.iter().map(|it| (v2::PREFIX, it));
+    let mut routes: Vec<_> = ROUTES
+        .iter()
+        .map(|it| ("/api/v1", it))
+        .chain(routes_v2)
+        .collect();
+    // This one deletes the key.
+    routes.sort_by_key(|(_, route)| route.2 == "session.delete");
+    let mut table = HEAD.to_owned();
+    for (prefix, (method, path, _, need)) in routes {
+        let uri = path.replace("{tailnet}", "-").replace(['{', '}'], "");
+        let mut accepted = Vec::new();
+        for (name, rights, key) in &keys {
+            let request = Request::builder()
+                .method(*method)
+                .uri(format!("{prefix}{uri}"));
+            let request = request.header("authorization", format!("Bearer {key}"));
+            let request = request.body(Body::from("{}")).unwrap();
+            let status = router.clone().oneshot(request).await.unwrap().status();
+            assert!(status != 401 && status != 429, "{method} {path}, {name}");
+            if status != 403 {
+                assert!(
+                    rights.covers(need.rights_for(*rights)),
+                    "{method} {path}, {name}"
+                );
+                accepted.push(name.as_str());
+            }
+        }
+        let accepted = match accepted.len() == keys.len() {
+            true => "every key".to_owned(),
+            false => accepted.join(", "),
+        };
+        writeln!(table, "| `{method} {prefix}{path}` | {accepted} |").unwrap();
+    }
+    if std::env::var_os("UPDATE_GOLDENS").is_some() {
+        std::fs::write(TABLE, &table).unwrap();
+    }
+    assert_eq!(table, std::fs::read_to_string(TABLE).unwrap());
+}
+
+#[tokio::test]
+async fn only_a_key_made_for_them_reaches_the_secrets_of_the_cluster() {
+    let tailnet = start().await;
+    let (owner, old) = (
+        person(&tailnet, "owner").await,
+        tailnet.api_key(9, None).await,
+    );
+    let secrets = json!(["cluster:secrets"]);
+    assert_eq!(create(&tailnet, &old, secrets.clone()).await, Err(403));
+    let inherited = create(&tailnet, &owner, json!([])).await.unwrap();
+    let made = create(&tailnet, &owner, secrets).await.unwrap();
+    tailnet.user("ann").await;
+    for (key, request, expected) in [
+        (&old, "POST /cluster/join-token", 403),
+        (&owner, "POST /cluster/join-token", 403),
+        (&inherited, "POST /cluster/join-token", 403),
+        (&made, "POST /cluster/join-token", 200),
+        (&old, "POST /user/2/role/owner", 403),
+        (&owner, "POST /user/2/role/owner", 200),
+        (&old, "POST /user/2/rename/anna", 200),
+    ] {
+        assert_eq!(status(&tailnet, key, request).await, expected, "{request}");
+    }
+}
+
+#[tokio::test]
+async fn a_key_of_a_user_or_tag_sees_and_changes_only_their_nodes_and_keys() {
+    let mut tailnet = start().await;
+    tailnet.node("alice", "laptop", &[]).await;
+    tailnet.node("bob", "phone", &[]).await;
+    tailnet.node("carol", "builder", &["tag:ci"]).await;
+    tailnet.node("dave", "both", &["tag:ci", "tag:db"]).await;
+    for (limit, own, new_key) in [
+        ("user:1", 1, json!({"user": 1})),
+        ("tag:ci", 3, json!({"aclTags": ["tag:ci"]})),
+    ] {
+        let key = local_key(&tailnet, json!(["devices:core", "auth_keys", limit])).await;
+        let (_, nodes) = call(&tailnet, &key, "GET /node", json!({})).await;
+        assert_eq!(ids(&nodes["nodes"]), [own]);
+        for id in 1..=4 {
+            let expected = if id == own { 200 } else { 404 };
+            let rename = format!("POST /node/{id}/rename/n{id}");
+            assert_eq!(status(&tailnet, &key, &rename).await, expected);
+        }
+        let (_, made) = call(&tailnet, &key, "POST /preauthkey", new_key).await;
+        let (_, keys) = call(&tailnet, &key, "GET /preauthkey", json!({})).await;
+        assert!(keys["preAuthKeys"].as_array().unwrap().len() <= 2);
+        let delete = format!(
+            "DELETE /preauthkey?id={}",
+            ids(&json!([made["preAuthKey"]]))[0]
+        );
+        assert_eq!(status(&tailnet, &key, &delete).await, 200);
+        for (request, body, expected) in [
+            ("DELETE /preauthkey?id=2", json!({}), 404),
+            ("POST /preauthkey/expire", json!({"id": 2}), 404),
+            ("POST /preauthkey", json!({"user": 2}), 403),
+            (
+                "POST /preauthkey",
+                json!({"user": 1, "preapproved": true}),
+                403,
+            ),
+            (
+                "POST /preauthkey",
+                json!({"user": 1, "aclTags": ["tag:db"]}),
+                403,
+            ),
+            (
+                &format!("POST /node/{own}/tags"),
+                json!({"tags": ["tag:db"]}),
+                403,
+            ),
+        ] {
+            assert_eq!(
+                call(&tailnet, &key, request, body).await.0,
+                expected,
+                "{request}"
+            );
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_limit_needs_a_scope_that_it_can_limit() {
+    let tailnet = start().await;
+    tailnet.user("alice").await;
+    for scopes in [
+        json!(["user:1"]),
+        json!(["all", "user:1"]),
+        json!(["auth_keys", "user:alice"]),
+        json!(["auth_keys", "user:2"]),
+        json!(["auth_keys", "tag:"]),
+    ] {
+        let body = json!({ "scopes": scopes });
+        assert_eq!(
+            tailnet.call("POST", "/apikey", Some(body)).await.0,
+            400,
+            "{scopes}"
+        );
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_last_use_of_a_key_is_shown_and_costs_one_write() {
+    let tailnet = start().await;
+    let key = tailnet.api_key(1, None).await;
+    let index = tailnet.cluster.applied_index();
+    for _ in 0..3 {
+        status(&tailnet, &key, "GET /node").await;
+        tokio::time::sleep(Duration::from_secs(20)).await;
+    }
+    assert_eq!(tailnet.cluster.applied_index(), index + 1);
+    let keys = tailnet.ok("GET", "/apikey", json!({})).await;
+    assert_eq!(keys["apiKeys"][0]["lastSeen"], json!(tailnet.control.now()));
+}
+
+/// Returns the name, the rights and the text of a key of each kind.
+async fn keys_of_all_scopes(tailnet: &TestTailnet) -> Vec<(String, Rights, String)> {
+    let mut kinds = Vec::new();
+    for scope in Rights::scope_names().chain(["all"]) {
+        for name in [format!("{scope}:read"), scope.to_owned()] {
+            kinds.push((
+                name.clone(),
+                Rights::of_scope(&name).unwrap(),
+                json!([name]),
+            ));
+        }
+    }
+    let limited = ["devices:core", "auth_keys", "tag:ci"].map(str::to_owned);
+    kinds.push(("unscoped".to_owned(), Rights::ALL, json!([])));
+    kinds.push((
+        "limited".to_owned(),
+        Rights::of_scopes(&limited),
+        json!(limited),
+    ));
+    let mut keys = Vec::new();
+    for (name, rights, scopes) in kinds {
+        keys.push((name, rights, local_key(tailnet, scopes).await));
+    }
+    keys
+}
+
+pub(super) async fn local_key(tailnet: &TestTailnet, scopes: Value) -> String {
+    let body = json!({"scopes": scopes, "expiration": "2030-01-01T00:00:00Z"});
+    let made = tailnet.ok("POST", "/apikey", body).await;
+    made["apiKey"].as_str().unwrap().to_owned()
+}
+
+fn ids(list: &Value) -> Vec<u64> {
+    let id = |item: &Value| item["id"].as_str().unwrap().parse().unwrap();
+    list.as_array().unwrap().iter().map(id).collect()
+}

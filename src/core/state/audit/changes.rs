@@ -1,0 +1,255 @@
+//! Values before and after a change, as texts for its audit record.
+//!
+//! The texts are stored, so they never change within a feature level. They contain no secret.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt::Display;
+use std::sync::Arc;
+
+use hydrascale_proto::state::v1::{AuditChange, Nameserver, OauthClientRow, WebhookRow};
+use imbl::OrdMap;
+
+use super::AUDIT_TEXT_BYTES_MAX;
+use crate::state::difference::differing;
+use crate::state::{ApiKey, Change, Node, PreAuthKey, Replica, State, User};
+
+/// Maximum number of changed fields in a record: enough for a new user and a new node.
+const CHANGES_MAX: usize = 32;
+
+/// Values of an object by the names of its fields.
+type Fields = BTreeMap<String, String>;
+type Rows<K, V> = OrdMap<K, Arc<V>>;
+
+/// Returns the fields that differ, and true if there are too many to return all.
+pub(in crate::state) fn describe_changes(
+    before: &State,
+    after: &State,
+    change: &Change,
+) -> (Vec<AuditChange>, bool) {
+    let users = change.users.iter().copied();
+    let nodes = change.nodes.keys().copied();
+    let states = (before, after);
+    let mut all = compare("tailnet", &tailnet(before), &tailnet(after))
+        .into_iter()
+        .chain(rows("user", users, (&before.users, &after.users), user))
+        .chain(table("API key", states, |it| &it.api_keys, api_key))
+        .chain(table(
+            "pre-auth key",
+            states,
+            |it| &it.pre_auth_keys,
+            pre_auth_key,
+        ))
+        .chain(table(
+            "OAuth client",
+            states,
+            |it| &it.oauth_clients,
+            oauth_client,
+        ))
+        .chain(table("webhook", states, |it| &it.webhooks.rows, webhook))
+        .chain(table("replica", states, |it| &it.replicas, replica))
+        .chain(rows("node", nodes, (&before.nodes, &after.nodes), node));
+    (
+        all.by_ref().take(CHANGES_MAX).collect(),
+        all.next().is_some(),
+    )
+}
+
+/// Compares the rows of a table that [`Change`] does not list.
+fn table<'a, K: Clone + Display + Ord + 'a, V: 'a>(
+    kind: &'a str,
+    (before, after): (&'a State, &'a State),
+    select: fn(&State) -> &Rows<K, V>,
+    describe: fn(&V) -> Fields,
+) -> impl Iterator<Item = AuditChange> + 'a {
+    let (before, after) = (select(before), select(after));
+    let ids = differing(before, after, Arc::ptr_eq).into_iter();
+    rows(kind, ids, (before, after), describe)
+}
+
+fn rows<'a, K: Clone + Display + Ord, V>(
+    kind: &'a str,
+    ids: impl Iterator<Item = K> + 'a,
+    (before, after): (&'a Rows<K, V>, &'a Rows<K, V>),
+    describe: fn(&V) -> Fields,
+) -> impl Iterator<Item = AuditChange> + 'a {
+    ids.flat_map(move |id| {
+        let of = |table: &Rows<K, V>| table.get(&id).map(|row| describe(row));
+        let [old, new] = [before, after].map(|table| of(table).unwrap_or_default());
+        compare(&format!("{kind} {id}"), &old, &new)
+    })
+}
+
+fn compare(object: &str, old: &Fields, new: &Fields) -> Vec<AuditChange> {
+    let names: BTreeSet<&String> = old.keys().chain(new.keys()).collect();
+    let change = |name: &String| {
+        let [before, after] = [old, new].map(|it| it.get(name).map_or("", String::as_str));
+        (before != after).then(|| AuditChange {
+            object: line(object),
+            field: line(name),
+            before: line(before),
+            after: line(after),
+        })
+    };
+    names.into_iter().filter_map(change).collect()
+}
+
+/// Returns a bounded line in ASCII. Which other characters are visible depends on the version of
+/// Unicode, and so on the build.
+fn line(text: &str) -> String {
+    let mut line = String::new();
+    for c in text.chars().take(AUDIT_TEXT_BYTES_MAX + 1) {
+        match c {
+            ' '..='~' => line.push(c),
+            _ => line.extend(c.escape_default()),
+        }
+    }
+    if line.len() > AUDIT_TEXT_BYTES_MAX {
+        line.truncate(AUDIT_TEXT_BYTES_MAX - 3);
+        line.push_str("...");
+    }
+    line
+}
+
+fn tailnet(state: &State) -> Fields {
+    let overrides = &state.overrides;
+    let dns = overrides.dns.clone().unwrap_or_default();
+    let mut all = fields([
+        ("policy version", state.current_policy_version().to_string()),
+        (
+            "device approval",
+            state.requires_device_approval().to_string(),
+        ),
+        ("automatic updates", list(overrides.auto_update)),
+        ("node expiry in ms", list(overrides.node_expiry_ms)),
+        ("ACME", word(state.acme.mode().as_str_name(), "ACME_MODE_")),
+        ("MagicDNS", list(dns.magic_dns)),
+        ("override local DNS", list(dns.override_local_dns)),
+        (
+            "name servers",
+            servers(&dns.global.unwrap_or_default().servers),
+        ),
+        (
+            "search domains",
+            list(dns.search.unwrap_or_default().domains),
+        ),
+    ]);
+    for split in dns.split.unwrap_or_default().domains {
+        all.insert(
+            format!("name servers of {}", split.domain),
+            servers(&split.servers),
+        );
+    }
+    for record in state.added_dns_records() {
+        let values = all
+            .entry(format!("DNS record {}", record.name))
+            .or_default();
+        *values = format!("{values} {}", record.value).trim_start().to_owned();
+    }
+    all
+}
+
+fn user(user: &User) -> Fields {
+    let suspended_by = user.suspended_by.iter();
+    let suspended_by = suspended_by.map(|by| word(by.as_str_name(), "SUSPENDED_BY_"));
+    fields([
+        ("name", user.name.clone()),
+        ("display name", user.display_name.clone()),
+        ("email", user.email.clone()),
+        ("provider ID", user.provider_id.clone()),
+        ("role", word(user.role.as_str_name(), "USER_ROLE_")),
+        ("groups", list(&user.groups)),
+        ("suspended by", list(suspended_by)),
+    ])
+}
+
+fn node(node: &Node) -> Fields {
+    let mut all = fields([
+        ("name", node.given_name.clone()),
+        ("user", list(node.user_id)),
+        ("tags", list(&node.tags)),
+        ("node key", node.node_key.to_string()),
+        ("IPv4", list(node.ipv4)),
+        ("IPv6", list(node.ipv6)),
+        ("approved routes", list(&node.approved_routes)),
+        ("expiry", list(node.expires_at)),
+        ("authorized", node.is_authorized().to_string()),
+    ]);
+    let attributes = node.attributes.0.iter();
+    all.extend(attributes.map(|it| (format!("attribute {}", it.name), it.json.clone())));
+    all
+}
+
+fn api_key(key: &ApiKey) -> Fields {
+    fields([
+        ("prefix", key.prefix.clone()),
+        ("user", list(key.user_id)),
+        ("scopes", list(&key.scopes)),
+        ("expiry", list(key.expires_at)),
+    ])
+}
+
+/// The prefix is left out: that of an imported key can be a part of its secret.
+fn pre_auth_key(key: &PreAuthKey) -> Fields {
+    let flags = [
+        (key.reusable, "reusable"),
+        (key.ephemeral, "ephemeral"),
+        (key.preapproved, "preapproved"),
+        (key.revoked, "revoked"),
+    ];
+    let flags = flags
+        .into_iter()
+        .filter_map(|(is_set, name)| is_set.then_some(name));
+    fields([
+        ("user", list(key.user_id)),
+        ("tags", list(&key.tags)),
+        ("flags", list(flags)),
+        ("expiry", list(key.expires_at)),
+    ])
+}
+
+fn oauth_client(client: &OauthClientRow) -> Fields {
+    fields([
+        ("scopes", list(&client.scopes)),
+        ("tags", list(&client.tags)),
+        ("description", client.description.clone()),
+    ])
+}
+
+fn webhook(webhook: &WebhookRow) -> Fields {
+    fields([("subscriptions", list(&webhook.subscriptions))])
+}
+
+fn replica(replica: &Replica) -> Fields {
+    fields([("drained", replica.drained_since.is_some().to_string())])
+}
+
+fn fields<const N: usize>(values: [(&str, String); N]) -> Fields {
+    values.map(|(name, value)| (name.to_owned(), value)).into()
+}
+
+fn servers(servers: &[Nameserver]) -> String {
+    list(servers.iter().map(|server| &server.address))
+}
+
+fn list(items: impl IntoIterator<Item: Display>) -> String {
+    let texts: Vec<String> = items.into_iter().map(|item| item.to_string()).collect();
+    texts.join(" ")
+}
+
+/// Converts the name of a protobuf enum value, such as `USER_ROLE_IT_ADMIN`, to `it-admin`.
+fn word(name: &str, prefix: &str) -> String {
+    let name = name.trim_start_matches(prefix);
+    name.to_ascii_lowercase().replace('_', "-")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_value_is_one_bounded_line() {
+        assert_eq!(line("Zoë\n\u{202e}"), r"Zo\u{eb}\n\u{202e}");
+        let long = line(&"a".repeat(1000));
+        assert!(long.len() == AUDIT_TEXT_BYTES_MAX && long.ends_with("a..."));
+    }
+}

@@ -1,0 +1,191 @@
+//! Reading the sealing keys from their source.
+
+use std::io::{self, Read};
+use std::path::Path;
+use std::process::{Command, Stdio};
+use std::sync::mpsc;
+use std::time::{Duration, Instant};
+use std::{env, thread};
+
+use hydrascale_raft::{SealingFileError, SealingKeys};
+use zeroize::Zeroizing;
+
+use crate::config::SealingKeySource;
+
+/// Timeout of a command, which usually asks a key management service.
+const COMMAND_TIMEOUT: Duration = Duration::from_secs(30);
+/// Interval at which a command that has closed its output is checked for its exit.
+const EXIT_POLL: Duration = Duration::from_millis(5);
+/// Maximum size of its output in bytes, as for a key file.
+const OUTPUT_BYTES_MAX: u16 = 16 << 10;
+
+/// Reason why there are no sealing keys. No variant contains a key.
+#[derive(Debug, thiserror::Error)]
+pub enum SealingSourceError {
+    /// The file or the credential cannot be used.
+    #[error(transparent)]
+    File(#[from] SealingFileError),
+    /// An environment variable is absent.
+    #[error("cannot read the sealing keys from {origin}: ${variable} is not set in this process")]
+    Unset {
+        /// Configured source.
+        origin: SealingKeySource,
+        /// Name of the variable.
+        variable: String,
+    },
+    /// The command has failed.
+    #[error("cannot read the sealing keys from {origin}")]
+    Command {
+        /// Configured source.
+        origin: SealingKeySource,
+        /// Cause.
+        source: io::Error,
+    },
+    /// The text is not that of a key file.
+    #[error(
+        "line {line} from {origin} {reason}: a key is `hssealkey:` and 64 hex digits; generate one \
+         with `hydrascale generate sealing-key`"
+    )]
+    Line {
+        /// Configured source.
+        origin: SealingKeySource,
+        /// Line number, from 1.
+        line: usize,
+        /// Reason.
+        reason: &'static str,
+    },
+}
+
+/// Reads the keys; there are none without a source. Blocks.
+pub(super) fn read(source: Option<&SealingKeySource>) -> Result<SealingKeys, SealingSourceError> {
+    let keys = source.map(|source| read_with(source, |name| env::var(name).ok()));
+    Ok(keys.transpose()?.unwrap_or_default())
+}
+
+fn read_with(
+    source: &SealingKeySource,
+    variable: impl Fn(&str) -> Option<String>,
+) -> Result<SealingKeys, SealingSourceError> {
+    let origin = || source.clone();
+    let variable = |name: &str| {
+        variable(name).ok_or_else(|| SealingSourceError::Unset {
+            origin: origin(),
+            variable: name.to_owned(),
+        })
+    };
+    let text = match source {
+        SealingKeySource::File(path) => return Ok(SealingKeys::read(path)?),
+        SealingKeySource::Credential(name) => {
+            let folder = variable("CREDENTIALS_DIRECTORY")?;
+            return Ok(SealingKeys::read(&Path::new(&folder).join(name))?);
+        }
+        SealingKeySource::Variable(name) => Zeroizing::new(variable(name)?),
+        SealingKeySource::Command(words) => {
+            run(words, COMMAND_TIMEOUT).map_err(|source| SealingSourceError::Command {
+                origin: origin(),
+                source,
+            })?
+        }
+    };
+    SealingKeys::parse(&text).map_err(|(line, reason)| SealingSourceError::Line {
+        origin: origin(),
+        line,
+        reason,
+    })
+}
+
+/// Runs a program and returns its output. Its error output goes to that of this process.
+fn run(words: &[String], limit: Duration) -> io::Result<Zeroizing<String>> {
+    let (program, arguments) = words.split_first().ok_or(io::ErrorKind::InvalidInput)?;
+    let mut command = Command::new(program);
+    command
+        .args(arguments)
+        .stdin(Stdio::null())
+        .stdout(Stdio::piped());
+    let (mut child, deadline) = (command.spawn()?, Instant::now() + limit);
+    let output = child.stdout.take().ok_or(io::ErrorKind::BrokenPipe)?;
+    let (sender, receiver) = mpsc::sync_channel(1);
+    thread::spawn(move || {
+        // A text that grows would leave copies in memory.
+        let mut text = Zeroizing::new(String::with_capacity(2 * usize::from(OUTPUT_BYTES_MAX)));
+        let read = output
+            .take(OUTPUT_BYTES_MAX.into())
+            .read_to_string(&mut text);
+        let _ = sender.send(read.map(|_| text));
+    });
+    let text = receiver.recv_timeout(limit).ok();
+    while child.try_wait()?.is_none() && Instant::now() < deadline {
+        thread::sleep(EXIT_POLL);
+    }
+    let Some((text, status)) = text.zip(child.try_wait()?) else {
+        child.kill()?;
+        child.wait()?;
+        return Err(io::Error::other(format!(
+            "it did not finish within {limit:?}"
+        )));
+    };
+    if !status.success() {
+        return Err(io::Error::other(format!("it ended with {status}")));
+    }
+    text
+}
+
+#[cfg(test)]
+mod tests {
+    use hydrascale_raft::chain;
+
+    use super::*;
+
+    fn shell(script: &str) -> Vec<String> {
+        ["sh", "-c", script].map(str::to_owned).into()
+    }
+
+    #[test]
+    fn every_source_gives_the_keys_of_the_same_text() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().join("seal");
+        let id = SealingKeys::add_to_file(&path).unwrap();
+        let variable = |name: &str| match name {
+            "CREDENTIALS_DIRECTORY" => Some(folder.path().display().to_string()),
+            _ => std::fs::read_to_string(&path).ok(),
+        };
+        for source in [
+            SealingKeySource::File(path.clone()),
+            SealingKeySource::Variable("SEAL".to_owned()),
+            SealingKeySource::Credential("seal".to_owned()),
+            SealingKeySource::Command(shell(&format!("cat {}", path.display()))),
+        ] {
+            assert_eq!(read_with(&source, variable).unwrap().current(), Some(id));
+        }
+    }
+
+    #[test]
+    fn a_failure_names_the_source_and_neither_its_arguments_nor_its_output() {
+        for (source, expected) in [
+            (
+                SealingKeySource::Credential("seal".to_owned()),
+                "$CREDENTIALS_DIRECTORY is not set",
+            ),
+            (
+                SealingKeySource::Command(shell("echo secret")),
+                "line 1 from the command sh",
+            ),
+            (
+                SealingKeySource::Command(shell("echo secret; exit 3")),
+                "exit status: 3",
+            ),
+        ] {
+            let error = chain(&read_with(&source, |_| None).unwrap_err());
+            assert!(
+                error.contains(expected) && !error.contains("secret"),
+                "{error}"
+            );
+        }
+    }
+
+    #[test]
+    fn a_command_that_hangs_is_killed() {
+        let error = run(&shell("exec sleep 600"), Duration::ZERO).unwrap_err();
+        assert!(error.to_string().contains("did not finish"), "{error}");
+    }
+}
