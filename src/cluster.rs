@@ -23,7 +23,8 @@ mod handle;
 mod hash_queue;
 mod imported_secrets;
 mod key_uses;
-#[cfg(test)]
+#[cfg(any(test, feature = "fuzz"))]
+#[allow(clippy::unwrap_used, reason = "helpers of tests")]
 mod local;
 mod machine;
 mod members;
@@ -46,7 +47,7 @@ pub use self::audit_event::{AuditEvent, audit_name};
 pub use self::consensus::{BackupBytes, Consensus, MemberChange, SealingPlan};
 pub use self::error::{ProposeError, ReadError};
 pub use self::handle::{Cluster, StreamGuard};
-#[cfg(test)]
+#[cfg(any(test, feature = "fuzz"))]
 pub(crate) use self::local::{LocalControl, plain_tailnet};
 pub use self::machine::{Applied, AppliedChange, Machine};
 pub use self::members::spawn_membership_task;

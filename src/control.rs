@@ -37,7 +37,10 @@ mod ssh;
 mod ts2021;
 mod wakeups;
 
-#[cfg(test)]
+#[cfg(any(test, feature = "fuzz"))]
+pub(crate) mod fuzz;
+#[cfg(any(test, feature = "fuzz"))]
+#[allow(clippy::unwrap_used, reason = "helpers of tests")]
 mod testing;
 #[cfg(test)]
 mod tests;

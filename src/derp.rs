@@ -20,6 +20,8 @@ mod connection;
 mod files;
 mod forwarding;
 mod frame;
+#[cfg(any(test, feature = "fuzz"))]
+pub(crate) mod fuzz;
 mod handle;
 mod handshake;
 mod health;

@@ -7,6 +7,7 @@
 //! Each line of this map depends only on lines below it:
 //!
 //! ```text
+//! fuzz                  fuzz targets, in tests and with the feature `fuzz`
 //! demo                  a small cluster on one host
 //! cli                   command line
 //! server                composition root: starts the parts of a replica, and stops them in order
@@ -44,6 +45,15 @@
 //! `derp::frame` and `stun::message` are pure: no async, clock, randomness, IO or lock. Thin
 //! drivers do the IO.
 
+#![cfg_attr(
+    feature = "fuzz",
+    allow(
+        dead_code,
+        unused_imports,
+        reason = "the targets use a part of the test helpers"
+    )
+)]
+
 pub mod acceptor;
 pub mod acme;
 pub mod api;
@@ -60,6 +70,8 @@ pub mod demo;
 pub mod derp;
 pub mod dns_challenge;
 pub mod encryption;
+#[cfg(any(test, feature = "fuzz"))]
+pub mod fuzz;
 mod http2;
 pub mod imported_hash;
 pub mod map_stream;

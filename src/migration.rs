@@ -20,6 +20,8 @@ mod tables;
 mod version;
 mod write;
 
+#[cfg(any(test, feature = "fuzz"))]
+pub(crate) mod fuzz;
 #[cfg(test)]
 pub(crate) mod tests;
 

@@ -11,3 +11,15 @@ mod server;
 
 pub use self::metrics::StunMetrics;
 pub use self::server::{StunServer, StunSockets};
+
+/// Fuzz target: answers the input as a datagram.
+#[cfg(any(test, feature = "fuzz"))]
+pub(crate) fn fuzz(input: &[u8]) {
+    if let Ok(transaction) = message::parse_request(input) {
+        let response = message::Response::new(&transaction, ([192, 0, 2, 1], 1).into());
+        assert!(
+            response.as_bytes().len() <= input.len(),
+            "the response amplifies"
+        );
+    }
+}

@@ -24,6 +24,8 @@ mod counters;
 mod error;
 mod fatal;
 mod fatal_slot;
+#[cfg(feature = "fuzz")]
+mod fuzz;
 mod log;
 mod membership;
 mod planted;
@@ -56,6 +58,8 @@ pub use self::config::{Bootstrap, Clock, DialOverrides, DiskFailure, ReplicaConf
 pub use self::counters::ReplicaMetrics;
 pub use self::error::{AdminError, Fatal, JoinError, ProposeError, ReadError, StartError};
 pub use self::fatal::chain;
+#[cfg(feature = "fuzz")]
+pub use self::fuzz::fuzz;
 pub use self::membership::bootstrap::{BootstrapError, BootstrapOutcome};
 pub use self::replica::Replica;
 pub use self::replication::core::propose::{COMMAND_BYTES_MAX, Proposed};

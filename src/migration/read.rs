@@ -1,6 +1,6 @@
 //! Readers of headscale's database. They block, and never change the database.
 
-mod dump;
+pub(super) mod dump;
 mod postgres;
 mod sqlite;
 

@@ -3,20 +3,18 @@
 use std::time::Duration;
 
 use axum::http::{Method, StatusCode};
-use bytes::{Bytes, BytesMut};
+use bytes::Bytes;
 use hydrascale_budget::{Budget, Limits};
-use hydrascale_core::types::MachineKey;
 use proptest::prelude::*;
-use tokio::io::{AsyncReadExt, AsyncWriteExt, duplex};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::time::{Instant, timeout};
 
-use super::super::http2;
+use super::super::fuzz;
 use super::super::limits::{self, LARGE_BODIES_MAX, LARGE_BODY_BYTES};
 use super::super::metrics::Limit;
-use super::super::session::Peer;
-use super::super::testing::{CAPVER, REMOTE, TestClient, TestServer, within};
+use super::super::testing::{TestClient, TestServer, within};
 use super::map::registered;
-use crate::noise::{NoiseStream, SessionKeys};
+use crate::fuzz::block_on;
 
 #[tokio::test]
 async fn garbage_at_each_layer_closes_only_that_connection() {
@@ -177,43 +175,6 @@ async fn a_stranger_above_its_rate_loses_its_session_and_gets_429() {
 /// Waits cost no time with a paused clock: every wait for bytes times out eventually.
 const LAST: Duration = Duration::from_secs(3600);
 
-fn run<F: Future>(future: F) -> F::Output {
-    let mut runtime = tokio::runtime::Builder::new_current_thread();
-    runtime
-        .enable_all()
-        .start_paused(true)
-        .build()
-        .unwrap()
-        .block_on(future)
-}
-
-/// Serves `bytes` as the data that a client sends after the handshake.
-async fn serve_http2(bytes: &[u8]) {
-    let server = TestServer::start().await;
-    let keys = SessionKeys {
-        client_to_server: [1; 32],
-        server_to_client: [2; 32],
-    };
-    let (near, far) = duplex(1 << 20);
-    let (opener, sealer) = keys.client_halves();
-    let mut client = NoiseStream::new(near, opener, sealer, BytesMut::new(), BytesMut::new());
-    client.write_all(bytes).await.unwrap();
-    client.flush().await.unwrap();
-    let (opener, sealer) = keys.server_halves();
-    let stream = NoiseStream::new(far, opener, sealer, BytesMut::new(), BytesMut::new());
-    let machine_key = MachineKey::from_bytes([3; 32]);
-    let peer = Peer {
-        machine_key,
-        capver: CAPVER,
-        address: REMOTE.ip(),
-        source: None,
-        permit: server.acceptor.admit(REMOTE).unwrap().permit,
-    };
-    let serving = Box::pin(http2::serve(server.control.clone(), Box::new(stream), peer));
-    let served = timeout(LAST, serving).await;
-    assert!(served.is_ok(), "the session did not end");
-}
-
 const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 const SETTINGS: &[u8] = &[0, 0, 0, 4, 0, 0, 0, 0, 0];
 
@@ -236,12 +197,12 @@ proptest! {
 
     #[test]
     fn no_http2_frames_panic_or_block_a_session(frames in arb_frames()) {
-        run(serve_http2(&[PREFACE, SETTINGS, &frames].concat()));
+        fuzz::session(&[PREFACE, SETTINGS, &frames].concat());
     }
 
     #[test]
     fn no_bytes_panic_or_block_a_session(bytes in prop::collection::vec(any::<u8>(), 0..200)) {
-        run(serve_http2(&bytes));
+        fuzz::session(&bytes);
     }
 
     #[test]
@@ -249,7 +210,7 @@ proptest! {
         start in prop::sample::select(vec!["", "GET ", "POST /ts2021 HTTP/1.1\r\n"]),
         bytes in prop::collection::vec(any::<u8>(), 0..200),
     ) {
-        run(async {
+        block_on(async {
             let server = TestServer::start().await;
             let mut connection = server.connect();
             connection.write_all(start.as_bytes()).await.unwrap();

@@ -23,7 +23,7 @@ pub(super) fn read_archive(path: &Path) -> io::Result<Tables> {
     read_plain(output.stdout.as_slice())
 }
 
-pub(super) fn read_plain(input: impl BufRead) -> io::Result<Tables> {
+pub(in crate::migration) fn read_plain(input: impl BufRead) -> io::Result<Tables> {
     let (mut tables, mut is_complete) = (Tables::default(), false);
     let mut block: Option<(String, Table)> = None;
     for line in input.split(b'\n') {
