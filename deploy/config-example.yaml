@@ -30,8 +30,17 @@ tls_key_path: ""
 # acme_email: ops@example.com
 # acme_profile: shortlived                  # by default the authority chooses
 
-# Addresses of load balancers. Limits per source address do not apply to them, and their
-# X-Forwarded-For header is trusted. Not needed for TCP load balancers with private addresses.
+# TCP load balancers that name each client by the PROXY protocol, version 1 or 2, as haproxy.cfg
+# does. Connections from these addresses must start with the header; no other host can send one.
+proxy_protocol:
+  client: [192.0.2.10] # listen_addr, including the REST API
+  # grpc: []
+  # relay: []
+  # optional: true # only while you switch the balancer: without its header, a client can forge one
+
+# HTTP proxies, whose X-Forwarded-For header is trusted, and other public hosts that the limits per
+# source must not apply to, such as health checkers. Do not list a TCP load balancer here: it
+# forwards the header that a client has written.
 # trusted_proxies: [198.51.100.7]
 
 # Listen address for metrics and debug pages. Do not expose it to the internet. "" disables it.
@@ -155,6 +164,12 @@ webhooks:
   # [10.0.0.7/32]. Without an entry, events go only to public addresses, with HTTPS.
   allowed_networks: []
 
+# Retention of the audit log, and a syslog server to which this replica sends all records.
+audit:
+  max_age: 365d
+  max_size_mib: 16 # for changes, and again for logins; refusals get a quarter
+  # syslog: tcp://syslog.example.com:601 # or udp://HOST:PORT, unix:///dev/log
+
 log:
   level: info # error, warn, info, debug, trace
   format: text # or: json
@@ -246,6 +261,10 @@ cluster:
   # generate sealing-key --file FILE` and copy it to every replica, with mode 0600. Keep a copy:
   # without the file, the secrets are lost.
   # sealing_key_file: /etc/hydrascale/sealing.key
+  # Instead of the file, its text can come from one of these:
+  # sealing_key_env: SEALING_KEYS # name of an environment variable
+  # sealing_key_credential: sealing.key # name of a systemd credential
+  # sealing_key_command: [vault, kv, get, -field=keys, secret/hydrascale] # no shell; 30 s
 
   # true: join as a non-voting replica, for distant sites. It serves clients and relays traffic, and
   # no write waits for it. `cluster promote` makes it a voter.

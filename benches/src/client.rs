@@ -16,5 +16,5 @@ pub use handshake::CAPVER;
 pub use identity::Identity;
 pub use map::MapStream;
 pub(crate) use map::with_json;
-pub use server::Server;
+pub use server::{Server, Wire};
 pub(crate) use standard_node::StandardNode;

@@ -12,6 +12,7 @@
 )]
 
 pub mod address;
+pub mod attack;
 pub mod balancer;
 pub mod certificate;
 pub mod checker;

@@ -21,6 +21,8 @@ pub enum Program {
     Server,
     /// HAProxy.
     Haproxy,
+    /// Syslog server.
+    Rsyslog,
     /// curl.
     Curl,
     /// Name server of Knot DNS.
@@ -83,6 +85,7 @@ impl Program {
         match self {
             Self::Server => env::var_os(SERVER).map_or_else(built_server, PathBuf::from),
             Self::Curl => in_path("curl").unwrap_or_else(|| PathBuf::from("curl")),
+            Self::Rsyslog => in_path("rsyslogd").unwrap_or_else(|| PathBuf::from("rsyslogd")),
             Self::Knot => in_path("knotd").unwrap_or_else(|| PathBuf::from("knotd")),
             Self::Kdig => in_path("kdig").unwrap_or_else(|| PathBuf::from("kdig")),
             Self::GrpcTools => clients.join("grpc-1.86.0"),
@@ -133,7 +136,7 @@ impl Program {
         let remedy = match self {
             Self::Server => "cargo build --bin hydrascale",
             Self::Haproxy | Self::Ssh | Self::PyJwt | Self::Postgres => ".ci/packages test",
-            Self::Python => ".ci/packages test",
+            Self::Python | Self::Rsyslog => ".ci/packages test",
             Self::Chromium => ".ci/packages browser",
             Self::Curl | Self::Knot | Self::Kdig => ".ci/packages test",
             Self::GrpcTools => ".ci/grpc-tools",

@@ -60,7 +60,12 @@ impl Tailnet {
             false => None,
         };
         let cluster = Cluster::start_executable(context, executable, 3, options).await?;
-        let balancer = Balancer::start_with(context, options.tls).await?;
+        // The version in use does not have the PROXY protocol.
+        let variables: &[_] = match executable == Program::Server.path() {
+            true => &[],
+            false => &[("HYDRASCALE_PROXY_PROTOCOL", "no-send-proxy-v2")],
+        };
+        let balancer = Balancer::start_with_variables(context, options.tls, variables).await?;
         balancer.wait_checked().await?;
         Ok(Self {
             auth_key: cluster.create_auth_key("alice").await?,

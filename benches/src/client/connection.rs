@@ -142,6 +142,11 @@ impl Connection {
         })
     }
 
+    /// Returns the sender of HTTP/2 requests, for those that no client sends.
+    pub fn requests(&self) -> SendRequest<Bytes> {
+        self.requests.clone()
+    }
+
     /// Registers the node: `POST /machine/register`.
     ///
     /// # Errors

@@ -1,6 +1,11 @@
 //! Address of a control server, and the TCP or TLS connection to it.
 
-use std::{fmt, net::SocketAddr, path::Path, sync::Arc};
+use std::{
+    fmt,
+    net::{IpAddr, SocketAddr},
+    path::Path,
+    sync::Arc,
+};
 
 use anyhow::{Context as _, Result, bail, ensure};
 use http::Uri;
@@ -9,7 +14,7 @@ use rustls::{
 };
 use tokio::{
     io::{AsyncBufRead, AsyncWrite, BufReader},
-    net::{TcpStream, lookup_host},
+    net::{TcpSocket, TcpStream, lookup_host},
 };
 use tokio_rustls::TlsConnector;
 
@@ -17,7 +22,7 @@ use tokio_rustls::TlsConnector;
 const READ_BYTES: usize = 16 * 1024;
 
 /// Connection with or without TLS.
-pub(super) trait Wire: AsyncBufRead + AsyncWrite + Send + Unpin {}
+pub trait Wire: AsyncBufRead + AsyncWrite + Send + Unpin {}
 
 impl<T: AsyncBufRead + AsyncWrite + Send + Unpin> Wire for T {}
 
@@ -26,6 +31,8 @@ impl<T: AsyncBufRead + AsyncWrite + Send + Unpin> Wire for T {}
 #[derive(Clone)]
 pub struct Server {
     address: SocketAddr,
+    /// Local address of the connections; `None` lets the kernel choose.
+    source: Option<IpAddr>,
     authority: String,
     tls: Option<(TlsConnector, ServerName<'static>)>,
 }
@@ -62,6 +69,7 @@ impl Server {
             address: addresses
                 .min_by_key(SocketAddr::is_ipv6)
                 .with_context(unknown)?,
+            source: None,
             authority: authority.to_string(),
             tls,
         })
@@ -76,13 +84,36 @@ impl Server {
         }
     }
 
+    /// Returns the server as reached from this local address.
+    pub fn with_source(&self, source: IpAddr) -> Self {
+        Self {
+            source: Some(source),
+            ..self.clone()
+        }
+    }
+
     /// Returns the value of the `Host` header.
     pub(super) fn authority(&self) -> &str {
         &self.authority
     }
 
-    pub(super) async fn connect(&self) -> Result<Box<dyn Wire>> {
-        let tcp = TcpStream::connect(self.address).await;
+    async fn dial(&self) -> std::io::Result<TcpStream> {
+        let socket = match self.address {
+            SocketAddr::V4(_) => TcpSocket::new_v4()?,
+            SocketAddr::V6(_) => TcpSocket::new_v6()?,
+        };
+        if let Some(source) = self.source {
+            socket.bind((source, 0).into())?;
+        }
+        socket.connect(self.address).await
+    }
+
+    /// Opens a connection.
+    ///
+    /// # Errors
+    /// The server refuses it, or the TLS handshake fails.
+    pub async fn connect(&self) -> Result<Box<dyn Wire>> {
+        let tcp = self.dial().await;
         let tcp = tcp.with_context(|| format!("dial {}", self.address))?;
         tcp.set_nodelay(true)?;
         let tcp = BufReader::with_capacity(READ_BYTES, tcp);
@@ -99,6 +130,7 @@ impl From<SocketAddr> for Server {
     fn from(address: SocketAddr) -> Self {
         Self {
             address,
+            source: None,
             authority: address.to_string(),
             tls: None,
         }

@@ -4,8 +4,8 @@ use std::path::Path;
 
 use crate::{
     address::{
-        CLIENT_PORT, CONTROL_NAME, GRPC_PORT, METRICS_PORT, PEER_PORT, RELAY_PORT, STUN_PORT,
-        balancer_address, replica_ip,
+        BALANCER_IP, CLIENT_PORT, CONTROL_NAME, GRPC_PORT, METRICS_PORT, PEER_PORT, RELAY_PORT,
+        STUN_PORT, balancer_address, replica_ip,
     },
     certificate, links,
 };
@@ -174,9 +174,11 @@ pub(super) fn text(index: usize, name: &str, folder: &Path, options: &Options) -
         None if index == 0 => String::new(),
         None => "\n  join_token_file: join-token".to_owned(),
     };
+    // The PROXY protocol is optional, because tests also connect directly, from the same addresses.
     format!(
         "server_url: {url}
 listen_addr: {address}:{CLIENT_PORT}{certificate}{grpc}
+proxy_protocol: {{client: [{BALANCER_IP}/24], optional: true}}
 metrics_listen_addr: {address}:{METRICS_PORT}
 unix_socket: {folder}/replica.sock
 unix_socket_permission: \"0700\"

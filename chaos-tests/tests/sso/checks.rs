@@ -16,7 +16,8 @@ pub(crate) const EXPIRY: &str = "\n  expiry: 30d";
 pub(crate) const LIFETIME: Duration = Duration::from_secs(30 * 24 * 3600);
 /// Longest time between a login and its check.
 const CHECK_DELAY_MAX: Duration = Duration::from_secs(120);
-const WAIT_LIMIT: Duration = Duration::from_secs(60);
+/// Longer than the minute after which an anonymous refusal is recorded.
+const WAIT_LIMIT: Duration = Duration::from_secs(90);
 const PAUSE: Duration = Duration::from_millis(200);
 
 pub(crate) fn parse_time(value: &Value) -> Result<OffsetDateTime> {

@@ -1,0 +1,57 @@
+//! Runs all attacks with production timers, and prints their table.
+//!
+//! The argument is a folder for the rows. An attack that has a row there is not run again.
+
+#![allow(clippy::print_stdout, clippy::print_stderr, reason = "a command")]
+
+use std::path::PathBuf;
+use std::process::ExitCode;
+use std::time::Duration;
+use std::{env, fs};
+
+use anyhow::Result;
+use futures::FutureExt as _;
+use hydrascale_chaos_tests::attack::{self, ATTACKS, TABLE_HEAD};
+use hydrascale_chaos_tests::cluster::Options;
+use hydrascale_chaos_tests::{Context, runner};
+
+/// Duration of each of the two runs of an attack.
+const DURATION: Duration = Duration::from_secs(10);
+
+fn main() -> ExitCode {
+    let Some(folder) = env::args_os().nth(1).map(PathBuf::from) else {
+        eprintln!("usage: hs-attack FOLDER");
+        return ExitCode::FAILURE;
+    };
+    runner::alone("hs-attack", 0, |context| {
+        run_all(context, folder).boxed_local()
+    })
+}
+
+async fn run_all(context: Context, folder: PathBuf) -> Result<ExitCode> {
+    attack::set_up_sources()?;
+    fs::create_dir_all(&folder)?;
+    let (mut table, mut code) = (TABLE_HEAD.to_owned(), ExitCode::SUCCESS);
+    for attack in ATTACKS {
+        let name = format!("{}-{}", attack.name.replace([' ', '/'], "-"), attack.port);
+        let file = folder.join(&name);
+        if !file.exists() {
+            runner::wait_until_alone().await?;
+            let context = context.in_subfolder(&name)?;
+            match attack::run(&context, attack, Options::PRODUCTION, DURATION).await {
+                Ok(figures) => {
+                    context.step(figures.row(attack).trim_end());
+                    fs::write(&file, figures.row(attack))?;
+                    fs::remove_dir_all(context.scratch())?;
+                }
+                Err(error) => {
+                    eprintln!("{name} FAILED: {error:#}");
+                    code = ExitCode::FAILURE;
+                }
+            }
+        }
+        table += &fs::read_to_string(file).unwrap_or_default();
+    }
+    print!("{table}");
+    Ok(code)
+}
