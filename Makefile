@@ -6,6 +6,12 @@
 # make planted         prove that the tests detect known bugs
 # make chaos           inject faults into real clusters for some minutes and check their histories
 # make chaos-long      inject faults for hours; resumes after an interruption and writes the report
+# make attack          attack a replica in 27 ways from many addresses; resumes and prints the table
+# make audit-kills     check the audit log over 100 kills of the leader
+# make fuzz            fuzz every parser until it has had TIME seconds of CPU in all; resumes and writes the report
+# make advisories      check the dependencies for known vulnerabilities; needs access to RustSec's database
+# make dist            build a release with its SBOM into DIST
+# make reproducible    build the release twice in different folders, and compare the files
 # make scenarios       run all scenarios with all versions of the official client; resumes and writes the report
 # make test-operator   run Tailscale's Kubernetes operator against a cluster; needs micromamba
 # make test-upgrade    upgrade a cluster of the version in use, built from its commit
@@ -39,7 +45,7 @@ IN_USE := 9094f20
 
 .DEFAULT_GOAL := help
 .PHONY: help check test gate simulate planted chaos chaos-long scenarios test-operator test-upgrade conformance run first-run \
-  bench bench-failover bench-snapshot bench-logins bench-api bench-policy crash-loop build setup-build setup-test setup-tools
+  attack audit-kills fuzz advisories dist reproducible bench bench-failover bench-snapshot bench-logins bench-api bench-policy crash-loop build setup-build setup-test setup-tools
 
 help:
 	@sed -n '/^$$/q;s/^# \{0,1\}//p' Makefile
@@ -94,6 +100,37 @@ chaos-long: setup-build
 	@$(STAGE) chaos-build cargo build --locked --workspace --bins --tests
 	@$(STAGE) chaos-long $(CARGO_TARGET_DIR)/debug/chaos long --report chaos-tests/REPORT.md \
 	  --folder $(HYDRASCALE_TEST_CACHE)/chaos-long $(if $(RUNS),--runs $(RUNS)) $(if $(SEED),--seed $(SEED))
+
+# The cache keeps the rows of each commit. PROFILE=dev attacks the build of the tests.
+attack: setup-build
+	@.ci/packages test
+	@$(STAGE) attack-build cargo build --locked $(if $(filter dev,$(PROFILE)),--workspace --bins --tests,--release --workspace --bin hydrascale --bin hs-attack)
+	@ulimit -Sn hard; $(STAGE) attack $(CARGO_TARGET_DIR)/$(PROFILE_FOLDER)/hs-attack \
+	  $(HYDRASCALE_TEST_CACHE)/attack/$(shell git rev-parse --short HEAD)-$(PROFILE_FOLDER)
+
+audit-kills:
+	@HYDRASCALE_AUDIT_KILLS=100 $(MAKE) --no-print-directory test TEST=security FILTER="leader kills"
+
+# TARGET="stun derp" chooses targets.
+fuzz: setup-build
+	@RUSTC_WORKSPACE_WRAPPER=$(CURDIR)/.ci/instrument $(STAGE) fuzz-build cargo build --locked --workspace --features hydrascale/fuzz --bin fuzz
+	@$(STAGE) fuzz .ci/fuzz $(CARGO_TARGET_DIR)/debug/fuzz $(or $(TIME),900) $(TARGET)
+
+advisories: setup-tools
+	@$(CARGO_DENY) --locked fetch db || { \
+	  echo "cannot fetch https://github.com/RustSec/advisory-db, so no dependency was checked; run this with access to it" >&2; exit 1; }
+	@$(STAGE) advisories $(CARGO_DENY) --locked --offline check advisories
+
+# RocksDB is compiled from source. SHARED=1 links the library of the tests instead, which halves the time.
+DIST ?= $(HYDRASCALE_TEST_CACHE)/dist
+BUILD_DIST := $(if $(SHARED),,env -u ROCKSDB_LIB_DIR) .ci/dist
+dist: setup-build
+	@.ci/tools cargo-auditable cargo-cyclonedx
+	@$(STAGE) dist $(BUILD_DIST) $(DIST)
+
+reproducible: dist
+	@$(STAGE) dist-again $(BUILD_DIST) $(DIST)/again
+	@diff $(DIST)/SHA256SUMS $(DIST)/again/SHA256SUMS && echo "the two builds are identical"
 
 scenarios: setup-build setup-test
 	@$(STAGE) test-build cargo build --locked --workspace --bins --tests
@@ -197,4 +234,4 @@ setup-test:
 	@$(STAGE) providers .ci/providers
 
 setup-tools:
-	@.ci/tools
+	@.ci/tools cargo-deny
