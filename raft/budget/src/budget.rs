@@ -3,16 +3,26 @@
 use std::fmt::Display;
 use std::hash::{BuildHasher, Hash, RandomState};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU8, Ordering};
+use std::thread::available_parallelism;
+use std::time::Duration;
 
 use parking_lot::Mutex;
-use tokio::time::Instant;
+use tokio::sync::Semaphore;
+use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 
 use crate::ledger::{Id, Ledger};
 use crate::rate::Rates;
 use crate::recent::{AuthenticatedSources, LoggedSources};
 use crate::{Limits, Refusal, Source, Usage};
+
+/// Number of requests that count as part of their connection: enough for a registration. Without
+/// them, the connections of an office could use up its rate, and none would get further.
+const PREPAID_REQUESTS: u8 = 3;
+
+/// Minimum time between two handshakes of strangers, per two processors.
+pub(crate) const TURN: Duration = Duration::from_millis(1);
 
 /// Limits and open connections of a listener. Clones share them.
 #[derive(Clone, Debug)]
@@ -25,6 +35,7 @@ struct Shared {
     principals: RandomState,
     tables: Mutex<Tables>,
     logged: Mutex<LoggedSources>,
+    turns: Semaphore,
 }
 
 #[derive(Debug, Default)]
@@ -36,9 +47,13 @@ struct Tables {
 }
 
 impl Tables {
+    fn is_stranger(&self, source: Source) -> bool {
+        source.is_public() && !self.authenticated.contains(source)
+    }
+
     /// Counts an action. Returns true if the source is not preferred.
     fn charge(&mut self, source: Source, now: Instant) -> Result<bool, Refusal> {
-        let is_stranger = source.is_public() && !self.authenticated.contains(source);
+        let is_stranger = self.is_stranger(source);
         if is_stranger && !self.rates.try_charge(source, now) {
             return Err(Refusal::SourceRate);
         }
@@ -55,6 +70,7 @@ impl Budget {
             principals: RandomState::new(),
             tables: Mutex::default(),
             logged: Mutex::default(),
+            turns: Semaphore::new(available_parallelism().map_or(1, |it| it.get().div_ceil(2))),
         }))
     }
 
@@ -68,6 +84,7 @@ impl Budget {
             id: 0,
             evicted: CancellationToken::new(),
             is_authenticated: AtomicBool::new(false),
+            prepaid: AtomicU8::new(PREPAID_REQUESTS),
         };
         self.change(source, |tables, now| {
             let share = (source, tables.charge(source, now)?);
@@ -150,6 +167,7 @@ pub struct Permit {
     id: Id,
     evicted: CancellationToken,
     is_authenticated: AtomicBool,
+    prepaid: AtomicU8,
 }
 
 impl Permit {
@@ -168,24 +186,52 @@ impl Permit {
         self.evicted.run_until_cancelled(work).await
     }
 
+    /// Waits until the handshake may start: at once if the source is preferred, else in the order
+    /// of arrival. A burst of handshakes would delay all other tasks.
+    ///
+    /// # Errors
+    /// The connection was evicted meanwhile.
+    pub async fn wait_turn(&self) -> Result<(), Refusal> {
+        let is_stranger = {
+            let tables = self.budget.0.tables.lock();
+            let source = tables.ledger.source(self.id);
+            tables.is_stranger(source.ok_or(Refusal::Connections)?)
+        };
+        if !is_stranger {
+            return Ok(());
+        }
+        let turn = async {
+            let _turn = self.budget.0.turns.acquire().await;
+            sleep(TURN).await;
+        };
+        self.run(turn).await.ok_or(Refusal::Connections)
+    }
+
     /// Counts a request from `source`. If that is not the source of the connection, because a proxy
     /// has named a client, the connection becomes an anonymous one of `source`.
     ///
     /// # Errors
-    /// The request must be refused. The refusal is already logged.
+    /// The request must be refused, and the connection closed. The refusal is already logged.
     pub fn charge(&self, source: Source) -> Result<(), Refusal> {
         self.budget.change(source, |tables, now| {
-            let share = (source, tables.charge(source, now)?);
             if tables.ledger.source(self.id) == Some(source) {
+                match self.prepaid.load(Ordering::Relaxed).checked_sub(1) {
+                    Some(left) => self.prepaid.store(left, Ordering::Relaxed),
+                    None => return tables.charge(source, now).map(|_| None),
+                }
                 return Ok(None);
             }
-            let evicted = tables.ledger.make_room(self.budget.0.limits, share, now)?;
-            // This connection may be the evicted one.
+            let share = (source, tables.charge(source, now)?);
             tables.ledger.source(self.id).ok_or(Refusal::Connections)?;
+            // First, so that the connection does not evict itself or count twice.
+            tables.ledger.close(self.id);
+            self.is_authenticated.store(false, Ordering::Relaxed);
+            let evicted = tables.ledger.make_room(self.budget.0.limits, share, now);
+            // It can no longer be evicted, so it must not stay.
+            let evicted = evicted.inspect_err(|_| self.evicted.cancel())?;
             tables.ledger.remove(self.id);
             let evict = self.evicted.clone();
             tables.ledger.insert(self.id, share, evict, now);
-            self.is_authenticated.store(false, Ordering::Relaxed);
             Ok(evicted)
         })
     }

@@ -105,13 +105,14 @@ impl Ledger {
             is_stranger,
             connections,
         };
-        let yields = (owner != source && rank > own_rank) || now - since >= GRACE;
+        // A proxy names its client at once, unless the client is silent.
+        let yields = owner == Source::PENDING
+            || (owner != source && rank > own_rank)
+            || now - since >= GRACE;
         if !yields || self.usage.closing >= Limits::CLOSING {
             return Err(refusal);
         }
-        self.remove(id);
-        self.slots.insert(id, Slot::Closing);
-        self.usage.closing += 1;
+        self.close(id);
         self.usage.evicted += 1;
         evict.cancel();
         Ok(Some(owner))
@@ -159,6 +160,13 @@ impl Ledger {
             .insert(id, Slot::Authenticated(source, principal));
         self.usage.authenticated += 1;
         true
+    }
+
+    /// Takes a connection out of the limits; it counts as closing until it is removed.
+    pub(crate) fn close(&mut self, id: Id) {
+        self.remove(id);
+        self.slots.insert(id, Slot::Closing);
+        self.usage.closing += 1;
     }
 
     pub(crate) fn remove(&mut self, id: Id) {

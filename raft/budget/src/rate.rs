@@ -1,9 +1,11 @@
-//! Rate of the actions of sources that are not preferred: connections and requests.
+//! Rate of the actions of sources that are not preferred: connections and requests. All IPv6
+//! sources of a /48 share one rate.
 //!
 //! Each limit is one time that every action advances (the generic cell rate algorithm). An action
 //! is refused if that time would be too far in the future.
 
 use std::collections::HashMap;
+use std::net::IpAddr;
 use std::time::Duration;
 
 use tokio::time::Instant;
@@ -13,7 +15,7 @@ use crate::Source;
 /// Cost of an action for its source: 20 per second.
 const SOURCE_COST: Duration = Duration::from_millis(50);
 /// The same while all sources together exceed their rate. A quiet source then has 10 actions; a
-/// client needs 5 to register.
+/// client needs 2 to register.
 const OVERLOAD_COST: Duration = Duration::from_millis(2500);
 /// Credit of a quiet source: 500 actions.
 const SOURCE_CREDIT: Duration = Duration::from_secs(25);
@@ -30,7 +32,7 @@ const SWEEP_INTERVAL: Duration = Duration::from_secs(5);
 
 #[derive(Debug, Default)]
 pub(crate) struct Rates {
-    sources: HashMap<Source, Instant>,
+    sources: HashMap<IpAddr, Instant>,
     total: Option<Instant>,
     swept_at: Option<Instant>,
 }
@@ -39,6 +41,7 @@ impl Rates {
     /// Counts an action; returns false if it exceeds the rate.
     pub(crate) fn try_charge(&mut self, source: Source, now: Instant) -> bool {
         self.sweep(now);
+        let source = source.site();
         let advance = |time: Option<Instant>, cost, credit| {
             Some(time.map_or(now, |time| time.max(now)) + cost).filter(|to| *to <= now + credit)
         };

@@ -14,6 +14,17 @@ impl Source {
     /// Source of all connections of a proxy that has not named its client.
     pub const PROXY: Self = Self(IpAddr::V4(Ipv4Addr::UNSPECIFIED));
 
+    /// Source of the connections of a proxy that is about to name their clients.
+    pub const PENDING: Self = Self(IpAddr::V4(Ipv4Addr::BROADCAST));
+
+    /// Returns the IPv4 address, or the IPv6 network of 48 bits: one customer can have that much.
+    pub(crate) const fn site(self) -> IpAddr {
+        match self.0 {
+            IpAddr::V4(_) => self.0,
+            IpAddr::V6(network) => IpAddr::V6(Ipv6Addr::from_bits(network.to_bits() & (!0 << 80))),
+        }
+    }
+
     /// Returns the address, or the first address of the network.
     pub const fn address(self) -> IpAddr {
         self.0
@@ -27,6 +38,7 @@ impl Source {
                     || address.is_loopback()
                     || address.is_link_local()
                     || address.is_unspecified()
+                    || address.is_broadcast()
                     || matches!(address.octets(), [100, 64..128, ..]))
             }
             // The network of `::1` is the unspecified address.

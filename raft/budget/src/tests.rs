@@ -5,8 +5,9 @@ use std::pin::pin;
 use std::task::{Context, Waker};
 use std::time::Duration;
 
-use tokio::time::advance;
+use tokio::time::{Instant, advance};
 
+use crate::budget::TURN;
 use crate::ledger::{GRACE, PER_PRINCIPAL_MAX};
 use crate::{Budget, Limits, Permit, Refusal, Source};
 
@@ -113,6 +114,47 @@ async fn under_overload_a_quiet_source_is_served_and_a_preferred_one_is_not_limi
     assert_eq!((served(6), served(0)), (10, 1000));
     advance(Duration::from_secs(1)).await;
     assert_eq!(served(1), 20);
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_the_handshake_of_a_stranger_waits_for_its_turn() {
+    let budget = Budget::default();
+    admit(&budget, [0])[0].authenticate("node");
+    for (source, wait) in [(0, Duration::ZERO), (1, TURN)] {
+        let start = Instant::now();
+        admit(&budget, [source])[0].wait_turn().await.unwrap();
+        assert_eq!(start.elapsed(), wait);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_admitted_connection_can_register_although_its_source_has_used_its_rate() {
+    let budget = Budget::default();
+    let first = budget.admit(public(1)).unwrap();
+    while budget.admit(public(1)).is_ok() {}
+    assert_eq!(
+        (0..9).filter(|_| first.charge(public(1)).is_ok()).count(),
+        3
+    );
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_networks_of_one_ipv6_site_share_a_rate() {
+    let budget = Budget::default();
+    let network = |number| IpAddr::from([0x2001, 0xdb8, 1, number, 0, 0, 0, 1]).into();
+    assert_eq!(
+        (0..1000)
+            .filter(|it| budget.admit(network(*it)).is_ok())
+            .count(),
+        500
+    );
+}
+
+#[tokio::test(start_paused = true)]
+async fn silent_clients_of_a_proxy_do_not_lock_out_others() {
+    let budget = budget(100, 2);
+    let held = [(); 3].map(|()| budget.admit(Source::PENDING).unwrap());
+    assert_eq!(evicted(&held), [0]);
 }
 
 #[tokio::test(start_paused = true)]

@@ -5,6 +5,7 @@
 use std::convert::Infallible;
 use std::pin::pin;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU32, Ordering};
 
 use hydrascale_rpc::join_server::JoinServer;
 use hydrascale_rpc::peer_server::PeerServer;
@@ -14,6 +15,7 @@ use hyper::server::conn::http2;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
 use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use tonic::body::Body;
@@ -33,6 +35,9 @@ const STREAMS_MAX: u32 = IN_FLIGHT_MAX as u32 + 128;
 
 /// Concurrent calls of a connection without a certificate: a joining replica makes one.
 const UNCERTIFIED_STREAMS_MAX: u32 = 4;
+
+/// Calls after which such a connection is closed, so that the rate of connections limits them.
+const UNCERTIFIED_CALLS_MAX: u32 = 16;
 
 /// Window of a connection without a certificate, whose messages are short.
 const UNCERTIFIED_WINDOW: u32 = 64 << 10;
@@ -100,7 +105,11 @@ impl Connections {
     {
         let services = self.services.clone();
         let certified = info.name().is_some();
-        let service = service_fn(move |mut request: Request<Incoming>| {
+        let (calls, exhausted) = (AtomicU32::new(0), Notify::new());
+        let service = service_fn(|mut request: Request<Incoming>| {
+            if !certified && calls.fetch_add(1, Ordering::Relaxed) >= UNCERTIFIED_CALLS_MAX {
+                exhausted.notify_one();
+            }
             request.extensions_mut().insert(info.clone());
             services.clone().call(request, certified)
         });
@@ -124,6 +133,8 @@ impl Connections {
             .serve_connection(TokioIo::new(stream), service);
         let mut connection = pin!(connection);
         let ended = tokio::select! {
+            biased;
+            () = exhausted.notified() => return self.services.counters.requests_refused.add_one(),
             ended = connection.as_mut() => ended,
             () = self.drain.cancelled() => {
                 connection.as_mut().graceful_shutdown();

@@ -85,6 +85,9 @@ impl Listener {
     }
 
     async fn shake_hands_and_serve(&self, stream: TcpStream, source: Source, permit: &Permit) {
+        if permit.wait_turn().await.is_err() {
+            return self.counters.connections_refused.add_one();
+        }
         // Heartbeats are small and urgent.
         let _ = stream.set_nodelay(true);
         let acceptor = TlsAcceptor::from(self.tls.server());

@@ -166,7 +166,8 @@ impl Join for JoinService {
             }
             Err(Denied::Refused(reason)) => {
                 self.core.counters.joins_refused.add_one();
-                tracing::warn!(reason, "join rejected");
+                // Any host can cause this. The joining replica logs the reason.
+                tracing::debug!(reason = format!("{reason:.256}"), "join rejected");
                 pb::join_reply::Result::Refused(reason)
             }
             Err(Denied::Unavailable(reason)) => pb::join_reply::Result::Unavailable(reason),
