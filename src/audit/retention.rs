@@ -15,6 +15,9 @@ use crate::reloadable::Reloadable;
 /// Time for which the log can exceed its limits.
 const CHECK_INTERVAL: Duration = Duration::from_secs(30);
 
+/// Time by which records can exceed the maximum age.
+const AGE_SLACK: Duration = Duration::from_secs(3600);
+
 /// Deletes records while this replica is the leader. Never returns.
 pub(crate) async fn run(
     retention: Reloadable<AuditRetention>,
@@ -30,12 +33,18 @@ pub(crate) async fn run(
 }
 
 pub(super) async fn trim(cluster: &Cluster, retention: AuditRetention, now: Timestamp) {
-    let limits = TrimAudit {
-        before_ms: now.saturating_sub(retention.age_max).unix_ms(),
-        bytes_max: retention.bytes_max,
+    let limits = |age, bytes_max| TrimAudit {
+        before_ms: now.saturating_sub(age).unix_ms(),
+        bytes_max,
+        replica_id: cluster.replica_id().0,
     };
-    let has_excess = || cluster.state().audit_log().excess(&limits).next().is_some();
-    while has_excess() {
+    // Each deletion adds a record, so it waits until it can delete many.
+    let due = limits(
+        retention.age_max.saturating_add(AGE_SLACK),
+        retention.bytes_max,
+    );
+    let limits = limits(retention.age_max, retention.bytes_max / 10 * 9);
+    while cluster.state().audit_log().excess(&due).next().is_some() {
         if let Err(error) = cluster.propose(Op::TrimAudit(limits)).await {
             return tracing::debug!(%error, "cannot delete old audit records, retrying");
         }

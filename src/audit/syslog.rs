@@ -85,7 +85,12 @@ impl Exporter {
         for (_, record) in &batch {
             open.send(&self.message(record)?).await?;
         }
-        tokio::fs::write(&self.position_file, format!("{id} {}", last.hash)).await?;
+        if let Err(error) =
+            tokio::fs::write(&self.position_file, format!("{id} {}", last.hash)).await
+        {
+            let path = self.position_file.display();
+            tracing::warn!(%path, %error, "cannot store the position of the syslog export");
+        }
         Ok(*id)
     }
 

@@ -73,16 +73,19 @@ async fn the_removal_of_a_whole_chain_is_detected_and_retention_is_not_reported(
         age_max: Duration::from_secs(1),
         bytes_max: u64::MAX,
     };
-    retention::trim(
-        &tailnet.cluster,
-        limits,
-        tailnet.after(Duration::from_secs(2)),
-    )
-    .await;
+    tailnet.control.advance(Duration::from_secs(7200));
     tailnet.user("carol").await;
+    retention::trim(&tailnet.cluster, limits, tailnet.control.now()).await;
     let records = export(&tailnet).await;
     let ids: Vec<&str> = records.iter().map(|record| &*record.id).collect();
-    assert_eq!((ids, verify(&records)), (vec!["3", "5", "6"], Ok(3)));
+    assert_eq!((ids, verify(&records)), (vec!["3", "6", "7"], Ok(3)));
+    let truncated = |name: &str| Err(VerifyError::Truncated(name.to_owned()));
+    assert_eq!(verify(&records[1..]), truncated("refusals"));
+    assert_eq!(verify(&records[..2]), truncated("changes"));
+    assert_eq!(
+        verify(&[records[0].clone(), records[2].clone()]),
+        truncated("changes")
+    );
 }
 
 #[tokio::test]

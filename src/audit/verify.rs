@@ -2,7 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use hydrascale_core::state::{AuditChain, audit_hash};
+use hydrascale_core::state::{AUDIT_TRIM_ACTION, AuditChain, audit_hash};
+use hydrascale_proto::state::v1::AuditChange;
 use serde::Serialize;
 
 use super::AuditRecord;
@@ -16,6 +17,11 @@ pub(crate) enum VerifyError {
     Order(u64),
     #[error("a record between {0} and {1} was removed or replaced")]
     Removed(u64, u64),
+    #[error(
+        "the oldest records of the chain {0} are missing, and retention has not deleted them; \
+         an export with --after must be appended to the earlier one"
+    )]
+    Truncated(String),
 }
 
 /// Verified part of one chain.
@@ -26,7 +32,7 @@ pub(crate) struct ChainSummary {
     pub(crate) records: u64,
     pub(crate) first_id: u64,
     pub(crate) last_id: u64,
-    /// False if the chain has older records, which retention may have deleted.
+    /// False if retention has deleted older records.
     pub(crate) is_complete: bool,
     pub(crate) last_hash: String,
 }
@@ -35,33 +41,34 @@ pub(crate) struct ChainSummary {
 #[derive(Debug, Default)]
 pub(crate) struct Verifier {
     chains: BTreeMap<AuditChain, ChainSummary>,
-    last_id: Option<u64>,
-    /// The latest records with IDs missing between them, unless retention explains that.
+    last_id: u64,
+    /// The latest records with IDs missing between them.
     gap: Option<(u64, u64)>,
+    /// Oldest record of each chain after the latest deletion by retention.
+    starts: BTreeMap<String, u64>,
 }
 
 impl Verifier {
     pub(crate) fn push(&mut self, record: &AuditRecord) -> Result<(), VerifyError> {
         let row = record.to_row().filter(|row| audit_hash(row) == row.hash);
         let row = row.ok_or_else(|| VerifyError::Edited(record.id.clone()))?;
-        match self.last_id.replace(row.id) {
-            Some(last) if row.id <= last => return Err(VerifyError::Order(row.id)),
-            Some(last) if row.id - last > 1 => self.gap = Some((last, row.id)),
-            Some(_) | None => {}
+        match std::mem::replace(&mut self.last_id, row.id) {
+            last if row.id <= last => return Err(VerifyError::Order(row.id)),
+            last if row.id - last > 1 => self.gap = Some((last, row.id)),
+            _ => {}
+        }
+        if record.action == AUDIT_TRIM_ACTION {
+            let start = |it: &AuditChange| Some((it.object.clone(), it.after.parse().ok()?));
+            self.starts = row.changes.iter().filter_map(start).collect();
         }
         let chain = AuditChain::of(&row);
-        let summary = self.chains.entry(chain).or_insert_with(|| {
-            let is_complete = record.previous_hash.is_empty();
-            // The missing IDs so far may be the deleted records of this chain.
-            self.gap = self.gap.filter(|_| is_complete);
-            ChainSummary {
-                chain: chain.name(),
-                records: 0,
-                first_id: row.id,
-                last_id: row.id,
-                is_complete,
-                last_hash: record.previous_hash.clone(),
-            }
+        let summary = self.chains.entry(chain).or_insert_with(|| ChainSummary {
+            chain: chain.name(),
+            records: 0,
+            first_id: row.id,
+            last_id: row.id,
+            is_complete: record.previous_hash.is_empty(),
+            last_hash: record.previous_hash.clone(),
         });
         if summary.last_hash != record.previous_hash {
             return Err(VerifyError::Removed(summary.last_id, row.id));
@@ -73,9 +80,23 @@ impl Verifier {
     }
 
     pub(crate) fn finish(self) -> Result<Vec<ChainSummary>, VerifyError> {
-        match self.gap {
+        let chains: Vec<ChainSummary> = self.chains.into_values().collect();
+        let is_present = |name: &str| chains.iter().any(|it| it.chain == name);
+        let absent = self
+            .starts
+            .keys()
+            .map(String::as_str)
+            .find(|name| !is_present(name));
+        let is_cut =
+            |it: &&ChainSummary| !it.is_complete && self.starts.get(it.chain) < Some(&it.first_id);
+        if let Some(name) = absent.or_else(|| Some(chains.iter().find(is_cut)?.chain)) {
+            return Err(VerifyError::Truncated(name.to_owned()));
+        }
+        // Retention has deleted no record after the latest of these.
+        let latest_start = self.starts.values().max();
+        match self.gap.filter(|(_, after)| Some(after) > latest_start) {
             Some((before, after)) => Err(VerifyError::Removed(before, after)),
-            None => Ok(self.chains.into_values().collect()),
+            None => Ok(chains),
         }
     }
 }

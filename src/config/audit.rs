@@ -4,6 +4,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use super::address::HostPort;
+use super::duration::parse_prometheus_duration;
 use super::reader::Reader;
 
 const AGE: Duration = Duration::from_secs(365 * 24 * 3600);
@@ -45,7 +46,8 @@ pub enum SyslogAddress {
 
 impl AuditConfig {
     pub(super) fn read(reader: &mut Reader<'_>) -> Self {
-        let age_max = reader.duration("audit.max_age").unwrap_or(AGE);
+        let age_max = reader.parse("audit.max_age", parse_prometheus_duration);
+        let age_max = age_max.unwrap_or(AGE);
         if age_max < AGE_MIN {
             reader.fail_key("audit.max_age", "must be a day or more");
         }

@@ -64,7 +64,7 @@ pub use self::apply::{
     login_not_found,
 };
 pub use self::attributes::{AttributeError, AttributeKind, NodeAttributes};
-pub use self::audit::{AUDIT_TEXT_BYTES_MAX, AuditChain, AuditLog, audit_hash};
+pub use self::audit::{AUDIT_TEXT_BYTES_MAX, AUDIT_TRIM_ACTION, AuditChain, AuditLog, audit_hash};
 pub use self::authorization::USER_SUSPENDED;
 pub use self::change::{Change, NodeChange};
 pub use self::cli_logins::CLI_LOGIN_LIFETIME;

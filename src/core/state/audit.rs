@@ -14,6 +14,10 @@ pub(super) use self::changes::describe_changes;
 /// Maximum size of each text of a record, in bytes: enough for an e-mail address or a reason.
 pub const AUDIT_TEXT_BYTES_MAX: usize = 256;
 
+/// Action of the record of a deletion. Its changes have the names of the chains as objects, and the
+/// IDs of their oldest records as values.
+pub const AUDIT_TRIM_ACTION: &str = "audit.trim";
+
 /// Sequence of records in which each contains the hash of the previous one. Each chain has its own
 /// size limit, so that a flood of records removes only records of callers with the same trust.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -39,7 +43,8 @@ impl AuditChain {
         match entry.refusal {
             Some(_) if entry.actor.is_empty() => Self::Anonymous,
             Some(_) => Self::Refusals,
-            None if matches!(action, "node.login" | "user.refresh" | "session.delete")
+            None if matches!(action, "node.login" | "user.refresh" | "ssh.check")
+                || action.starts_with("session.")
                 || action.ends_with(".sign_in")
                 || action.starts_with("cli_login.") =>
             {
@@ -118,6 +123,13 @@ impl AuditLog {
         })
     }
 
+    /// Returns the ID of the oldest record of each chain.
+    pub(super) fn starts(&self) -> Vec<(AuditChain, u64)> {
+        let start =
+            |(chain, members): (&AuditChain, &Members)| Some((*chain, *members.ids.get_min()?));
+        self.chains.iter().filter_map(start).collect()
+    }
+
     /// Returns the record with its ID and its hashes as the next one.
     pub(super) fn link(&self, mut record: AuditRow) -> AuditRow {
         let members = self.chains.get(&AuditChain::of(&record));
@@ -169,6 +181,7 @@ mod tests {
         let limits = TrimAudit {
             before_ms,
             bytes_max,
+            replica_id: 1,
         };
         log.excess(&limits).collect()
     }

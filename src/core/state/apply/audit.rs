@@ -1,12 +1,14 @@
 //! Recording of changes and refused attempts in the audit log, and deletion of old records.
 
-use hydrascale_proto::state::v1::{AuditEntry, AuditRow, Done, RecordAudit, Refusal, TrimAudit};
+use hydrascale_proto::state::v1::{
+    AuditChange, AuditEntry, AuditRow, Done, RecordAudit, Refusal, TrimAudit,
+};
 
 use super::result::{OpResult, done, invalid};
 use super::txn::Txn;
 use crate::state::audit::describe_changes;
 use crate::state::rows::{self, Table};
-use crate::state::{AUDIT_TEXT_BYTES_MAX, State};
+use crate::state::{AUDIT_TEXT_BYTES_MAX, AUDIT_TRIM_ACTION, State};
 use crate::types::ReplicaId;
 
 /// Maximum number of records that one command deletes; the leader proposes further ones.
@@ -41,10 +43,34 @@ impl Txn<'_> {
 
     pub(super) fn trim_audit(&mut self, op: &TrimAudit) -> OpResult {
         let ids: Vec<u64> = self.state.audit.excess(op).take(TRIMMED_MAX).collect();
+        if ids.is_empty() {
+            return Ok(done(0));
+        }
+        let entry = AuditEntry {
+            actor: "retention".to_owned(),
+            replica_id: op.replica_id,
+            action: AUDIT_TRIM_ACTION.to_owned(),
+            target: format!("{} records", ids.len()),
+            count: 1,
+            ..AuditEntry::default()
+        };
+        let before = self.state.audit.starts();
         for id in ids {
             self.state.audit.remove(id);
             self.delete(Table::Audit.id_key(id));
         }
+        let starts = before.into_iter().zip(self.state.audit.starts());
+        let changes = starts.map(|((chain, before), (_, after))| AuditChange {
+            object: chain.name().to_owned(),
+            field: "oldest record".to_owned(),
+            before: before.to_string(),
+            after: after.to_string(),
+        });
+        let record = AuditRow {
+            changes: changes.collect(),
+            ..AuditRow::default()
+        };
+        self.append_record(entry, record)?;
         Ok(done(0))
     }
 

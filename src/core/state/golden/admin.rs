@@ -10,6 +10,7 @@ pub(super) fn scenario() -> World {
     let mut world = World::new();
     world.level = 3;
     world.add_node(1);
+    world.add_node(2);
     let user_id = world.create_user("ann").0;
     let entry = v1::AuditEntry {
         action: "apikey.create".into(),
@@ -51,6 +52,7 @@ pub(super) fn scenario() -> World {
     world.ok(Op::TrimAudit(v1::TrimAudit {
         before_ms: 0,
         bytes_max: 500,
+        replica_id: 1,
     }));
     world
 }

@@ -18,6 +18,7 @@ pub(super) fn admin_op() -> impl Strategy<Value = Op> {
         Op::TrimAudit(v1::TrimAudit {
             before_ms: 0,
             bytes_max,
+            replica_id: 1,
         })
     });
     let uses = Just(Op::RecordApiKeyUses(v1::RecordApiKeyUses {
