@@ -36,6 +36,7 @@ mod nodes;
 mod openapi;
 mod policy;
 mod preauthkeys;
+mod recheck;
 mod route_table;
 mod schema;
 mod session;
@@ -156,7 +157,10 @@ async fn authenticate(
                 let request = Request::from_parts(parts, body);
                 let response = match route {
                     Ok(route) => {
-                        let run = authorize::run(&cluster, &state, &caller, route, request, next);
+                        let handle = |request| {
+                            authorize::run(&cluster, &state, &caller, route, request, next)
+                        };
+                        let run = recheck::run(&api, &caller, request, handle);
                         api.limits
                             .run(&caller.name, limits::is_expensive(route), Box::pin(run))
                             .await
@@ -210,8 +214,8 @@ fn trusted_parent<'a>(api: &ApiState, headers: &'a HeaderMap) -> Option<&'a str>
 }
 
 /// Verifies the API key, and returns the state to read and the caller. A key that the local state
-/// does not accept is verified again with the newest state before it is refused. So is the key of
-/// a user for a request with an effect, because the user may have just lost the role.
+/// does not accept is verified again with the newest state before it is refused. So is every
+/// key for a request with an effect.
 async fn identify(
     api: &ApiState,
     request: &Parts,
@@ -221,8 +225,8 @@ async fn identify(
         Access::ApiKey => Some(Credential::read(&request.headers, &request.extensions)?),
         Access::LocalTrust => None,
     };
-    // A write with a revoked key must fail on a replica that lags, too.
-    let is_write = has_effect && !request.method.is_safe();
+    // A write or a backup with a revoked key must fail on a replica that is cut off, too.
+    let is_write = has_effect && (key.is_some() || !request.method.is_safe());
     let stale = is_stale_read(&request.uri)? && !is_write;
     let now = api.clock.now();
     let verify = |state: &State| match &key {
@@ -241,9 +245,7 @@ async fn identify(
             api.cluster.confirm_fresh().await?;
         }
         let state = api.cluster.state();
-        if let Ok(caller) = verify(&state)
-            && !(has_effect && caller.user.is_some())
-        {
+        if let Ok(caller) = verify(&state) {
             return Ok((state, caller));
         }
     }

@@ -159,7 +159,7 @@ fn new_scopes(
         .partition(|name| OwnerLimit::is_owner(name));
     for name in &permissions {
         let rights = Rights::of_scope(name).map_err(|error| invalid(error.to_string()))?;
-        caller.require_authority(rights, "creating a key with this scope")?;
+        caller.require(rights, "creating a key with this scope")?;
     }
     if let Some(owner) = owners.iter().find(|owner| !is_valid_owner(state, owner)) {
         return Err(invalid(format!(

@@ -7,6 +7,7 @@ use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 use hydrascale_core::rights::Rights;
 use hydrascale_core::state::State;
+use hydrascale_core::state::secret::PREFIX_DIGITS;
 use hydrascale_core::types::{NodeId, UserId};
 
 use super::caller::Caller;
@@ -38,7 +39,7 @@ pub(super) async fn run(
         target,
     };
     let mut allowed = caller.require(need.rights_for(caller.rights), action);
-    if allowed.is_ok() && need.has_effect() && !caller.is_unrestricted_key() {
+    if allowed.is_ok() && need.has_effect() {
         allowed = caller.require_authority(target_rights, "changing a user with this role");
     }
     allowed =
@@ -106,6 +107,10 @@ fn find_target(state: &State, action: &str, path: Option<&RawPathParams>) -> (St
             parts.push(audit_name(user));
         } else if let Some(node) = id("node").and_then(|id| state.node(NodeId(id))) {
             parts.push(format!("node {} ({})", node.id, node.given_name));
+        } else if name == "prefix" {
+            // The value may be a whole key. Those of headscale have their secret after a dot.
+            let prefix = value.split('.').next().unwrap_or_default();
+            parts.extend((prefix.len() <= PREFIX_DIGITS).then(|| format!("prefix {prefix}")));
         } else if name != "tailnet" && value.len() <= PARAMETER_BYTES_MAX {
             parts.push(format!("{name} {value}"));
         }

@@ -141,19 +141,16 @@ impl Caller {
         Err(ApiError::new(ErrorKind::Forbidden, detail))
     }
 
-    /// Returns true for a key with neither scopes nor a user, as all keys of headscale.
-    pub(super) fn is_unrestricted_key(&self) -> bool {
-        self.user.is_none() && self.key.as_ref().is_some_and(|key| key.scopes.is_empty())
-    }
-
-    /// Like [`Self::require`], for rights that the caller gives or takes away. An owner's key without
-    /// scopes can pass on the rights on secrets, but cannot use them.
+    /// Like [`Self::require`], for the rights of a role that the caller gives or takes away. A key
+    /// without scopes has the authority of its user, or all without one: no role gives a key the
+    /// rights on secrets.
     pub(super) fn require_authority(&self, needed: Rights, subject: &str) -> Result<(), ApiError> {
-        let has_scopes = self.key.as_ref().is_some_and(|key| !key.scopes.is_empty());
-        match &self.user {
-            Some(user) if !has_scopes && Rights::of_user(user).covers(needed) => Ok(()),
-            Some(_) | None => self.require(needed, subject),
+        let has_no_scopes = self.key.as_ref().is_some_and(|key| key.scopes.is_empty());
+        let covers = |user: &Arc<User>| Rights::of_user(user).covers(needed);
+        if has_no_scopes && self.user.as_ref().is_none_or(covers) {
+            return Ok(());
         }
+        self.require(needed, subject)
     }
 
     /// Refuses the caller unless it has the rights that `subject` needs.

@@ -47,6 +47,8 @@ impl Cluster {
         }
         let reason = match leaderless() {
             time if time < CONTACT_LOST => "it lags behind the leader".to_owned(),
+            // The state on disk can be of any age.
+            _ if !self.has_caught_up() => "it has had no leader since its start".to_owned(),
             time if time <= LEADERLESS_MAX => return Ok(()),
             time => format!(
                 "it has had no leader for {} s and accepts no API keys; its local socket still \

@@ -5,7 +5,10 @@ use std::time::Duration;
 
 use axum::body::Body;
 use axum::http::Request;
+use futures::stream;
 use hydrascale_core::rights::Rights;
+use hydrascale_proto::state::v1::DeleteApiKey;
+use hydrascale_proto::state::v1::command::Op;
 use serde_json::{Value, json};
 use tower::ServiceExt;
 
@@ -43,13 +46,17 @@ async fn every_scope_reaches_exactly_the_routes_in_the_table() {
     let mut table = HEAD.to_owned();
     for (prefix, (method, path, _, need)) in routes {
         let uri = path.replace("{tailnet}", "-").replace(['{', '}'], "");
+        let body = match *path {
+            "/preauthkey" => r#"{"aclTags": ["tag:ci"]}"#,
+            _ => "{}",
+        };
         let mut accepted = Vec::new();
         for (name, rights, key) in &keys {
             let request = Request::builder()
                 .method(*method)
                 .uri(format!("{prefix}{uri}"));
             let request = request.header("authorization", format!("Bearer {key}"));
-            let request = request.body(Body::from("{}")).unwrap();
+            let request = request.body(Body::from(body)).unwrap();
             let status = router.clone().oneshot(request).await.unwrap().status();
             assert!(status != 401 && status != 429, "{method} {path}, {name}");
             if status != 403 {
@@ -80,18 +87,19 @@ async fn only_a_key_made_for_them_reaches_the_secrets_of_the_cluster() {
         tailnet.api_key(9, None).await,
     );
     let secrets = json!(["cluster:secrets"]);
-    assert_eq!(create(&tailnet, &old, secrets.clone()).await, Err(403));
+    for key in [&old, &owner] {
+        assert_eq!(create(&tailnet, key, secrets.clone()).await, Err(403));
+    }
     let inherited = create(&tailnet, &owner, json!([])).await.unwrap();
-    let made = create(&tailnet, &owner, secrets).await.unwrap();
+    let made = local_key(&tailnet, secrets).await;
     tailnet.user("ann").await;
     for (key, request, expected) in [
         (&old, "POST /cluster/join-token", 403),
         (&owner, "POST /cluster/join-token", 403),
         (&inherited, "POST /cluster/join-token", 403),
         (&made, "POST /cluster/join-token", 200),
-        (&old, "POST /user/2/role/owner", 403),
         (&owner, "POST /user/2/role/owner", 200),
-        (&old, "POST /user/2/rename/anna", 200),
+        (&old, "POST /user/2/role/member", 200),
     ] {
         assert_eq!(status(&tailnet, key, request).await, expected, "{request}");
     }
@@ -185,6 +193,39 @@ async fn the_last_use_of_a_key_is_shown_and_costs_one_write() {
     assert_eq!(tailnet.cluster.applied_index(), index + 1);
     let keys = tailnet.ok("GET", "/apikey", json!({})).await;
     assert_eq!(keys["apiKeys"][0]["lastSeen"], json!(tailnet.control.now()));
+}
+
+#[tokio::test]
+async fn a_request_whose_body_arrives_after_the_revocation_is_refused() {
+    let tailnet = start().await;
+    let bearer = format!("Bearer {}", tailnet.api_key(1, None).await);
+    let cluster = tailnet.cluster.clone();
+    let body = stream::once(async move {
+        let revoked = cluster.propose(Op::DeleteApiKey(DeleteApiKey { key_id: 1 }));
+        revoked.await.map(|_| "{}")
+    });
+    let request = Request::post("/api/v1/apikey").header("authorization", bearer);
+    let request = request.body(Body::from_stream(body)).unwrap();
+    let response = tailnet
+        .router(Access::ApiKey)
+        .oneshot(request)
+        .await
+        .unwrap();
+    assert_eq!(response.status(), 401);
+    assert_eq!(tailnet.cluster.state().api_keys().count(), 0);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_whole_key_of_headscale_in_a_refused_request_is_not_recorded() {
+    let tailnet = start().await;
+    let key = local_key(&tailnet, json!(["dns"])).await;
+    assert_eq!(
+        status(&tailnet, &key, "DELETE /apikey/Abc-efg.secret").await,
+        403
+    );
+    tokio::time::sleep(Duration::from_secs(1)).await;
+    let page = tailnet.ok("GET", "/audit", json!({})).await;
+    assert_eq!(page["records"][0]["target"], "prefix Abc-efg");
 }
 
 /// Returns the name, the rights and the text of a key of each kind.

@@ -9,11 +9,14 @@ use crate::api::testing::TestTailnet;
 async fn a_replica_without_a_leader_accepts_keys_for_stale_reads_for_ten_seconds() {
     let tailnet = TestTailnet::new().await;
     let key = tailnet.api_key(1, None).await;
+    // Until the replica has caught up.
+    tokio::time::sleep(Duration::from_secs(1)).await;
     tailnet.control.set_available(false);
     tailnet.control.advance(Duration::from_secs(9));
     // The invalid id gets 400 only from the handler, after the key was accepted.
     assert_eq!(stale(&tailnet, &key, "GET", "/node/x").await, 400);
     assert_eq!(stale(&tailnet, &key, "DELETE", "/node/x").await, 503);
+    assert_eq!(stale(&tailnet, &key, "GET", "/cluster/backup").await, 503);
     tailnet.control.advance(Duration::from_secs(2));
     assert_eq!(stale(&tailnet, &key, "GET", "/cluster/status").await, 503);
     assert_eq!(tailnet.call("GET", "/cluster/status", None).await.0, 200);

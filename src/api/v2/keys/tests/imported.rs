@@ -36,7 +36,8 @@ async fn api_keys_of_all_versions_are_verified_once() {
             let request = || world.expect(status, "GET", "/user", json!({}));
             tokio::join!(request(), request());
         }
-        assert_eq!(cluster.applied_index(), index + 1);
+        // The first refusal of a minute is also written, to the audit log.
+        assert_eq!(cluster.applied_index(), index + 1 + u64::from(id == 1));
         assert_eq!(
             cluster.state().api_key(id).unwrap().imported_hash,
             row.imported_hash
