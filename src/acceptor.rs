@@ -2,7 +2,7 @@
 //! listener's budget.
 
 use std::fmt::Display;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
 use hydrascale_budget::{Budget, Permit, Refusal, Source};
@@ -28,6 +28,8 @@ pub struct Acceptor {
 pub struct Connection {
     /// Address of the client, or of a proxy that did not name it by the PROXY protocol.
     pub remote: SocketAddr,
+    /// True if a sender of the PROXY protocol has named no client, as in a health check.
+    pub is_of_balancer: bool,
     /// Share in the listener's budget.
     pub permit: Arc<Permit>,
 }
@@ -44,17 +46,31 @@ impl Acceptor {
     pub(crate) fn admit(&self, remote: SocketAddr) -> Result<Connection, Refusal> {
         let remote = canonical(remote);
         let source = if self.senders.get().contains(remote.ip()) {
-            Source::PROXY
+            Source::PENDING
         } else {
             self.source(remote)
         };
         let permit = Arc::new(self.budget.admit(source)?);
-        Ok(Connection { remote, permit })
+        Ok(Connection {
+            remote,
+            is_of_balancer: false,
+            permit,
+        })
     }
 
     /// Reads the PROXY protocol header if the connection is from a balancer that sends one, and
-    /// returns the connection of the client that it names.
+    /// returns the connection of the client that it names, when its handshake may start.
     pub(crate) async fn identify(
+        &self,
+        connection: Connection,
+        tcp: &mut TcpStream,
+    ) -> Result<Connection, Rejection> {
+        let connection = self.read_header(connection, tcp).await?;
+        let turn = connection.permit.wait_turn().await;
+        turn.map(|()| connection).map_err(Rejection::Budget)
+    }
+
+    async fn read_header(
         &self,
         mut connection: Connection,
         tcp: &mut TcpStream,
@@ -64,12 +80,14 @@ impl Acceptor {
             return Ok(connection);
         }
         let header = connection.permit.run(senders.read_header(tcp)).await;
-        match header.ok_or(Rejection::Budget(Refusal::Connections))? {
-            Ok(None) => {}
+        let source = match header.ok_or(Rejection::Budget(Refusal::Connections))? {
             Ok(Some(client)) => {
                 connection.remote = canonical(client);
-                let charged = connection.permit.charge(self.source(connection.remote));
-                charged.map_err(Rejection::Budget)?;
+                self.source(connection.remote)
+            }
+            Ok(None) => {
+                connection.is_of_balancer = true;
+                Source::PROXY
             }
             // Health checks of the TCP port end like this.
             Err(ProxyError::Io(_)) => return Err(Rejection::ProxyHeader),
@@ -77,7 +95,11 @@ impl Acceptor {
                 connection.report(&error);
                 return Err(Rejection::ProxyHeader);
             }
-        }
+        };
+        connection
+            .permit
+            .charge(source)
+            .map_err(Rejection::Budget)?;
         Ok(connection)
     }
 
@@ -91,6 +113,11 @@ impl Acceptor {
 }
 
 impl Connection {
+    /// Returns true if `address` is that of a balancer that has named no client.
+    pub(crate) fn is_balancer(&self, address: IpAddr) -> bool {
+        self.is_of_balancer && address == self.remote.ip()
+    }
+
     /// Logs a refusal of the client, at info level once per minute and source.
     pub(crate) fn report(&self, reason: &dyn Display) {
         self.permit.budget().report(self.remote.ip().into(), reason);

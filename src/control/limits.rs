@@ -4,6 +4,8 @@
 
 use std::time::Duration;
 
+use hydrascale_core::state::MAX_HOSTINFO_BYTES;
+
 pub use crate::map_stream::STALE_SERVICE_MAX;
 
 /// Maximum size of the read buffer of an HTTP/1.1 connection, in bytes; hyper's default is 400 KiB.
@@ -17,6 +19,11 @@ pub const HEAD_BYTES_MAX: usize = 16 * 1024;
 pub const HEAD_TIMEOUT: Duration = Duration::from_secs(30);
 /// Maximum size of a request body in bytes, as in headscale; real ones take tens of KiB.
 pub const BODY_BYTES_MAX: usize = hydrascale_core::tailcfg::MAX_REQUEST_BYTES;
+/// The same in an anonymous session: a registration with the longest Hostinfo that is stored.
+pub const ANONYMOUS_BODY_BYTES_MAX: usize = MAX_HOSTINFO_BYTES + REGISTRATION_BYTES_MAX;
+/// Maximum size of a registration without its Hostinfo, in bytes. Real ones have less than 1 KiB, or a
+/// few with signatures.
+pub const REGISTRATION_BYTES_MAX: usize = 16 * 1024;
 /// Timeout for a request body: the same as for its head.
 pub const BODY_TIMEOUT: Duration = Duration::from_secs(30);
 /// Maximum size of the body of `/verify` in bytes, as in headscale and derper.
@@ -39,7 +46,7 @@ pub const LARGE_BODY_BYTES: usize = 64 * 1024;
 /// The same in an anonymous session; a registration has about 1 KiB.
 pub const ANONYMOUS_LARGE_BODY_BYTES: usize = 16 * 1024;
 /// Maximum number of large bodies being read in all anonymous sessions, and again in all other
-/// sessions: 32 MiB each.
+/// sessions: at most 32 MiB each.
 pub const LARGE_BODIES_MAX: usize = 32;
 /// Time after which a session without requests gets a GOAWAY; the client reconnects for its next
 /// request.

@@ -24,6 +24,7 @@ use hydrascale_proto::state::v1::command::Op;
 
 use self::step::Step;
 use self::tags::RequestedTags;
+use super::limits::REGISTRATION_BYTES_MAX;
 use super::metrics::Limit;
 use super::reply::Reply;
 use super::session::{Session, decode, raw_hostinfo};
@@ -48,11 +49,23 @@ pub(super) async fn handle(session: &Arc<Session>, body: RecvStream) -> Reply {
 async fn read(session: &Arc<Session>, body: RecvStream) -> Result<Registration, Reply> {
     let body = session.read_body(body).await?;
     session.refuse_if_too_stale()?;
-    let request: RegisterRequest = decode(&body)?;
+    let mut request: RegisterRequest = decode(&body)?;
     if request.node_key.is_zero() {
         return Err(Reply::text(StatusCode::BAD_REQUEST, "NodeKey is missing"));
     }
-    let hostinfo_json = raw_hostinfo(&body);
+    let mut hostinfo_json = raw_hostinfo(&body);
+    if body.len() - hostinfo_json.len() > REGISTRATION_BYTES_MAX {
+        session.control.metrics().limit_hit(Limit::BodyBytes);
+        let reason = format!(
+            "the registration has more than {REGISTRATION_BYTES_MAX} bytes beside its Hostinfo"
+        );
+        return Err(Reply::text(StatusCode::PAYLOAD_TOO_LARGE, reason));
+    }
+    if step::followup(&request.followup).is_some() {
+        // This request may wait for many minutes, and any host can send it.
+        request.hostinfo = None;
+        hostinfo_json = login_hostinfo::shorten(&hostinfo_json).unwrap_or_default();
+    }
     Ok(Registration {
         session: Arc::clone(session),
         request,

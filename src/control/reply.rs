@@ -10,6 +10,15 @@ use serde::Serialize;
 
 use crate::retry_after::retry_after;
 
+/// Maximum length of an error text in bytes. It may quote the request, and stays in memory until the
+/// client reads it.
+const TEXT_BYTES_MAX: usize = 512;
+
+/// Returns the start of an error text that is sent and logged.
+pub(super) fn shortened(text: &str) -> &str {
+    &text[..text.floor_char_boundary(TEXT_BYTES_MAX)]
+}
+
 /// Response with a status and a short body.
 #[derive(Debug)]
 pub(super) struct Reply {
@@ -34,7 +43,7 @@ impl Reply {
     pub(super) fn text(status: StatusCode, text: impl Into<String>) -> Self {
         Self {
             content_type: Some(HeaderValue::from_static("text/plain; charset=utf-8")),
-            body: Bytes::from(text.into()),
+            body: Bytes::copy_from_slice(shortened(&text.into()).as_bytes()),
             ..Self::empty(status)
         }
     }

@@ -28,12 +28,12 @@ use tokio_util::sync::CancellationToken;
 use super::context::Control;
 use super::keep_alive::Progress;
 use super::limits::{
-    ANONYMOUS_LARGE_BODY_BYTES, BODIES_PER_SESSION_MAX, BODY_BYTES_MAX, BODY_TIMEOUT,
-    LARGE_BODIES_MAX, LARGE_BODY_BYTES, LOGIN_RECHECK, STALE_SERVICE_MAX,
+    ANONYMOUS_BODY_BYTES_MAX, ANONYMOUS_LARGE_BODY_BYTES, BODIES_PER_SESSION_MAX, BODY_BYTES_MAX,
+    BODY_TIMEOUT, LARGE_BODIES_MAX, LARGE_BODY_BYTES, LOGIN_RECHECK, STALE_SERVICE_MAX,
 };
 use super::metrics::Limit;
 use super::rate_limits::LoginLimiter;
-use super::reply::Reply;
+use super::reply::{Reply, shortened};
 
 /// Number of refused requests of one session that are logged at info level. Clients repeat a
 /// refused request as long as their session lasts.
@@ -145,6 +145,7 @@ impl Session {
         let Peer {
             permit, address, ..
         } = &self.peer;
+        let reason = shortened(reason);
         let is_logged = if permit.is_authenticated() {
             self.refusals.fetch_add(1, Ordering::Relaxed) < REFUSALS_LOGGED_MAX
         } else {
@@ -244,6 +245,10 @@ impl Session {
         body: RecvStream,
         bytes_max: usize,
     ) -> Result<Bytes, Reply> {
+        let bytes_max = match self.peer.permit.is_authenticated() {
+            true => bytes_max,
+            false => bytes_max.min(ANONYMOUS_BODY_BYTES_MAX),
+        };
         let read = timeout(BODY_TIMEOUT, self.read_within_limits(body, bytes_max)).await;
         let error = match read.unwrap_or(Err(BodyError::TooSlow)) {
             Ok(body) => return Ok(body),

@@ -80,7 +80,9 @@ fn accept(
         machine_key: accepted.machine_key,
         capver: accepted.capver,
         address: client.0,
-        source: client.source(&control.options().trusted_proxies.get()),
+        source: client
+            .source(&control.options().trusted_proxies.get())
+            .filter(|_| !connection.is_balancer(client.0)),
         permit: Arc::clone(&connection.permit),
     };
     Ok(Ready { accepted, peer })

@@ -143,7 +143,7 @@ impl UpgradedConnection<'_> {
     where
         S: AsyncRead + AsyncWrite + Unpin,
     {
-        let (relay, Connection { remote, permit }) = (self.relay, self.connection);
+        let (relay, Connection { remote, permit, .. }) = (self.relay, self.connection);
         let client = authenticate(relay, io, &mut read_ahead).await?;
         Span::current().record("node.key", field::display(client.key().short()));
         let closings = relay.clients.closings();

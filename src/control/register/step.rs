@@ -173,7 +173,7 @@ fn known_node(node: &Arc<Node>, request: &RegisterRequest, now: Timestamp) -> St
 
 /// Returns the login that the client waits for. Only the end of the URL counts: the server's public
 /// name may have changed meanwhile.
-fn followup(url: &str) -> Option<AuthId> {
+pub(super) fn followup(url: &str) -> Option<AuthId> {
     let path = url.split(['?', '#']).next()?;
     path.rsplit_once("/register/")?.1.parse().ok()
 }

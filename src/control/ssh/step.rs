@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use hydrascale_core::netmap::Basis;
 use hydrascale_core::policy::LoginDecision;
+use hydrascale_core::state::Node;
 use hydrascale_core::tailcfg::SshAction;
 use hydrascale_core::types::{MachineKey, Timestamp};
 
@@ -14,7 +15,9 @@ use super::login_request::LoginRequest;
 const REJECTED: &str = "This login was rejected.\n";
 /// Message for a user whose login was not decided in time.
 const RAN_OUT: &str = "This login was not approved in time. Log in again.\n";
-/// Message for a user whose node was deleted.
+/// Message for a user who logs in to a node with an expired key.
+const EXPIRED: &str = "The key of this device has expired.\n";
+/// Message for a user whose node was deleted or has expired.
 const NO_SOURCE: &str = "The device that you log in from is no longer in this network.\n";
 /// Message for a user whose login was sent with the check of another login.
 const OTHER_LOGIN: &str = "The check belongs to another login. Log in again.\n";
@@ -51,12 +54,16 @@ pub(super) fn decide(
     now: Timestamp,
 ) -> Step {
     let (state, engine) = (&local.basis.state, &local.basis.engine);
+    let is_expired = |node: &Arc<Node>| node.is_expired(state.effective_now(now));
     match state.node(request.dst) {
+        Some(node) if node.machine_key == machine_key && is_expired(node) => {
+            return reject(EXPIRED);
+        }
         Some(node) if node.machine_key == machine_key => {}
         None if !local.is_fresh => return Step::NeedsNewerState,
         Some(_) | None => return Step::Refuse,
     }
-    if state.node(request.src).is_none() {
+    if state.node(request.src).is_none_or(is_expired) {
         return match local.is_fresh {
             true => reject(NO_SOURCE),
             false => Step::NeedsNewerState,

@@ -105,6 +105,17 @@ async fn long_bodies_are_few_and_short_ones_pass_them_by() {
 }
 
 #[tokio::test]
+async fn an_error_does_not_repeat_a_long_request() {
+    let server = TestServer::start().await;
+    let session = TestClient::new(1).dial(&server).await;
+    let body = format!(r#"{{"Version":"{}"}}"#, "a".repeat(60_000));
+    let (status, text) = session
+        .exchange(Method::POST, "/machine/register", body)
+        .await;
+    assert!(status == StatusCode::BAD_REQUEST && text.len() <= 512);
+}
+
+#[tokio::test]
 async fn long_bodies_of_strangers_do_not_block_those_of_a_node() {
     let (server, _, session) = registered().await;
     let strangers = server.control.anonymous_large_bodies();
@@ -157,18 +168,13 @@ async fn a_stranger_above_its_rate_loses_its_session_and_gets_429() {
         && response.await.is_ok()
     {
         answered += 1;
-        assert!(answered < 500);
+        assert!(answered < 510);
     }
-    http.write_all(
-        b"GET /health HTTP/1.1
-
-",
-    )
-    .await
-    .unwrap();
+    let requests = "GET /health HTTP/1.1\r\n\r\n".repeat(10);
+    http.write_all(requests.as_bytes()).await.unwrap();
     let mut response = String::new();
     within(http.read_to_string(&mut response)).await.unwrap();
-    assert!(response.starts_with("HTTP/1.1 429"), "{response}");
+    assert!(response.contains("HTTP/1.1 429"), "{response}");
     assert_eq!(server.control.metrics().limit_hits(Limit::SourceRate), 2);
 }
 

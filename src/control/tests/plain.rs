@@ -106,8 +106,10 @@ async fn a_replica_that_has_not_caught_up_since_its_start_is_not_ready() {
     assert_eq!(reason, "this replica has not caught up since it started");
     server.log.set_behind(0);
     within(async {
+        // Slower than the rate that one source is allowed.
+        let mut checks = tokio::time::interval(Duration::from_millis(50));
         while sibling.get("/health/ready").await.0 != StatusCode::OK {
-            tokio::task::yield_now().await;
+            checks.tick().await;
         }
     })
     .await;

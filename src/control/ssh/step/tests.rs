@@ -244,3 +244,12 @@ fn only_the_destination_asks_and_only_about_nodes_that_are_there() {
         );
     }
 }
+
+#[test]
+fn an_expired_node_gets_no_decision_of_the_policy() {
+    for (node, message) in [(1, NO_SOURCE), (2, EXPIRED)] {
+        let mut tailnet = TestTailnet::new();
+        tailnet.world.expire(NodeId(node), Some(0));
+        assert_eq!(tailnet.step("guest", None), reject(message));
+    }
+}
