@@ -128,6 +128,14 @@ tests:
         exp_samples: [{labels: '{job="bad"}', value: 1}]
   - interval: 1m
     input_series:
+      - {series: 'hydrascale_api_authentication_failures_total{job="bad",instance="a"}', values: 0+60x60}
+      - {series: 'hydrascale_api_authentication_failures_total{job="good",instance="a"}', values: 0+5x60}
+    promql_expr_test:
+      - expr: count by (job) (ALERTS{alertname="HydrascaleAuthenticationFails",alertstate="firing"})
+        eval_time: 30m
+        exp_samples: [{labels: '{job="bad"}', value: 1}]
+  - interval: 1m
+    input_series:
       - {series: 'process_open_fds{job="bad",instance="a"}', values: 90x60}
       - {series: 'process_open_fds{job="good",instance="a"}', values: 10x60}
       - {series: 'process_max_fds{job="bad",instance="a"}', values: 100x60}

@@ -82,6 +82,12 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: Clients keep reaching a limit. The tailnet dashboard shows which one.
+      - alert: HydrascaleAuthenticationFails
+        expr: sum by (job) (rate(hydrascale_api_authentication_failures_total[5m])) > 0.5
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: Many API requests have no valid key. The log names their sources.
       - alert: HydrascaleFewFilesLeft
         expr: process_open_fds / process_max_fds > 0.8 and on (job, instance) hydrascale_raft_term
         for: 5m
