@@ -174,6 +174,9 @@ async fn authenticate(
             }
             Err(error) => {
                 api.record_refusal(&parts.extensions, &error);
+                if let Some(connection) = parts.extensions.get::<Connection>() {
+                    connection.permit.revoke();
+                }
                 error.into_response()
             }
         }

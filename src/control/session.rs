@@ -89,20 +89,19 @@ impl Session {
         }
     }
 
-    /// Authenticates the connection if a node with access has the machine key of the session.
-    /// Returns true if the connection is authenticated afterwards.
+    /// Authenticates the connection if a node with access has the machine key of the session, and
+    /// otherwise makes it anonymous. Returns true if it is authenticated afterwards.
     pub(super) fn authenticate_connection(&self) -> bool {
         let Peer {
             machine_key,
             permit,
             ..
         } = &self.peer;
-        let has_access = || {
-            let (state, now) = (self.control.cluster().state(), self.control.now());
-            let mut nodes = state.nodes_by_machine(*machine_key);
-            nodes.any(|node| node.has_access(now))
-        };
-        if !permit.is_authenticated() && has_access() {
+        let (state, now) = (self.control.cluster().state(), self.control.now());
+        let mut nodes = state.nodes_by_machine(*machine_key);
+        if !nodes.any(|node| node.has_access(now)) {
+            permit.revoke();
+        } else if !permit.is_authenticated() {
             permit.authenticate(machine_key);
         }
         permit.is_authenticated()

@@ -186,18 +186,20 @@ impl Permit {
         self.evicted.run_until_cancelled(work).await
     }
 
+    /// Returns true if the connection is from a preferred source, and was not evicted.
+    pub fn is_preferred(&self) -> bool {
+        let tables = self.budget.0.tables.lock();
+        let source = tables.ledger.source(self.id);
+        source.is_some_and(|source| !tables.is_stranger(source))
+    }
+
     /// Waits until the handshake may start: at once if the source is preferred, else in the order
     /// of arrival. A burst of handshakes would delay all other tasks.
     ///
     /// # Errors
     /// The connection was evicted meanwhile.
     pub async fn wait_turn(&self) -> Result<(), Refusal> {
-        let is_stranger = {
-            let tables = self.budget.0.tables.lock();
-            let source = tables.ledger.source(self.id);
-            tables.is_stranger(source.ok_or(Refusal::Connections)?)
-        };
-        if !is_stranger {
+        if self.is_preferred() {
             return Ok(());
         }
         let turn = async {
@@ -222,18 +224,42 @@ impl Permit {
                 return Ok(None);
             }
             let share = (source, tables.charge(source, now)?);
-            tables.ledger.source(self.id).ok_or(Refusal::Connections)?;
-            // First, so that the connection does not evict itself or count twice.
-            tables.ledger.close(self.id);
-            self.is_authenticated.store(false, Ordering::Relaxed);
-            let evicted = tables.ledger.make_room(self.budget.0.limits, share, now);
-            // It can no longer be evicted, so it must not stay.
-            let evicted = evicted.inspect_err(|_| self.evicted.cancel())?;
-            tables.ledger.remove(self.id);
-            let evict = self.evicted.clone();
-            tables.ledger.insert(self.id, share, evict, now);
-            Ok(evicted)
+            self.make_anonymous(tables, share, now)
         })
+    }
+
+    /// Records that the credentials of the client are no longer valid. The connection becomes
+    /// anonymous, or is evicted if there is no room for that.
+    pub fn revoke(&self) {
+        if !self.is_authenticated() {
+            return;
+        }
+        let Some(source) = self.budget.0.tables.lock().ledger.source(self.id) else {
+            return;
+        };
+        let _ = self.budget.change(source, |tables, now| {
+            self.make_anonymous(tables, (source, tables.is_stranger(source)), now)
+        });
+    }
+
+    /// Moves the connection into a share. Returns the source of the connection that this evicts.
+    fn make_anonymous(
+        &self,
+        tables: &mut Tables,
+        share: (Source, bool),
+        now: Instant,
+    ) -> Result<Option<Source>, Refusal> {
+        tables.ledger.source(self.id).ok_or(Refusal::Connections)?;
+        // First, so that the connection does not evict itself or count twice.
+        tables.ledger.close(self.id);
+        self.is_authenticated.store(false, Ordering::Relaxed);
+        let evicted = tables.ledger.make_room(self.budget.0.limits, share, now);
+        // It can no longer be evicted, so it must not stay.
+        let evicted = evicted.inspect_err(|_| self.evicted.cancel())?;
+        tables.ledger.remove(self.id);
+        let evict = self.evicted.clone();
+        tables.ledger.insert(self.id, share, evict, now);
+        Ok(evicted)
     }
 
     /// Records that the client has proved to be `principal`, which makes its source preferred. The

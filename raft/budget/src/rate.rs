@@ -5,7 +5,6 @@
 //! is refused if that time would be too far in the future.
 
 use std::collections::HashMap;
-use std::net::IpAddr;
 use std::time::Duration;
 
 use tokio::time::Instant;
@@ -32,7 +31,7 @@ const SWEEP_INTERVAL: Duration = Duration::from_secs(5);
 
 #[derive(Debug, Default)]
 pub(crate) struct Rates {
-    sources: HashMap<IpAddr, Instant>,
+    sources: HashMap<Source, Instant>,
     total: Option<Instant>,
     swept_at: Option<Instant>,
 }

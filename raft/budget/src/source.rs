@@ -18,10 +18,13 @@ impl Source {
     pub const PENDING: Self = Self(IpAddr::V4(Ipv4Addr::BROADCAST));
 
     /// Returns the IPv4 address, or the IPv6 network of 48 bits: one customer can have that much.
-    pub(crate) const fn site(self) -> IpAddr {
+    #[must_use]
+    pub const fn site(self) -> Self {
         match self.0 {
-            IpAddr::V4(_) => self.0,
-            IpAddr::V6(network) => IpAddr::V6(Ipv6Addr::from_bits(network.to_bits() & (!0 << 80))),
+            IpAddr::V4(_) => self,
+            IpAddr::V6(network) => Self(IpAddr::V6(Ipv6Addr::from_bits(
+                network.to_bits() & (!0 << 80),
+            ))),
         }
     }
 

@@ -81,6 +81,20 @@ async fn authenticated_connections_are_never_evicted() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn revoked_connections_do_not_keep_the_budget_full() {
+    let budget = budget(2, 1);
+    let held = [1, 2].map(|number| {
+        let permit = budget.admit(public(number)).unwrap();
+        permit.authenticate("node");
+        permit
+    });
+    held.iter().for_each(Permit::revoke);
+    assert_eq!((budget.usage().authenticated, evicted(&held).len()), (0, 1));
+    drop(held);
+    assert!(budget.is_empty());
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_stolen_key_does_not_fill_the_budget() {
     let budget = Budget::default();
     let held = admit(&budget, 0..100);

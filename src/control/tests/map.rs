@@ -196,6 +196,7 @@ async fn a_deleted_nodes_stream_ends() {
         .post("/machine/map", &client.map_request(json!({})))
         .await;
     assert_eq!(status, StatusCode::NOT_FOUND);
+    assert_eq!(server.acceptor.budget.usage().authenticated, 0);
 }
 
 #[tokio::test]
