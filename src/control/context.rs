@@ -39,6 +39,7 @@ struct Inner {
     login_limiter: LoginLimiter,
     ssh_check_limiter: LoginLimiter,
     source_limiter: SourceLimiter,
+    stranger_limiter: SourceLimiter,
     tls_pacer: Pacer,
     noise_pacer: Pacer,
     large_bodies: Semaphore,
@@ -65,6 +66,7 @@ impl Control {
             login_limiter: LoginLimiter::new(),
             ssh_check_limiter: LoginLimiter::new(),
             source_limiter: SourceLimiter::new(metrics.clone()),
+            stranger_limiter: SourceLimiter::of_strangers(metrics.clone()),
             tls_pacer: Pacer::default(),
             noise_pacer: Pacer::default(),
             large_bodies: Semaphore::new(limits::LARGE_BODIES_MAX),
@@ -152,8 +154,12 @@ impl Control {
         &self.inner.login_limiter
     }
 
-    pub(super) fn source_limiter(&self) -> &SourceLimiter {
-        &self.inner.source_limiter
+    pub(super) fn source_limiter(&self, is_preferred: bool) -> &SourceLimiter {
+        if is_preferred {
+            &self.inner.source_limiter
+        } else {
+            &self.inner.stranger_limiter
+        }
     }
 
     pub(super) fn ssh_check_limiter(&self) -> &LoginLimiter {

@@ -24,6 +24,9 @@ pub const ANONYMOUS_BODY_BYTES_MAX: usize = MAX_HOSTINFO_BYTES + REGISTRATION_BY
 /// Maximum size of a registration without its Hostinfo, in bytes. Real ones have less than 1 KiB, or a
 /// few with signatures.
 pub const REGISTRATION_BYTES_MAX: usize = 16 * 1024;
+/// Maximum number of tags in a registration: twice as many as a node can have. Decoded, each takes
+/// eight times the bytes of the shortest one in JSON.
+pub const REQUESTED_TAGS_MAX: usize = 256;
 /// Timeout for a request body: the same as for its head.
 pub const BODY_TIMEOUT: Duration = Duration::from_secs(30);
 /// Maximum size of the body of `/verify` in bytes, as in headscale and derper.
@@ -38,7 +41,7 @@ pub const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 pub const REQUESTS_PER_SESSION_MAX: u32 = 250;
 /// The same for an anonymous session, whose machine key is not that of a node with access. Such a
 /// client waits for a login or for its approval.
-pub const ANONYMOUS_REQUESTS_MAX: u32 = 8;
+pub const ANONYMOUS_REQUESTS_MAX: u32 = 4;
 /// Maximum number of bodies read at once in one session; further ones wait in HTTP/2 flow control.
 pub const BODIES_PER_SESSION_MAX: usize = 8;
 /// Size in bytes above which a body needs one of [`LARGE_BODIES_MAX`] slots.
@@ -59,11 +62,16 @@ pub const INNER_HEAD_BYTES_MAX: u32 = 16 * 1024;
 pub const LOGINS_PER_SECOND: u32 = 20;
 /// Burst of logins after an idle time, such as an office in the morning.
 pub const LOGINS_BURST: u32 = 200;
-/// Logins per second from one source, where that is known: enough for an office behind one address,
+/// Logins per second from one preferred source: enough for an office behind one address,
 /// and so few that a few sources cannot use up the limit of the replica.
 pub const SOURCE_LOGINS_PER_SECOND: u32 = 2;
 /// Burst of logins from one source.
 pub const SOURCE_LOGINS_BURST: u32 = 50;
+/// Time between two logins from a source that is not preferred: an attacker needs 600 addresses to
+/// use up the limit of the replica.
+pub const STRANGER_LOGIN_INTERVAL: Duration = Duration::from_secs(30);
+/// Burst of logins from such a source. The first one that succeeds makes it preferred.
+pub const STRANGER_LOGINS_BURST: u32 = 10;
 /// Maximum number of sources that are tracked until their burst is available again, at some tens of
 /// bytes each. With more sources, only the limit of the replica applies.
 pub const LOGIN_SOURCES_MAX: usize = 4096;

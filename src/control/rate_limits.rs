@@ -11,7 +11,7 @@ use hydrascale_core::types::NodeId;
 use super::limits::{
     IDENTITY_REQUESTS_BURST, IDENTITY_REQUESTS_PER_SECOND, LOGIN_SOURCES_MAX, LOGINS_BURST,
     LOGINS_PER_SECOND, SOURCE_LOGINS_BURST, SOURCE_LOGINS_PER_SECOND, SSH_ASKS_BURST,
-    SSH_ASKS_PER_SECOND,
+    SSH_ASKS_PER_SECOND, STRANGER_LOGIN_INTERVAL, STRANGER_LOGINS_BURST,
 };
 use super::metrics::{ControlMetrics, Limit};
 
@@ -85,6 +85,18 @@ pub(super) struct SourceLimiter {
 }
 
 impl SourceLimiter {
+    /// Creates the limiter for sources that are not preferred.
+    pub(super) fn of_strangers(metrics: ControlMetrics) -> Self {
+        const BURST: NonZeroU32 =
+            NonZeroU32::new(STRANGER_LOGINS_BURST).expect("the burst is not zero");
+        let quota = Quota::with_period(STRANGER_LOGIN_INTERVAL).expect("the interval is not zero");
+        Self {
+            limiter: RateLimiter::keyed(quota.allow_burst(BURST)),
+            metrics,
+        }
+    }
+
+    /// Creates the limiter for preferred sources.
     pub(super) fn new(metrics: ControlMetrics) -> Self {
         const RATE: NonZeroU32 =
             NonZeroU32::new(SOURCE_LOGINS_PER_SECOND).expect("the rate is not zero");
@@ -102,7 +114,7 @@ impl SourceLimiter {
         let Some(source) = source.filter(|_| self.has_room()) else {
             return Ok(());
         };
-        self.limiter.check_key(&source).map_err(|not_until| {
+        self.limiter.check_key(&source.site()).map_err(|not_until| {
             self.metrics.limit_hit(Limit::SourceLogins);
             let wait = not_until.wait_time_from(DefaultClock::default().now());
             u32::try_from(wait.as_secs().saturating_add(1)).unwrap_or(u32::MAX)
@@ -161,6 +173,14 @@ mod tests {
         assert_eq!(limiter.metrics.limit_hits(Limit::SourceLogins), 1);
         assert_eq!(limiter.check(source(2)), Ok(()));
         assert_eq!(limiter.check(None), Ok(()));
+    }
+
+    #[test]
+    fn the_networks_of_one_ipv6_site_do_not_use_up_the_logins_of_the_replica() {
+        let limiter = SourceLimiter::of_strangers(ControlMetrics::default());
+        let network = |number| std::net::IpAddr::from([0x2001, 0xdb8, 1, number, 0, 0, 0, 1]);
+        let passed = (0..256).filter(|it| limiter.check(Some(network(*it).into())).is_ok());
+        assert_eq!(passed.count(), STRANGER_LOGINS_BURST as usize);
     }
 
     #[test]

@@ -24,7 +24,7 @@ use hydrascale_proto::state::v1::command::Op;
 
 use self::step::Step;
 use self::tags::RequestedTags;
-use super::limits::REGISTRATION_BYTES_MAX;
+use super::limits::{REGISTRATION_BYTES_MAX, REQUESTED_TAGS_MAX};
 use super::metrics::Limit;
 use super::reply::Reply;
 use super::session::{Session, decode, raw_hostinfo};
@@ -61,24 +61,36 @@ async fn read(session: &Arc<Session>, body: RecvStream) -> Result<Registration, 
         );
         return Err(Reply::text(StatusCode::PAYLOAD_TOO_LARGE, reason));
     }
+    // Decoded, it can take eight times the memory of its text.
+    let hostinfo = request.hostinfo.take();
+    let mut requested_tags = hostinfo.map(|it| it.request_tags).unwrap_or_default();
+    if requested_tags.len() > REQUESTED_TAGS_MAX {
+        session.control.metrics().limit_hit(Limit::BodyBytes);
+        let reason = format!("the registration requests more than {REQUESTED_TAGS_MAX} tags");
+        return Err(Reply::text(StatusCode::PAYLOAD_TOO_LARGE, reason));
+    }
     if step::followup(&request.followup).is_some() {
         // This request may wait for many minutes, and any host can send it.
-        request.hostinfo = None;
+        requested_tags = Vec::new();
         hostinfo_json = login_hostinfo::shorten(&hostinfo_json).unwrap_or_default();
     }
     Ok(Registration {
         session: Arc::clone(session),
         request,
         hostinfo_json,
+        requested_tags,
     })
 }
 
 /// Registration request of one client.
 struct Registration {
     session: Arc<Session>,
+    /// The request without its Hostinfo.
     request: RegisterRequest,
     /// Original text of the client, so that fields unknown to this version are preserved.
     hostinfo_json: Bytes,
+    /// `tailcfg.Hostinfo.RequestTags`.
+    requested_tags: Vec<String>,
 }
 
 impl Registration {
@@ -181,8 +193,7 @@ impl Registration {
     }
 
     async fn requested_tags(&self, state: &State, key: &SecretText) -> RequestedTags<'_> {
-        let hostinfo = self.request.hostinfo.as_ref();
-        let wanted = hostinfo.map_or(&[][..], |hostinfo| &hostinfo.request_tags);
+        let wanted = &self.requested_tags;
         let Some(key) = step::verified_key(state, key) else {
             return RequestedTags::default();
         };
@@ -235,7 +246,8 @@ impl Registration {
     fn take_login(&self) -> Result<(), u32> {
         let control = &self.session.control;
         let source = self.session.peer.source.filter(|it| it.is_public());
-        control.source_limiter().check(source)?;
+        let is_preferred = self.session.peer.permit.is_preferred();
+        control.source_limiter(is_preferred).check(source)?;
         let taken = control.login_limiter().check();
         taken.inspect_err(|_| control.metrics().limit_hit(Limit::Logins))
     }

@@ -74,7 +74,7 @@ async fn long_bodies_are_few_and_short_ones_pass_them_by() {
     let mut sessions = Vec::new();
     while held.len() < LARGE_BODIES_MAX {
         let session = TestClient::new(1).dial(&server).await;
-        for _ in 0..limits::BODIES_PER_SESSION_MAX.min(LARGE_BODIES_MAX - held.len()) {
+        for _ in 0..limits::ANONYMOUS_REQUESTS_MAX {
             let (response, mut body) = session
                 .open(Method::POST, "/machine/register")
                 .await
@@ -102,6 +102,15 @@ async fn long_bodies_are_few_and_short_ones_pass_them_by() {
         .exchange(Method::POST, "/machine/register", "short")
         .await;
     assert_eq!(status, StatusCode::BAD_REQUEST);
+}
+
+#[tokio::test]
+async fn a_registration_does_not_keep_thousands_of_tags_in_memory() {
+    let (server, client) = (TestServer::start().await, TestClient::new(1));
+    let edit = serde_json::json!({"Hostinfo": {"RequestTags": vec![""; 5000]}});
+    let (session, request) = (client.dial(&server).await, client.register_request(edit));
+    let (status, _) = session.post("/machine/register", &request).await;
+    assert_eq!(status, StatusCode::PAYLOAD_TOO_LARGE);
 }
 
 #[tokio::test]
