@@ -44,7 +44,8 @@ def post_locally(path, body):
 
 
 def new_key():
-    return post_locally("/apikey", {"expiration": "2999-01-01T00:00:00Z"})["apiKey"]
+    body = {"expiration": "2999-01-01T00:00:00Z", "scopes": ["all", "cluster:secrets"]}
+    return post_locally("/apikey/scoped", body)["apiKey"]
 
 
 def name_of(case):

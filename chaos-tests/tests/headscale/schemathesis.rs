@@ -56,6 +56,8 @@ async fn run(context: &Context, arguments: &str) -> Result<()> {
     let mut cluster = Cluster::start_with(context, 3, options).await?;
     let rest = Rest::new(&cluster).await?;
     fill(&rest).await?;
+    let create_token = ["cluster", "join-token", "create"];
+    cluster.retry_command(0, &create_token).await?;
     let balancer = Balancer::start(context).await?;
     balancer.wait_checked().await?;
     std::fs::write(context.scratch().join("hooks.py"), HOOKS)?;
@@ -91,8 +93,5 @@ async fn fill(rest: &Rest) -> Result<()> {
     let routes = json!({"routes": ["10.1.0.0/24"]});
     rest.ok("POST", "/node/2/approve_routes", routes).await?;
     let record = json!({"name": "web.example", "value": "10.1.0.1"});
-    rest.ok("POST", "/dns/record", record).await?;
-    rest.ok("POST", "/cluster/join-token", json!({}))
-        .await
-        .map(drop)
+    rest.ok("POST", "/dns/record", record).await.map(drop)
 }
