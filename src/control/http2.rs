@@ -247,6 +247,7 @@ async fn handle(
     request: Request<RecvStream>,
     respond: SendResponse<Bytes>,
 ) -> Event {
+    session.peer.permit.wait_request_turn().await;
     let (head, body) = request.into_parts();
     let route = Route::find(&head.method, head.uri.path());
     // The node is recorded when it is authenticated.

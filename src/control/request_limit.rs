@@ -38,6 +38,7 @@ async fn charge(State(control): State<Control>, mut request: Request, next: Next
         ];
         return (StatusCode::TOO_MANY_REQUESTS, head, refusal.to_string()).into_response();
     }
+    connection.permit.wait_request_turn().await;
     request.extensions_mut().insert(address);
     next.run(request).await
 }

@@ -21,7 +21,7 @@ use crate::{Limits, Refusal, Source, Usage};
 /// them, the connections of an office could use up its rate, and none would get further.
 const PREPAID_REQUESTS: u8 = 3;
 
-/// Minimum time between two handshakes of strangers, per two processors.
+/// Minimum time between two handshakes or requests of strangers, per two processors.
 pub(crate) const TURN: Duration = Duration::from_millis(1);
 
 /// Limits and open connections of a listener. Clones share them.
@@ -207,6 +207,15 @@ impl Permit {
             sleep(TURN).await;
         };
         self.run(turn).await.ok_or(Refusal::Connections)
+    }
+
+    /// Like [`Self::wait_turn`], for a request that [`Self::charge`] has allowed. The first ones of
+    /// a connection do not wait.
+    pub async fn wait_request_turn(&self) {
+        if !self.is_authenticated() && self.prepaid.load(Ordering::Relaxed) == 0 {
+            // The owner of the connection closes it after an eviction.
+            let _ = self.wait_turn().await;
+        }
     }
 
     /// Counts a request from `source`. If that is not the source of the connection, because a proxy

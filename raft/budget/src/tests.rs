@@ -142,6 +142,16 @@ async fn only_the_handshake_of_a_stranger_waits_for_its_turn() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn only_the_later_requests_of_a_stranger_wait_for_their_turn() {
+    let (permit, start) = (Budget::default().admit(public(1)).unwrap(), Instant::now());
+    for _ in 0..12 {
+        permit.charge(public(1)).unwrap();
+        permit.wait_request_turn().await;
+    }
+    assert_eq!(start.elapsed(), 10 * TURN);
+}
+
+#[tokio::test(start_paused = true)]
 async fn an_admitted_connection_can_register_although_its_source_has_used_its_rate() {
     let budget = Budget::default();
     let first = budget.admit(public(1)).unwrap();

@@ -177,7 +177,7 @@ async fn a_stranger_above_its_rate_loses_its_session_and_gets_429() {
         && response.await.is_ok()
     {
         answered += 1;
-        assert!(answered < 510);
+        assert!(answered < 530);
     }
     let requests = "GET /health HTTP/1.1\r\n\r\n".repeat(10);
     http.write_all(requests.as_bytes()).await.unwrap();
