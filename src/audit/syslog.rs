@@ -85,13 +85,18 @@ impl Exporter {
         for (_, record) in &batch {
             open.send(&self.message(record)?).await?;
         }
-        if let Err(error) =
-            tokio::fs::write(&self.position_file, format!("{id} {}", last.hash)).await
-        {
+        if let Err(error) = self.write_position(*id, &last.hash).await {
             let path = self.position_file.display();
             tracing::warn!(%path, %error, "cannot store the position of the syslog export");
         }
         Ok(*id)
+    }
+
+    /// Replaces the file in one step: after an empty one, all records would be sent again.
+    async fn write_position(&self, id: u64, hash: &str) -> io::Result<()> {
+        let new = self.position_file.with_extension("new");
+        tokio::fs::write(&new, format!("{id} {hash}")).await?;
+        tokio::fs::rename(&new, &self.position_file).await
     }
 
     /// Returns the stored position, or 0 if the log has another record there or ends before it, as
