@@ -6,7 +6,7 @@
 # make planted         prove that the tests detect known bugs
 # make chaos           inject faults into real clusters for some minutes and check their histories
 # make chaos-long      inject faults for hours; resumes after an interruption and writes the report
-# make attack          attack a replica in 27 ways from many addresses; resumes and prints the table
+# make attack          attack every port of a replica from many addresses; resumes and prints the table
 # make audit-kills     check the audit log over 100 kills of the leader
 # make fuzz            fuzz every parser until it has had TIME seconds of CPU in all; resumes and writes the report
 # make advisories      check the dependencies for known vulnerabilities; needs access to RustSec's database
