@@ -77,7 +77,7 @@ groups:
         annotations:
           summary: A scheduled backup failed. The log of the replica has the reason.
       - alert: HydrascaleClientsLimited
-        expr: sum by (job, instance) (rate(hydrascale_client_limit_hits_total[5m])) > 1 or sum by (job, instance) (rate(hydrascale_derp_connections_refused_total[5m])) > 1
+        expr: sum by (job, instance) (rate(hydrascale_client_limit_hits_total[5m])) > 1 or sum by (job, instance) (rate(derp_connections_refused_total[5m])) > 1
         for: 15m
         labels: {severity: warning}
         annotations:
