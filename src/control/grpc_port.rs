@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use axum::Router;
 use axum::extract::Request;
+use hydrascale_budget::Paced;
 use tokio::io::{AsyncRead, AsyncWrite, BufReader};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::time::timeout;
@@ -52,13 +53,20 @@ async fn serve_tcp(
         Some(Err(_)) => control.metrics().limit_hit(Limit::HandshakeTime),
         Some(Ok(Err(error))) => connection.report(&format_args!("handshake failed: {error}")),
         Some(Ok(Ok((io, false)))) => serve_connection(&control, io, connection, router).await,
-        Some(Ok(Ok((io, true)))) => {
-            let extend = |request: &mut Request| {
-                request.extensions_mut().insert(connection.clone());
-            };
-            http2::serve(io, router, extend, control.drain().cancelled()).await;
-        }
+        Some(Ok(Ok((io, true)))) => serve_http2(&control, io, connection, router).await,
     }
+}
+
+/// Serves HTTP/2 on one connection until it ends or the replica drains.
+pub(super) async fn serve_http2<T>(control: &Control, io: T, connection: Connection, router: Router)
+where
+    T: AsyncRead + AsyncWrite + Unpin + Send + 'static,
+{
+    let io = Paced::new(io, Arc::clone(&connection.permit));
+    let extend = |request: &mut Request| {
+        request.extensions_mut().insert(connection.clone());
+    };
+    http2::serve(io, router, extend, control.drain().cancelled()).await;
 }
 
 /// Returns the stream, and true if the client uses HTTP/2.

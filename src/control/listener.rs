@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use axum::Router;
 use axum::extract::Request;
+use hydrascale_budget::Paced;
 use hyper::server::conn::http1;
 use hyper_util::rt::{TokioIo, TokioTimer};
 use tokio::io::{AsyncRead, AsyncWrite};
@@ -206,6 +207,7 @@ pub(super) async fn serve_connection<T>(
 ) where
     T: AsyncRead + AsyncWrite + Unpin + Send + 'static,
 {
+    let io = Paced::new(io, Arc::clone(&connection.permit));
     let service = hyper::service::service_fn(|request: hyper::Request<_>| {
         let mut request: Request = request.map(axum::body::Body::new);
         request.extensions_mut().insert(connection.clone());

@@ -2,7 +2,7 @@
 
 use axum::Router;
 use axum::extract::{Request, State};
-use axum::http::{StatusCode, header};
+use axum::http::{StatusCode, Version, header};
 use axum::middleware::{Next, from_fn_with_state};
 use axum::response::{IntoResponse, Response};
 use hydrascale_budget::Source;
@@ -32,6 +32,11 @@ async fn charge(State(control): State<Control>, mut request: Request, next: Next
     let source = source.unwrap_or(Source::PROXY);
     if let Err(refusal) = connection.permit.charge(source) {
         control.metrics().limit_hit(refusal.into());
+        // HTTP/2 has no `Connection: close`, and a client can ignore a GOAWAY. The connection of a
+        // proxy stays, because it carries the requests of others.
+        if request.version() == Version::HTTP_2 && address.0 == connection.remote.ip() {
+            connection.permit.close();
+        }
         let head = [
             (header::RETRY_AFTER, RETRY_AFTER),
             (header::CONNECTION, "close"),

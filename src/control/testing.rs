@@ -25,6 +25,7 @@ use tokio::io::{DuplexStream, duplex};
 
 pub(super) use self::client::TestClient;
 pub(super) use self::session::{TestFrames, TestSession};
+use super::grpc_port::serve_http2;
 use super::listener::serve_connection;
 use super::request_limit::limit_requests;
 use super::{Control, ControlMetrics, ControlOptions, VersionInfo, router, with_security_headers};
@@ -128,6 +129,19 @@ impl TestServer {
         let connection = self.acceptor.admit(REMOTE).unwrap();
         self.control.tasks().spawn(async move {
             serve_connection(&control, far, connection, router).await;
+        });
+        near
+    }
+
+    /// Opens an HTTP/2 connection to the gRPC port.
+    pub(super) fn connect_http2(&self) -> DuplexStream {
+        let (near, far) = duplex(64 * 1024);
+        let (control, router) = (self.control.clone(), self.router.clone());
+        let connection = self.acceptor.admit(REMOTE).unwrap();
+        self.control.tasks().spawn(async move {
+            let permit = Arc::clone(&connection.permit);
+            let serving = serve_http2(&control, far, connection, router);
+            permit.run(Box::pin(serving)).await;
         });
         near
     }

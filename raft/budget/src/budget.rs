@@ -21,7 +21,7 @@ use crate::{Limits, Refusal, Source, Usage};
 /// them, the connections of an office could use up its rate, and none would get further.
 const PREPAID_REQUESTS: u8 = 3;
 
-/// Minimum time between two handshakes or requests of strangers, per two processors.
+/// Minimum time between two handshakes or requests of strangers, and between two of their reads, per two processors.
 pub(crate) const TURN: Duration = Duration::from_millis(1);
 
 /// Limits and open connections of a listener. Clones share them.
@@ -36,6 +36,8 @@ struct Shared {
     tables: Mutex<Tables>,
     logged: Mutex<LoggedSources>,
     turns: Semaphore,
+    /// Separate, so that a handshake does not wait behind all open connections.
+    read_turns: Semaphore,
 }
 
 #[derive(Debug, Default)]
@@ -64,13 +66,15 @@ impl Tables {
 impl Budget {
     /// Creates an empty budget; `listener` names it in the log.
     pub fn new(listener: &'static str, limits: Limits) -> Self {
+        let turns = available_parallelism().map_or(1, |it| it.get().div_ceil(2));
         Self(Arc::new(Shared {
             listener,
             limits,
             principals: RandomState::new(),
             tables: Mutex::default(),
             logged: Mutex::default(),
-            turns: Semaphore::new(available_parallelism().map_or(1, |it| it.get().div_ceil(2))),
+            turns: Semaphore::new(turns),
+            read_turns: Semaphore::new(turns),
         }))
     }
 
@@ -134,6 +138,12 @@ impl Budget {
         }
     }
 
+    /// Waits until a stranger may be read again.
+    pub(crate) async fn wait_read_turn(self) {
+        let _turn = self.0.read_turns.acquire().await;
+        sleep(TURN).await;
+    }
+
     /// Runs a change that returns the source of an evicted connection, and logs outside the lock.
     fn change(
         &self,
@@ -179,6 +189,11 @@ impl Permit {
     /// Resolves when the connection must close to make room for another one. Cancel-safe.
     pub async fn evicted(&self) {
         self.evicted.cancelled().await;
+    }
+
+    /// Makes the owner close the connection, as after an eviction.
+    pub fn close(&self) {
+        self.evicted.cancel();
     }
 
     /// Runs `work` unless the connection is evicted first.
@@ -264,7 +279,7 @@ impl Permit {
         self.is_authenticated.store(false, Ordering::Relaxed);
         let evicted = tables.ledger.make_room(self.budget.0.limits, share, now);
         // It can no longer be evicted, so it must not stay.
-        let evicted = evicted.inspect_err(|_| self.evicted.cancel())?;
+        let evicted = evicted.inspect_err(|_| self.close())?;
         tables.ledger.remove(self.id);
         let evict = self.evicted.clone();
         tables.ledger.insert(self.id, share, evict, now);

@@ -8,6 +8,7 @@
 mod budget;
 mod ledger;
 mod limits;
+mod paced;
 mod rate;
 mod recent;
 mod source;
@@ -17,4 +18,5 @@ mod tests;
 pub use self::budget::{Budget, Permit};
 pub use self::ledger::Usage;
 pub use self::limits::{Limits, Refusal};
+pub use self::paced::Paced;
 pub use self::source::Source;

@@ -2,14 +2,17 @@
 
 use std::net::{IpAddr, Ipv4Addr};
 use std::pin::pin;
+use std::sync::Arc;
 use std::task::{Context, Waker};
 use std::time::Duration;
 
+use tokio::io::{AsyncReadExt, copy, repeat, sink};
 use tokio::time::{Instant, advance};
 
 use crate::budget::TURN;
 use crate::ledger::{GRACE, PER_PRINCIPAL_MAX};
-use crate::{Budget, Limits, Permit, Refusal, Source};
+use crate::paced::BYTES_PER_TURN;
+use crate::{Budget, Limits, Paced, Permit, Refusal, Source};
 
 #[test]
 fn a_source_is_an_ipv4_address_or_an_ipv6_network() {
@@ -149,6 +152,22 @@ async fn only_the_later_requests_of_a_stranger_wait_for_their_turn() {
         permit.wait_request_turn().await;
     }
     assert_eq!(start.elapsed(), 10 * TURN);
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_the_bytes_of_a_stranger_wait_for_their_turn() {
+    let budget = Budget::default();
+    admit(&budget, [0])[0].authenticate("node");
+    for (source, bytes, turns) in [
+        (0, 10 * BYTES_PER_TURN, 0),
+        (1, BYTES_PER_TURN - 1, 0),
+        (1, 10 * BYTES_PER_TURN, 10),
+    ] {
+        let (permit, start) = (budget.admit(public(source)).unwrap(), Instant::now());
+        let mut paced = Paced::new(repeat(0).take(bytes as u64), Arc::new(permit));
+        assert_eq!(copy(&mut paced, &mut sink()).await.unwrap(), bytes as u64);
+        assert_eq!(start.elapsed(), turns * TURN);
+    }
 }
 
 #[tokio::test(start_paused = true)]

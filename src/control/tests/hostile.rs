@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use axum::http::{Method, StatusCode};
+use axum::http::{Method, Request, StatusCode};
 use bytes::Bytes;
 use hydrascale_budget::{Budget, Limits};
 use proptest::prelude::*;
@@ -47,6 +47,22 @@ async fn garbage_at_each_layer_closes_only_that_connection() {
 
     let (status, _) = bystander.exchange(Method::GET, "/machine/whoami", "").await;
     assert_eq!(status, StatusCode::OK);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_stranger_above_its_rate_does_not_keep_its_http2_connection() {
+    let server = TestServer::start().await;
+    let (mut sender, connection) = h2::client::handshake(server.connect_http2()).await.unwrap();
+    let _client = tokio::spawn(connection);
+    let mut get = async || {
+        let request = Request::get("http://test/health").body(()).unwrap();
+        sender.send_request(request, true)?.0.await
+    };
+    let mut refused = 0;
+    while let Ok(response) = get().await {
+        refused += u32::from(response.status() == StatusCode::TOO_MANY_REQUESTS);
+        assert!(refused < 3, "the connection is still open");
+    }
 }
 
 #[tokio::test(start_paused = true)]
