@@ -6,6 +6,7 @@
 //! no node, of the routers that the source uses. Nothing is decided here: `filter`, `visibility`
 //! and `routing` compute the data for nodes, and tests compare the explanations with it.
 
+mod access;
 mod answer;
 mod context;
 mod endpoint;
@@ -20,6 +21,9 @@ mod text;
 
 use std::collections::BTreeMap;
 
+pub use self::access::{
+    AccessChanges, AccessEnd, AccessEntry, AccessList, HostsReport, Owners, access, access_changes,
+};
 pub use self::context::ExplainContext;
 use self::context::Explainer;
 use self::endpoint::{Endpoint, EndpointResolver};

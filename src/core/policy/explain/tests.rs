@@ -1,5 +1,6 @@
 //! Explanations for a small tailnet.
 
+mod access;
 mod agreement;
 mod questions;
 mod routes;

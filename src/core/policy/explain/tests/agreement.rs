@@ -59,7 +59,7 @@ const ENDS: [&str; 14] = [
 ];
 
 /// Generates a rule of `acls` (true) or `grants` (false).
-fn rule() -> impl Strategy<Value = (bool, serde_json::Value)> {
+pub(super) fn rule() -> impl Strategy<Value = (bool, serde_json::Value)> {
     let some = |max| proptest::collection::vec(proptest::sample::select(&SELECTORS[..]), 1..=max);
     let dst = prop_oneof![
         4 => some(2).prop_map(|dst| dst.into_iter().map(str::to_owned).collect::<Vec<_>>()),
@@ -93,7 +93,7 @@ fn rule() -> impl Strategy<Value = (bool, serde_json::Value)> {
     })
 }
 
-fn policy(rules: &[(bool, serde_json::Value)], tests: &serde_json::Value) -> String {
+pub(super) fn policy(rules: &[(bool, serde_json::Value)], tests: &serde_json::Value) -> String {
     let of_kind = |wanted: bool| -> Vec<_> {
         let rules = rules.iter().filter(|(is_acl, _)| *is_acl == wanted);
         rules.map(|(_, rule)| rule).collect()
@@ -156,7 +156,13 @@ fn end(world: &World, text: &str) -> (Option<NodeId>, Vec<IpAddr>) {
 }
 
 /// Returns true if a packet passes the filters that the nodes get.
-fn gets_through(world: &World, engine: &Engine, src: &str, dst: &str, how: (u8, u16)) -> bool {
+pub(super) fn gets_through(
+    world: &World,
+    engine: &Engine,
+    src: &str,
+    dst: &str,
+    how: (u8, u16),
+) -> bool {
     let table = RouteTable::of(&world.state);
     let (from, sources) = end(world, src);
     let (to, destinations) = end(world, dst);

@@ -1,0 +1,198 @@
+//! Regions of the rules of a policy.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use super::super::report::RuleKind;
+use super::super::rules::{self, Destination, ResolvedSshRule, Rule, RuleSelector};
+use super::region::{Hosts, Owners, Region};
+use super::services::Services;
+use crate::policy::address_set::AddressSet;
+use crate::policy::engine::Engine;
+use crate::policy::node_table::NodeTable;
+use crate::policy::ranges::{internet, tailnet_addresses};
+use crate::policy::resolver::Resolver;
+use crate::policy::selector::LocatedSelector;
+
+/// Maximum number of entries: no person reads more.
+const ENTRIES_MAX: usize = 20_000;
+
+/// Part of the policy file that gives access.
+#[derive(Clone)]
+pub(super) struct Origin {
+    pub(super) kind: RuleKind,
+    pub(super) line: u32,
+    pub(super) src: Arc<str>,
+    pub(super) dst: Arc<str>,
+}
+
+pub(super) struct Entry {
+    pub(super) origin: Origin,
+    pub(super) region: Region,
+}
+
+pub(super) struct Entries {
+    pub(super) list: Vec<Entry>,
+    /// False if a limit was reached.
+    pub(super) is_complete: bool,
+}
+
+impl Entries {
+    pub(super) fn of(engine: &Engine) -> Self {
+        let mut entries = Self {
+            list: Vec::new(),
+            is_complete: true,
+        };
+        let (mut resolver, mut hosts) = (Resolver::new(engine), HostResolver::new(engine.table()));
+        for rule in rules::rules(engine.document(), &mut resolver) {
+            entries.add_rule(&rule, &mut hosts);
+        }
+        let logins = rules::logins(engine.document(), &mut resolver);
+        for login in logins.iter().filter(|login| !login.is_refusal) {
+            entries.add_login(login, engine.table());
+        }
+        entries
+    }
+
+    pub(super) fn push(&mut self, entry: Entry) {
+        if self.list.len() < ENTRIES_MAX {
+            self.list.push(entry);
+        } else {
+            self.is_complete = false;
+        }
+    }
+
+    fn add_rule<'a>(&mut self, rule: &Rule<'a>, hosts: &mut HostResolver<'a>) {
+        let source = |named: &RuleSelector<'a>| (named.text.into(), hosts.source(named, rule));
+        let sources: Vec<(Arc<str>, _)> = rule.src.iter().map(source).collect();
+        for destination in &rule.dst {
+            if !self.is_complete {
+                return;
+            }
+            let capabilities = rule.app.into_iter().flat_map(BTreeMap::keys);
+            let names = capabilities.map(|name| format!("app:{name}"));
+            let services = Arc::new(Services::new(&destination.open_ports, names));
+            let (dst, owners) = hosts.destination(destination, rule.via);
+            let dst_text: Arc<str> = destination.named.text.into();
+            for (src_text, src) in &sources {
+                let origin = Origin {
+                    kind: rule.kind,
+                    line: rule.at.line,
+                    src: Arc::clone(src_text),
+                    dst: Arc::clone(&dst_text),
+                };
+                let region = Region {
+                    src: Arc::clone(src),
+                    dst: Arc::clone(&dst),
+                    services: Arc::clone(&services),
+                    owners,
+                };
+                self.push(Entry { origin, region });
+            }
+        }
+    }
+
+    fn add_login(&mut self, login: &ResolvedSshRule<'_>, table: &NodeTable) {
+        let rule = login.rule;
+        let text = |selectors: &[LocatedSelector]| -> Arc<str> {
+            let texts: Vec<&str> = selectors.iter().map(|it| it.text.as_str()).collect();
+            texts.join(", ").into()
+        };
+        let origin = Origin {
+            kind: RuleKind::Ssh,
+            line: rule.at.line,
+            src: text(&rule.src),
+            dst: text(&rule.dst),
+        };
+        let check = rule.check_period.map_or("", |_| " (check)");
+        let names = rule.users.iter().map(|user| format!("ssh:{user}{check}"));
+        let services = Arc::new(Services::new(&[], names));
+        let own = login.is_self.then(|| (table.all(), Owners::Same));
+        for (dst, owners) in own.into_iter().chain([(login.dst.clone(), Owners::Any)]) {
+            let region = Region {
+                src: Hosts::of_nodes(login.src.clone()),
+                dst: Hosts::of_nodes(dst),
+                services: Arc::clone(&services),
+                owners,
+            };
+            let origin = origin.clone();
+            self.push(Entry { origin, region });
+        }
+    }
+}
+
+/// Resolves selectors to hosts. An address counts only if an approved route leads to it.
+struct HostResolver<'a> {
+    table: &'a NodeTable,
+    subnets: AddressSet,
+    /// The subnets, and the internet if there is an exit node.
+    routed: AddressSet,
+    sources: BTreeMap<(&'a str, &'a [String]), Arc<Hosts>>,
+    destinations: BTreeMap<(&'a str, &'a [String]), Arc<Hosts>>,
+}
+
+impl<'a> HostResolver<'a> {
+    fn new(table: &'a NodeTable) -> Self {
+        let subnets = AddressSet::of(table.approved_routes.subnet_routes().copied());
+        Self {
+            table,
+            subnets: subnets.minus(tailnet_addresses()),
+            routed: routed_by(table, &[]),
+            sources: BTreeMap::new(),
+            destinations: BTreeMap::new(),
+        }
+    }
+
+    fn source(&mut self, named: &RuleSelector<'a>, rule: &Rule<'a>) -> Arc<Hosts> {
+        let known = self.sources.entry((named.text, rule.postures));
+        Arc::clone(known.or_insert_with(|| {
+            Arc::new(Hosts {
+                nodes: named.conforming.matched_nodes(self.table),
+                addresses: named_within(named, &self.subnets),
+            })
+        }))
+    }
+
+    fn destination(&mut self, to: &Destination<'a>, via: &'a [String]) -> (Arc<Hosts>, Owners) {
+        let known = self.destinations.entry((to.named.text, via));
+        let hosts = known.or_insert_with(|| match (via.is_empty(), to.is_self()) {
+            (true, true) => Hosts::of_nodes(self.table.all()),
+            (true, false) => Arc::new(Hosts {
+                nodes: to.named.scope.matched_nodes(self.table),
+                addresses: named_within(&to.named, &self.routed),
+            }),
+            (false, _) => Arc::new(Hosts {
+                addresses: named_within(&to.named, &routed_by(self.table, via)),
+                ..Hosts::default()
+            }),
+        });
+        let owners = if to.is_self() {
+            Owners::Same
+        } else {
+            Owners::Any
+        };
+        (Arc::clone(hosts), owners)
+    }
+}
+
+/// Returns those of `addresses` that a selector includes.
+fn named_within(named: &RuleSelector<'_>, addresses: &AddressSet) -> AddressSet {
+    if named.is_any() {
+        return addresses.clone();
+    }
+    addresses.minus(&addresses.minus(&named.scope.addresses))
+}
+
+/// Returns the addresses behind the routers with one of the tags; without tags, behind all routers.
+fn routed_by(table: &NodeTable, via: &[String]) -> AddressSet {
+    let routers = table.nodes_at(&table.approved_routes.nodes_with_routes);
+    let routers: Vec<_> = routers
+        .filter(|node| via.is_empty() || node.has_tag(via))
+        .collect();
+    let subnets = routers.iter().flat_map(|node| node.subnets.iter().copied());
+    let subnets = AddressSet::of(subnets).minus(tailnet_addresses());
+    if routers.iter().all(|node| node.exits.is_empty()) {
+        return subnets;
+    }
+    subnets.union(internet())
+}

@@ -1,0 +1,120 @@
+//! Access in the form that the API sends: camelCase names, ids as strings.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use serde::Serialize;
+
+use super::super::report::RuleKind;
+use super::entries::Entries;
+use super::region::{Hosts, Owners};
+use crate::policy::node_table::NodeTable;
+use crate::policy::ranges::internet;
+
+/// Maximum size of the texts of a list, in bytes: half a million ids.
+const BYTES_MAX: usize = 4 << 20;
+
+/// Who can reach whom.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
+pub struct AccessList {
+    /// Entries in the order of the file: `acls`, `grants`, `ssh`. They can overlap.
+    pub entries: Vec<AccessEntry>,
+    /// Distinct sets of hosts, to which the entries refer.
+    pub hosts: Vec<HostsReport>,
+    /// False if the policy is too large to be evaluated or listed completely.
+    pub complete: bool,
+}
+
+/// Access of each source to each other destination.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct AccessEntry {
+    /// List that contains the rule.
+    pub kind: RuleKind,
+    /// Line of the rule, from 1; 0 if the rule is not in the file.
+    pub line: u32,
+    /// Sources.
+    pub src: AccessEnd,
+    /// Destinations.
+    pub dst: AccessEnd,
+    /// Ports as in the `ip` of a grant, `ssh:USER`, `ssh:USER (check)` and `app:CAPABILITY`.
+    pub services: Vec<String>,
+    /// Condition on each pair.
+    pub owners: Owners,
+}
+
+/// Sources or destinations of an entry.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct AccessEnd {
+    /// Selector in the rule. The entry can be about a part of its hosts.
+    pub selector: String,
+    /// Index in [`AccessList::hosts`].
+    pub hosts: usize,
+}
+
+/// Nodes, and addresses behind routers.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct HostsReport {
+    /// Ids of the nodes.
+    pub nodes: Vec<String>,
+    /// Addresses, prefixes and ranges, and `autogroup:internet`.
+    pub networks: Vec<String>,
+}
+
+impl AccessList {
+    pub(super) fn of(entries: &Entries, table: &NodeTable) -> Self {
+        let (mut list, mut numbers, mut bytes) = (Self::default(), BTreeMap::new(), 0);
+        for entry in &entries.list {
+            if bytes > BYTES_MAX {
+                return list;
+            }
+            let Some(region) = entry.region.trimmed(table) else {
+                continue;
+            };
+            let mut end = |selector: &str, hosts: Arc<Hosts>| {
+                let hosts = *numbers.entry(hosts).or_insert_with_key(|hosts| {
+                    let report = HostsReport::of(hosts, table);
+                    bytes += size(&report.nodes) + size(&report.networks);
+                    list.hosts.push(report);
+                    list.hosts.len() - 1
+                });
+                bytes += selector.len();
+                let selector = selector.to_owned();
+                AccessEnd { selector, hosts }
+            };
+            let entry = AccessEntry {
+                kind: entry.origin.kind,
+                line: entry.origin.line,
+                src: end(&entry.origin.src, region.src),
+                dst: end(&entry.origin.dst, region.dst),
+                services: region.services.texts(),
+                owners: region.owners,
+            };
+            bytes += size(&entry.services);
+            list.entries.push(entry);
+        }
+        list.complete = entries.is_complete;
+        list
+    }
+}
+
+impl HostsReport {
+    fn of(hosts: &Hosts, table: &NodeTable) -> Self {
+        let networks = if hosts.addresses.covers(internet()) {
+            let mut texts = hosts.addresses.minus(internet()).texts();
+            texts.push("autogroup:internet".to_owned());
+            texts
+        } else {
+            hosts.addresses.texts()
+        };
+        let ids = table.nodes_at(&hosts.nodes).map(|node| node.id.to_string());
+        Self {
+            nodes: ids.collect(),
+            networks,
+        }
+    }
+}
+
+/// Returns the size of the texts in JSON.
+fn size(texts: &[String]) -> usize {
+    texts.iter().map(|text| text.len() + 3).sum()
+}

@@ -1,0 +1,103 @@
+//! Sets of ports, SSH logins and capabilities.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::super::rules::OpenPorts;
+use super::region::Set;
+use crate::policy::ports::{TCP, UDP, protocol_name};
+
+/// First and last port of ranges that are sorted, disjoint and not adjacent.
+type Ports = Vec<(u16, u16)>;
+
+/// What a source may use at a destination.
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Services {
+    /// Ports by IP protocol; no list is empty.
+    ports: BTreeMap<u8, Ports>,
+    /// Such as `ssh:root` and `app:tailscale.com/cap/drive`.
+    names: BTreeSet<String>,
+}
+
+impl Services {
+    pub(super) fn new(open: &[OpenPorts<'_>], names: impl Iterator<Item = String>) -> Self {
+        let mut ports: BTreeMap<u8, Ports> = BTreeMap::new();
+        for open in open.iter().filter(|open| !open.ports.is_empty()) {
+            for protocol in open.protocol.map_or_else(|| vec![TCP, UDP], |it| vec![it]) {
+                let ranges = open.ports.iter().map(|range| (range.first, range.last));
+                ports.entry(protocol).or_default().extend(ranges);
+            }
+        }
+        ports.values_mut().for_each(join);
+        let names = names.collect();
+        Self { ports, names }
+    }
+
+    pub(super) fn ranges(&self) -> usize {
+        self.names.len() + self.ports.values().map(Vec::len).sum::<usize>()
+    }
+
+    /// Returns the ports as in the `ip` of a grant, followed by the names.
+    pub(super) fn texts(&self) -> Vec<String> {
+        let of = |protocol| self.ports.get(&protocol).map_or(&[][..], Vec::as_slice);
+        let both = minus(of(TCP), &minus(of(TCP), of(UDP)));
+        let mut texts: Vec<String> = both.iter().map(range_text).collect();
+        for (protocol, ports) in &self.ports {
+            let is_listed = [TCP, UDP].contains(protocol);
+            let own = minus(ports, if is_listed { &both } else { &[] });
+            let name = protocol_name(*protocol);
+            texts.extend(own.iter().map(|it| format!("{name}:{}", range_text(it))));
+        }
+        texts.extend(self.names.iter().cloned());
+        texts
+    }
+}
+
+impl Set for Services {
+    fn is_empty(&self) -> bool {
+        self.ports.is_empty() && self.names.is_empty()
+    }
+
+    fn minus(&self, other: &Self) -> Self {
+        let left = self.ports.iter().map(|(protocol, ports)| {
+            let holes = other.ports.get(protocol).map_or(&[][..], Vec::as_slice);
+            (*protocol, minus(ports, holes))
+        });
+        Self {
+            ports: left.filter(|(_, ports)| !ports.is_empty()).collect(),
+            names: &self.names - &other.names,
+        }
+    }
+}
+
+fn join(ports: &mut Ports) {
+    ports.sort_unstable();
+    ports.dedup_by(|next, kept| {
+        let touches = next.0 <= kept.1.saturating_add(1);
+        if touches {
+            kept.1 = kept.1.max(next.1);
+        }
+        touches
+    });
+}
+
+fn minus(ports: &[(u16, u16)], holes: &[(u16, u16)]) -> Ports {
+    let mut left = Vec::new();
+    for &(first, last) in ports {
+        let passed = holes.partition_point(|hole| hole.1 < first);
+        let mut rest = Some(first);
+        for hole in holes.iter().skip(passed).take_while(|hole| hole.0 <= last) {
+            left.extend(rest.filter(|it| *it < hole.0).map(|it| (it, hole.0 - 1)));
+            rest = hole.1.checked_add(1);
+        }
+        left.extend(rest.filter(|it| *it <= last).map(|it| (it, last)));
+    }
+    left
+}
+
+fn range_text(range: &(u16, u16)) -> String {
+    match *range {
+        (0, u16::MAX) => "*".to_owned(),
+        (first, last) if first == last => first.to_string(),
+        (first, last) => format!("{first}-{last}"),
+    }
+}

@@ -1,0 +1,119 @@
+//! Lists of access, and their comparison with the packet filters that nodes get.
+
+use proptest::prelude::*;
+use serde_json::json;
+
+use super::super::access::compare;
+use super::agreement::{gets_through, policy, rule};
+use super::*;
+
+const NODES: [&str; 7] = ["laptop", "phone", "desk", "web", "db", "router", "exit"];
+
+#[test]
+fn without_a_policy_everything_that_has_a_route_is_reachable() {
+    let all = "1 2 3 4 5 6 7 10.1.0.0/16";
+    let expected = format!("0: {all} -> {all} autogroup:internet: * Any");
+    assert_eq!(lines(&access(&tailnet().state)), [expected]);
+}
+
+#[test]
+fn a_change_lists_only_what_differs() {
+    let [gained, lost] = changes(
+        r#""acls": [{"action": "accept", "src": ["alice@"], "dst": ["tag:db:22,80-90"]}]"#,
+        r#""grants": [{"src": ["alice@", "bob@"], "dst": ["tag:db"], "ip": ["80-85", "tcp:22"]}]"#,
+    );
+    assert_eq!(gained, ["1: 3 -> 5: 80-85 tcp:22 Any"]);
+    assert_eq!(lost, ["1: 1 2 -> 5: 86-90 udp:22 Any"]);
+}
+
+#[test]
+fn a_rule_in_another_form_changes_nothing() {
+    let changed = changes(
+        r#""grants": [{"src": ["autogroup:member"], "dst": ["autogroup:self"], "ip": ["*"]}]"#,
+        r#""acls": [{"action": "accept", "src": ["alice@"], "dst": ["alice@:*"]}]"#,
+    );
+    assert!(changed.iter().all(Vec::is_empty), "{changed:?}");
+}
+
+#[test]
+fn logins_and_subnets_are_access_too() {
+    let [gained, lost] = changes(
+        r#""grants": [{"src": ["bob@"], "dst": ["10.0.0.0/8"], "ip": ["*"]}]"#,
+        r#""grants": [{"src": ["bob@"], "dst": ["10.1.0.0/17"], "ip": ["*"]}],
+        "ssh": [{"action": "check", "src": ["bob@"], "dst": ["tag:db"], "users": ["root"]}]"#,
+    );
+    assert_eq!(gained, ["2: 3 -> 5: ssh:root (check) Any"]);
+    assert_eq!(lost, ["1: 3 -> 10.1.128.0/17: * Any"]);
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig::with_cases(48))]
+
+    #[test]
+    fn changes_agree_with_the_filters(
+        before in proptest::collection::vec(rule(), 0..5),
+        after in proptest::collection::vec(rule(), 0..5),
+    ) {
+        let world = tailnet();
+        let [old, new] = [before, after].map(|rules| engine(&world, &policy(&rules, &json!([]))));
+        let changes = compare(&old, &new);
+        for (src, dst) in (0..7).flat_map(|src| (0..7).map(move |dst| (src, dst))) {
+            for how in [(6, 22), (17, 53), (6, 1500)].into_iter().filter(|_| src != dst) {
+                let [was, is] =
+                    [&old, &new].map(|it| gets_through(&world, it, NODES[src], NODES[dst], how));
+                let listed = [&changes.gained, &changes.lost].map(|it| has(it, [src, dst], how));
+                prop_assert_eq!(listed, [is && !was, was && !is], "{} {} {:?}", src, dst, how);
+            }
+        }
+    }
+}
+
+fn changes(before: &str, after: &str) -> [Vec<String>; 2] {
+    let world = tailnet();
+    let compile = |rules| {
+        engine(
+            &world,
+            &format!(r#"{{"tagOwners": {{"tag:db": []}}, {rules}}}"#),
+        )
+    };
+    let changes = compare(&compile(before), &compile(after));
+    [lines(&changes.gained), lines(&changes.lost)]
+}
+
+fn lines(list: &AccessList) -> Vec<String> {
+    assert!(list.complete);
+    let hosts = |end: &AccessEnd| {
+        let hosts = &list.hosts[end.hosts];
+        [&hosts.nodes[..], &hosts.networks].concat().join(" ")
+    };
+    let line = |it: &AccessEntry| {
+        let (src, dst, services) = (hosts(&it.src), hosts(&it.dst), it.services.join(" "));
+        format!("{}: {src} -> {dst}: {services} {:?}", it.line, it.owners)
+    };
+    list.entries.iter().map(line).collect()
+}
+
+/// Returns true if the list has a connection between the nodes at these positions of [`NODES`].
+fn has(list: &AccessList, [src, dst]: [usize; 2], (protocol, port): (u8, u16)) -> bool {
+    let has_node = |end: &AccessEnd, node: usize| {
+        let id = (node + 1).to_string();
+        list.hosts[end.hosts].nodes.contains(&id)
+    };
+    let has_port = |service: &String| {
+        let prefix = if protocol == 6 { "tcp:" } else { "udp:" };
+        let ports = crate::policy::ports::parse_ports(service.trim_start_matches(prefix));
+        let mut ranges = ports.into_iter().flatten();
+        ranges.any(|range| (range.first..=range.last).contains(&port))
+    };
+    let owners = if src + dst == 1 {
+        Owners::Same
+    } else {
+        Owners::Other
+    };
+    list.entries.iter().any(|entry| {
+        [Owners::Any, owners].contains(&entry.owners)
+            && has_node(&entry.src, src)
+            && has_node(&entry.dst, dst)
+            && entry.services.iter().any(has_port)
+    })
+}
