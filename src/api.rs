@@ -5,9 +5,9 @@
 //! Any replica can answer: reads are linearizable unless `?consistency=stale` requests the local
 //! state; writes go to the leader and are applied here before the response is sent.
 //!
-//! Every response is at least as new as the log index in its `X-Raft-Applied-Index` header. A
-//! request may require a minimum index (`X-Raft-Min-Index`), so that a client sees its own writes
-//! on any replica.
+//! No response is newer than the log index in its `X-Raft-Applied-Index` header. A request may
+//! require a minimum index (`X-Raft-Min-Index`), so that a client sees its own writes on any
+//! replica.
 
 mod apikeys;
 mod attributes;
@@ -34,6 +34,7 @@ mod migration;
 mod node_list;
 mod nodes;
 mod openapi;
+mod pending_logins;
 mod policy;
 mod preauthkeys;
 mod recheck;
@@ -113,6 +114,7 @@ pub fn router(api: ApiState) -> Router {
         .merge(device_approval::routes())
         .merge(attributes::routes())
         .merge(logins::routes())
+        .merge(pending_logins::routes())
         .merge(policy::routes())
         .merge(migration::routes())
         .merge(cluster::routes());

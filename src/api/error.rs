@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use axum::http::header::{CONTENT_TYPE, RETRY_AFTER};
+use axum::http::header::{CONNECTION, CONTENT_TYPE, RETRY_AFTER};
 use axum::http::{HeaderValue, StatusCode};
 use axum::response::{IntoResponse, Response};
 use axum::{Extension, Json};
@@ -244,6 +244,10 @@ impl IntoResponse for ApiError {
         ) {
             let seconds = retry_after(ELECTION, rand::random());
             headers.insert(RETRY_AFTER, HeaderValue::from(seconds));
+        }
+        if self.kind == ErrorKind::Unavailable {
+            // A TCP balancer can choose another replica only for a new connection.
+            headers.insert(CONNECTION, HeaderValue::from_static("close"));
         }
         response
     }

@@ -38,10 +38,13 @@ const EXPENSIVE_WAIT: Duration = Duration::from_secs(10);
 /// Actions or paths of the route tables that evaluate a policy or read the whole state.
 pub(super) const EXPENSIVE: &[&str] = &[
     "audit.list",
+    "auth.list",
     "cluster.backup",
     "cluster.digest",
+    "policy.access",
     "policy.check",
     "policy.explain",
+    "policy.preview",
     "policy.roll_back",
     "policy.set",
     "tailnet.export",

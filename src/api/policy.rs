@@ -3,6 +3,7 @@
 //! Every version has an ETag, the SHA-256 of its text. With `If-Match`, a replacement succeeds only
 //! if the version with that ETag is current.
 
+mod access;
 mod explain;
 
 use std::sync::Arc;
@@ -51,6 +52,8 @@ pub(super) fn routes() -> Router<ApiState> {
         .route("/policy/history/{version}", get(version))
         .route("/policy/rollback", post(roll_back))
         .route("/policy/explain", get(explain::explain))
+        .route("/policy/access", get(access::list))
+        .route("/policy/preview", post(access::preview))
 }
 
 #[derive(Serialize, ToSchema)]
@@ -205,7 +208,11 @@ pub(super) async fn validate(
         policy::check_level(&text, level).map(|()| (text, warnings.lines()))
     };
     let checked = run_blocking(check).await?;
-    checked.map_err(|errors| ApiError::bad_request(errors.to_string()).at("body.policy"))
+    checked.map_err(|errors| invalid_policy(&errors))
+}
+
+fn invalid_policy(errors: &policy::PolicyErrors) -> ApiError {
+    ApiError::bad_request(errors.to_string()).at("body.policy")
 }
 
 async fn replace(

@@ -1,6 +1,7 @@
 //! Tests beyond the golden cases: API keys, consistency, unusual bodies, cluster routes.
 
 mod bad_input;
+mod console;
 mod headplane;
 mod limits;
 mod permissions;

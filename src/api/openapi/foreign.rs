@@ -117,3 +117,47 @@ struct ExplainedPairs {
     close: Vec<serde_json::Value>,
     notes: Vec<String>,
 }
+
+/// Effect of a policy, compared with the one in force.
+#[derive(ToSchema)]
+pub(super) struct Preview {
+    gained: AccessList,
+    lost: AccessList,
+    warnings: Vec<String>,
+}
+
+#[derive(ToSchema)]
+pub(super) struct AccessList {
+    entries: Vec<AccessEntry>,
+    hosts: Vec<Hosts>,
+    /// False if the policy is too large to be evaluated or listed completely.
+    complete: bool,
+}
+
+#[derive(ToSchema)]
+struct AccessEntry {
+    /// `default`, `acl`, `grant` or `ssh`.
+    kind: String,
+    line: u32,
+    src: AccessEnd,
+    dst: AccessEnd,
+    /// Ports as in the `ip` of a grant, `ssh:USER`, `ssh:USER (check)` and `app:CAPABILITY`.
+    services: Vec<String>,
+    /// Pairs that count: `any`, those of the `same` user, or all `other` ones.
+    owners: String,
+}
+
+#[derive(ToSchema)]
+struct AccessEnd {
+    selector: String,
+    /// Index in `hosts` of the list.
+    hosts: u64,
+}
+
+#[derive(ToSchema)]
+struct Hosts {
+    /// Ids.
+    nodes: Vec<String>,
+    /// Addresses behind routers, and `autogroup:internet`.
+    networks: Vec<String>,
+}

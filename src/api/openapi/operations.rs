@@ -6,7 +6,7 @@ use super::super::json::Empty;
 use super::super::nodes::NodeResponse;
 use super::super::{
     apikeys, attributes, audit, c2n, certificate, cluster, device_approval, dns, health, logins,
-    nodes, policy, preauthkeys, session, users,
+    nodes, pending_logins, policy, preauthkeys, session, users,
 };
 use super::foreign;
 use super::operation::Kind::{Count, Flag, Id, OneOf, Text, Time};
@@ -175,6 +175,8 @@ fn logins() -> Vec<Op> {
             .query("key", Text, "Auth id of the login.").required()
             .deprecated()
             .returns::<NodeResponse>(),
+        Op::new("GET /auth", "listPendingLogins", "List logins that wait for a decision")
+            .returns::<pending_logins::PendingLogins>(),
         Op::new("POST /auth/register", "authRegister", "Register the node of a pending login")
             .takes::<logins::RegisterRequest>().returns::<NodeResponse>(),
         Op::new("POST /auth/approve", "authApprove", "Approve an SSH login")
@@ -201,6 +203,10 @@ fn policies() -> Vec<Op> {
             .query("dst", Text, "Destination, with or without a port.").required()
             .query("proto", Text, "IP protocol.")
             .returns::<foreign::Explanation>(),
+        Op::new("GET /policy/access", "listAccess", "List who can reach whom")
+            .returns::<foreign::AccessList>(),
+        Op::new("POST /policy/preview", "previewPolicy", "Validate a policy and compare its access")
+            .takes::<policy::PolicyRequest>().returns::<foreign::Preview>(),
         Op::new("GET /policy/history", "listPolicyVersions", "List stored versions, newest first")
             .returns::<policy::HistoryResponse>(),
         Op::new("GET /policy/history/{version}", "getPolicyVersion", "Show a stored version")

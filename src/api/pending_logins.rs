@@ -1,0 +1,96 @@
+//! Route `GET /auth`: registrations and SSH logins that wait for a decision.
+
+use axum::{Extension, Json, Router, routing};
+use hydrascale_core::rights::{Area, Rights};
+use hydrascale_core::types::Timestamp;
+use serde::Serialize;
+use utoipa::ToSchema;
+
+use super::blocking::run_blocking;
+use super::caller::Caller;
+use super::error::ApiError;
+use super::schema::Time;
+use super::state::{ApiState, ReadState};
+
+/// Maximum length of a text that a client has reported, that of a DNS label. Any host can start a
+/// login.
+const REPORTED_CHARS_MAX: usize = 63;
+/// Maximum number of requested tags that are listed.
+const TAGS_MAX: usize = 16;
+
+pub(super) fn routes() -> Router<ApiState> {
+    Router::new().route("/auth", routing::get(list))
+}
+
+#[derive(Serialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct PendingLogins {
+    registrations: Vec<PendingRegistration>,
+    ssh_logins: Vec<PendingSshLogin>,
+}
+
+#[derive(Serialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+struct PendingRegistration {
+    /// Null for a caller who cannot decide: whoever knows the id can sign in as the owner.
+    auth_id: Option<String>,
+    /// As reported by the client, like `os` and `requestedTags`.
+    hostname: String,
+    os: String,
+    requested_tags: Vec<String>,
+    #[schema(value_type = Time)]
+    created_at: Timestamp,
+}
+
+#[derive(Serialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+struct PendingSshLogin {
+    /// Null for a caller who cannot decide.
+    auth_id: Option<String>,
+    src_node_id: String,
+    dst_node_id: String,
+    /// Empty for a sign-in to the web client of the destination.
+    local_user: String,
+    #[schema(value_type = Time)]
+    created_at: Timestamp,
+}
+
+async fn list(
+    ReadState(state): ReadState,
+    Extension(caller): Extension<Caller>,
+) -> Result<Json<PendingLogins>, ApiError> {
+    let can_decide = caller.rights.covers(Rights::write(Area::Devices));
+    let auth_id = move |id: &str| can_decide.then(|| id.to_owned());
+    let read = move || {
+        let logins = state.pending_logins();
+        let logins = logins.filter(|login| login.approved_node.is_none() && !login.rejected);
+        let registrations = logins.map(|login| {
+            let hostinfo = login.hostinfo();
+            let tags = hostinfo.request_tags.iter().take(TAGS_MAX);
+            PendingRegistration {
+                auth_id: auth_id(&login.auth_id),
+                hostname: shorten(&hostinfo.hostname),
+                os: shorten(&hostinfo.os),
+                requested_tags: tags.map(|tag| shorten(tag)).collect(),
+                created_at: login.created_at,
+            }
+        });
+        let checks = state.ssh_checks().filter(|check| check.approved.is_none());
+        let ssh_logins = checks.map(|check| PendingSshLogin {
+            auth_id: auth_id(&check.auth_id),
+            src_node_id: check.src.to_string(),
+            dst_node_id: check.dst.to_string(),
+            local_user: check.local_user.clone(),
+            created_at: check.created_at,
+        });
+        PendingLogins {
+            registrations: registrations.collect(),
+            ssh_logins: ssh_logins.collect(),
+        }
+    };
+    Ok(Json(run_blocking(read).await?))
+}
+
+fn shorten(text: &str) -> String {
+    text.chars().take(REPORTED_CHARS_MAX).collect()
+}

@@ -1,0 +1,41 @@
+//! Routes `/policy/access` and `/policy/preview`: who can reach whom, and what a draft would change.
+
+use std::sync::Arc;
+
+use axum::Json;
+use axum::extract::State as AxumState;
+use hydrascale_core::policy::explain::{self, AccessList};
+use serde::Serialize;
+
+use super::super::blocking::run_blocking;
+use super::super::body::LargeJsonBody;
+use super::super::error::ApiError;
+use super::super::state::{ApiState, ReadState};
+use super::{PolicyRequest, invalid_policy, validate};
+
+pub(super) async fn list(ReadState(state): ReadState) -> Result<Json<AccessList>, ApiError> {
+    Ok(Json(run_blocking(move || explain::access(&state)).await?))
+}
+
+#[derive(Serialize)]
+pub(super) struct Preview {
+    gained: AccessList,
+    lost: AccessList,
+    warnings: Vec<String>,
+}
+
+/// Validates a policy like `/policy/check`, and compares it with the one in force.
+pub(super) async fn preview(
+    AxumState(api): AxumState<ApiState>,
+    ReadState(state): ReadState,
+    LargeJsonBody(body): LargeJsonBody<PolicyRequest>,
+) -> Result<Json<Preview>, ApiError> {
+    let (text, warnings) = validate(&api, Arc::clone(&state), body.policy).await?;
+    let changes = run_blocking(move || explain::access_changes(&text, &state)).await?;
+    let changes = changes.map_err(|errors| invalid_policy(&errors))?;
+    Ok(Json(Preview {
+        gained: changes.gained,
+        lost: changes.lost,
+        warnings,
+    }))
+}
