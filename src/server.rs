@@ -37,6 +37,7 @@ mod sealing;
 mod sealing_source;
 mod socket_authority;
 mod storage;
+mod systemd;
 mod tls;
 mod version;
 mod webhooks;
@@ -96,6 +97,11 @@ pub async fn serve(
     // A replica may wait long for the others that form its cluster. Until then it closes its client
     // listeners, so that clients are refused instead of waiting.
     let listeners = Some(listeners).filter(|_| config.cluster.bootstrap.is_none());
+    let _watchdog = systemd::feed_watchdog();
+    if listeners.is_none() {
+        // The operator may start the other replicas only after `systemctl start` has returned.
+        systemd::notify_ready("waiting for the other replicas");
+    }
     let machine = Arc::new(Machine::new());
     let started = start_member(&config, peer_listener, machine.clone(), &stop).await?;
     let Some(replica) = started else {
@@ -111,7 +117,9 @@ pub async fn serve(
         requested: reload,
     };
     let mut running = RunningReplica::start(&config, (replica, machine), listeners, reload)?;
+    systemd::notify_ready("serving");
     let outcome = running.run(&stop).await;
+    systemd::notify_stopping();
     if outcome.is_ok() {
         running.wait_for_home_changes().await;
     }
