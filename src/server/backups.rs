@@ -18,7 +18,7 @@ use tokio::time::sleep;
 use super::clock::now;
 use super::reload::Reloader;
 use crate::backup::{AtomicFile, check};
-use crate::cluster::{BackupBytes, Cluster};
+use crate::cluster::{AuditEvent, BackupBytes, Cluster};
 use crate::config::BackupConfig;
 use crate::derp::Sample;
 
@@ -27,6 +27,8 @@ const RETRY_DELAY: Duration = Duration::from_secs(60);
 /// Interval at which the schedule is checked against the clock, so that a host that was suspended
 /// catches up soon.
 const CHECK_INTERVAL: Duration = Duration::from_secs(30);
+/// Start of the subject of the alarm about a failed backup.
+const ALARM: &str = "scheduled backup of replica ";
 const SUFFIX: &str = ".backup";
 
 /// Results of the scheduled backups since the start.
@@ -88,7 +90,12 @@ pub(super) fn spawn(
         let (cluster, metrics) = (cluster.clone(), Arc::clone(&shared));
         async move {
             if let Some(schedule) = &*schedule {
-                run(schedule.clone(), cluster, metrics).await;
+                return run(schedule.clone(), cluster, metrics).await;
+            }
+            // An earlier configuration may have left an alarm.
+            loop {
+                sleep(CHECK_INTERVAL).await;
+                cluster.set_replica_alarm(ALARM, None).await;
             }
         }
     }));
@@ -107,6 +114,7 @@ async fn run(schedule: Schedule, cluster: Cluster, metrics: Arc<BackupMetrics>) 
         // Accessing a network directory may block for long.
         let is_due = spawn_blocking(move || checked.is_due(now())).await;
         if !is_due.unwrap_or(true) {
+            cluster.set_replica_alarm(ALARM, None).await;
             sleep(CHECK_INTERVAL).await;
             continue;
         }
@@ -116,11 +124,20 @@ async fn run(schedule: Schedule, cluster: Cluster, metrics: Arc<BackupMetrics>) 
                 let at = u64::try_from(now().unix_ms() / 1000).unwrap_or(0);
                 metrics.last_written_at.store(at, Ordering::Relaxed);
                 tracing::info!(path = %path.display(), "scheduled backup written");
+                let event = AuditEvent {
+                    actor: "backup schedule".to_owned(),
+                    source: None,
+                    action: "cluster.backup".to_owned(),
+                    target: path.display().to_string(),
+                };
+                cluster.audit_request(&event).await;
             }
             Err(reason) => {
                 metrics.failed.fetch_add(1, Ordering::Relaxed);
                 let directory = schedule.config.directory.display().to_string();
                 tracing::error!(directory, error = reason, "scheduled backup failed");
+                let text = format!("{reason}; check the directory {directory}");
+                cluster.set_replica_alarm(ALARM, Some(&text)).await;
                 sleep(RETRY_DELAY).await;
             }
         }
