@@ -43,6 +43,10 @@ proxy_protocol:
 # forwards the header that a client has written.
 # trusted_proxies: [198.51.100.7]
 
+# Web console at SERVER_URL/console (CONSOLE.md). It needs the same credentials as the REST API.
+console:
+  enabled: true
+
 # Listen address for metrics and debug pages. Do not expose it to the internet. "" disables it.
 metrics_listen_addr: 127.0.0.1:9090
 

@@ -126,6 +126,8 @@ pub struct Config {
     pub probes: ProbeConfig,
     /// Delivery of events.
     pub webhooks: WebhooksConfig,
+    /// True if this replica serves the web console (`console.enabled`).
+    pub has_console: bool,
     /// Retention and export of the audit log.
     pub audit: AuditConfig,
     /// Log output.
@@ -201,6 +203,7 @@ impl Config {
         let policy = PolicyConfig::read(&mut reader);
         let probes = ProbeConfig::read(&mut reader);
         let webhooks = WebhooksConfig::read(&mut reader);
+        let has_console = reader.bool("console.enabled").unwrap_or(true);
         let audit = AuditConfig::read(&mut reader);
         let log = LogConfig::read(&mut reader);
         let otlp = OtlpConfig::read(&mut reader);
@@ -229,6 +232,7 @@ impl Config {
             policy,
             probes,
             webhooks,
+            has_console,
             audit,
             log,
             otlp,

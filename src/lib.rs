@@ -12,6 +12,7 @@
 //! cli                   command line
 //! server                composition root: starts the parts of a replica, and stops them in order
 //! debug                 debug pages
+//! console               web console
 //! scim                  provisioning of users and groups by identity providers
 //! api                   REST API v1 for administrators
 //! audit                 verification, retention and export of the audit log
@@ -64,6 +65,7 @@ pub mod certificate;
 pub mod cli;
 pub mod cluster;
 pub mod config;
+mod console;
 pub mod control;
 pub mod debug;
 pub mod demo;

@@ -22,6 +22,7 @@ const RELOADABLE: &[&str] = &[
     "cluster.sealing_key_credential",
     "cluster.sealing_key_env",
     "cluster.sealing_key_file",
+    "console",
     "derp.auto_update_enabled",
     "derp.paths",
     "derp.update_frequency",

@@ -9,7 +9,7 @@ use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{ApproveNode, DecideCliLogin, DeleteNode};
 use serde::{Deserialize, Serialize};
 
-use super::admin_task::{AdminTask, CLI_WARNING};
+use super::admin_task::{AdminTask, CLI_WARNING, redirect_to_console};
 use super::failure::{Failure, Reason, shorten};
 use super::limits::WAITING_DEVICES_SHOWN;
 use super::purpose::Purpose;
@@ -58,7 +58,13 @@ impl Visit {
         };
         let session = BASE64URL_NOPAD.encode(&self.sso.encrypt(&self.label("session"), &session)?);
         Ok(match task {
-            AdminTask::Loopback(to) => to.redirect(Ok(&self.sso.issue_code(to, user_id).await?)),
+            AdminTask::Loopback(to) => {
+                to.redirect(Ok(&self.sso.issue_code(&to.challenge, user_id).await?))
+            }
+            AdminTask::Console(challenge) => {
+                let code = self.sso.issue_code(&challenge, user_id).await?;
+                redirect_to_console(&self.sso.server_url, &code)
+            }
             AdminTask::DeviceCode => self.code_page("Enter the code", &session).into_response(),
             AdminTask::ApproveDevices => self.devices_page(None, &session).into_response(),
         })
@@ -84,7 +90,7 @@ impl Visit {
         session.task.authorize(user)?;
         match session.task {
             AdminTask::ApproveDevices => self.decide_device(&state, form).await,
-            AdminTask::DeviceCode | AdminTask::Loopback(_) => {
+            AdminTask::DeviceCode | AdminTask::Loopback(_) | AdminTask::Console(_) => {
                 self.decide_code(&state, user.id, form).await
             }
         }
@@ -220,6 +226,10 @@ pub(super) fn without_provider(task: AdminTask) -> Page {
             .text("An administrator lists and approves waiting devices with these commands:")
             .command("hydrascale nodes list --waiting")
             .command("hydrascale nodes approve -i ID"),
+        AdminTask::Console(_) => Page::new("Single sign-on is off")
+            .status(StatusCode::NOT_FOUND)
+            .text("Sign in to the console with an API key that is created on a replica:")
+            .command("hydrascale apikeys create"),
         AdminTask::Loopback(_) | AdminTask::DeviceCode => Page::new("Single sign-on is off")
             .status(StatusCode::NOT_FOUND)
             .text("Stop the command, and set cli.api_key to a key that is created on a replica:")

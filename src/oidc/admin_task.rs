@@ -22,6 +22,8 @@ pub(super) enum AdminTask {
     /// Login of a command line that has printed a code.
     DeviceCode,
     ApproveDevices,
+    /// Login of the web console, with the SHA-256 of its PKCE verifier.
+    Console([u8; 32]),
 }
 
 impl AdminTask {
@@ -29,6 +31,7 @@ impl AdminTask {
     pub(super) fn of_link(kind: &str, id: &str) -> Option<Self> {
         match (kind, id) {
             ("admin", "devices") => Some(Self::ApproveDevices),
+            ("admin", _) => parse_challenge(id.strip_prefix("console.")?).map(Self::Console),
             ("cli", "device") => Some(Self::DeviceCode),
             ("cli", _) => Loopback::parse(id).map(Self::Loopback),
             _ => None,
@@ -40,6 +43,7 @@ impl AdminTask {
             Self::Loopback(it) => format!("/cli/{}.{}", it.port, it.state()),
             Self::DeviceCode => "/cli/device".to_owned(),
             Self::ApproveDevices => "/admin/devices".to_owned(),
+            Self::Console(it) => format!("/admin/console.{}", BASE64URL_NOPAD.encode(&it)),
         }
     }
 
@@ -47,6 +51,7 @@ impl AdminTask {
         match self {
             Self::Loopback(_) | Self::DeviceCode => "command line",
             Self::ApproveDevices => "device approval",
+            Self::Console(_) => "console",
         }
     }
 
@@ -67,6 +72,7 @@ impl AdminTask {
         Page::new("Sign in as an administrator").text(match self {
             Self::Loopback(_) | Self::DeviceCode => "Sign in to use the command line.",
             Self::ApproveDevices => "Sign in to approve the devices that are waiting.",
+            Self::Console(_) => "Sign in to use the console.",
         })
     }
 
@@ -76,7 +82,7 @@ impl AdminTask {
                 let page = Page::new("Log in the command line on this computer?");
                 (page.warning(CLI_WARNING), "Approve")
             }
-            Self::DeviceCode | Self::ApproveDevices => {
+            Self::DeviceCode | Self::ApproveDevices | Self::Console(_) => {
                 (Page::new("Continue with this account?"), "Continue")
             }
         }
@@ -94,10 +100,9 @@ pub(super) struct Loopback {
 impl Loopback {
     fn parse(id: &str) -> Option<Self> {
         let (port, challenge) = id.split_once('.')?;
-        let challenge = BASE64URL_NOPAD.decode(challenge.as_bytes()).ok()?;
         Some(Self {
             port: port.parse().ok()?,
-            challenge: challenge.try_into().ok()?,
+            challenge: parse_challenge(challenge)?,
         })
     }
 
@@ -112,10 +117,24 @@ impl Loopback {
         };
         let (port, state) = (self.port, self.state());
         let url = format!("http://127.0.0.1:{port}/callback?state={state}&{query}");
-        ([(header::CACHE_CONTROL, "no-store")], Redirect::to(&url)).into_response()
+        redirect(&url)
     }
 
     fn state(self) -> String {
         BASE64URL_NOPAD.encode(&self.challenge)
     }
+}
+
+/// Sends the browser to the console. The code is in the fragment, which browsers do not send.
+pub(super) fn redirect_to_console(server_url: &str, code: &str) -> Response {
+    redirect(&format!("{server_url}/console#/sign-in?code={code}"))
+}
+
+fn redirect(url: &str) -> Response {
+    ([(header::CACHE_CONTROL, "no-store")], Redirect::to(url)).into_response()
+}
+
+fn parse_challenge(text: &str) -> Option<[u8; 32]> {
+    let bytes = BASE64URL_NOPAD.decode(text.as_bytes()).ok()?;
+    bytes.try_into().ok()
 }

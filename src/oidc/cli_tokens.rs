@@ -1,5 +1,5 @@
-//! OAuth endpoints for `hydrascale login`: device authorization (RFC 8628), and the exchange of a
-//! code for an API key (RFC 6749, section 5).
+//! OAuth endpoints for `hydrascale login` and the console: device authorization (RFC 8628), and the
+//! exchange of a code for an API key (RFC 6749, section 5).
 
 use axum::Json;
 use axum::extract::Form;
@@ -16,7 +16,6 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 
-use super::admin_task::Loopback;
 use super::context::Sso;
 use super::failure::Failure;
 use super::limits::{CLI_KEY_LIFETIME, CLI_POLL_INTERVAL, SOURCE_DEVICE_CODES_MAX};
@@ -48,10 +47,14 @@ pub(super) enum TokenRequest {
 
 impl Sso {
     /// Stores an approved login, and returns its code.
-    pub(super) async fn issue_code(&self, to: Loopback, user_id: u64) -> Result<String, Failure> {
+    pub(super) async fn issue_code(
+        &self,
+        challenge: &[u8; 32],
+        user_id: u64,
+    ) -> Result<String, Failure> {
         let code = new_code();
         let op = Op::StartCliLogin(StartCliLogin {
-            id: login_id(&code, &to.challenge),
+            id: login_id(&code, challenge),
             user_id: Some(user_id),
             ..StartCliLogin::default()
         });
@@ -194,7 +197,7 @@ pub(super) enum OauthError {
     Pending,
     #[error("cancelled in the browser")]
     Denied,
-    #[error("the code is wrong, expired or used: run `hydrascale login` again")]
+    #[error("the code is wrong, expired or used: log in again")]
     UnknownCode,
     #[error("too many logins are pending: try again later, or on a host with a browser")]
     Busy,

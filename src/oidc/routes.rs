@@ -28,7 +28,7 @@ impl Sso {
     pub fn extend(self: &Arc<Self>, control: Router) -> Router {
         let own = Router::new()
             .route("/admin", get(offer_task))
-            .route("/admin/devices", get(offer_task))
+            .route("/admin/{id}", get(offer_task))
             .route("/cli/{id}", get(offer_task))
             .route("/cli/device-code", post(cli_tokens::device_code))
             .route("/cli/token", post(cli_tokens::token))
@@ -132,7 +132,7 @@ async fn offer_task(mut visit: Visit, uri: Uri) -> Response {
         None => Some(AdminTask::ApproveDevices),
     };
     let Some(task) = task else {
-        return visit.refuse(&Reason::Malformed.because("the link needs a port and a challenge"));
+        return visit.refuse(&Reason::Malformed.because("the link is not that of a login"));
     };
     let other_account = uri.query() == Some(OTHER_ACCOUNT);
     let page = match visit.sso.is_on() {

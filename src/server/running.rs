@@ -40,6 +40,7 @@ use crate::cluster::{
     spawn_presence, spawn_route_approval,
 };
 use crate::config::Config;
+use crate::console::Console;
 use crate::control::{self, Control, ControlMetrics, ControlOptions};
 use crate::debug;
 use crate::derp::{BootstrapDns, RelayHandle, RelayServer, ResolvedNames};
@@ -278,7 +279,8 @@ fn serve_clients(
     let remote = api::router(api_state.clone());
     let router = sso
         .extend(control::router(control.clone()))
-        .merge(remote.clone());
+        .merge(remote.clone())
+        .merge(console(reloader, &sso));
     let scim_metrics = ScimMetrics::default();
     let providers = reloader.select(|config| scim::Providers::new(&config.oidc));
     let server_url = config.server_url.as_str();
@@ -324,6 +326,16 @@ fn serve_clients(
         metrics,
         dns_metrics,
     })
+}
+
+fn console(reloader: &mut Reloader, sso: &Arc<Sso>) -> Router {
+    let sso = Arc::clone(sso);
+    let console = Console {
+        is_enabled: reloader.select(|config| config.has_console),
+        server_url: reloader.config().get().server_url.as_str().to_owned(),
+        has_sso: Arc::new(move || sso.is_on()),
+    };
+    console.router()
 }
 
 fn spawn_prober(

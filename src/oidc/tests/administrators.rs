@@ -35,6 +35,20 @@ async fn a_loopback_code_needs_its_verifier_and_works_once() {
 }
 
 #[tokio::test]
+async fn the_code_of_the_console_is_in_the_fragment_and_needs_its_verifier() {
+    let mut world = World::new(ADMIN).await;
+    let link = loopback_link().replace("/cli/4000", "/admin/console");
+    let reply = confirm(&mut world, &link).await;
+    let url = reply.expect(303, "/console#/sign-in?code=");
+    let code = url.split_once("code=").unwrap().1;
+    for (verifier, status) in [("wrong", 400), ("right", 200)] {
+        let form = format!("grant_type=authorization_code&code={code}&code_verifier={verifier}");
+        let reply = world.send("POST", "/cli/token", form).await;
+        reply.expect(status, "");
+    }
+}
+
+#[tokio::test]
 async fn an_account_without_the_role_is_refused_and_creates_no_user() {
     let mut world = World::new("").await;
     world

@@ -1,0 +1,80 @@
+// Requests to the REST API.
+
+/** Time for which a request is repeated while there is no leader: several elections. */
+const RETRY_MS = 15_000;
+const RETRY_PAUSE_MS = 300;
+/** The server's limit for a request, and time for the response to arrive. */
+const TIMEOUT_MS = 35_000;
+const KEY = 'hydrascale.key';
+
+export class ApiError extends Error {
+  constructor(
+    message: string,
+    /** HTTP status; 0 if there was no response. */
+    readonly status = 0,
+    /** Invalid part of the request, such as `body.tags`. */
+    readonly location = '',
+  ) {
+    super(message);
+  }
+}
+
+export interface Options {
+  body?: unknown;
+  ifMatch?: string;
+  timeoutMs?: number;
+  key?: string;
+}
+
+/** The key is kept for this tab only. */
+export const storedKey = () => sessionStorage.getItem(KEY);
+export const storeKey = (key: string) => sessionStorage.setItem(KEY, key);
+
+/** Sends one request, such as `GET /v1/node`, and returns a successful response. */
+export async function send(request: string, options: Options = {}): Promise<Response> {
+  const [method, path] = request.split(' ');
+  const headers: Record<string, string> = { Authorization: `Bearer ${options.key ?? storedKey()}` };
+  if (options.body) headers['Content-Type'] = 'application/json';
+  if (options.ifMatch) headers['If-Match'] = options.ifMatch;
+  const signal = AbortSignal.timeout(options.timeoutMs ?? TIMEOUT_MS);
+  const init: RequestInit = { method, headers, signal, body: JSON.stringify(options.body), cache: 'no-store' };
+  const response = await fetch(`api${path}`, init).catch(() => {
+    const doubt = method === 'GET' ? '' : '; a change may have been made, check before you try again';
+    throw new ApiError(`the server does not answer${doubt}`);
+  });
+  if (response.ok) return response;
+  throw await errorOf(response);
+}
+
+/** Like `send`, but waits for an election. Status 503 means that nothing was changed. */
+export async function call<T>(request: string, options: Options = {}): Promise<T> {
+  for (const end = Date.now() + RETRY_MS; ; ) {
+    try {
+      return await (await send(request, options)).json();
+    } catch (error) {
+      if (!(error instanceof ApiError && error.status === 503 && Date.now() < end)) throw error;
+      await new Promise((resolve) => setTimeout(resolve, RETRY_PAUSE_MS));
+    }
+  }
+}
+
+/** Template tag that escapes the values of a request. */
+export const path = (texts: TemplateStringsArray, ...values: (string | number)[]) =>
+  String.raw(texts, ...values.map(escape));
+
+function escape(value: string | number) {
+  // A browser resolves these segments, and would send the request to another route.
+  if (value === '.' || value === '..') throw new ApiError(`"${value}" is not a valid name`, 400);
+  return encodeURIComponent(value);
+}
+
+export const asError = (error: unknown) =>
+  error instanceof ApiError ? error : new ApiError(error instanceof Error ? error.message : String(error));
+
+async function errorOf(response: Response) {
+  const body = await response.json().catch(() => ({}));
+  const message: string = body.message ?? `the server answered with status ${response.status}`;
+  // API v2 puts the location before the message.
+  const [, location, rest] = /^((?:body|query|path)\.\S+): (.*)$/s.exec(message) ?? [];
+  return new ApiError(rest ?? message, response.status, body.errors?.[0]?.location ?? location);
+}

@@ -1,0 +1,125 @@
+// Session, and responses that follow the state of the cluster.
+//
+// A probe reads the log index every second. When it changes, the responses that the page shows are loaded again.
+
+import { type ApiError, type Options, asError, call, send, storedKey } from './api';
+import { redraw } from './dom';
+import type { Session } from './types';
+
+const PROBE_INTERVAL_MS = 1000;
+/** Giving up closes the connection, so that the balancer can choose another replica for the next probe. */
+const PROBE_TIMEOUT_MS = 4000;
+/** After a response, its next load waits this many times as long as it took: large tailnets change all the time. */
+const PAUSE_FACTOR = 10;
+const PAUSE_MAX_MS = 30_000;
+/** Time for which a response is kept while no page shows it. */
+const KEEP_MS = 600_000;
+
+export interface Resource<T> {
+  data?: T;
+  etag?: string;
+  /** Error of the last load; `data` is then older. */
+  error?: ApiError;
+}
+
+interface Entry extends Resource<unknown> {
+  /** Value of `generation` at the start of the last load. */
+  generation?: number;
+  isLoading?: boolean;
+  notBefore: number;
+  confirmedAt: number;
+  shownAt: number;
+}
+
+export const live = {
+  session: undefined as Session | undefined,
+  /** Error of the last probe. */
+  outage: undefined as ApiError | undefined,
+  /** Reason why the server has ended the session. */
+  refusal: '',
+  /** Time at which the oldest data of the page was last known to be current. */
+  confirmedAt: Infinity,
+};
+
+const entries = new Map<string, Entry>();
+/** Number of changes that were noticed. */
+let generation = 0;
+let probed = { index: '', at: 0 };
+
+/** Returns the last response for a path, and loads it if it is outdated. A volatile one changes without the log. */
+export function read<T>(path: string, isVolatile = false): Resource<T> {
+  const entry = entries.get(path) ?? { notBefore: 0, confirmedAt: Infinity, shownAt: 0 };
+  entries.set(path, entry);
+  entry.shownAt = Date.now();
+  const isCurrent = entry.generation === generation && !isVolatile;
+  if (isCurrent && !entry.isLoading && entry.data) entry.confirmedAt = Math.max(entry.confirmedAt, probed.at);
+  // Each refusal is an audit record.
+  const isRefused = entry.error?.status === 403;
+  if (!isCurrent && !isRefused && !entry.isLoading && Date.now() >= entry.notBefore) load(path, entry);
+  live.confirmedAt = Math.min(live.confirmedAt, entry.confirmedAt);
+  return entry as Resource<T>;
+}
+
+/** Sends a request that changes something, and loads the page's data again. */
+export async function change<T>(request: string, body?: unknown, options: Options = {}): Promise<T> {
+  try {
+    return await call<T>(request, { ...options, body });
+  } finally {
+    generation += 1;
+    entries.forEach((entry) => (entry.notBefore = 0));
+    redraw();
+  }
+}
+
+/** Returns true if the session has a scope, such as `dns` or `dns:read`. */
+export function can(scope: string) {
+  const area = scope.replace(/:read$/, '');
+  const areas = area === 'cluster:secrets' ? [area] : [area, 'all'];
+  const enough = area === scope ? areas : areas.flatMap((one) => [one, `${one}:read`]);
+  return enough.some((one) => live.session?.permissions.includes(one));
+}
+
+export function startProbes() {
+  const repeat = async () => {
+    if (storedKey() && !live.refusal && (!document.hidden || !live.session)) await probe();
+    entries.forEach((entry, path) => Date.now() - entry.shownAt > KEEP_MS && entries.delete(path));
+    setTimeout(repeat, PROBE_INTERVAL_MS);
+  };
+  repeat();
+}
+
+export async function probe() {
+  const at = Date.now();
+  try {
+    const response = await send('GET /v1/session', { timeoutMs: PROBE_TIMEOUT_MS });
+    const [session, index] = [await response.json(), response.headers.get('X-Raft-Applied-Index') ?? ''];
+    if (session.permissions.join() !== live.session?.permissions.join()) entries.clear();
+    if (index !== probed.index) generation += 1;
+    probed = { index, at };
+    Object.assign(live, { session, outage: undefined, refusal: '' });
+  } catch (thrown) {
+    const error = asError(thrown);
+    if (error.status === 401) Object.assign(live, { session: undefined, outage: undefined, refusal: error.message });
+    else live.outage = error;
+  }
+  redraw();
+}
+
+async function load(path: string, entry: Entry) {
+  const start = Date.now();
+  Object.assign(entry, { isLoading: true, generation, notBefore: start });
+  try {
+    const response = await send(`GET ${path}`);
+    const etag = response.headers.get('ETag')?.replace(/^W\//, '');
+    Object.assign(entry, { data: await response.json(), etag, error: undefined, confirmedAt: start });
+  } catch (error) {
+    entry.error = asError(error);
+    // The same request may succeed without a change.
+    if (![400, 404].includes(entry.error.status)) entry.generation = undefined;
+  }
+  const pause = entry.error ? 0 : Math.min(PAUSE_FACTOR * (Date.now() - start), PAUSE_MAX_MS);
+  // A change of this page has reset the time meanwhile, and must show at once.
+  if (entry.notBefore > 0) entry.notBefore = Date.now() + Math.max(pause, PROBE_INTERVAL_MS / 2);
+  entry.isLoading = false;
+  redraw();
+}

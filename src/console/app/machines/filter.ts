@@ -1,0 +1,88 @@
+// Search for machines. All words of a query must match; `-` before a word excludes. Pure.
+
+import { hasPassed } from '../text';
+import type { Machine } from '../types';
+
+type Test = (machine: Machine) => boolean;
+
+export const isExitRoute = (route: string) => route.endsWith('/0');
+
+/** Returns the user of a machine without tags. */
+export const ownerOf = (machine: Machine) => (machine.tags.length > 0 ? null : machine.user);
+
+export const waitingRoutes = (machine: Machine) =>
+  machine.availableRoutes.filter((route) => !machine.approvedRoutes.includes(route));
+
+const STATES: Record<string, Test> = {
+  connected: (it) => it.online,
+  disconnected: (it) => !it.online,
+  expired: (it) => hasPassed(it.expiry),
+  'needs-approval': (it) => !!it.awaitsApproval,
+  tagged: (it) => it.tags.length > 0,
+  ephemeral: (it) => !!it.device?.isEphemeral,
+  ssh: (it) => !!it.device?.sshEnabled,
+  'expiry-disabled': (it) => it.expiry === null,
+  subnet: (it) => it.availableRoutes.some((route) => !isExitRoute(route)),
+  'exit-node': (it) => it.availableRoutes.some(isExitRoute),
+  'unapproved-routes': (it) => waitingRoutes(it).length > 0,
+};
+
+const KEYS: Record<string, (value: string) => Test> = {
+  is: state,
+  has: state,
+  property: state,
+  disabled: (value) => (value === 'any' ? (it) => STATES.expired(it) || !!it.awaitsApproval : state(value)),
+  lastseen: lastSeen,
+  managedby: (value) => (it) => isManagedBy(it, value),
+  user: (value) => (it) => isManagedBy(it, value),
+  tag: (value) => (it) => isManagedBy(it, `tag:${value}`),
+  os: (value) => (it) => it.device?.os.toLowerCase() === value,
+  version: (value) => (it) => !!it.device?.clientVersion.startsWith(value),
+};
+
+/** Returns the test for a query. Throws an error that names an invalid word. */
+export function parseFilter(query: string): Test {
+  const tests = query.toLowerCase().split(/\s+/).filter(Boolean).map(parseWord);
+  return (machine) => tests.every((test) => test(machine));
+}
+
+function parseWord(word: string): Test {
+  const [, minus, rest] = /^(-(?=.))?(.*)$/.exec(word)!;
+  const [, key, values] = /^([a-z]+):(.*)$/.exec(rest) ?? [];
+  const isKey = key !== undefined && Object.hasOwn(KEYS, key);
+  const tests = isKey ? values.split(',').map(KEYS[key]) : [(it: Machine) => searchText(it).includes(rest)];
+  return (machine) => tests.some((test) => test(machine)) !== !!minus;
+}
+
+function state(name: string): Test {
+  if (Object.hasOwn(STATES, name)) return STATES[name];
+  throw new Error(`unknown state "${name}": use one of ${Object.keys(STATES).join(', ')}`);
+}
+
+function lastSeen(value: string): Test {
+  if (value === 'connected' || value === 'disconnected') return STATES[value];
+  const time = /^[<>]\d{4}-\d\d-\d\d$/.test(value) ? Date.parse(value.slice(1)) : NaN;
+  if (isNaN(time))
+    throw new Error(`invalid lastseen "${value}": use connected, disconnected, <2026-01-31 or >2026-01-31`);
+  return (it) => Date.parse(it.lastSeen) < time === value.startsWith('<');
+}
+
+/** Returns true if a machine has a tag, or belongs to a user who is named as in a policy. `name` is in lower case. */
+export function isManagedBy(machine: Machine, name: string) {
+  const owner = ownerOf(machine);
+  const names = owner ? [owner.name, `${owner.name}@`, owner.email] : machine.tags;
+  return names.some((one) => one && one.toLowerCase() === name);
+}
+
+const searchTexts = new WeakMap<Machine, string>();
+
+function searchText(machine: Machine) {
+  let text = searchTexts.get(machine);
+  if (text === undefined) {
+    const [owner, { device }] = [ownerOf(machine), machine];
+    const names = [machine.givenName, machine.name, owner?.name, owner?.email, device?.os, device?.clientVersion];
+    text = [...names, ...machine.tags, ...machine.ipAddresses, ...machine.availableRoutes].join(' ').toLowerCase();
+    searchTexts.set(machine, text);
+  }
+  return text;
+}

@@ -1,0 +1,23 @@
+// Location within the console. It is in the fragment, as in `#/machines/7?q=os:linux`.
+
+import { redraw } from './dom';
+
+export function route() {
+  const [path, ...query] = location.hash.slice(2).split('?');
+  const [page, id] = path.split('/');
+  return { page: page || 'machines', id, query: new URLSearchParams(query.join('?')) };
+}
+
+export const parameter = (name: string) => route().query.get(name) ?? '';
+
+export function link(page: string, parameters: Record<string, string>) {
+  const query = new URLSearchParams(Object.entries(parameters).filter(([, value]) => value)).toString();
+  return `#/${page}${query && '?'}${query}`;
+}
+
+/** Changes parameters without a new entry in the history. */
+export function setParameters(parameters: Record<string, string>) {
+  const { page, query } = route();
+  history.replaceState(null, '', link(page, { ...Object.fromEntries(query), ...parameters }));
+  redraw();
+}

@@ -1,0 +1,85 @@
+// Sign-in with an API key, or at an identity provider (authorization code with PKCE, RFC 7636).
+
+import { ApiError, asError, call, storeKey, storedKey } from './api';
+import { h, redraw } from './dom';
+import { Form } from './form';
+import { live, probe } from './live';
+import { parameter } from './route';
+import { Message, Notice } from './ui';
+
+const LOGIN = 'hydrascale.login';
+/** Set if the key was issued for this tab, and can be deleted at the sign-out. */
+const OWNS_KEY = 'hydrascale.owns-key';
+
+const { serverUrl, sso } = document.documentElement.dataset;
+/** Console behind the balancer, if this page is not that one. */
+export const mainConsole = new URL(serverUrl!).origin !== location.origin && `${serverUrl}/console`;
+
+export const SignIn = () => (
+  <main class="sign-in">
+    <h1>Sign in to Hydrascale</h1>
+    {live.refusal && (
+      <Notice tone="bad">
+        <Message text={live.refusal} />
+      </Notice>
+    )}
+    {sso === 'true' && !mainConsole && <Form submit="Use single sign-on" action={startSso} />}
+    {sso === 'true' && mainConsole && (
+      <p>
+        Single sign-on works at <a href={mainConsole}>{mainConsole}</a>.
+      </p>
+    )}
+    <Form
+      fields={[{ name: 'key', label: 'API key', type: 'password', hint: 'From: hydrascale apikeys create' }]}
+      submit="Sign in"
+      action={({ key }) => signInWith(key.trim())}
+    />
+    {!isSecureContext && <p class="quiet">This connection is not encrypted. Sign in only from a trusted network.</p>}
+  </main>
+);
+
+async function signInWith(key: string) {
+  if (!/^[!-~]+$/.test(key)) throw new ApiError('an API key has only ASCII characters and no spaces', 400);
+  await call('GET /v1/session', { key });
+  sessionStorage.removeItem(OWNS_KEY);
+  storeKey(key);
+  await probe();
+}
+
+async function startSso() {
+  const { verifier, url } = await post('console/login', {});
+  sessionStorage.setItem(LOGIN, JSON.stringify({ verifier, hash: location.hash }));
+  location.assign(url);
+}
+
+/** Exchanges the code with which the browser has returned. */
+export async function finishSso() {
+  const [code, login] = [parameter('code'), JSON.parse(sessionStorage.getItem(LOGIN) ?? 'null')];
+  sessionStorage.removeItem(LOGIN);
+  history.replaceState(null, '', login?.hash || '#/');
+  try {
+    if (!login) throw new ApiError('the sign-in was started in another tab; start it again');
+    const token = await post('cli/token', { grant_type: 'authorization_code', code, code_verifier: login.verifier });
+    storeKey(token.access_token);
+    sessionStorage.setItem(OWNS_KEY, 'true');
+  } catch (error) {
+    if (!storedKey()) live.refusal = asError(error).message;
+  }
+  redraw();
+}
+
+const ownsKey = () => sessionStorage.getItem(OWNS_KEY) !== null;
+
+/** Forgets the key, and revokes it if it was issued for this tab. */
+export async function signOut() {
+  if (ownsKey()) await call('DELETE /v1/session').catch(() => {});
+  sessionStorage.clear();
+  location.reload();
+}
+
+async function post(url: string, form: Record<string, string>) {
+  const response = await fetch(url, { method: 'POST', body: new URLSearchParams(form) });
+  const body = await response.json().catch(() => ({}));
+  if (!response.ok) throw new ApiError(body.error_description ?? `the server answered with status ${response.status}`);
+  return body;
+}

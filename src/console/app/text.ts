@@ -1,0 +1,28 @@
+// Formatting and parsing of short texts. Pure.
+
+const UNITS: [string, number][] = [
+  ['year', 365 * 86_400_000],
+  ['day', 86_400_000],
+  ['hour', 3_600_000],
+  ['minute', 60_000],
+  ['second', 1000],
+];
+
+export const count = (number: number, noun: string) =>
+  `${String(number).replace(/\B(?=(\d{3})+$)/g, ',')} ${noun}${number === 1 ? '' : 's'}`;
+
+export function duration(ms: number) {
+  const [unit, size] = UNITS.find(([, size]) => ms >= size) ?? UNITS[UNITS.length - 1];
+  return count(Math.round(ms / size), unit);
+}
+
+/** Joins the first items, and counts the others. */
+export const some = (items: string[], max: number) =>
+  items.slice(0, max).join(', ') + (items.length > max ? ` and ${items.length - max} more` : '');
+
+/** Splits a list at commas and white space. */
+export const words = (text: string) => text.split(/[\s,]+/).filter(Boolean);
+
+export const hasPassed = (time: string | null, now = Date.now()) => time !== null && Date.parse(time) <= now;
+
+export const inDays = (days: string) => new Date(Date.now() + Number(days) * 86_400_000).toISOString();
