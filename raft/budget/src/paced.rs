@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio_util::task::AbortOnDropHandle;
 
 use crate::Permit;
 
@@ -20,7 +21,8 @@ pub struct Paced<S> {
     permit: Arc<Permit>,
     /// Bytes that were read since the last turn.
     read: usize,
-    turn: Option<Pin<Box<dyn Future<Output = ()> + Send>>>,
+    /// A task of its own: an owner that stops reading must not keep the turn from others.
+    turn: Option<AbortOnDropHandle<()>>,
 }
 
 impl<S> Paced<S> {
@@ -40,10 +42,9 @@ impl<S> Paced<S> {
                 self.read = 0;
             } else {
                 let budget = self.permit.budget();
-                let turn = self
-                    .turn
-                    .get_or_insert_with(|| Box::pin(budget.clone().wait_read_turn()));
-                ready!(turn.as_mut().poll(cx));
+                let wait = || AbortOnDropHandle::new(tokio::spawn(budget.clone().wait_read_turn()));
+                // The task fails only if the runtime shuts down.
+                let _ = ready!(Pin::new(self.turn.get_or_insert_with(wait)).poll(cx));
                 self.read -= BYTES_PER_TURN;
             }
             self.turn = None;

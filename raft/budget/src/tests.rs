@@ -7,7 +7,7 @@ use std::task::{Context, Waker};
 use std::time::Duration;
 
 use tokio::io::{AsyncReadExt, copy, repeat, sink};
-use tokio::time::{Instant, advance};
+use tokio::time::{Instant, advance, timeout};
 
 use crate::budget::TURN;
 use crate::ledger::{GRACE, PER_PRINCIPAL_MAX};
@@ -168,6 +168,20 @@ async fn only_the_bytes_of_a_stranger_wait_for_their_turn() {
         assert_eq!(copy(&mut paced, &mut sink()).await.unwrap(), bytes as u64);
         assert_eq!(start.elapsed(), turns * TURN);
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn connections_that_are_no_longer_read_do_not_block_the_others() {
+    let (budget, mut buffer) = (Budget::default(), [0; BYTES_PER_TURN]);
+    let mut all = Vec::new();
+    for permit in admit(&budget, 0..256) {
+        let mut paced = Paced::new(repeat(0), Arc::new(permit));
+        paced.read_exact(&mut buffer).await.unwrap();
+        let mut context = Context::from_waker(Waker::noop());
+        assert!(pin!(paced.read_u8()).poll(&mut context).is_pending());
+        all.push(paced);
+    }
+    assert!(timeout(1000 * TURN, all[255].read_u8()).await.is_ok());
 }
 
 #[tokio::test(start_paused = true)]
