@@ -216,7 +216,8 @@ fn parse_auth_id(text: Option<&str>, location: &str) -> Result<AuthId, ApiError>
 fn find_user(state: &State, name: Option<&str>) -> Result<UserId, ApiError> {
     let missing = || ApiError::bad_request("no user given: name the owner of the node").at("user");
     let name = name.filter(|name| !name.is_empty()).ok_or_else(missing)?;
-    let unknown = || ApiError::not_found(format!("there is no user {name:?}; create it first"));
+    let unknown =
+        || ApiError::not_found(format!("there is no user {name:?}; create it first")).at("user");
     state
         .user_by_name(name)
         .map(|user| user.id)

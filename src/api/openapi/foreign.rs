@@ -141,7 +141,7 @@ struct AccessEntry {
     line: u32,
     src: AccessEnd,
     dst: AccessEnd,
-    /// Ports as in the `ip` of a grant, `ssh:USER`, `ssh:USER (check)` and `app:CAPABILITY`.
+    /// Ports as in the `ip` of a grant, `ssh:USER`, `ssh:USER (check)` and `app:NAME VALUE`.
     services: Vec<String>,
     /// Pairs that count: `any`, those of the `same` user, or all `other` ones.
     owners: String,

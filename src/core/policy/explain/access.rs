@@ -2,7 +2,7 @@
 //!
 //! Each pair of a source and a destination of a rule is one [`Region`]. A policy gains what is left
 //! of its regions after those of the other policy are subtracted. Address families are not
-//! distinguished, and SSH users and capabilities are compared by their names.
+//! distinguished, and SSH users are compared as written: `autogroup:nonroot` includes no other name.
 
 mod entries;
 mod list;
@@ -12,17 +12,12 @@ mod services;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use self::entries::{Entries, Entry};
+use self::entries::Entries;
 pub use self::list::{AccessEnd, AccessEntry, AccessList, HostsReport};
 pub use self::region::Owners;
 use self::region::Region;
 use crate::policy::{Document, Engine, PolicyErrors, PolicyUsers};
 use crate::state::State;
-
-/// Maximum effort of a subtraction, in compared ranges: about a second.
-const EFFORT_MAX: usize = 20_000_000;
-/// Maximum number of parts into which a region is split.
-const PARTS_MAX: usize = 1000;
 
 /// Effect of replacing the policy in force.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -63,41 +58,10 @@ pub(super) fn compare(old: &Engine, new: &Engine) -> AccessChanges {
 /// Returns the parts of `entries` that are not in `other`.
 fn subtract(entries: &Entries, other: &Entries) -> Entries {
     let holes: BTreeSet<&Region> = other.list.iter().map(|entry| &entry.region).collect();
-    let mut left = Entries {
-        list: Vec::new(),
-        is_complete: entries.is_complete && other.is_complete,
-    };
-    let mut effort = 0;
-    let changed = entries.list.iter().filter(|it| !holes.contains(&it.region));
-    for entry in changed {
-        let Some(parts) = remainder(&entry.region, &holes, &mut effort) else {
-            left.is_complete = false;
-            break;
-        };
-        for region in parts {
-            let origin = entry.origin.clone();
-            left.push(Entry { origin, region });
-        }
+    let mut left = Entries::default();
+    left.is_cut = entries.is_cut || other.is_cut;
+    for entry in entries.list.iter().filter(|it| !holes.contains(&it.region)) {
+        left.push_outside(entry, &holes);
     }
     left
-}
-
-/// Returns the parts of a region outside all holes; `None` at a limit.
-fn remainder(
-    region: &Region,
-    holes: &BTreeSet<&Region>,
-    effort: &mut usize,
-) -> Option<Vec<Region>> {
-    let mut parts = vec![region.clone()];
-    for hole in holes {
-        let sizes = parts.iter().map(|part| part.ranges() + hole.ranges());
-        *effort += sizes.sum::<usize>();
-        if *effort > EFFORT_MAX || parts.len() > PARTS_MAX {
-            return None;
-        }
-        if parts.iter().any(|part| part.intersects(hole)) {
-            parts = parts.iter().flat_map(|part| part.minus(hole)).collect();
-        }
-    }
-    Some(parts)
 }

@@ -1,12 +1,12 @@
 //! Regions of the rules of a policy.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use super::super::report::RuleKind;
 use super::super::rules::{self, Destination, ResolvedSshRule, Rule, RuleSelector};
 use super::region::{Hosts, Owners, Region};
-use super::services::Services;
+use super::services::{Services, capability_names, short_name};
 use crate::policy::address_set::AddressSet;
 use crate::policy::engine::Engine;
 use crate::policy::node_table::NodeTable;
@@ -16,6 +16,12 @@ use crate::policy::selector::LocatedSelector;
 
 /// Maximum number of entries: no person reads more.
 const ENTRIES_MAX: usize = 20_000;
+/// Maximum size of all entries, in ranges: some tens of MiB.
+const RANGES_MAX: usize = 2_000_000;
+/// Maximum effort of all subtractions, in compared ranges: about a second.
+const EFFORT_MAX: usize = 20_000_000;
+/// Maximum number of parts into which a region is split.
+const PARTS_MAX: usize = 1000;
 
 /// Part of the policy file that gives access.
 #[derive(Clone)]
@@ -31,47 +37,68 @@ pub(super) struct Entry {
     pub(super) region: Region,
 }
 
+#[derive(Default)]
 pub(super) struct Entries {
     pub(super) list: Vec<Entry>,
-    /// False if a limit was reached.
-    pub(super) is_complete: bool,
+    /// True if a limit was reached.
+    pub(super) is_cut: bool,
+    ranges: usize,
+    effort: usize,
 }
 
 impl Entries {
     pub(super) fn of(engine: &Engine) -> Self {
-        let mut entries = Self {
-            list: Vec::new(),
-            is_complete: true,
-        };
+        let mut entries = Self::default();
         let (mut resolver, mut hosts) = (Resolver::new(engine), HostResolver::new(engine.table()));
         for rule in rules::rules(engine.document(), &mut resolver) {
             entries.add_rule(&rule, &mut hosts);
         }
         let logins = rules::logins(engine.document(), &mut resolver);
-        for login in logins.iter().filter(|login| !login.is_refusal) {
-            entries.add_login(login, engine.table());
-        }
+        entries.add_logins(&logins, engine.table());
         entries
     }
 
-    pub(super) fn push(&mut self, entry: Entry) {
-        if self.list.len() < ENTRIES_MAX {
+    fn push(&mut self, entry: Entry) {
+        self.ranges += entry.region.ranges();
+        if self.list.len() < ENTRIES_MAX && self.ranges <= RANGES_MAX {
             self.list.push(entry);
         } else {
-            self.is_complete = false;
+            self.is_cut = true;
+        }
+    }
+
+    /// Adds the parts of an entry that are outside all holes.
+    pub(super) fn push_outside(&mut self, entry: &Entry, holes: &BTreeSet<&Region>) {
+        let mut parts = vec![entry.region.clone()];
+        for hole in holes {
+            let sizes = parts.iter().map(|part| part.ranges() + hole.ranges());
+            self.effort += sizes.sum::<usize>();
+            if self.effort > EFFORT_MAX || parts.len() > PARTS_MAX {
+                self.is_cut = true;
+                return;
+            }
+            if parts.iter().any(|part| part.intersects(hole)) {
+                parts = parts.iter().flat_map(|part| part.minus(hole)).collect();
+            }
+            if parts.is_empty() {
+                return;
+            }
+        }
+        for region in parts {
+            let origin = entry.origin.clone();
+            self.push(Entry { origin, region });
         }
     }
 
     fn add_rule<'a>(&mut self, rule: &Rule<'a>, hosts: &mut HostResolver<'a>) {
         let source = |named: &RuleSelector<'a>| (named.text.into(), hosts.source(named, rule));
         let sources: Vec<(Arc<str>, _)> = rule.src.iter().map(source).collect();
+        let names = rule.app.map(capability_names).unwrap_or_default();
         for destination in &rule.dst {
-            if !self.is_complete {
+            if self.is_cut || sources.is_empty() {
                 return;
             }
-            let capabilities = rule.app.into_iter().flat_map(BTreeMap::keys);
-            let names = capabilities.map(|name| format!("app:{name}"));
-            let services = Arc::new(Services::new(&destination.open_ports, names));
+            let services = Arc::new(Services::new(&destination.open_ports, names.clone()));
             let (dst, owners) = hosts.destination(destination, rule.via);
             let dst_text: Arc<str> = destination.named.text.into();
             for (src_text, src) in &sources {
@@ -92,33 +119,47 @@ impl Entries {
         }
     }
 
-    fn add_login(&mut self, login: &ResolvedSshRule<'_>, table: &NodeTable) {
-        let rule = login.rule;
-        let text = |selectors: &[LocatedSelector]| -> Arc<str> {
-            let texts: Vec<&str> = selectors.iter().map(|it| it.text.as_str()).collect();
-            texts.join(", ").into()
-        };
-        let origin = Origin {
-            kind: RuleKind::Ssh,
-            line: rule.at.line,
-            src: text(&rule.src),
-            dst: text(&rule.dst),
-        };
-        let check = rule.check_period.map_or("", |_| " (check)");
-        let names = rule.users.iter().map(|user| format!("ssh:{user}{check}"));
-        let services = Arc::new(Services::new(&[], names));
-        let own = login.is_self.then(|| (table.all(), Owners::Same));
-        for (dst, owners) in own.into_iter().chain([(login.dst.clone(), Owners::Any)]) {
-            let region = Region {
-                src: Hosts::of_nodes(login.src.clone()),
-                dst: Hosts::of_nodes(dst),
-                services: Arc::clone(&services),
-                owners,
-            };
-            let origin = origin.clone();
-            self.push(Entry { origin, region });
+    /// Adds the rules of `ssh`. One with a check overrides those without.
+    fn add_logins(&mut self, logins: &[ResolvedSshRule<'_>], table: &NodeTable) {
+        let checks = logins.iter().filter(|it| it.rule.check_period.is_some());
+        let checked: Vec<_> = checks.flat_map(|it| login_entries(it, "", table)).collect();
+        let holes = checked.iter().map(|entry| &entry.region).collect();
+        for login in logins.iter().filter(|login| !login.is_refusal) {
+            let suffix = login.rule.check_period.map_or("", |_| " (check)");
+            for entry in login_entries(login, suffix, table) {
+                self.push_outside(&entry, &holes);
+            }
         }
     }
+}
+
+/// Returns the entries of a rule of `ssh`, with `suffix` after the name of each user.
+fn login_entries(login: &ResolvedSshRule<'_>, suffix: &str, table: &NodeTable) -> Vec<Entry> {
+    let rule = login.rule;
+    let text = |selectors: &[LocatedSelector]| -> Arc<str> {
+        let texts: Vec<&str> = selectors.iter().map(|it| it.text.as_str()).collect();
+        texts.join(", ").into()
+    };
+    let origin = Origin {
+        kind: RuleKind::Ssh,
+        line: rule.at.line,
+        src: text(&rule.src),
+        dst: text(&rule.dst),
+    };
+    let names = rule.users.iter().map(|it| short_name("ssh:", it) + suffix);
+    let services = Arc::new(Services::new(&[], names.collect()));
+    let entry = |(dst, owners)| Entry {
+        origin: origin.clone(),
+        region: Region {
+            src: Hosts::of_nodes(login.src.clone()),
+            dst: Hosts::of_nodes(dst),
+            services: Arc::clone(&services),
+            owners,
+        },
+    };
+    let own = login.is_self.then(|| (table.all(), Owners::Same));
+    let all = own.into_iter().chain([(login.dst.clone(), Owners::Any)]);
+    all.map(entry).collect()
 }
 
 /// Resolves selectors to hosts. An address counts only if an approved route leads to it.

@@ -36,7 +36,7 @@ pub struct AccessEntry {
     pub src: AccessEnd,
     /// Destinations.
     pub dst: AccessEnd,
-    /// Ports as in the `ip` of a grant, `ssh:USER`, `ssh:USER (check)` and `app:CAPABILITY`.
+    /// Ports as in the `ip` of a grant, `ssh:USER`, `ssh:USER (check)` and `app:NAME VALUE`.
     pub services: Vec<String>,
     /// Condition on each pair.
     pub owners: Owners,
@@ -92,7 +92,7 @@ impl AccessList {
             bytes += size(&entry.services);
             list.entries.push(entry);
         }
-        list.complete = entries.is_complete;
+        list.complete = !entries.is_cut;
         list
     }
 }

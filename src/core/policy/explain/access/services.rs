@@ -4,7 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::super::rules::OpenPorts;
 use super::region::Set;
+use crate::policy::plan::Caps;
 use crate::policy::ports::{TCP, UDP, protocol_name};
+
+/// Length in characters above which a text is replaced by its start and its hash.
+const NAME_CHARS_MAX: usize = 120;
+/// Memory and effort of a name, relative to those of a range.
+const NAME_RANGES: usize = 64;
 
 /// First and last port of ranges that are sorted, disjoint and not adjacent.
 type Ports = Vec<(u16, u16)>;
@@ -19,7 +25,7 @@ pub(super) struct Services {
 }
 
 impl Services {
-    pub(super) fn new(open: &[OpenPorts<'_>], names: impl Iterator<Item = String>) -> Self {
+    pub(super) fn new(open: &[OpenPorts<'_>], names: BTreeSet<String>) -> Self {
         let mut ports: BTreeMap<u8, Ports> = BTreeMap::new();
         for open in open.iter().filter(|open| !open.ports.is_empty()) {
             for protocol in open.protocol.map_or_else(|| vec![TCP, UDP], |it| vec![it]) {
@@ -28,12 +34,11 @@ impl Services {
             }
         }
         ports.values_mut().for_each(join);
-        let names = names.collect();
         Self { ports, names }
     }
 
     pub(super) fn ranges(&self) -> usize {
-        self.names.len() + self.ports.values().map(Vec::len).sum::<usize>()
+        self.names.len() * NAME_RANGES + self.ports.values().map(Vec::len).sum::<usize>()
     }
 
     /// Returns the ports as in the `ip` of a grant, followed by the names.
@@ -67,6 +72,27 @@ impl Set for Services {
             names: &self.names - &other.names,
         }
     }
+}
+
+/// Returns a name for each value of each capability: another value can give more rights.
+pub(super) fn capability_names(caps: &Caps) -> BTreeSet<String> {
+    let mut names = BTreeSet::new();
+    for (name, values) in caps {
+        let name = short_name("app:", name);
+        let prefix = format!("{name} ");
+        names.extend(values.iter().map(|it| short_name(&prefix, &it.to_string())));
+        names.extend(values.is_empty().then_some(name));
+    }
+    names
+}
+
+/// Returns a name of limited length that differs for different texts.
+pub(super) fn short_name(prefix: &str, text: &str) -> String {
+    if text.chars().count() <= NAME_CHARS_MAX {
+        return format!("{prefix}{text}");
+    }
+    let hash = blake3::hash(text.as_bytes()).to_hex();
+    format!("{prefix}{text:.NAME_CHARS_MAX$}... #{:.32}", hash.as_str())
 }
 
 fn join(ports: &mut Ports) {

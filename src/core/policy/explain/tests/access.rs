@@ -46,6 +46,39 @@ fn logins_and_subnets_are_access_too() {
     assert_eq!(lost, ["1: 3 -> 10.1.128.0/17: * Any"]);
 }
 
+#[test]
+fn removing_a_check_is_a_gain() {
+    let rule =
+        |action| json!({"action": action, "src": ["bob@"], "dst": ["tag:db"], "users": ["root"]});
+    let (accept, check) = (rule("accept"), rule("check"));
+    let [gained, _] = changes(
+        &format!(r#""ssh": [{accept}, {check}]"#),
+        &format!(r#""ssh": [{accept}]"#),
+    );
+    assert_eq!(gained, ["1: 3 -> 5: ssh:root Any"]);
+}
+
+#[test]
+fn another_value_of_a_capability_is_a_gain() {
+    let grant = |value| {
+        let app = json!({"example.com/files": [{"mode": value}]});
+        format!(r#""grants": [{{"src": ["bob@"], "dst": ["tag:db"], "app": {app}}}]"#)
+    };
+    let [gained, _] = changes(&grant("ro"), &grant("rw"));
+    let expected = r#"1: 3 -> 5: app:example.com/files {"mode":"rw"} Any"#;
+    assert_eq!(gained, [expected]);
+}
+
+#[test]
+fn many_capabilities_at_many_destinations_end_at_a_limit() {
+    let world = tailnet();
+    let values: Vec<_> = (0..1000).map(|number| json!({ "n": number })).collect();
+    let app = json!({ "example.com/files": values });
+    let text = json!({"grants": [{"src": ["bob@"], "dst": vec!["alice@"; 100], "app": app}]});
+    let changes = access_changes(&text.to_string(), &world.state).unwrap();
+    assert!(!changes.gained.complete && changes.gained.entries.len() < 100);
+}
+
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(48))]
 
