@@ -149,12 +149,13 @@ function update(mounted: Mounted, view: View): Mounted {
   mounted.view = view;
   if (typeof type === 'function') {
     current = { hooks: mounted.hooks, next: 0 };
-    mounted.children = updateAll(mounted.children, [type(props)]);
+    mounted.children = updateAll(mounted.children, type(props));
   } else if (node instanceof Text) {
     if (props.text !== earlier.text) node.data = props.text;
   } else if (node) {
     mounted.children = updateAll(mounted.children, props.children);
-    place(node, mounted.children);
+    // The child of a text area is its initial value.
+    if (type !== 'textarea') place(node, mounted.children);
     for (const name in { ...earlier, ...props }) {
       if (props[name] !== earlier[name]) setProperty(node, name, props[name]);
     }

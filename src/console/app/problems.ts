@@ -22,7 +22,7 @@ export function problemsOf(status: ClusterStatus): Problem[] {
   const problems = status.members.flatMap((member) => problemsOfMember(status, member));
   if (!status.quorum) {
     const text =
-      'There is no quorum, so nothing can be changed. Start the stopped replicas. If a majority is lost for good, ' +
+      'This replica reaches no majority. Start the stopped replicas, or repair the network. If a majority is lost for good, ' +
       'stop a remaining one and run `hydrascale cluster recover --unsafe` there.';
     problems.unshift({ isSevere: true, text });
   } else if (status.members.filter((member) => member.voter).length < 3) {

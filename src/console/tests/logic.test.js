@@ -26,7 +26,10 @@ test('all words of a query must match', () => {
   const queries = {
     '': 'laptop db old',
     'LAP is:connected': 'laptop',
-    'user:alice -os:macos': 'old',
+    'user:alice -is:connected': 'old',
+    // The system of the others is not known yet.
+    '-os:linux': 'laptop',
+    '-linux': 'laptop',
     'managedby:tag:db has:unapproved-routes': 'db',
     'is:expired,tagged': 'db old',
     'lastseen:<2026-02-01 disabled:any': 'old',

@@ -12,6 +12,9 @@ import { isExitRoute } from './filter';
 const REQUESTS_MAX = 4;
 const EXIT_ROUTES = ['0.0.0.0/0', '::/0'];
 
+/** Method with path, and body. */
+type Request = [string, object?];
+
 export function MachineActions({ machines }: { machines: Machine[] }) {
   const waiting = machines.filter((machine) => machine.awaitsApproval);
   const [canWrite, only] = [can('devices:core'), machines.length === 1 && machines[0]];
@@ -67,9 +70,9 @@ function editTags(machines: Machine[]) {
     fields: [
       { name: 'tags', label: isOne ? 'Tags' : 'Tags to add', value: isOne ? machines[0].tags.join(', ') : '', hint },
     ],
-    action: forEach(machines, ({ id, tags }, values) => [
+    action: forEach(machines, async ({ id, tags }, values) => [
       path`POST /v1/node/${id}/tags`,
-      { tags: [...new Set([...(isOne ? [] : tags), ...words(values.tags)])] },
+      { tags: await edited(id, 'tags', isOne ? tags : [], words(values.tags)) },
     ]),
   };
 }
@@ -87,7 +90,11 @@ function editRoutes({ id, givenName, availableRoutes, approvedRoutes }: Machine)
     title: `Approved routes of ${givenName}`,
     submit: 'Save',
     fields: [...routes].map(field),
-    action: (values: Values) => change(path`POST /v1/node/${id}/approve_routes`, { routes: Object.keys(values) }),
+    action: async (values: Values) => {
+      const chosen = Object.keys(values).flatMap((route) => (isExitRoute(route) ? EXIT_ROUTES : route));
+      const routes = await edited(id, 'approvedRoutes', approvedRoutes, chosen);
+      return change(path`POST /v1/node/${id}/approve_routes`, { routes });
+    },
   };
 }
 
@@ -95,9 +102,9 @@ const approveRoutes = (machines: Machine[]) => ({
   title: `Approve the routes of ${named(machines)}`,
   submit: 'Approve',
   content: <p>This approves: {[...new Set(machines.flatMap((it) => it.availableRoutes))].join(', ')}.</p>,
-  action: forEach(machines, ({ id, availableRoutes, approvedRoutes }) => [
+  action: forEach(machines, async ({ id, availableRoutes, approvedRoutes }) => [
     path`POST /v1/node/${id}/approve_routes`,
-    { routes: [...new Set([...approvedRoutes, ...availableRoutes])] },
+    { routes: await edited(id, 'approvedRoutes', approvedRoutes, [...approvedRoutes, ...availableRoutes]) },
   ]),
 });
 
@@ -119,18 +126,26 @@ function editExpiry(machines: Machine[]) {
   };
 }
 
+/** Applies the difference between two lists to the current list, which another administrator may have changed. */
+async function edited(id: string, field: 'tags' | 'approvedRoutes', before: string[], after: string[]) {
+  const { node } = await call<{ node: Machine }>(path`GET /v1/node/${id}`);
+  const kept = node[field].filter((item) => after.includes(item) || !before.includes(item));
+  return [...new Set([...kept, ...after.filter((item) => !before.includes(item))])];
+}
+
 /** Returns an action that sends a request for each machine. If it is repeated, it skips those that are done. */
-function forEach(machines: Machine[], request: (machine: Machine, values: Values) => [string, object?]) {
+function forEach(machines: Machine[], request: (machine: Machine, values: Values) => Request | Promise<Request>) {
   const done = new Set<string>();
   return async (values: Values) => {
     const [queue, failures] = [[...machines], [] as [Machine, ApiError][]];
     const work = async () => {
       for (let machine; (machine = queue.shift()); ) {
-        const [line, body] = request(machine, values);
-        const key = JSON.stringify([line, body]);
+        const key = JSON.stringify([machine.id, values]);
+        if (done.has(key)) continue;
         try {
+          const [line, body] = await request(machine, values);
           // The list is loaded again only after the last requests.
-          if (!done.has(key)) await (queue.length < REQUESTS_MAX ? change(line, body) : call(line, { body }));
+          await (queue.length < REQUESTS_MAX ? change(line, body) : call(line, { body }));
           done.add(key);
         } catch (error) {
           failures.push([machine, asError(error)]);

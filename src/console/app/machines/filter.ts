@@ -3,7 +3,8 @@
 import { hasPassed } from '../text';
 import type { Machine } from '../types';
 
-type Test = (machine: Machine) => boolean;
+/** Returns `undefined` if the answer depends on details that have not arrived. */
+type Test = (machine: Machine) => boolean | undefined;
 
 export const isExitRoute = (route: string) => route.endsWith('/0');
 
@@ -19,8 +20,8 @@ const STATES: Record<string, Test> = {
   expired: (it) => hasPassed(it.expiry),
   'needs-approval': (it) => !!it.awaitsApproval,
   tagged: (it) => it.tags.length > 0,
-  ephemeral: (it) => !!it.device?.isEphemeral,
-  ssh: (it) => !!it.device?.sshEnabled,
+  ephemeral: (it) => it.device?.isEphemeral,
+  ssh: (it) => it.device?.sshEnabled,
   'expiry-disabled': (it) => it.expiry === null,
   subnet: (it) => it.availableRoutes.some((route) => !isExitRoute(route)),
   'exit-node': (it) => it.availableRoutes.some(isExitRoute),
@@ -36,8 +37,8 @@ const KEYS: Record<string, (value: string) => Test> = {
   managedby: (value) => (it) => isManagedBy(it, value),
   user: (value) => (it) => isManagedBy(it, value),
   tag: (value) => (it) => isManagedBy(it, `tag:${value}`),
-  os: (value) => (it) => it.device?.os.toLowerCase() === value,
-  version: (value) => (it) => !!it.device?.clientVersion.startsWith(value),
+  os: (value) => (it) => it.device && it.device.os.toLowerCase() === value,
+  version: (value) => (it) => it.device?.clientVersion.startsWith(value),
 };
 
 /** Returns the test for a query. Throws an error that names an invalid word. */
@@ -50,9 +51,14 @@ function parseWord(word: string): Test {
   const [, minus, rest] = /^(-(?=.))?(.*)$/.exec(word)!;
   const [, key, values] = /^([a-z]+):(.*)$/.exec(rest) ?? [];
   const isKey = key !== undefined && Object.hasOwn(KEYS, key);
-  const tests = isKey ? values.split(',').map(KEYS[key]) : [(it: Machine) => searchText(it).includes(rest)];
-  return (machine) => tests.some((test) => test(machine)) !== !!minus;
+  const tests = isKey ? values.split(',').map(KEYS[key]) : [hasText(rest)];
+  return (machine) => (minus ? tests.every((test) => test(machine) === false) : tests.some((test) => test(machine)));
 }
+
+const hasText =
+  (text: string): Test =>
+  (it) =>
+    searchText(it).includes(text) || (it.device && false);
 
 function state(name: string): Test {
   if (Object.hasOwn(STATES, name)) return STATES[name];

@@ -9,13 +9,15 @@ let joined: { nodes?: object; devices?: object; machines?: Machine[] } = {};
 export function readMachines(): Resource<Machine[]> {
   if (!can('devices:core:read')) return { data: NONE };
   const { data: nodes, error } = read<{ nodes: Machine[] }>('/v1/node');
-  const devices = nodes && read<{ devices: Device[] }>('/v2/tailnet/-/devices?fields=all').data;
+  const details = nodes && read<{ devices: Device[] }>('/v2/tailnet/-/devices?fields=all');
+  const devices = details?.data;
   if (nodes !== joined.nodes || devices !== joined.devices) {
     const byId = new Map(devices?.devices.map((device) => [device.id, device]));
     const machines = nodes?.nodes.map((node) => ({ ...node, device: byId.get(node.id) }));
     joined = { nodes, devices, machines: machines?.sort((a, b) => (a.givenName < b.givenName ? -1 : 1)) };
   }
-  return { data: joined.machines, error };
+  // A key that is limited to users or tags has no access to API v2.
+  return { data: joined.machines, error: error ?? (details?.error?.status === 403 ? undefined : details?.error) };
 }
 
 const NONE: Machine[] = [];

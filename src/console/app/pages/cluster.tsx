@@ -3,7 +3,7 @@
 import { send } from '../api';
 import { Fragment, h } from '../dom';
 import { DialogButton } from '../form';
-import { can, change, read } from '../live';
+import { can, change, live, read } from '../live';
 import { type Problem, lagOf, problemsOf } from '../problems';
 import { count } from '../text';
 import type { AuditPage, AuditRecord, ClusterStatus, Member } from '../types';
@@ -20,7 +20,9 @@ export const Cluster = () => (
 );
 
 function Page({ status }: { status: ClusterStatus }) {
-  const [problems, { upgrade }] = [problemsOf(status), status];
+  // A replica without a quorum no longer answers, so its last status can be that of a healthy cluster.
+  const quorum = status.quorum && live.outage?.status !== 503;
+  const [problems, { upgrade }] = [problemsOf({ ...status, quorum }), status];
   const facts = {
     State: upgrade.phase,
     'Feature level': upgrade.featureLevel,
@@ -30,7 +32,7 @@ function Page({ status }: { status: ClusterStatus }) {
   return (
     <>
       {problems.map(showProblem)}
-      {problems.length === 0 && (
+      {problems.length === 0 && !live.outage && (
         <Notice tone="good">The cluster is healthy, and tolerates {count(status.toleratedFailures, 'failure')}.</Notice>
       )}
       <Section title="Replicas">
@@ -74,7 +76,7 @@ function Replica({ status, member }: { status: ClusterStatus; member: Member }) 
     'Map streams': measured(announced?.streams),
     'Relay region': measured(announced?.regionId),
     'Relay is home of': measured(announced?.homes),
-    'Certificate expires': member.certificate && <Time at={member.certificate.expiry} />,
+    'Certificate ends': member.certificate && <Time at={member.certificate.expiry} />,
   };
   const drain = () =>
     confirm(`Drain ${name}`, 'Its clients move to the other replicas.', `POST /v1/cluster/replica/${id}/drain`);

@@ -1,6 +1,6 @@
 // DNS settings of the tailnet, and its additional records.
 
-import { path } from '../api';
+import { ApiError, call, path } from '../api';
 import { Fragment, h } from '../dom';
 import { DialogButton, type Field, type Values } from '../form';
 import { can, change, read } from '../live';
@@ -92,7 +92,10 @@ function edit(settings: Configuration) {
   // A name server that stays keeps the option that this form does not show.
   const resolvers = (texts: string[], known: Resolver[] = []) =>
     texts.map((address) => known.find((it) => it.address === address) ?? { address });
-  function action(values: Values) {
+  async function action(values: Values) {
+    if (JSON.stringify(await call(`GET ${CONFIGURATION}`)) !== JSON.stringify(settings)) {
+      throw new ApiError('another administrator has changed the settings; copy your input, and open them again');
+    }
     const lines = values.splitDNS
       .split('\n')
       .map(words)

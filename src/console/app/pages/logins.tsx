@@ -66,7 +66,7 @@ function Registrations({ logins }: { logins: Registration[] }) {
     'Reported name': (it: Registration) => [it.hostname, <small>{[it.os, ...it.requestedTags].join(', ')}</small>],
     Started: (it: Registration) => <Time at={it.createdAt} />,
     ...(can('devices:core') && {
-      'End of the link': (it: Registration) => <code>{it.authId}</code>,
+      Link: (it: Registration) => <code>…/{it.authId}</code>,
       Actions: (it: Registration) => (
         <div class="buttons">
           <DialogButton about={it.hostname} dialog={() => register(it)}>

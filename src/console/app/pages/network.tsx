@@ -106,8 +106,8 @@ function Relays({ machines }: { machines: Machine[] }) {
   const columns = {
     Relay: (relay: Relay) => relay.name,
     'Home of': (relay: Relay) => <span class="measured">{relay.homes}</span>,
-    'Median latency': (relay: Relay) => latency(quantile(relay, 0.5)),
-    '95th percentile': (relay: Relay) => latency(quantile(relay, 0.95)),
+    Latency: (relay: Relay) => latency(quantile(relay, 0.5)),
+    'Slowest 5 %': (relay: Relay) => latency(quantile(relay, 0.95)),
   };
   return (
     <Section title="Relays">
@@ -123,7 +123,8 @@ function measuredRelays(machines: Machine[]) {
       const relay = relays.get(name) ?? { name, homes: 0, latencies: [] };
       relays.set(name, relay);
       relay.homes += Number(device?.clientConnectivity.derp === name);
-      relay.latencies.push(latencyMs);
+      // Clients report the value, and JSON turns one that is too large into null.
+      relay.latencies.push(latencyMs ?? Infinity);
     }
   }
   relays.forEach((relay) => relay.latencies.sort((a, b) => a - b));
