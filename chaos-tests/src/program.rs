@@ -21,6 +21,10 @@ pub enum Program {
     Server,
     /// HAProxy.
     Haproxy,
+    /// nginx.
+    Nginx,
+    /// Caddy, as a reverse proxy.
+    CaddyProxy,
     /// Syslog server.
     Rsyslog,
     /// curl.
@@ -85,6 +89,8 @@ impl Program {
         match self {
             Self::Server => env::var_os(SERVER).map_or_else(built_server, PathBuf::from),
             Self::Curl => in_path("curl").unwrap_or_else(|| PathBuf::from("curl")),
+            Self::Nginx => in_path("nginx").unwrap_or_else(|| PathBuf::from("nginx")),
+            Self::CaddyProxy => in_path("caddy").unwrap_or_else(|| PathBuf::from("caddy")),
             Self::Rsyslog => in_path("rsyslogd").unwrap_or_else(|| PathBuf::from("rsyslogd")),
             Self::Knot => in_path("knotd").unwrap_or_else(|| PathBuf::from("knotd")),
             Self::Kdig => in_path("kdig").unwrap_or_else(|| PathBuf::from("kdig")),
@@ -136,7 +142,7 @@ impl Program {
         let remedy = match self {
             Self::Server => "cargo build --bin hydrascale",
             Self::Haproxy | Self::Ssh | Self::PyJwt | Self::Postgres => ".ci/packages test",
-            Self::Python | Self::Rsyslog => ".ci/packages test",
+            Self::Python | Self::Rsyslog | Self::Nginx | Self::CaddyProxy => ".ci/packages test",
             Self::Chromium => ".ci/packages browser",
             Self::Curl | Self::Knot | Self::Kdig => ".ci/packages test",
             Self::GrpcTools => ".ci/grpc-tools",

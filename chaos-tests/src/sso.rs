@@ -9,6 +9,7 @@ use std::time::Duration;
 use anyhow::Result;
 
 pub use browser::{Browser, View};
+pub use node::command as node_command;
 pub use provider::Provider;
 
 use crate::{Context, clients::Tailscaled, cluster::Options, program::Program, tailnet::Tailnet};

@@ -8,7 +8,7 @@ use tokio::process::Command;
 use crate::program::Program;
 
 /// Returns a command that runs `source` and keeps all its files in `folder`.
-pub(super) fn command(source: &str, folder: &Path) -> Result<Command> {
+pub fn command(source: &str, folder: &Path) -> Result<Command> {
     fs::create_dir_all(folder)?;
     fs::write(folder.join("main.cjs"), source)?;
     let mut command = Command::new("node");

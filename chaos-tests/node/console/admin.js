@@ -1,0 +1,118 @@
+// An administrator at a browser, who finds everything by its role and its label.
+const assert = require('node:assert/strict');
+const axe = require('axe-core');
+
+const TIMEOUT_MS = 60_000;
+
+class Admin {
+  /** Script errors, violations of the Content-Security-Policy, and requests to other hosts. */
+  #problems = [];
+
+  static async open(browser, serverUrl) {
+    const context = await browser.newContext({ viewport: { width: 1200, height: 750 }, ignoreHTTPSErrors: true });
+    context.setDefaultTimeout(TIMEOUT_MS);
+    return new Admin(await context.newPage(), serverUrl);
+  }
+
+  constructor(page, serverUrl) {
+    Object.assign(this, { page, serverUrl });
+    page.on('pageerror', (error) => this.#problems.push(error.stack));
+    page.on(
+      'console',
+      (message) => /Content.Security|Trusted/.test(message.text()) && this.#problems.push(message.text()),
+    );
+    page.on('request', (request) => {
+      const isOwn = request.isNavigationRequest() || new URL(request.url()).origin === new URL(page.url()).origin;
+      if (!isOwn) this.#problems.push(`requests ${request.url()}`);
+    });
+  }
+
+  checkClean() {
+    assert.deepEqual(this.#problems, []);
+  }
+
+  async describe(path) {
+    if (this.page.isClosed()) return '';
+    await this.page.screenshot({ path, fullPage: true });
+    return `\n${this.page.url()} shows:\n${await this.page.innerText('body')}\n${[...new Set(this.#problems)].join('\n')}`;
+  }
+
+  async signIn(key, url = this.serverUrl) {
+    this.key = key;
+    await this.page.goto(`${url}/console`);
+    await this.fill('API key', key);
+    await this.page.keyboard.press('Enter');
+    await this.see('Sign out');
+  }
+
+  async signInAs(account) {
+    await this.page.goto(`${this.serverUrl}/console`);
+    await this.click('Use single sign-on');
+    await this.page.getByRole('link', { name: 'Sign in with' }).click();
+    await this.fill('Username', account);
+    await this.click('Login');
+  }
+
+  /** The open dialog, or else the page. */
+  get #top() {
+    return this.page.locator('dialog, body:not(:has(dialog))').last();
+  }
+
+  async goTo(name) {
+    await this.page.getByRole('navigation').getByRole('link', { name }).click();
+    await this.page.getByRole('heading', { name, level: 1 }).waitFor();
+  }
+
+  field(name) {
+    return this.#top.getByLabel(name, { exact: true });
+  }
+
+  fill(name, value) {
+    return this.field(name).fill(value);
+  }
+
+  click(name) {
+    return this.#top.getByRole('button', { name, exact: true }).click();
+  }
+
+  /** Clicks a button of the open dialog, and waits until the dialog has closed. */
+  async confirm(name) {
+    await this.page.getByRole('dialog').getByRole('button', { name, exact: true }).click();
+    await this.page.getByRole('dialog').waitFor({ state: 'detached' });
+  }
+
+  see(text) {
+    return this.page.getByText(text).filter({ visible: true }).first().waitFor();
+  }
+
+  seeNo(text) {
+    return this.page.getByText(text).first().waitFor({ state: 'detached' });
+  }
+
+  /** Waits for a row of a table that contains all texts. */
+  seeRow(...texts) {
+    const rows = texts.reduce((rows, hasText) => rows.filter({ hasText }), this.#top.getByRole('row'));
+    return rows.first().waitFor();
+  }
+
+  async select(...machines) {
+    await this.goTo('Users');
+    await this.goTo('Machines');
+    for (const machine of machines) await this.field(`Select ${machine}`).check();
+  }
+
+  async editPolicy(edit) {
+    await this.fill('Policy text', edit(await this.field('Policy text').inputValue()));
+  }
+
+  async checkAxe(what) {
+    if (!(await this.page.evaluate(() => 'axe' in window))) await this.page.evaluate(axe.source);
+    const { violations } = await this.page.evaluate(() => axe.run({ resultTypes: ['violations'] }));
+    assert.deepEqual(
+      violations.map(({ id, nodes }) => `${what}: ${id} at ${nodes[0].html}`),
+      [],
+    );
+  }
+}
+
+module.exports = { Admin };

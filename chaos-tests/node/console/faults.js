@@ -1,0 +1,176 @@
+// Roles, invalid input, two administrators at one policy, and a replica without a quorum.
+const assert = require('node:assert/strict');
+const { POLICY, administer, ask, createKey, register, setPolicy } = require('./fixture');
+
+const idOf = async (name) => (await administer('nodes list')).find((it) => it.name === name).id;
+
+module.exports = async ({ open }) => {
+  await register(['laptop', 'db']);
+  await setPolicy(POLICY.replace(/ +"tests".*\n/, ''));
+  await administer(`nodes tag -i ${await idOf('db')} -t tag:db`);
+  await setPolicy(POLICY);
+  const [key, admin] = [await createKey(), await open()];
+  await roles(await open(), admin);
+  await invalidInput(admin);
+  const other = await open();
+  await other.signIn(key);
+  await merge(admin, other);
+  await other.page.close();
+  await settings(admin);
+  await signOut(admin);
+  await lostQuorum(await open(), await open(), key);
+};
+
+async function roles(auditor, admin) {
+  await auditor.signInAs('dave');
+  await auditor.see('no administrator role');
+  await auditor.page.context().clearCookies();
+  await ask({ setGroups: ['erin', ['audit']] });
+  await auditor.signInAs('erin');
+  await auditor.click('Continue');
+  await auditor.see('erin (auditor)');
+  await auditor.field('Select laptop').check();
+  await auditor.see('1 selected');
+  assert.deepEqual(await auditor.page.getByRole('button').allInnerTexts(), ['Sign out']);
+  await auditor.page.close();
+
+  await ask({ setGroups: ['carol', ['ops']] });
+  await admin.signInAs('carol');
+  await admin.click('Continue');
+  await admin.see('carol (admin)');
+  assert.doesNotMatch(admin.page.url(), /code=/);
+}
+
+/** Submits a value, and checks that it stays in its field, with the server's message. */
+async function expectRefusal(admin, label, value, submit, message) {
+  await admin.fill(label, value);
+  await admin.click(submit);
+  const field = admin.field(label).and(admin.page.locator('[aria-invalid=true]:focus'));
+  assert.equal(await field.inputValue(), value);
+  assert.match(await admin.page.locator(`[id="${await field.getAttribute('aria-describedby')}"]`).innerText(), message);
+}
+
+async function invalidInput(admin) {
+  const cases = [
+    ['Machines', 'Rename', {}, 'Name', 'db', /db/],
+    ['Machines', 'Rename', {}, 'Name', '<b>a/b</b>', /name|label/],
+    ['Machines', 'Edit tags', { submit: 'Save' }, 'Tags', 'tag:unknown', /tag:unknown/],
+    ['Users', 'Create user', {}, 'Name', 'alice', /alice/],
+    ['Keys', 'Create auth key', {}, 'Tags', 'web', /tag:/],
+    ['Keys', 'Create API key', {}, 'Scopes', 'everything', /everything/],
+    ['DNS', 'Add record', { Name: 'wiki.example.com' }, 'Address', '10.1', /IPv4/],
+    ['DNS', 'Edit settings', { submit: 'Save' }, 'Name servers', 'nowhere', /nowhere/],
+  ];
+  for (const [page, button, { submit = button, ...others }, label, value, message] of cases) {
+    await (page === 'Machines' ? admin.select('laptop') : admin.goTo(page));
+    await admin.click(button);
+    for (const other of Object.entries(others)) await admin.fill(...other);
+    await expectRefusal(admin, label, value, submit, message);
+    await admin.checkAxe(button);
+    await admin.confirm('Cancel');
+  }
+  await admin.goTo('Audit log');
+  await expectRefusal(admin, 'Since', 'yesterday', 'Filter', /since|time/);
+  await admin.goTo('Policy');
+  await admin.fill('From', 'alice@');
+  await expectRefusal(admin, 'To', 'nothing:22', 'Ask', /nothing/);
+  await admin.editPolicy((text) => text.replace('tcp:5432', 'tcp:5433'));
+  await admin.see('test(s) failed');
+  await admin.editPolicy((text) => text.replace('"src": ["group:dev"]', '"src": ["group:ops"]'));
+  await admin.click('Line 6');
+  assert.match(await admin.field('Policy text').evaluate((it) => it.value.slice(it.selectionStart)), /^"group:ops"/);
+  await admin.checkAxe('errors of the policy');
+  await admin.click('Discard');
+  await admin.confirm('Discard');
+}
+
+async function merge(admin, other) {
+  await other.goTo('Policy');
+  await admin.editPolicy((text) => text.replace('"443"', '"8443"').replace('Developers', 'Engineers'));
+  await admin.page.reload();
+  await admin.click('Review changes');
+  await other.editPolicy((text) => text.replace('"443"', '"80"').replace('"tag:web"', '"tag:www"'));
+  await other.click('Review changes');
+  await other.confirm('Save');
+  await admin.confirm('Save');
+  await admin.see('It has 1 conflict.');
+  await admin.checkAxe('merge');
+  await admin.click('Merge into my draft');
+  await admin.click('Review changes');
+  await admin.checkAxe('review');
+  await admin.confirm('Save');
+  await admin.seeRow('4', 'carol', 'In force');
+  assert.match(await admin.field('Policy text').inputValue(), /Engineers[^]*tag:www[^]*"8443"[^]*"80"/);
+
+  await admin.click('Compare version 2');
+  await admin.confirm('Roll back');
+  await admin.seeRow('5', 'carol', 'In force');
+  await other.page.waitForFunction((text) => document.querySelector('textarea').value === text, POLICY);
+}
+
+async function settings(admin) {
+  await admin.select('db');
+  await admin.click('Edit tags');
+  await administer(`nodes tag -i ${await idOf('db')} -t tag:web`);
+  await admin.confirm('Save');
+  await admin.seeRow('tag:web');
+  await admin.seeNo('tag:db');
+
+  await admin.goTo('DNS');
+  await admin.click('Edit settings');
+  await admin.fill('Split DNS', 'corp.example.com 10.1.0.53');
+  await admin.confirm('Save');
+  await admin.see('corp.example.com 10.1.0.53');
+  await admin.click('Edit settings');
+  await admin.fill('Search domains', 'office.example.com');
+  await admin.page.waitForResponse('**/session');
+  await admin.confirm('Save');
+  await admin.see('office.example.com');
+  await admin.see('corp.example.com 10.1.0.53');
+  await admin.click('Use configuration file');
+  await admin.confirm('Use configuration file');
+  await admin.seeNo('corp.example.com');
+
+  await admin.goTo('Cluster');
+  const { leader, members } = await administer('cluster status');
+  const { name } = members.find((member) => member.id !== leader);
+  await admin.click(`Drain ${name}`);
+  await admin.confirm('Drain');
+  await admin.see(`${name} is drained`);
+  await admin.click('Undrain');
+  await admin.confirm('Undrain');
+  await admin.click(`Make leader ${name}`);
+  await admin.confirm('Make leader');
+  await admin.page.getByRole('heading', { name: `${name} Leader` }).waitFor();
+}
+
+async function signOut(admin) {
+  await admin.click('Sign out');
+  await admin.see('Use single sign-on');
+  await admin.fill('API key', 'hskey-api-wrong');
+  await expectRefusal(admin, 'API key', 'hskey-api-wrong', 'Sign in', /key/);
+  assert.match(JSON.stringify(await administer('audit list --action session.delete')), /carol/);
+  await admin.page.close();
+}
+
+async function lostQuorum(admin, direct, key) {
+  await ask({ routeTo: [0] });
+  await admin.signIn(key);
+  await direct.signIn(key, 'http://10.99.0.11:8080');
+  await admin.seeRow('laptop');
+  await ask({ routeTo: [0, 1, 2] });
+  // Behind the balancer, the notice lasts only until the next request.
+  const noticed = admin.page.waitForFunction(() => document.body.innerText.includes('This page shows data from'));
+  await ask({ cutOff: 0 });
+  await noticed;
+  await admin.goTo('Cluster');
+  await admin.see('does not answer. Start it, or replace it');
+  await admin.seeNo('This page shows data from');
+
+  await direct.see('The replica has no quorum.');
+  await direct.see(/This page shows data from \d+ seconds ago/);
+  await direct.seeRow('laptop');
+  await direct.checkAxe('outage');
+  const link = direct.page.getByRole('link', { name: 'Continue on another replica' });
+  assert.equal(await link.getAttribute('href'), `${admin.serverUrl}/console`);
+}

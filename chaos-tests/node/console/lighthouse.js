@@ -1,0 +1,29 @@
+// Lighthouse's scores of each page, with its default simulation of a slow phone. It requires TLS.
+const { ask, createKey, startTailnet } = require('./fixture');
+
+const PACKAGES = `${process.env.NODE_PATH}/../../lighthouse/node_modules`;
+const PAGES = ['machines', 'network', 'policy', 'users', 'logins', 'keys', 'dns', 'cluster', 'audit'];
+
+module.exports = async ({ serverUrl, port }) => {
+  const { default: lighthouse } = await import(`${PACKAGES}/lighthouse/core/index.js`);
+  const browser = await require(`${PACKAGES}/puppeteer-core`).connect({ browserURL: `http://127.0.0.1:${port}` });
+  await startTailnet();
+  const key = await createKey();
+  for (const name of PAGES) {
+    const page = await browser.newPage();
+    await page.evaluateOnNewDocument((key) => origin !== 'null' && sessionStorage.setItem('hydrascale.key', key), key);
+    const flags = {
+      onlyCategories: ['performance', 'best-practices', 'accessibility'],
+      disableFullPageScreenshot: true,
+    };
+    const { lhr } = await lighthouse(`${serverUrl}/console#/${name}`, flags, undefined, page);
+    if (!(await page.$('nav'))) throw new Error(`Lighthouse did not see the page ${name}`);
+    const scores = Object.values(lhr.categories).map(({ title, score }) => `${title} ${Math.round(100 * score)}`);
+    const weighted = Object.values(lhr.categories).flatMap((it) => it.auditRefs.filter(({ weight }) => weight > 0));
+    const weak = weighted.map(({ id }) => lhr.audits[id]).filter(({ score }) => score !== null && score < 0.9);
+    await ask({
+      measured: [name, [...scores, ...weak.map((it) => `${it.id} ${it.displayValue ?? 'fails'}`)].join(', ')],
+    });
+    await page.close();
+  }
+};

@@ -1,0 +1,43 @@
+// Runs one script of the console's tests: main.js SCRIPT SERVER_URL CHROMIUM
+// tests/console.rs starts it, with a cluster that has the user alice.
+const fs = require('node:fs');
+const { chromium } = require('playwright-core');
+const { Admin } = require('./admin');
+const { ask } = require('./fixture');
+
+const [script, serverUrl, executablePath] = process.argv.slice(2);
+const DEBUGGING_PORT = 9222;
+
+async function main() {
+  // The pictures must not depend on the fonts of the host.
+  const fonts = `<dir>/usr/share/fonts/truetype/liberation</dir><cachedir>${process.cwd()}/fonts</cachedir>
+    <match><edit name="family" mode="append_last"><string>Liberation Sans</string></edit></match>`;
+  fs.writeFileSync('fonts.conf', `<fontconfig>${fonts}</fontconfig>`);
+  const browser = await chromium.launch({
+    executablePath,
+    env: { ...process.env, FONTCONFIG_FILE: `${process.cwd()}/fonts.conf` },
+    args: [
+      '--disable-gpu',
+      '--disable-quic',
+      '--no-proxy-server',
+      '--ignore-certificate-errors',
+      `--remote-debugging-port=${DEBUGGING_PORT}`,
+    ],
+  });
+  const admins = [];
+  const open = async () => admins[admins.push(await Admin.open(browser, serverUrl)) - 1];
+  try {
+    await require(`./${script}`)({ open, serverUrl, port: DEBUGGING_PORT });
+    for (const admin of admins) admin.checkClean();
+  } catch (error) {
+    for (const [index, admin] of admins.entries()) error.stack += await admin.describe(`failure-${index}.png`);
+    throw error;
+  } finally {
+    await browser.close();
+  }
+}
+
+main().then(
+  () => ask('finish'),
+  (error) => ask({ fail: error.stack }),
+);

@@ -1,0 +1,76 @@
+// Times of the list of machines, each until the frame after the change has been rendered.
+const zlib = require('node:zlib');
+const { POLICY, ask, createKey, register, setPolicy } = require('./fixture');
+
+const LOADS = 9;
+const SCROLL_STEPS = 100;
+const QUERY = 'host-12 is:disconnected user:alice';
+
+const hosts = (from, to) => Array.from({ length: to - from }, (_, index) => `host-${from + index}`);
+
+function report(what, times) {
+  const sorted = times.toSorted((a, b) => a - b).map((ms) => ms.toFixed(0));
+  return ask({
+    measured: [what, `median ${sorted[sorted.length >> 1]} ms, maximum ${sorted.at(-1)} ms of ${times.length}`],
+  });
+}
+
+module.exports = async ({ open, serverUrl }) => {
+  await setPolicy(POLICY.replace(/ +"tests".*\n/, ''));
+  await register(hosts(0, 1000));
+  const [admin, loads] = [await open(), []];
+  const { page } = admin;
+  const html = await (await page.request.get(`${serverUrl}/console`)).body();
+  await ask({ measured: ['size', `${html.length} bytes, ${zlib.gzipSync(html).length} with gzip`] });
+  await admin.signIn(await createKey());
+  await page.addInitScript(watchFirstView);
+  for (let load = 0; load < LOADS; load++) {
+    await page.waitForLoadState('networkidle');
+    await page.reload();
+    loads.push(await page.evaluate(() => window.firstView));
+  }
+  await report('first view of 1,000 machines', loads);
+  await admin.goTo('Network');
+  await admin.seeRow('autogroup:self', 'and 994 more');
+
+  await register(hosts(1000, 5000));
+  await admin.goTo('Machines');
+  await admin.see('5,000 machines');
+  await page.waitForLoadState('networkidle');
+  await report('scrolling 5,000 machines', await page.evaluate(scroll, SCROLL_STEPS));
+  await admin.seeRow('host-999');
+  await page.evaluate(() => scrollTo(0, 0));
+  await report('filtering 5,000 machines', await page.evaluate(type, QUERY));
+  await admin.see('111 of 5,000 machines');
+};
+
+function watchFirstView() {
+  window.painted = () => new Promise((done) => requestAnimationFrame(() => setTimeout(done)));
+  window.firstView = new Promise((resolve) => {
+    const check = () => document.querySelector('tbody a') && painted().then(() => resolve(performance.now()));
+    new MutationObserver(check).observe(document, { childList: true, subtree: true });
+  });
+}
+
+async function scroll(steps) {
+  const times = [];
+  for (let step = 1; step <= steps; step++) {
+    const start = performance.now();
+    scrollTo(0, (document.documentElement.scrollHeight * step) / steps);
+    await painted();
+    times.push(performance.now() - start);
+  }
+  return times;
+}
+
+async function type(query) {
+  const [field, times] = [document.querySelector('input[type=search]'), []];
+  for (const letter of query) {
+    const start = performance.now();
+    field.value += letter;
+    field.dispatchEvent(new Event('input'));
+    await painted();
+    times.push(performance.now() - start);
+  }
+  return times;
+}

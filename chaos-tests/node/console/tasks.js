@@ -1,0 +1,149 @@
+// The ten most common tasks, checked at the clients. In the second round, the leader serves the page and is killed
+// before each task.
+const assert = require('node:assert/strict');
+const { administer, ask, createKey, leader, register, startTailnet } = require('./fixture');
+
+const clientSees = (client, line, text) => ask({ expect: [client, line, text] });
+
+const TASKS = {
+  async 'create a user'(admin, round) {
+    await admin.goTo('Users');
+    await admin.click('Create user');
+    await admin.fill('Name', `user${round}`);
+    await admin.confirm('Create user');
+    await admin.seeRow(`user${round}`, 'member');
+  },
+
+  async 'create an auth key'(admin, round) {
+    await admin.goTo('Keys');
+    await admin.click('Create auth key');
+    await admin.field('User').selectOption(`user${round}`);
+    await admin.field('Reusable').check();
+    await admin.click('Create auth key');
+    const key = await admin.page
+      .getByRole('dialog')
+      .getByText(/^hskey-auth-/)
+      .innerText();
+    await admin.confirm('Close');
+    await admin.seeRow(`user${round}`, 'Reusable');
+    await ask({ beginLogin: `kiosk${round}` });
+    await clientSees(
+      `kiosk${round}`,
+      `up --login-server=${admin.serverUrl} --hostname=kiosk${round} --auth-key=${key}`,
+      '',
+    );
+  },
+
+  async 'register a pending login'(admin, round) {
+    await admin.goTo('Logins');
+    const link = await ask({ beginLogin: `phone${round}` });
+    await admin.seeRow(`phone${round}`, link.split('/').pop());
+    await admin.click(`Register phone${round}`);
+    await admin.fill('User', 'alice');
+    await admin.confirm('Register');
+    await clientSees(`phone${round}`, 'status --json', '"BackendState": "Running"');
+  },
+
+  async 'approve and remove several machines'(admin, round) {
+    await admin.goTo('Machines');
+    for (const { id, name } of await administer('nodes list')) {
+      const request = { headers: { Authorization: `Bearer ${admin.key}` }, data: { authorized: false }, maxRetries: 3 };
+      if (name.startsWith(`old${round}`))
+        await admin.page.request.post(`${admin.serverUrl}/api/v2/device/${id}/authorized`, request);
+    }
+    await admin.fill('Search', `old${round} user:alice is:disconnected`);
+    await admin.see(/^2 of \d+ machines/);
+    await admin.seeRow(`old${round}-a`, 'Needs approval');
+    await admin.field('Select all').check();
+    await admin.click('Approve');
+    await admin.confirm('Approve');
+    await clientSees('laptop', 'status', `old${round}-b`);
+    await admin.click('Remove');
+    await admin.confirm('Remove');
+    await admin.see(/^0 of \d+ machines/);
+    assert.doesNotMatch(JSON.stringify(await administer('nodes list')), new RegExp(`old${round}-`));
+  },
+
+  async 'rename a machine with the keyboard'(admin, round) {
+    await admin.select();
+    await admin.field(`Select phone${round}`).focus();
+    await admin.page.keyboard.press('Space');
+    await admin.page.getByRole('button', { name: 'Rename' }).press('Enter');
+    await admin.page.keyboard.press('Control+A');
+    await admin.page.keyboard.type(`tablet${round}\n`);
+    await admin.seeRow(`tablet${round}`);
+    await clientSees('laptop', 'status', `tablet${round}`);
+  },
+
+  async 'tag a machine'(admin, round) {
+    await admin.select(`tablet${round}`);
+    await admin.click('Edit tags');
+    await admin.fill('Tags', 'tag:web');
+    await admin.confirm('Save');
+    await admin.seeRow(`tablet${round}`, 'tag:web');
+    await clientSees(`phone${round}`, 'status --json', 'tag:web');
+  },
+
+  async 'approve a route'(admin, round) {
+    await admin.select('router');
+    await admin.click('Edit routes');
+    await admin.field(`10.${round}.0.0/16`).check();
+    await admin.confirm('Save');
+    await admin.goTo('Network');
+    await admin.seeRow(`10.${round}.0.0/16`, 'router', 'Primary');
+    await clientSees('laptop', 'status --json', '10.1.0.0/16');
+  },
+
+  async 'change the policy'(admin, round) {
+    await admin.goTo('Policy');
+    const grant = `{"src": ["tag:web"], "dst": ["tag:db"], "ip": ["tcp:${round}000"]},`;
+    await admin.editPolicy((text) => text.replace('"grants": [', `"grants": [\n    ${grant}`));
+    await admin.click('Review changes');
+    await admin.seeRow(`tablet${round}`, 'db', `tcp:${round}000`);
+    await admin.see('No machine loses access.');
+    await admin.confirm('Save');
+    await admin.seeNo('Review changes');
+    await clientSees('db', 'status', `tablet${round}`);
+  },
+
+  async 'ask whether a connection is allowed'(admin, round) {
+    await admin.goTo('Network');
+    await admin.fill('Port', `${round}000`);
+    await admin.seeRow('tag:web', 'tag:db', `tcp:${round}000`);
+    await admin.seeNo('tcp:5432');
+    await admin.goTo('Policy');
+    await admin.fill('From', 'alice');
+    await admin.fill('To', 'db:5432');
+    await admin.click('Ask');
+    await admin.see('Allowed.');
+    await admin.see(`Line ${6 + round}:`);
+  },
+
+  async 'expire a key'(admin, round) {
+    await admin.select(`kiosk${round}`);
+    await admin.click('Key expiry');
+    await admin.field('Expiry').selectOption('now');
+    await admin.confirm('Save');
+    await admin.seeRow(`kiosk${round}`, 'Expired');
+    await admin.goTo('Audit log');
+    await admin.seeRow('node.expire', `kiosk${round}`, 'API key');
+  },
+};
+
+module.exports = async ({ open }) => {
+  await startTailnet();
+  await register(['old1-a', 'old1-b', 'old2-a', 'old2-b']);
+  const [admin, key] = [await open(), await createKey()];
+  await admin.signIn(key);
+  for (const task of Object.values(TASKS)) await task(admin, 1);
+  for (const task of Object.values(TASKS)) {
+    const [victim, admin] = [await leader(), await open()];
+    await ask({ routeTo: [victim] });
+    await admin.signIn(key);
+    await ask({ routeTo: [0, 1, 2] });
+    await ask({ kill: victim });
+    await task(admin, 2);
+    await admin.page.close();
+    await ask({ start: victim });
+  }
+};

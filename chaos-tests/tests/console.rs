@@ -1,0 +1,179 @@
+//! The web console in Chromium, against three replicas with official clients.
+//!
+//! The steps and checks are in `node/console`. This file starts the processes, and executes the
+//! script's requests for clients and faults.
+
+#![allow(missing_docs, reason = "a test")]
+
+use std::collections::HashMap;
+use std::path::Path;
+use std::process::ExitCode;
+use std::time::Duration;
+
+use anyhow::{Context as _, Result, bail};
+use futures::{StreamExt as _, TryStreamExt as _, stream};
+use hydrascale_chaos_tests::clients::Tailscaled;
+use hydrascale_chaos_tests::cluster::{Options, Tls};
+use hydrascale_chaos_tests::process::Process;
+use hydrascale_chaos_tests::program::Program;
+use hydrascale_chaos_tests::rest::Rest;
+use hydrascale_chaos_tests::sso::{Provider, node_command};
+use hydrascale_chaos_tests::tailnet::Tailnet;
+use hydrascale_chaos_tests::{Context, Scenario, runner};
+use serde::Deserialize;
+use serde_json::{Value, json};
+use tokio::io::AsyncWriteExt as _;
+
+const LIMIT: Duration = Duration::from_secs(900);
+/// Time limit between two requests of the script.
+const STEP_LIMIT: Duration = Duration::from_secs(400);
+const REGISTRATIONS_AT_A_TIME: usize = 32;
+const NEEDS: &[Program] = &[
+    Program::Server,
+    Program::Haproxy,
+    Program::Tailscale,
+    Program::Chromium,
+    Program::NodePackages,
+];
+
+fn main() -> ExitCode {
+    let scenario = |claim, run| Scenario::new(claim, LIMIT, NEEDS, run);
+    let short = vec![
+        scenario("the common tasks work, also after kills", |it| {
+            Box::pin(run(it, "tasks", Tls::Off))
+        }),
+        scenario("every page matches its pictures and passes axe", |it| {
+            Box::pin(run(it, "pictures", Tls::Off))
+        }),
+        scenario("roles, bad input, conflicts and outages", |it| {
+            Box::pin(run(it, "faults", Tls::Off))
+        }),
+    ];
+    let further = vec![
+        scenario("measure 1,000 and 5,000 machines", |it| {
+            Box::pin(run(it, "scale", Tls::Off))
+        }),
+        scenario("measure with Lighthouse", |it| {
+            Box::pin(run(it, "lighthouse", Tls::Balancer))
+        }),
+    ];
+    runner::main_with_further("console", short, further)
+}
+
+/// Line of the script. Replicas count from 0.
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+enum Request {
+    /// Host name and flags of a client that joins with a key of `alice`.
+    Join(String, String),
+    /// Host name of a client that starts an interactive login.
+    BeginLogin(String),
+    /// Host name, command line, and a text that its output must come to contain.
+    Expect(String, String, String),
+    /// Command line of `hydrascale`.
+    Administer(String),
+    /// Pre-auth key and host names of machines that register and stay offline.
+    Register(String, Vec<String>),
+    /// Account at the identity provider, and its groups.
+    SetGroups(String, Vec<String>),
+    Kill(usize),
+    Start(usize),
+    /// Replicas that get new connections.
+    RouteTo(Vec<usize>),
+    CutOff(Option<usize>),
+    Measured(String, String),
+    Fail(String),
+    Finish,
+}
+
+struct Fixture {
+    context: Context,
+    tailnet: Tailnet,
+    provider: Provider,
+    clients: HashMap<String, Tailscaled>,
+}
+
+async fn run(context: Context, script: &str, tls: Tls) -> Result<()> {
+    let provider = Provider::start(&context, Duration::ZERO).await?;
+    let roles = "\n  roles: {admin: [ops], auditor: [audit]}";
+    let options = Options {
+        tls,
+        proxied: script == "faults",
+        log_level: "info",
+        blocks: Provider::config(roles).leak(),
+        ..Options::default()
+    };
+    let mut fixture = Fixture {
+        tailnet: Tailnet::start_with(&context, options).await?,
+        context: context.clone(),
+        provider,
+        clients: HashMap::new(),
+    };
+    let main = Path::new(env!("CARGO_MANIFEST_DIR")).join("node/console/main.js");
+    let folder = context.scratch().join("browser");
+    let mut command = node_command(&format!("require({main:?});"), &folder)?;
+    command
+        .args([script, &tls.url()])
+        .arg(Program::Chromium.path());
+    let mut process = Process::start(script, command, &folder.with_extension("log"))?;
+    let log = process.log().clone();
+    // The script waits for a line before each request.
+    let mut answer = Value::Null;
+    loop {
+        let mark = log.mark();
+        let input = process.stdin().context("the script has no stdin")?;
+        input.write_all(format!("{answer}\n").as_bytes()).await?;
+        let is_request = |line: &str| line.starts_with("request ");
+        let line = log.wait_for("the script's next request", mark, STEP_LIMIT, is_request);
+        let line = line.await?.text;
+        match fixture
+            .execute(serde_json::from_str(&line["request ".len()..])?)
+            .await?
+        {
+            Some(next) => answer = next,
+            None => return Ok(()),
+        }
+    }
+}
+
+impl Fixture {
+    /// Returns the answer to a request; `None` if it is the last one.
+    async fn execute(&mut self, request: Request) -> Result<Option<Value>> {
+        let tailnet = &mut self.tailnet;
+        match request {
+            Request::Join(name, flags) => {
+                let client = tailnet.join(&name, &flags).await?;
+                self.clients.insert(name, client);
+            }
+            Request::BeginLogin(name) => {
+                let client = Tailscaled::start(Program::Tailscale, &tailnet.client(&name)).await?;
+                let url = client.begin_login("").await?;
+                self.clients.insert(name, client);
+                return Ok(Some(json!(url)));
+            }
+            Request::Expect(name, line, text) => {
+                let client = self.clients.get(&name).context("unknown client")?;
+                return Ok(Some(json!(client.expect(&line, &text).await?)));
+            }
+            Request::Administer(line) => return tailnet.administer(&line).await.map(Some),
+            Request::Register(key, names) => {
+                let rest = Rest::new(&tailnet.cluster).await?;
+                let all = stream::iter(&names).map(|name| rest.register(&key, name, &[]));
+                let all = all.buffer_unordered(REGISTRATIONS_AT_A_TIME);
+                all.try_collect::<()>().await?;
+            }
+            Request::SetGroups(account, groups) => {
+                let groups: Vec<&str> = groups.iter().map(String::as_str).collect();
+                self.provider.set_groups(&account, &groups)?;
+            }
+            Request::Kill(replica) => tailnet.cluster.kill(replica).await?,
+            Request::Start(replica) => drop(tailnet.cluster.up(replica).await?),
+            Request::RouteTo(some) => tailnet.balancer.route_to(|it| some.contains(&it)).await?,
+            Request::CutOff(replica) => tailnet.cut_off(replica)?,
+            Request::Measured(what, value) => self.context.measured(&what, value),
+            Request::Fail(reason) => bail!("{reason}"),
+            Request::Finish => return Ok(None),
+        }
+        Ok(Some(Value::Null))
+    }
+}

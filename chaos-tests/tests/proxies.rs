@@ -1,0 +1,131 @@
+//! The configurations for nginx and Caddy in `deploy/` work with official clients: while a replica
+//! is dead, without a quorum, and with the client's own address in the audit log.
+
+#![allow(missing_docs, reason = "a test")]
+
+use std::fs;
+use std::process::ExitCode;
+use std::time::Duration;
+
+use anyhow::{Result, ensure};
+use hydrascale_chaos_tests::address::{BALANCER_IP, balancer_address};
+use hydrascale_chaos_tests::clients::{ClientOptions, Tailscaled};
+use hydrascale_chaos_tests::cluster::{Cluster, Options, Tls};
+use hydrascale_chaos_tests::process::Process;
+use hydrascale_chaos_tests::program::Program;
+use hydrascale_chaos_tests::{Context, runner, scenarios, wait};
+use tokio::process::Command;
+
+const LIMIT: Duration = Duration::from_secs(180);
+const STEP_LIMIT: Duration = Duration::from_secs(30);
+const NEEDS: &[Program] = &[
+    Program::Server,
+    Program::Tailscale,
+    Program::Curl,
+    Program::Nginx,
+    Program::CaddyProxy,
+];
+
+fn main() -> ExitCode {
+    let all = scenarios! {
+        LIMIT, NEEDS;
+        "clients join through nginx" => through_nginx,
+        "clients join through Caddy" => through_caddy,
+    };
+    runner::main("proxies", &all)
+}
+
+async fn through_nginx(context: Context) -> Result<()> {
+    let folder = &context.scratch().to_string_lossy();
+    let site = include_str!("../../deploy/nginx.conf")
+        .replace("192.0.2.", "10.99.0.")
+        .replace("/etc/ssl/hydrascale", folder)
+        .replace("listen 443", &format!("listen {}", balancer_address()));
+    let file = format!("{folder}/nginx.conf");
+    let main = format!("daemon off; master_process off; pid {folder}/nginx.pid; events {{}}");
+    fs::write(&file, format!("{main} http {{ access_log off;\n{site}}}"))?;
+    let mut command = Command::new(Program::Nginx.path());
+    command.args(["-e", "stderr", "-c", &file]);
+    check(&context, command, 2001).await
+}
+
+async fn through_caddy(context: Context) -> Result<()> {
+    let folder = context.scratch().display();
+    let (url, tls) = (Tls::Balancer.url(), format!("{folder}/tls"));
+    let site = format!("{url} {{\nbind {BALANCER_IP}\ntls {tls}.crt {tls}.key");
+    let site = include_str!("../../deploy/Caddyfile")
+        .replace("192.0.2.", "10.99.0.")
+        .replace("hs.example.com {", &site);
+    let file = format!("{folder}/Caddyfile");
+    fs::write(&file, format!("{{\nadmin off\n}}\n{site}"))?;
+    let mut command = Command::new(Program::CaddyProxy.path());
+    command.args(["run", "--config", &file]);
+    command.env("HOME", context.scratch());
+    check(&context, command, 2011).await
+}
+
+async fn check(context: &Context, proxy: Command, user: u32) -> Result<()> {
+    let options = Options {
+        tls: Tls::Balancer,
+        blocks: "trusted_proxies: [10.99.0.0/24]",
+        ..Options::default()
+    };
+    let mut cluster = Cluster::start_with(context, 3, options).await?;
+    let _proxy = Process::start("proxy", proxy, &context.scratch().join("proxy.log"))?;
+    let auth_key = cluster.create_auth_key("alice").await?;
+    let join = async |hostname: &str, user| {
+        let options = ClientOptions {
+            hostname: hostname.to_owned(),
+            control_url: Tls::Balancer.url(),
+            auth_key: auth_key.clone(),
+            user,
+            scratch: context.scratch().to_owned(),
+        };
+        let client = Tailscaled::start(Program::Tailscale, &options).await?;
+        client.up(&format!("--auth-key={auth_key}")).await?;
+        anyhow::Ok(client)
+    };
+    request("/health/ready", &[]).await?;
+    let first = join("first", user).await?;
+
+    let key = format!("Authorization: Bearer {}", cluster.create_api_key().await?);
+    let forged = "X-Forwarded-For: 198.51.100.1";
+    let create = ["-H", &key, "-H", forged, "-d", r#"{"name": "bob"}"#];
+    request("/api/v1/user", &create).await?;
+    let record = request("/api/v1/audit?action=user.create&limit=1", &["-H", &key]).await?;
+    ensure!(record.contains(r#""source":"127.0.0.1""#), "{record}");
+
+    let leader = cluster.leader().await?;
+    cluster.kill(leader).await?;
+    let _second = join("second", user + 1).await?;
+    first.expect("status", "second").await?;
+
+    cluster.kill((leader + 1) % 3).await?;
+    let last = cluster.replica((leader + 2) % 3)?;
+    let has_no_quorum = async || last.command(&["users", "list"]).await.err();
+    wait::until("the quorum is lost", STEP_LIMIT, has_no_quorum).await?;
+    first
+        .restart(Program::Tailscale)
+        .await?
+        .expect_state("Running")
+        .await
+}
+
+/// Repeats a request from 127.0.0.1 until it succeeds, and returns the body.
+async fn request(path: &str, arguments: &[&str]) -> Result<String> {
+    let send = async || {
+        let mut curl = Command::new(Program::Curl.path());
+        curl.args([
+            "--fail",
+            "--insecure",
+            "--noproxy",
+            "*",
+            "--interface",
+            "127.0.0.1",
+        ]);
+        curl.args(arguments).arg(Tls::Balancer.url() + path);
+        curl.output().await.ok().filter(|it| it.status.success())
+    };
+    let (output, _) = wait::until(&format!("the proxy answers {path}"), STEP_LIMIT, send).await?;
+    Ok(String::from_utf8(output.stdout)?)
+}
