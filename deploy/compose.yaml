@@ -1,0 +1,98 @@
+# Three replicas and HAProxy on one host. They survive the failure and the upgrade of a replica, but not of the host.
+#
+#   export HOST=10.0.0.10
+#   docker compose up --detach --build
+#   docker compose exec a hydrascale apikeys create      # for http://10.0.0.10:8080/console
+#
+# HOST is a private IPv4 address at which clients reach this host. For a name and TLS, see haproxy.cfg.
+name: hydrascale
+
+x-replica: &replica
+  image: hydrascale
+  pull_policy: never
+  user: hydrascale
+  cap_drop: [ALL]
+  security_opt: ["no-new-privileges:true"]
+  configs: [{source: hydrascale, target: /etc/hydrascale/config.yaml}]
+  depends_on: {secret: {condition: service_completed_successfully}}
+  restart: unless-stopped
+  stop_grace_period: 60s
+
+services:
+  # Creates the secret with which the replicas form their cluster.
+  secret:
+    image: hydrascale
+    build: {context: .., dockerfile: deploy/Containerfile}
+    user: hydrascale
+    working_dir: /var/lib/hydrascale
+    entrypoint: [sh, -c, test -f bootstrap.key || hydrascale generate sealing-key --file bootstrap.key]
+    volumes: ["secret:/var/lib/hydrascale"]
+    network_mode: none
+
+  a:
+    <<: *replica
+    hostname: a
+    environment:
+      HYDRASCALE_CLUSTER_PEER_ADVERTISE_ADDR: 172.30.0.11:7443
+      HYDRASCALE_CLUSTER_DERP_PUBLIC_PORT: 8441
+      HYDRASCALE_CLUSTER_DERP_STUN_PORT: 3471
+    ports: ["8441:8443", "3471:3478/udp"]
+    volumes: ["data-a:/var/lib/hydrascale", "secret:/run/secret:ro"]
+    networks: {default: {ipv4_address: 172.30.0.11}}
+
+  b:
+    <<: *replica
+    hostname: b
+    environment:
+      HYDRASCALE_CLUSTER_PEER_ADVERTISE_ADDR: 172.30.0.12:7443
+      HYDRASCALE_CLUSTER_DERP_PUBLIC_PORT: 8442
+      HYDRASCALE_CLUSTER_DERP_STUN_PORT: 3472
+    ports: ["8442:8443", "3472:3478/udp"]
+    volumes: ["data-b:/var/lib/hydrascale", "secret:/run/secret:ro"]
+    networks: {default: {ipv4_address: 172.30.0.12}}
+
+  c:
+    <<: *replica
+    hostname: c
+    environment:
+      HYDRASCALE_CLUSTER_PEER_ADVERTISE_ADDR: 172.30.0.13:7443
+      HYDRASCALE_CLUSTER_DERP_PUBLIC_PORT: 8443
+      HYDRASCALE_CLUSTER_DERP_STUN_PORT: 3473
+    ports: ["8443:8443", "3473:3478/udp"]
+    volumes: ["data-c:/var/lib/hydrascale", "secret:/run/secret:ro"]
+    networks: {default: {ipv4_address: 172.30.0.13}}
+
+  haproxy:
+    image: haproxy:2.6
+    environment:
+      REPLICA_A: 172.30.0.11:8080
+      REPLICA_B: 172.30.0.12:8080
+      REPLICA_C: 172.30.0.13:8080
+      HYDRASCALE_HAPROXY_SOCKET: /tmp/admin.sock
+    ports: ["${HOST}:8080:8080"]
+    volumes: ["./haproxy.cfg:/usr/local/etc/haproxy/haproxy.cfg:ro"]
+    networks: {default: {ipv4_address: 172.30.0.10}}
+    # HAProxy reserves memory for each file that it may open.
+    ulimits: {nofile: 65536}
+    restart: unless-stopped
+
+configs:
+  hydrascale:
+    content: |
+      server_url: http://${HOST:?set HOST to the private IPv4 address of this host}:8080
+      listen_addr: 0.0.0.0:8080
+      proxy_protocol: {client: [172.30.0.10]}
+      unix_socket: /run/hydrascale/hydrascale.sock
+      prefixes: {v4: 100.64.0.0/10, v6: "fd7a:115c:a1e0::/48"}
+      dns: {base_domain: tailnet.internal, override_local_dns: false}
+      cluster:
+        bootstrap_expect: 3
+        peers: [172.30.0.11:7443, 172.30.0.12:7443, 172.30.0.13:7443]
+        bootstrap_secret_file: /run/secret/bootstrap.key
+        derp: {public_host: ${HOST}, public_ipv4: ${HOST}}
+
+networks:
+  default:
+    ipam: {config: [{subnet: 172.30.0.0/24}]}
+
+volumes: {secret: {}, data-a: {}, data-b: {}, data-c: {}}

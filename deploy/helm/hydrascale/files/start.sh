@@ -1,0 +1,16 @@
+# Starts the replica of a pod. Without data it joins with its token, if there is one, or forms a cluster with the others.
+set -eu
+export HYDRASCALE_CLUSTER_REPLICA_NAME="$POD"
+export HYDRASCALE_CLUSTER_PEER_ADVERTISE_ADDR="$POD.$PEER_DOMAIN:7443"
+export HYDRASCALE_CLUSTER_DERP_PUBLIC_HOST="$(echo "$RELAY_HOST" | sed "s/{index}/${POD##*-}/")"
+
+if [ -s "/join-tokens/$POD" ]; then
+  export HYDRASCALE_CLUSTER_JOIN_TOKEN_FILE="/join-tokens/$POD"
+else
+  # The number is not in the pod's template, so that scaling restarts no replica.
+  replicas=$(cat /etc/hydrascale/replicas)
+  export HYDRASCALE_CLUSTER_BOOTSTRAP_EXPECT="$replicas"
+  export HYDRASCALE_CLUSTER_BOOTSTRAP_SECRET_FILE=/bootstrap/key
+  export HYDRASCALE_CLUSTER_PEERS="$(seq -f "${POD%-*}-%g.$PEER_DOMAIN:7443" -s ' ' 0 $((replicas - 1)))"
+fi
+exec hydrascale serve

@@ -1,0 +1,115 @@
+{{- $scheme := ternary "HTTP" "HTTPS" (empty .Values.tlsSecret) -}}
+apiVersion: apps/v1
+kind: StatefulSet
+metadata:
+  name: {{ .Release.Name }}
+  labels: {{- include "hydrascale.labels" . | nindent 4 }}
+spec:
+  replicas: {{ .Values.replicas }}
+  serviceName: {{ .Release.Name }}-peers
+  # No replica is ready before a majority runs.
+  podManagementPolicy: Parallel
+  minReadySeconds: 10
+  selector:
+    matchLabels: {{- include "hydrascale.labels" . | nindent 6 }}
+  template:
+    metadata:
+      labels: {{- include "hydrascale.labels" . | nindent 8 }}
+      annotations:
+        checksum/config: {{ include "hydrascale.config" . | sha256sum }}
+    spec:
+      automountServiceAccountToken: false
+      # A Service named hydrascale would set variables that start with HYDRASCALE_.
+      enableServiceLinks: false
+      terminationGracePeriodSeconds: 60
+      securityContext: {{- include "hydrascale.podSecurity" . | nindent 8 }}
+      imagePullSecrets: {{ toJson .Values.image.pullSecrets }}
+      nodeSelector: {{ toJson .Values.nodeSelector }}
+      tolerations: {{ toJson .Values.tolerations }}
+      {{- if .Values.antiAffinityKey }}
+      affinity:
+        podAntiAffinity:
+          requiredDuringSchedulingIgnoredDuringExecution:
+            - topologyKey: {{ .Values.antiAffinityKey }}
+              labelSelector:
+                matchLabels: {{- include "hydrascale.labels" . | nindent 18 }}
+      {{- end }}
+      containers:
+        - name: hydrascale
+          image: {{ .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}
+          # Kubernetes turns $$ into $.
+          command: [sh, -c, {{ .Files.Get "files/start.sh" | replace "$" "$$" | quote }}]
+          env:
+            - name: POD
+              valueFrom: {fieldRef: {fieldPath: metadata.name}}
+            - name: PEER_DOMAIN
+              value: {{ .Release.Name }}-peers.{{ .Release.Namespace }}.svc
+            - name: RELAY_HOST
+              value: {{ required "set relay.host, such as relay-{index}.example.com" .Values.relay.host | quote }}
+          ports:
+            - {name: client, containerPort: 8080}
+            - {name: peer, containerPort: 7443}
+            - {name: relay, containerPort: 8443}
+            - {name: stun, containerPort: 3478, protocol: UDP}
+            - {name: metrics, containerPort: 9090}
+          # A new cluster opens the port only when all of its pods run.
+          startupProbe:
+            httpGet: {path: /version, port: client, scheme: {{ $scheme }}}
+            periodSeconds: 2
+            failureThreshold: 1800
+          # This works without a quorum, which a restart would not bring back.
+          livenessProbe:
+            httpGet: {path: /version, port: client, scheme: {{ $scheme }}}
+            timeoutSeconds: 5
+            failureThreshold: 6
+          readinessProbe:
+            httpGet: {path: /health/ready, port: client, scheme: {{ $scheme }}}
+            periodSeconds: 2
+          # First the Service stops sending new connections. Then SIGTERM drains the replica: it moves its
+          # clients and transfers leadership.
+          lifecycle:
+            preStop: {exec: {command: [sleep, "5"]}}
+          resources: {{ toJson .Values.resources }}
+          securityContext: {{- include "hydrascale.containerSecurity" . | nindent 12 }}
+          volumeMounts:
+            - {name: data, mountPath: /var/lib/hydrascale}
+            - {name: run, mountPath: /run/hydrascale}
+            - {name: config, mountPath: /etc/hydrascale}
+            - {name: bootstrap, mountPath: /bootstrap}
+            - {name: join-tokens, mountPath: /join-tokens}
+            {{- if .Values.tlsSecret }}
+            - {name: tls, mountPath: /tls}
+            {{- end }}
+            {{- range $index, $name := .Values.secrets }}
+            - {name: secret-{{ $index }}, mountPath: /secrets/{{ $name }}}
+            {{- end }}
+      volumes:
+        - {name: run, emptyDir: {}}
+        - {name: config, configMap: {name: {{ .Release.Name }}}}
+        - {name: bootstrap, secret: {secretName: {{ .Release.Name }}-bootstrap}}
+        - {name: join-tokens, secret: {secretName: {{ .Release.Name }}-join-tokens}}
+        {{- if .Values.tlsSecret }}
+        - {name: tls, secret: {secretName: {{ .Values.tlsSecret }}}}
+        {{- end }}
+        {{- range $index, $name := .Values.secrets }}
+        - {name: secret-{{ $index }}, secret: {secretName: {{ $name }}}}
+        {{- end }}
+  volumeClaimTemplates:
+    - metadata:
+        name: data
+      spec:
+        accessModes: [ReadWriteOnce]
+        resources: {requests: {storage: {{ .Values.storage.size }}}}
+        {{- if .Values.storage.className }}
+        storageClassName: {{ .Values.storage.className }}
+        {{- end }}
+---
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: {{ .Release.Name }}
+  labels: {{- include "hydrascale.labels" . | nindent 4 }}
+spec:
+  maxUnavailable: 1
+  selector:
+    matchLabels: {{- include "hydrascale.labels" . | nindent 6 }}

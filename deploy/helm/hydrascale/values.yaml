@@ -1,0 +1,58 @@
+# URL at which clients reach the Service of the release, or an ingress in front of it. Required.
+serverUrl: ""
+
+# 3, 5 or 7. Change it with `helm upgrade`, which adds and removes the members of the cluster; `kubectl scale` does not.
+replicas: 3
+
+# Image from deploy/Containerfile. The default tag is the chart's appVersion.
+image:
+  repository: hydrascale
+  tag: ""
+  pullSecrets: []
+
+# Secret of the type kubernetes.io/tls for the name in serverUrl. Without one the Service offers plain HTTP.
+tlsSecret: ""
+
+service:
+  type: LoadBalancer
+  annotations: {}
+
+# Each replica is a relay with a Service of its own. {index} is the number of its pod, in `host` and in annotations.
+relay:
+  # Name that resolves to that Service, such as relay-{index}.example.com. Required.
+  host: ""
+  serviceType: LoadBalancer
+  annotations: {}
+
+# Keys of config-example.yaml. The chart sets the addresses, the paths and the bootstrap.
+config:
+  prefixes:
+    v4: 100.64.0.0/10
+    v6: fd7a:115c:a1e0::/48
+  dns:
+    base_domain: tailnet.internal
+    override_local_dns: false
+
+# Names of Secrets, each of which is mounted at /secrets/NAME, for keys such as oidc.client_secret_path.
+secrets: []
+
+storage:
+  size: 10Gi
+  className: ""
+
+resources:
+  requests: {cpu: 500m, memory: 512Mi}
+
+# Label of the nodes by which replicas must differ. "" allows several on one node, whose failure then stops the cluster.
+antiAffinityKey: kubernetes.io/hostname
+nodeSelector: {}
+tolerations: []
+
+# Sources that may read the metrics and the debug pages, as `from` of a NetworkPolicy. By default there is none.
+metricsFrom: []
+
+# true: an upgrade fails unless the cluster tolerates the restart of a replica. Turn it off for one that is a repair.
+checkBeforeUpgrade: true
+
+# Image with sh and kubectl, for the job that runs before each upgrade.
+kubectlImage: alpine/k8s:1.34.1
