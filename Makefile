@@ -1,6 +1,7 @@
 # make run             start three replicas on loopback behind one port
 # make check           check format, lints, docs, licences and dependencies; writes nothing
 # make test            run all tests, with real clients and killed replicas
+# make console         build the web console from src/console/app; needs Node.js
 # make gate            compare instructions, allocations and bytes with the expected ones; part of make test
 # make simulate        run the replicated core under 300 seeds of crashes, partitions and lost writes
 # make planted         prove that the tests detect known bugs
@@ -12,6 +13,8 @@
 # make advisories      check the dependencies for known vulnerabilities; needs access to RustSec's database
 # make dist            build a release with its SBOM into DIST
 # make reproducible    build the release twice in different folders, and compare the files
+# make packages        build a deb and an rpm into DIST
+# make test-packages   install and run the packages, the image, the compose file, cloud-init and the Helm chart
 # make scenarios       run all scenarios with all versions of the official client; resumes and writes the report
 # make test-operator   run Tailscale's Kubernetes operator against a cluster; needs micromamba
 # make test-upgrade    upgrade a cluster of the version in use, built from its commit
@@ -22,6 +25,7 @@
 # make bench-snapshot  measure a snapshot of 100,000 nodes; 5 minutes
 # make bench-logins    measure 500 logins at once at a slow identity provider
 # make bench-api       measure the list of 10,000 nodes, compared with a copy of its bytes
+# make bench-console   measure the console with 5,000 machines and with Lighthouse
 # make bench-policy    measure time, instructions and memory of the policy engine
 #
 # Every target first installs missing packages, on Debian as root; elsewhere it prints the line to run.
@@ -45,17 +49,21 @@ IN_USE := 9094f20
 
 .DEFAULT_GOAL := help
 .PHONY: help check test gate simulate planted chaos chaos-long scenarios test-operator test-upgrade conformance run first-run \
-  attack audit-kills fuzz advisories dist reproducible bench bench-failover bench-snapshot bench-logins bench-api bench-policy crash-loop build setup-build setup-test setup-tools
+  console packages test-packages bench-console attack audit-kills fuzz advisories dist reproducible bench bench-failover bench-snapshot bench-logins bench-api bench-policy crash-loop build setup-build setup-test setup-tools
 
 help:
 	@sed -n '/^$$/q;s/^# \{0,1\}//p' Makefile
 
 check: setup-build setup-tools
 	@$(STAGE) format cargo fmt --all --check
+	@$(STAGE) console .ci/console check
 	@$(STAGE) core-dependencies .ci/core-dependencies
 	@$(STAGE) clippy cargo clippy --locked --workspace --all-targets -- -D warnings
 	@RUSTDOCFLAGS="-D warnings" $(STAGE) docs cargo doc --locked --workspace --no-deps
 	@$(STAGE) deny $(CARGO_DENY) --locked check licenses bans sources
+
+console:
+	@.ci/console build
 
 # TEST=failover selects a file of chaos-tests/tests, and FILTER=text the tests whose names contain the text.
 # One build for binaries and tests: cargo unifies features over all requested targets, and would
@@ -131,6 +139,19 @@ dist: setup-build
 reproducible: dist
 	@$(STAGE) dist-again $(BUILD_DIST) $(DIST)/again
 	@diff $(DIST)/SHA256SUMS $(DIST)/again/SHA256SUMS && echo "the two builds are identical"
+
+# EXECUTABLE=file packages that file instead of a new release build.
+packages: $(if $(EXECUTABLE),,dist)
+	@.ci/packages packaging
+	@.ci/tools cargo-deb cargo-generate-rpm
+	@$(STAGE) packages .ci/package $(or $(EXECUTABLE),$(DIST)/hydrascale) $(DIST)
+
+# FILTER=text selects the tests whose names contain the text. They need root and micromamba.
+test-packages: packages
+	@.ci/packages installation
+	@$(STAGE) predecessor-build .ci/predecessor $(IN_USE)
+	@$(STAGE) kubernetes .ci/kubernetes
+	@$(STAGE) installation .ci/installation $(DIST) $(FILTER)
 
 scenarios: setup-build setup-test
 	@$(STAGE) test-build cargo build --locked --workspace --bins --tests
@@ -210,6 +231,11 @@ bench-api: setup-build
 	@.ci/packages test
 	@$(STAGE) bench-build cargo build --locked $(PROFILE_BUILD)
 	@ulimit -Sn hard; $(STAGE) bench $(CARGO_TARGET_DIR)/$(PROFILE_FOLDER)/hs-api
+
+# HYDRASCALE_BIN=file measures that executable, such as a release build.
+bench-console: setup-build setup-test
+	@npm install --prefix $(HYDRASCALE_TEST_CACHE)/clients/lighthouse --ignore-scripts --no-audit --no-fund lighthouse@12.8.2
+	@$(MAKE) --no-print-directory test TEST=console FILTER=measure
 
 bench-policy: setup-build
 	@.ci/bench-policy

@@ -1,0 +1,137 @@
+"""Networks, containers and machines for the tests. They run as process 1 of a namespace, which ends all of them."""
+
+import itertools
+import json
+import os
+import shlex
+import shutil
+import signal
+import subprocess
+import tempfile
+import time
+import unittest
+from pathlib import Path
+
+DEPLOY = Path(__file__).resolve().parents[2] / "deploy"
+DIST = Path(os.environ["HYDRASCALE_DIST"])
+CACHE = Path(os.environ["HYDRASCALE_TEST_CACHE"])
+ROOTS = CACHE / "installation"
+PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
+# Subnet of compose.yaml. The tests themselves have the first address.
+SUBNET = "172.30.0"
+numbers = itertools.count()
+
+
+def run(*command, check=True, **options):
+    """Returns the output of a command; with check=False, None if it fails."""
+    done = subprocess.run(list(map(str, command)), capture_output=True, text=True, timeout=900, **options)
+    if done.returncode != 0 and check:
+        raise AssertionError(f"{shlex.join(done.args)} failed:\n{done.stdout}{done.stderr}")
+    return done.stdout if done.returncode == 0 else None
+
+
+def until(what, attempt, seconds=180):
+    """Returns the first result of `attempt` that is true."""
+    end = time.monotonic() + seconds
+    while not (result := attempt()):
+        assert time.monotonic() < end, f"timed out waiting until {what}"
+        time.sleep(0.5)
+    return result
+
+
+def voters(place):
+    """Returns the names of the reachable voters, as the replica in a container or machine knows them."""
+    status = json.loads(place.run("hydrascale cluster status -o json", check=False) or '{"members": []}')
+    return sorted(it["name"] for it in status["members"] if it["voter"] and it["reachable"])
+
+
+class Test(unittest.TestCase):
+    """Test with a folder and a bridge. A failed one keeps the folder, which has the logs."""
+
+    def setUp(self):
+        self.folder = Path(tempfile.mkdtemp(prefix="hydrascale-installation-"))
+        self.folder.chmod(0o755)
+        run("mount", "-t", "tmpfs", "tmpfs", "/run")
+        run("sh", "-ec", f"ip link set lo up; ip link add hub up type bridge; ip addr add {SUBNET}.1/24 dev hub")
+        self.addCleanup(run, "ip", "link", "delete", "hub")
+
+    def run(self, result):
+        failures = len(result.failures + result.errors)
+        super().run(result)
+        if len(result.failures + result.errors) == failures:
+            shutil.rmtree(self.folder, ignore_errors=True)
+        else:
+            print(f"the logs are in {self.folder}")
+
+    def network(self, address):
+        """Returns the path of a new network namespace with an address on the bridge."""
+        name = f"host{next(numbers)}"
+        script = f"""ip netns add {name}
+            ip link add {name} up master hub type veth peer name eth0 netns {name}
+            ip -n {name} addr add {address}/24 dev eth0
+            ip -n {name} link set eth0 up
+            ip -n {name} link set lo up"""
+        run("sh", "-ec", script)
+        return f"/run/netns/{name}"
+
+    def start(self, name, command, stop=signal.SIGKILL, **options):
+        """Starts a process that ends with the test."""
+        with open(self.folder / f"{name}.log", "a") as log:
+            process = subprocess.Popen(list(map(str, command)), stdin=subprocess.DEVNULL, stdout=log, stderr=log, **options)
+        self.addCleanup(lambda: (process.send_signal(stop), process.wait()))
+        return process
+
+    def overlay(self, base):
+        """Returns a shell command that mounts a writable copy of a root, and the folder at which it does."""
+        upper, work, root = (self.folder / f"{name}{next(numbers)}" for name in ["upper", "work", "root"])
+        for folder in upper, work, root:
+            folder.mkdir()
+        return f"mount -t overlay overlay -o lowerdir={ROOTS / base},upperdir={upper},workdir={work} {root}", root
+
+
+class Container:
+    """Process in the image, with a read-only root and without capabilities."""
+
+    def __init__(self, test, name, command, *, network, user, mounts, environment=None, folder="/"):
+        mount, root = test.overlay("image")
+        lines = [mount, f"hostname {name}", f"mount --rbind /dev {root}/dev", f"mount --rbind /proc {root}/proc"]
+        for target, source in mounts.items():
+            create = f"mkdir -p {root}{target}" if source.is_dir() else f"install -D /dev/null {root}{target}"
+            lines += [create, f"mount --bind {source} {root}{target}"]
+        lines += [f"mount -o remount,bind,ro {root}", f'exec chroot {root} "$@"']
+        variables = [f"{key}={value}" for key, value in {"PATH": PATH, **(environment or {})}.items()]
+        self.inside = ["setpriv", f"--reuid={user}", f"--regid={user}", "--clear-groups", "--no-new-privs"]
+        self.inside += ["env", "-i", f"--chdir={folder}", *variables]
+        enter = ["nsenter", f"--net={network}", "unshare", "--mount", "--uts", "sh", "-ec", "\n".join(lines), "sh"]
+        self.process = test.start(name, [*enter, *self.inside, *command])
+
+    def exec_command(self):
+        return ["nsenter", f"--target={self.process.pid}", "--mount", "--net", "--uts", "--root", *self.inside]
+
+    def run(self, line, **options):
+        return run(*self.exec_command(), "sh", "-ec", line, **options)
+
+
+class Machine:
+    """Debian with systemd as its first process. The packages are in /dist."""
+
+    def __init__(self, test, name, address, files=None):
+        mount, root = test.overlay("machine")
+        options = f"--quiet --boot --register=no --keep-unit --console=passive --machine={name} --bind-ro={DIST}:/dist"
+        lines = [mount, f"echo {name} >{root}/etc/hostname"]
+        for path, text in (files or {"/etc/cloud/cloud-init.disabled": ""}).items():
+            lines.append(f"printf %s {shlex.quote(text)} | install -D -m 644 /dev/stdin {root}{path}")
+        lines.append(f"exec systemd-nspawn {options} --directory={root} --network-namespace-path={test.network(address)}")
+        self.process = test.start(name, ["unshare", "--mount", "sh", "-ec", "\n".join(lines)], stop=signal.SIGTERM)
+        until(f"{name} has booted", self.has_booted)
+
+    def has_booted(self):
+        assert self.process.poll() is None, "systemd-nspawn has ended"
+        pid = self.process.pid
+        self.init = Path(f"/proc/{pid}/task/{pid}/children").read_text().strip()
+        return self.run("systemctl is-active basic.target", check=False)
+
+    def run(self, line, **options):
+        # Unlike `!`, this function ends the script if the command succeeds.
+        line = f'not() {{ ! "$@"; }}; {line}'
+        return run("nsenter", f"--target={self.init}", "--all", "env", "-i", f"PATH={PATH}", "sh", "-ec", line, **options)

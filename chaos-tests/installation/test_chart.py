@@ -1,0 +1,73 @@
+"""The Helm chart, in a real API server with its controllers. `kubelet.py` runs the pods."""
+
+import json
+import os
+
+from host import DEPLOY, SUBNET, Test, run, until, voters
+from kubelet import ADMIN_TOKEN, SERVER, Kubelet, api
+
+CHART = DEPLOY / "helm/hydrascale"
+VALUES = ["--set=serverUrl=https://hs.example.com,tlsSecret=tls", "--set-literal=relay.host=relay-{index}.example.com"]
+CONTROLLERS = "statefulset,job,serviceaccount,garbagecollector,disruption,pvc-protection"
+
+
+class Chart(Test):
+    def test_the_manifests_match_the_schemas_of_kubernetes(self):
+        run("helm", "lint", "--strict", CHART, *VALUES)
+        manifests = self.folder / "manifests.yaml"
+        manifests.write_text(run("helm", "template", "hs", CHART, *VALUES, "--set=replicas=5,secrets={oidc}"))
+        run("kubernetes-validate", "--strict", manifests)
+        self.assertIsNone(run("helm", "template", "hs", CHART, *VALUES, "--set=replicas=4", check=False))
+
+    def test_a_release_scales_up_and_down_and_restarts_with_its_tailnet(self):
+        self.start_control_plane()
+        kubelet = Kubelet(self)
+        replica = lambda: kubelet.container("hs-0")
+
+        def release(replicas, *flags):
+            run("helm", "upgrade", "--install", "hs", CHART, *VALUES, f"--set=replicas={replicas}", *flags)
+            # Helm would also wait for the addresses of the load balancers.
+            run("kubectl", "rollout", "status", "statefulset/hs", "--timeout=5m")
+            names = [f"hs-{index}" for index in range(replicas)]
+            until(f"{replicas} replicas vote", lambda: voters(replica()) == names)
+            until("the other pods are gone", lambda: len(api("GET", "persistentvolumeclaims")["items"]) == replicas)
+            self.assertEqual(len(json.loads(replica().run("hydrascale cluster status -o json"))["members"]), replicas)
+
+        release(3)
+        replica().run("hydrascale users create alice")
+        release(5)
+        # As after a removal whose upgrade has failed.
+        replica().run("hydrascale cluster remove --force hs-4")
+        release(5)
+        release(3)
+        self.assertEqual([it for it in kubelet.events if it < "hs-3"], [])
+
+        kubelet.events.clear()
+        release(3, "--set=config.log.level=warn")
+        self.assertEqual(kubelet.events, [f"hs-{index} stopped with 0" for index in (2, 1, 0)])
+        self.assertIn("alice", replica().run("hydrascale users list"))
+        allowed = lambda: run("kubectl", "get", "pdb", "hs", "-o", "jsonpath={.status.disruptionsAllowed}")
+        until("one pod may be evicted", lambda: allowed() == "1")
+
+    def start_control_plane(self):
+        os.chdir(self.folder)
+        os.environ.update(KUBECONFIG=f"{self.folder}/kubeconfig", HOME=str(self.folder), NO_PROXY="*")
+        config = {
+            "clusters": [{"name": "test", "cluster": {"server": SERVER, "insecure-skip-tls-verify": True}}],
+            "users": [{"name": "test", "user": {"token": ADMIN_TOKEN}}],
+            "contexts": [{"name": "test", "context": {"cluster": "test", "user": "test"}}],
+            "current-context": "test",
+        }
+        (self.folder / "kubeconfig").write_text(json.dumps(config))
+        (self.folder / "tokens").write_text(f"{ADMIN_TOKEN},admin,admin,system:masters\n")
+        run(*"openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=hs.example.com -keyout key -out certificate".split())
+        self.start("etcd", ["etcd"])
+        flags = f"""--etcd-servers=http://127.0.0.1:2379 --cert-dir=. --advertise-address={SUBNET}.1 --token-auth-file=tokens
+            --authorization-mode=RBAC --service-account-issuer=test --service-account-key-file=key
+            --service-account-signing-key-file=key --service-cluster-ip-range=10.96.0.0/24"""
+        self.start("apiserver", ["kube-apiserver", *flags.split()])
+        until("the API server answers", lambda: run("kubectl", "get", "namespace", "default", check=False))
+        flags = f"--kubeconfig=kubeconfig --controllers={CONTROLLERS} --leader-elect=false --secure-port=0"
+        self.start("controllers", ["kube-controller-manager", *flags.split()])
+        run("kubectl", "label", "namespace", "default", "pod-security.kubernetes.io/enforce=restricted")
+        run("kubectl", "create", "secret", "tls", "tls", "--cert=certificate", "--key=key")

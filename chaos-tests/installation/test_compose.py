@@ -1,0 +1,65 @@
+"""The containers of compose.yaml, as Docker Compose reads it, in the image of the Containerfile."""
+
+import json
+import os
+import shutil
+
+from host import DEPLOY, ROOTS, SUBNET, Container, Test, run, until, voters
+
+USER = 999
+URL = f"http://{SUBNET}.10:8080"
+
+
+class Compose(Test):
+    def test_three_replicas_behind_haproxy_keep_their_tailnet(self):
+        environment = {**os.environ, "HOST": f"{SUBNET}.10"}
+        self.project = json.loads(run("docker-compose", "-f", DEPLOY / "compose.yaml", "config", "--format=json", env=environment))
+        services = self.project["services"]
+        addresses = {name: it["networks"]["default"]["ipv4_address"] for name, it in services.items() if "networks" in it}
+        self.networks = {name: self.network(addresses.get(name, f"{SUBNET}.2")) for name in services}
+        haproxy = ["nsenter", f"--net={self.networks['haproxy']}", shutil.which("haproxy"), "-f"]
+        variables = {**services["haproxy"]["environment"], "HYDRASCALE_HAPROXY_SOCKET": f"{self.folder}/admin.sock"}
+        self.start("haproxy", [*haproxy, services["haproxy"]["volumes"][0]["source"]], env=variables)
+
+        replicas = self.up()
+        replicas["a"].run("hydrascale users create alice")
+        key = replicas["a"].run("hydrascale apikeys create").strip()
+        request = ["curl", "-sf", "--noproxy", "*", "-H", f"Authorization: Bearer {key}", f"{URL}/api/v1/user"]
+        has_user = lambda: "alice" in (run(*request, check=False) or "")
+        replicas.pop("a").process.kill()
+        until("the balancer answers without a replica", has_user)
+        for replica in replicas.values():
+            replica.process.terminate()
+            self.assertEqual(replica.process.wait(60), 0)
+        self.up()
+        until("the balancer answers after a restart", has_user)
+
+    def up(self):
+        self.assertEqual(self.container("secret").process.wait(60), 0)
+        replicas = {name: self.container(name) for name in "abc"}
+        until("all three vote", lambda: voters(replicas["a"]) == list("abc"))
+        return replicas
+
+    def container(self, name):
+        service = self.project["services"][name]
+        image = json.loads((ROOTS / "image.json").read_text())["OCIv1"]["config"]
+        self.assertIn(f"{service['user']}:x:{USER}:{USER}:", (ROOTS / "image/etc/passwd").read_text())
+        # A new volume gets the content and the owner of the image's folder. The image's folder of the socket is writable.
+        volumes = {it["target"]: it["source"] for it in service["volumes"]} | {"/run/hydrascale": f"run-{name}"}
+        mounts = {target: self.folder / source for target, source in volumes.items()}
+        for target, source in mounts.items():
+            if not source.exists():
+                run("cp", "-a", f"{ROOTS}/image{target}", source)
+        for config in service.get("configs", []):
+            mounts[config["target"]] = self.folder / f"{name}.yaml"
+            mounts[config["target"]].write_text(self.project["configs"][config["source"]]["content"])
+        return Container(
+            self,
+            service.get("hostname", name),
+            service.get("entrypoint") or image["Entrypoint"] + image["Cmd"],
+            network=self.networks[name],
+            user=USER,
+            mounts=mounts,
+            environment=service.get("environment"),
+            folder=service.get("working_dir", "/"),
+        )
