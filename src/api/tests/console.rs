@@ -32,9 +32,8 @@ async fn only_a_caller_who_can_decide_a_login_sees_its_id() {
 #[tokio::test]
 async fn a_preview_names_who_loses_access_and_changes_nothing() {
     let mut tailnet = TestTailnet::new().await;
-    tailnet.user("alice").await;
     tailnet.node("alice", "laptop", &[]).await;
-    tailnet.node("alice", "phone", &[]).await;
+    tailnet.node("bob", "phone", &[]).await;
     let draft = json!({ "policy": r#"{"acls": []}"# });
     let preview = tailnet.ok("POST", "/policy/preview", draft).await;
     assert_eq!(preview["gained"]["entries"], json!([]));
