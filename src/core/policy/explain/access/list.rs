@@ -13,6 +13,8 @@ use crate::policy::ranges::internet;
 
 /// Maximum size of the texts of a list, in bytes: half a million ids.
 const BYTES_MAX: usize = 4 << 20;
+/// Maximum number of nodes whose owners are compared, over all entries: about a second.
+const OWNERS_MAX: usize = 10_000_000;
 
 /// Who can reach whom.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
@@ -63,8 +65,12 @@ pub struct HostsReport {
 impl AccessList {
     pub(super) fn of(entries: &Entries, table: &NodeTable) -> Self {
         let (mut list, mut numbers, mut bytes) = (Self::default(), BTreeMap::new(), 0);
+        let mut compared = 0;
         for entry in &entries.list {
-            if bytes > BYTES_MAX {
+            if entry.region.owners != Owners::Any {
+                compared += table.size();
+            }
+            if bytes > BYTES_MAX || compared > OWNERS_MAX {
                 return list;
             }
             let Some(region) = entry.region.trimmed(table) else {
