@@ -66,9 +66,13 @@ function freeze() {
   const copy = liveApp.cloneNode(true);
   copy.querySelectorAll('time').forEach((it) => (it.textContent = 'some time'));
   copy.querySelectorAll('.measured').forEach((it) => (it.textContent = '#'));
+  copy.querySelectorAll('td[data-name="Last used"]').forEach((it) => (it.textContent = 'some time'));
+  // A client need not have measured all relays.
+  copy.querySelectorAll('tr + tr:has(.measured)').forEach((it) => it.remove());
   for (const texts = document.createTreeWalker(copy, NodeFilter.SHOW_TEXT); texts.nextNode(); ) {
     texts.currentNode.data = texts.currentNode.data
       .replace(/(hskey-\w+-)[\w-]+/g, '$1…')
+      .replace(/^[\d.]+:2\d{4}.*/, 'some endpoints')
       .replace(/^1\.\d+\.\d+(-\S*)?$/, '1.x');
   }
   liveApp.remove();

@@ -11,7 +11,10 @@ const hosts = (from, to) => Array.from({ length: to - from }, (_, index) => `hos
 function report(what, times) {
   const sorted = times.toSorted((a, b) => a - b).map((ms) => ms.toFixed(0));
   return ask({
-    measured: [what, `median ${sorted[sorted.length >> 1]} ms, maximum ${sorted.at(-1)} ms of ${times.length}`],
+    measured: [
+      what,
+      `median ${sorted[sorted.length >> 1]} ms, p95 ${sorted[Math.ceil(0.95 * (sorted.length - 1))]} ms, maximum ${sorted.at(-1)} ms of ${times.length}`,
+    ],
   });
 }
 

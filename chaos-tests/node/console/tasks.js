@@ -47,13 +47,18 @@ const TASKS = {
   async 'approve and remove several machines'(admin, round) {
     await admin.goTo('Machines');
     for (const { id, name } of await administer('nodes list')) {
-      const request = { headers: { Authorization: `Bearer ${admin.key}` }, data: { authorized: false }, maxRetries: 3 };
+      const request = {
+        headers: { Authorization: `Bearer ${admin.key}` },
+        data: { authorized: false },
+        maxRetries: 3,
+        failOnStatusCode: true,
+      };
       if (name.startsWith(`old${round}`))
         await admin.page.request.post(`${admin.serverUrl}/api/v2/device/${id}/authorized`, request);
     }
     await admin.fill('Search', `old${round} user:alice is:disconnected`);
     await admin.see(/^2 of \d+ machines/);
-    await admin.seeRow(`old${round}-a`, 'Needs approval');
+    for (const end of 'ab') await admin.seeRow(`old${round}-${end}`, 'Needs approval');
     await admin.field('Select all').check();
     await admin.click('Approve');
     await admin.confirm('Approve');

@@ -128,5 +128,5 @@ function measuredRelays(machines: Machine[]) {
     }
   }
   relays.forEach((relay) => relay.latencies.sort((a, b) => a - b));
-  return [...relays.values()].sort((a, b) => a.name.localeCompare(b.name));
+  return [...relays.values()].sort((a, b) => (a.name < b.name ? -1 : 1));
 }
