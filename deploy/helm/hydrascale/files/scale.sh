@@ -24,6 +24,10 @@ is_member() { # INDEX
   case $status in *"\"name\":\"$NAME-$1\""*) ;; *) return 1 ;; esac
 }
 
+require_health() {
+  [ "$CHECK" != true ] || administer cluster upgrade check --wait 2m
+}
+
 # A removed replica cannot start again with its data. The claim stays until its pod is gone.
 delete_data() { # INDEX
   kubectl delete persistentvolumeclaim "data-$NAME-$1" --ignore-not-found --wait=false
@@ -43,10 +47,13 @@ for index in $(seq 3 $((REPLICAS - 1))); do
 done
 
 for index in $(seq 6 -1 "$REPLICAS"); do
-  if is_member "$index"; then administer cluster remove --force "$NAME-$index"; fi
+  if is_member "$index"; then
+    require_health
+    administer cluster remove --force "$NAME-$index"
+  fi
   set_token "$NAME-$index" null
   delete_data "$index"
 done
 
 # Kubernetes restarts the last pod even if another one is down.
-[ "$CHECK" != true ] || administer cluster upgrade check --wait 2m
+require_health
