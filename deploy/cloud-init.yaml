@@ -42,7 +42,7 @@ package_update: true
 packages: [curl]
 runcmd:
   - set -e
-  - curl --fail --silent --show-error --location --retry 5 --output /root/hydrascale.deb "{{ package }}"
+  - curl --fail --silent --show-error --location --retry 5 --retry-connrefused --output /root/hydrascale.deb "{{ package }}"
   - echo "{{ package_sha256 }}  /root/hydrascale.deb" | sha256sum --check
   - apt-get install --yes --option Dpkg::Options::=--force-confold /root/hydrascale.deb
   - chgrp hydrascale /etc/hydrascale/bootstrap.key

@@ -1,7 +1,9 @@
 """The Helm chart, in a real API server with its controllers. `kubelet.py` runs the pods."""
 
+import contextlib
 import json
 import os
+from unittest.mock import patch
 
 from host import DEPLOY, SUBNET, Test, run, until, voters
 from kubelet import ADMIN_TOKEN, SERVER, Kubelet, api
@@ -50,8 +52,8 @@ class Chart(Test):
         until("one pod may be evicted", lambda: allowed() == "1")
 
     def start_control_plane(self):
-        os.chdir(self.folder)
-        os.environ.update(KUBECONFIG=f"{self.folder}/kubeconfig", HOME=str(self.folder), NO_PROXY="*")
+        self.enterContext(contextlib.chdir(self.folder))
+        self.enterContext(patch.dict(os.environ, KUBECONFIG=f"{self.folder}/kubeconfig", HOME=str(self.folder), NO_PROXY="*"))
         config = {
             "clusters": [{"name": "test", "cluster": {"server": SERVER, "insecure-skip-tls-verify": True}}],
             "users": [{"name": "test", "user": {"token": ADMIN_TOKEN}}],
