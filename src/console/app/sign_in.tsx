@@ -2,7 +2,7 @@
 
 import { ApiError, asError, call, storeKey, storedKey } from './api';
 import { h, redraw } from './dom';
-import { Form } from './form';
+import { Form, openDialog } from './form';
 import { live, probe } from './live';
 import { parameter } from './route';
 import { Message, Notice } from './ui';
@@ -72,7 +72,18 @@ const ownsKey = () => sessionStorage.getItem(OWNS_KEY) !== null;
 
 /** Forgets the key, and revokes it if it was issued for this tab. */
 export async function signOut() {
-  if (ownsKey()) await call('DELETE /v1/session').catch(() => {});
+  try {
+    if (ownsKey()) await call('DELETE /v1/session');
+  } catch (thrown) {
+    const { status, message } = asError(thrown);
+    const content = <p>The key of this session stays valid for up to 12 hours, because: {message}</p>;
+    const dialog = { title: 'The key was not revoked', content, submit: 'Sign out anyway', action: forgetKey };
+    if (status !== 401) return openDialog(dialog);
+  }
+  await forgetKey();
+}
+
+async function forgetKey() {
   sessionStorage.clear();
   location.reload();
 }
