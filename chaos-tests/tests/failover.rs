@@ -544,8 +544,10 @@ async fn simulated_clients(context: Context) -> Result<()> {
         cluster.kill(2).await
     };
     tokio::try_join!(interrupted, kill)?;
+    // Until a client notices the kill, its old netmap equals the model.
+    let noticed = async || (fleet.traffic().retries >= 10).then_some(());
+    wait::until("the clients lose their streams", COMPLETE_LIMIT, noticed).await?;
     fleet.converge().await?;
-    ensure!(fleet.traffic().retries >= 10, "the clients did not move");
     Ok(())
 }
 
