@@ -145,6 +145,12 @@ async function settings(admin) {
 }
 
 async function signOut(admin) {
+  await admin.page.context().setOffline(true);
+  await admin.click('Sign out');
+  await admin.see('The key was not revoked');
+  await admin.confirm('Cancel');
+  await admin.page.context().setOffline(false);
+
   await admin.click('Sign out');
   await admin.see('Use single sign-on');
   await admin.fill('API key', 'hskey-api-wrong');

@@ -96,6 +96,7 @@ const TASKS = {
     await admin.confirm('Save');
     await admin.goTo('Network');
     await admin.seeRow(`10.${round}.0.0/16`, 'router', 'Primary');
+    await admin.page.getByRole('link', { name: `10.${round}.0.0/16 primary: router` }).waitFor();
     await clientSees('laptop', 'status --json', '10.1.0.0/16');
   },
 

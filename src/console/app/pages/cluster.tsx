@@ -9,6 +9,9 @@ import { count } from '../text';
 import type { AuditPage, AuditRecord, ClusterStatus, Member } from '../types';
 import { Badge, Facts, Loaded, Message, Notice, Section, Table, Time } from '../ui';
 
+/** Actor of the audit record that follows a scheduled backup. */
+const SCHEDULE = 'backup schedule';
+
 interface Certificate {
   hostname: string | null;
   notAfter: string | null;
@@ -146,7 +149,8 @@ function Backups() {
     Time: (it: AuditRecord) => <Time at={it.time} />,
     By: (it: AuditRecord) => it.actor,
     Replica: (it: AuditRecord) => it.replica,
-    File: (it: AuditRecord) => it.target,
+    // The replica cannot know whether a download was completed and kept.
+    File: (it: AuditRecord) => (it.actor === SCHEDULE ? it.target : 'download requested'),
   };
   const empty = 'The audit log has no backup. For regular ones, set backup.directory on a replica.';
   const show = ({ records }: AuditPage) => <Table rows={records} columns={columns} id={(it) => it.id} empty={empty} />;

@@ -1,5 +1,6 @@
 // The network: who can reach whom, the relays, and the subnet routers.
 
+import { Diagram } from '../diagram';
 import { Fragment, h, useMemo } from '../dom';
 import { can, read } from '../live';
 import { isExitRoute } from '../machines/filter';
@@ -7,7 +8,8 @@ import { readMachines } from '../machines/list';
 import { entriesOf, hasPort } from '../policy/access';
 import { Graph } from '../policy/graph';
 import { AccessTable } from '../policy/review';
-import { parameter, setParameters } from '../route';
+import { link, parameter, setParameters } from '../route';
+import { count } from '../text';
 import type { AccessList, Machine } from '../types';
 import { Badge, Loaded, Notice, Search, Section, Table } from '../ui';
 
@@ -66,25 +68,45 @@ function Routers({ machines }: { machines: Machine[] }) {
   }, [machines]);
   const router = (route: string, machine: Machine) => (
     <div>
-      <a href={`#/machines/${machine.id}`}>{machine.givenName}</a> {role(route, machine)}
+      <a href={`#/machines/${machine.id}`}>{machine.givenName}</a>{' '}
+      <Badge tone={ROLE_TONES[roleOf(route, machine)]}>{roleOf(route, machine)}</Badge>
       {!machine.online && <Badge tone="bad">Offline</Badge>}
     </div>
   );
   const columns = {
-    Route: ([route]: [string, Machine[]]) => (isExitRoute(route) ? 'Internet' : route),
+    Route: ([route]: [string, Machine[]]) => nameOf(route),
     Routers: ([route, routers]: [string, Machine[]]) => routers.map((machine) => router(route, machine)),
   };
+  const arrows = routes.flatMap(([route, routers]) => arrowsTo(route, routers));
   return (
     <Section title="Subnet routers">
+      {arrows.length > 0 && <Diagram label="Routers and their routes" arrows={arrows} hint="The table has all." />}
       <Table rows={routes} columns={columns} id={([route]) => route} empty="No machine advertises a route." />
     </Section>
   );
 }
 
-function role(route: string, machine: Machine) {
-  if (!machine.approvedRoutes.includes(route)) return <Badge tone="warn">Not approved</Badge>;
-  if (isExitRoute(route)) return <Badge>Exit node</Badge>;
-  return machine.subnetRoutes.includes(route) ? <Badge tone="good">Primary</Badge> : <Badge>Standby</Badge>;
+const ROLE_TONES = { Primary: 'good', Standby: 'plain', 'Exit node': 'plain', 'Not approved': 'warn' } as const;
+
+function roleOf(route: string, machine: Machine): keyof typeof ROLE_TONES {
+  if (!machine.approvedRoutes.includes(route)) return 'Not approved';
+  if (isExitRoute(route)) return 'Exit node';
+  return machine.subnetRoutes.includes(route) ? 'Primary' : 'Standby';
+}
+
+const nameOf = (route: string) => (isExitRoute(route) ? 'Internet' : route);
+
+/** Returns an arrow for each approved router. Those that carry no traffic are dashed. */
+function arrowsTo(route: string, routers: Machine[]) {
+  const approved = routers.filter((it) => it.approvedRoutes.includes(route));
+  const primary = approved.find((it) => roleOf(route, it) === 'Primary');
+  const served = primary ? `primary: ${primary.givenName}` : 'no primary';
+  const note = isExitRoute(route) ? count(approved.length, 'exit node') : served;
+  return approved.map((it) => ({
+    from: { title: it.givenName, note: it.online ? 'connected' : 'offline', href: `#/machines/${it.id}` },
+    to: { title: nameOf(route), note, href: link('machines', { q: route }) },
+    isDashed: !it.online || roleOf(route, it) === 'Standby',
+  }));
 }
 
 interface Relay {
