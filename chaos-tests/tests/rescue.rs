@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context as _, Result, ensure};
 use futures::FutureExt as _;
 use hydrascale_benches::client::{CAPVER, Connection, Identity, Registration, fetch_server_key};
-use hydrascale_chaos_tests::cluster::{Cluster, check_addresses};
+use hydrascale_chaos_tests::cluster::{Cluster, Options, check_addresses};
 use hydrascale_chaos_tests::program::Program;
 use hydrascale_chaos_tests::{Context, Scenario, runner, wait};
 
@@ -20,6 +20,7 @@ const SETTLE_LIMIT: Duration = Duration::from_secs(60);
 const EQUAL_LIMIT: Duration = Duration::from_secs(30);
 /// Number of registrations before the backup.
 const REGISTERED: usize = 30;
+const BACKUPS_FAILED: &str = "hydrascale_backups_failed_total";
 
 fn main() -> ExitCode {
     let scenario = |name, run| Scenario::new(name, LIMIT, &[Program::Server], run);
@@ -32,6 +33,10 @@ fn main() -> ExitCode {
             scenario(
                 "a cluster is recovered from one of three replicas after the loss of the quorum",
                 |context| recovered(context).boxed_local(),
+            ),
+            scenario(
+                "a scheduled backup is an alarm if it fails, and an audit record if it is written",
+                |context| scheduled(context).boxed_local(),
             ),
         ],
     )
@@ -228,4 +233,44 @@ async fn refusal(cluster: &Cluster, words: &[&str]) -> Result<String> {
         .err()
         .with_context(|| format!("{words:?} was not refused"))?;
     Ok(format!("{refused:#}"))
+}
+
+async fn scheduled(context: Context) -> Result<()> {
+    let directory = context.scratch().join("backups");
+    std::fs::write(&directory, "a file in the place of the directory")?;
+    let options = Options {
+        blocks: format!("backup: {{directory: {}}}\n", directory.display()).leak(),
+        ..Options::default()
+    };
+    let mut cluster = Cluster::start_with(&context, 1, options).await?;
+    wait_for_backup_alarm(&cluster, true).await?;
+    let failures = cluster.replica(0)?.metric(BACKUPS_FAILED).await?;
+    ensure!(failures < 2.0, "the first failure raised no alarm");
+
+    cluster.terminate(0).await?;
+    std::fs::remove_file(&directory)?;
+    cluster.up(0).await?;
+    let replica = cluster.replica(0)?;
+    let (file, _) = wait::until("the audit log has the backup", SETTLE_LIMIT, async || {
+        let list = ["audit", "list", "--action", "cluster.backup"];
+        let records = replica.command(&list).await.ok()?;
+        records.pointer("/0/target")?.as_str().map(str::to_owned)
+    })
+    .await?;
+    replica.command(&["backup", "verify", &file]).await?;
+    wait_for_backup_alarm(&cluster, false).await
+}
+
+async fn wait_for_backup_alarm(cluster: &Cluster, is_raised: bool) -> Result<()> {
+    let what = if is_raised {
+        "the status has the alarm"
+    } else {
+        "the alarm is cleared"
+    };
+    wait::until(what, SETTLE_LIMIT, async || {
+        let status = cluster.status(0).await.ok()?.to_string();
+        (status.contains("scheduled backup of replica") == is_raised).then_some(())
+    })
+    .await
+    .map(drop)
 }

@@ -13,7 +13,7 @@ use hydrascale_raft::chain;
 use time::OffsetDateTime;
 use tokio::runtime::Handle;
 use tokio::task::{JoinSet, spawn_blocking};
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 use super::clock::now;
 use super::reload::Reloader;
@@ -27,6 +27,10 @@ const RETRY_DELAY: Duration = Duration::from_secs(60);
 /// Interval at which the schedule is checked against the clock, so that a host that was suspended
 /// catches up soon.
 const CHECK_INTERVAL: Duration = Duration::from_secs(30);
+/// Time that a replica gets after its start to find a quorum, before a backup counts as failed.
+const START_TIMEOUT: Duration = Duration::from_secs(60);
+/// Interval at which the replica is checked during that time.
+const START_INTERVAL: Duration = Duration::from_millis(100);
 /// Start of the subject of the alarm about a failed backup.
 const ALARM: &str = "scheduled backup of replica ";
 const SUFFIX: &str = ".backup";
@@ -108,7 +112,20 @@ fn prefix(replica: &str, cluster_id: &str) -> String {
     format!("hydrascale-{replica}-{cluster_id}-")
 }
 
+/// Waits until there is a tailnet to back up, and a feature level that decides about alarms and
+/// audit records. A new cluster has neither for a moment.
+async fn wait_for_tailnet(cluster: &Cluster) {
+    while !cluster.has_caught_up()
+        || cluster.state().settings().is_none()
+        || cluster.status().feature_level.is_none()
+    {
+        sleep(START_INTERVAL).await;
+    }
+}
+
 async fn run(schedule: Schedule, cluster: Cluster, metrics: Arc<BackupMetrics>) {
+    // After the timeout, the attempt below reports what is missing.
+    let _ = timeout(START_TIMEOUT, wait_for_tailnet(&cluster)).await;
     loop {
         let checked = schedule.clone();
         // Accessing a network directory may block for long.
