@@ -77,7 +77,8 @@ function Routers({ machines }: { machines: Machine[] }) {
     Route: ([route]: [string, Machine[]]) => nameOf(route),
     Routers: ([route, routers]: [string, Machine[]]) => routers.map((machine) => router(route, machine)),
   };
-  const arrows = routes.flatMap(([route, routers]) => arrowsTo(route, routers));
+  // The picture leaves out the last arrows if there are many.
+  const arrows = routes.flatMap(([route, routers]) => arrowsTo(route, routers)).sort((a, b) => a.rank - b.rank);
   return (
     <Section title="Subnet routers">
       {arrows.length > 0 && <Diagram label="Routers and their routes" arrows={arrows} hint="The table has all." />}
@@ -106,6 +107,7 @@ function arrowsTo(route: string, routers: Machine[]) {
     from: { title: it.givenName, note: it.online ? 'connected' : 'offline', href: `#/machines/${it.id}` },
     to: { title: nameOf(route), note, href: link('machines', { q: route }) },
     isDashed: !it.online || roleOf(route, it) === 'Standby',
+    rank: ['Primary', 'Standby', 'Exit node'].indexOf(roleOf(route, it)),
   }));
 }
 
