@@ -1,9 +1,9 @@
 #!/bin/sh
 # Entrypoint of the container image.
 #
-# In a container with the folders of headscale, the program runs as in headscale's image: under that
-# name, and as root, who owns those folders. Otherwise, and whenever /var/lib/hydrascale has data, it
-# runs as `hydrascale` and as the user hydrascale. A user that the container is started with stays.
+# In a container with the folders of headscale, the program runs under that name, as in headscale's
+# image. Otherwise, and whenever /var/lib/hydrascale has data, it runs as `hydrascale`, and changes
+# from root to the user hydrascale. Any other user that the container is started with stays.
 set -eu
 
 name=hydrascale
@@ -19,6 +19,10 @@ if [ "$name" = hydrascale ] && [ "$(id -u)" -eq 0 ]; then
     echo 'cannot change to the user hydrascale; start the container with `user: hydrascale`' >&2
     exit 78
   }
+fi
+
+if [ "$name" = headscale ] && [ -d /var/lib/headscale ] && [ ! -w /var/lib/headscale ] && [ "$(id -u)" -ne 0 ]; then
+  echo "warning: cannot write /var/lib/headscale; run \`chown -R $(id -u)\` on that volume, or set \`user: root\`" >&2
 fi
 
 # Older compose files of headscale name the program in their command.

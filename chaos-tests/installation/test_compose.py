@@ -1,4 +1,4 @@
-"""The containers of compose.yaml, as Docker Compose reads it, in the image of the Containerfile."""
+"""The image of the Containerfile, and the containers of compose.yaml as Docker Compose reads it."""
 
 import json
 import os
@@ -8,6 +8,38 @@ from host import DEPLOY, ROOTS, SUBNET, Container, Test, run, until, voters
 
 USER = 999
 URL = f"http://{SUBNET}.10:8080"
+HEADSCALE_CONFIG = f"""
+server_url: {URL}
+listen_addr: 0.0.0.0:8080
+prefixes: {{v4: 100.64.0.0/10}}
+dns: {{base_domain: example.com, override_local_dns: false}}
+database: {{type: sqlite, sqlite: {{path: /var/lib/headscale/db.sqlite}}}}
+unix_socket: /var/run/headscale/headscale.sock
+"""
+
+
+def image_config():
+    return json.loads((ROOTS / "image.json").read_text())["OCIv1"]["config"]
+
+
+class Image(Test):
+    def test_both_commands_of_headscale_run_without_root(self):
+        self.assertEqual(image_config()["User"], f"{USER}:{USER}")
+        config = self.folder / "config.yaml"
+        config.write_text(HEADSCALE_CONFIG)
+        mounts = {"/etc/headscale/config.yaml": config}
+        for target in "/var/lib/headscale", "/run/headscale":
+            mounts[target] = self.folder / target.replace("/", "-")
+            run("install", "--directory", f"--owner={USER}", mounts[target])
+        network = self.network(f"{SUBNET}.10")
+        for users, command in enumerate([["serve"], ["headscale", "serve"]], start=1):
+            command = image_config()["Entrypoint"] + command
+            replica = Container(self, "headscale", command, network=network, user=USER, mounts=mounts)
+            until("the replica is ready", lambda: run("curl", "-sf", "--noproxy", "*", f"{URL}/health/ready", check=False))
+            replica.run(f"headscale users create user{users}")
+            self.assertEqual(len(json.loads(replica.run("headscale users list -o json"))), users)
+            replica.process.terminate()
+            self.assertEqual(replica.process.wait(60), 0)
 
 
 class Compose(Test):
@@ -42,7 +74,7 @@ class Compose(Test):
 
     def container(self, name):
         service = self.project["services"][name]
-        image = json.loads((ROOTS / "image.json").read_text())["OCIv1"]["config"]
+        image = image_config()
         self.assertIn(f"{service['user']}:x:{USER}:{USER}:", (ROOTS / "image/etc/passwd").read_text())
         # A new volume gets the content and the owner of the image's folder. The image's folder of the socket is writable.
         volumes = {it["target"]: it["source"] for it in service["volumes"]} | {"/run/hydrascale": f"run-{name}"}
