@@ -4,6 +4,11 @@ const { ask, createKey, startTailnet } = require('./fixture');
 const PACKAGES = `${process.env.NODE_PATH}/../../lighthouse/node_modules`;
 const PAGES = ['machines', 'network', 'policy', 'users', 'logins', 'keys', 'dns', 'cluster', 'audit'];
 
+// Lighthouse can still poll a page after its report, which fails when the page is closed.
+process.on('unhandledRejection', (error) => {
+  if (!error.protocolError?.includes('Session closed')) throw error;
+});
+
 module.exports = async ({ serverUrl, port }) => {
   const { default: lighthouse } = await import(`${PACKAGES}/lighthouse/core/index.js`);
   const browser = await require(`${PACKAGES}/puppeteer-core`).connect({ browserURL: `http://127.0.0.1:${port}` });

@@ -37,7 +37,6 @@ async function main() {
   }
 }
 
-main().then(
-  () => ask('finish'),
-  (error) => ask({ fail: error.stack }),
-);
+const fail = (error) => ask({ fail: error.stack });
+process.on('uncaughtException', fail);
+main().then(() => ask('finish'), fail);
