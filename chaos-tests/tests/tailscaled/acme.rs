@@ -120,7 +120,13 @@ async fn renew_under_connections(world: &mut World, old: &str) -> Result<String>
     let _phone = world.join("phone", 0).await?;
     for (client, mark) in clients.iter().zip(marks) {
         client.reach("phone").await?;
-        let signs = ["derp-region-redefined", "derp.Recv", "PollNetMap"];
+        // Other lines with `PollNetMap` are reports of endpoints, which a client sends at any time.
+        let signs = [
+            "derp-region-redefined",
+            "derp.Recv",
+            "PollNetMap: stream=true",
+            "error: PollNetMap",
+        ];
         let is_sign = |line: &str| signs.iter().any(|sign| line.contains(sign));
         let lines = client.process().log().lines_since(mark, is_sign);
         ensure!(lines.is_empty(), "a connection has ended: {lines:?}");
