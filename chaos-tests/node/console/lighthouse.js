@@ -4,9 +4,9 @@ const { ask, createKey, startTailnet } = require('./fixture');
 const PACKAGES = `${process.env.NODE_PATH}/../../lighthouse/node_modules`;
 const PAGES = ['machines', 'network', 'policy', 'users', 'logins', 'keys', 'dns', 'cluster', 'audit'];
 
-// Lighthouse can still poll a page after its report, which fails when the page is closed.
+// The cluster's page never pauses its requests. Lighthouse then stops waiting, and leaves a poll of a closed session.
 process.on('unhandledRejection', (error) => {
-  if (!error.protocolError?.includes('Session closed')) throw error;
+  if (!/(Session|Target) closed/.test(error.protocolError)) throw error;
 });
 
 module.exports = async ({ serverUrl, port }) => {
