@@ -4,7 +4,7 @@ const { ask, createKey, startTailnet } = require('./fixture');
 const PACKAGES = `${process.env.NODE_PATH}/../../lighthouse/node_modules`;
 const PAGES = ['machines', 'network', 'policy', 'users', 'logins', 'keys', 'dns', 'cluster', 'audit'];
 
-// The cluster's page never pauses its requests. Lighthouse then stops waiting, and leaves a poll of a closed session.
+// Lighthouse can leave a poll running after it has closed its session, as seen on the page of the cluster.
 process.on('unhandledRejection', (error) => {
   if (!/(Session|Target) closed/.test(error.protocolError)) throw error;
 });
