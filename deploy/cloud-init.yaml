@@ -17,7 +17,7 @@
 
 write_files:
   - path: /etc/hydrascale/bootstrap.key
-    permissions: "0640"
+    permissions: "0600"
     content: "{{ secret }}"
   - path: /etc/hydrascale/config.yaml
     permissions: "0640"
@@ -45,5 +45,5 @@ runcmd:
   - curl --fail --silent --show-error --location --retry 5 --retry-connrefused --output /root/hydrascale.deb "{{ package }}"
   - echo "{{ package_sha256 }}  /root/hydrascale.deb" | sha256sum --check
   - apt-get install --yes --option Dpkg::Options::=--force-confold /root/hydrascale.deb
-  - chgrp hydrascale /etc/hydrascale/bootstrap.key
+  - chown hydrascale /etc/hydrascale/bootstrap.key
   - systemctl enable --now hydrascale

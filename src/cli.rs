@@ -20,6 +20,7 @@ mod cluster;
 mod command;
 mod config;
 mod context;
+mod data_owner;
 mod debug;
 mod device_approval;
 mod dns;

@@ -54,6 +54,21 @@ class Packages(Test):
         machine.run("systemctl kill --signal STOP hydrascale")
         until("it is restarted", lambda: show("NRestarts") == "1" and show("ActiveState") == "active")
 
+    def test_commands_of_root_do_not_lock_the_service_out(self):
+        machine = Machine(self, "root", f"{SUBNET}.2")
+        machine.run("apt-get install --yes /dist/hydrascale.deb")
+        self.start_replica(machine)
+        state, key = machine.run(STATE), "/etc/hydrascale/sealing.key"
+        machine.run(f"hydrascale generate sealing-key --file {key}; chown hydrascale {key}")
+        machine.run(f"sed -i 's|^cluster: {{|&sealing_key_file: {key}, |' /etc/hydrascale/config.yaml")
+        machine.run(f"hydrascale generate sealing-key --file {key}; systemctl restart hydrascale")
+        token = machine.run("hydrascale cluster join-token create").strip()
+        machine.run("hydrascale backup create /root/backup; systemctl stop hydrascale; rm -r /var/lib/hydrascale/*")
+        for line in "cluster init", f"cluster join {token}", "cluster recover --unsafe --yes", "backup restore /root/backup":
+            self.assertIn("runuser", machine.run(f"not hydrascale {line} 2>&1"), line)
+        machine.run("runuser -u hydrascale -- hydrascale backup restore - </root/backup; systemctl start hydrascale")
+        until("it has its tailnet", lambda: machine.run(STATE, check=False) == state)
+
     def test_the_rpm_keeps_state_and_configuration(self):
         machine = Machine(self, "rpm", f"{SUBNET}.2")
         # The database of rpm is empty in Debian.
@@ -103,6 +118,7 @@ class Packages(Test):
             machine = Machine(self, name, f"{SUBNET}.{number}", files)
             # It ends although the other machines do not exist yet.
             machine.run("cloud-init status --wait || { tail -n 40 /var/log/cloud-init-output.log; exit 1; }")
+            machine.run("hydrascale configtest")
         until("all three vote", lambda: voters(machine) == names)
 
     def start_replica(self, machine):

@@ -16,6 +16,7 @@ use crate::server::raft_config;
 
 use super::client::ClientError;
 use super::context::Context;
+use super::data_owner::check_data_owner;
 use super::progress::{Count, Progress};
 use super::sealing::check_sealing_key;
 use super::value::Value;
@@ -122,6 +123,7 @@ async fn restore(args: RestoreArgs, context: &mut Context<'_, '_>) -> anyhow::Re
     if let Some(folder) = args.data_dir {
         config.data_dir = folder;
     }
+    check_data_owner(&config.data_dir)?;
     let machine = Arc::new(Machine::new());
     let raft = raft_config(&config)?;
     let filled = Arc::clone(&machine);

@@ -25,6 +25,7 @@ use self::tokens::JoinTokenCommand;
 use self::upgrade::UpgradeCommand;
 use super::args::NewTailnetArgs;
 use super::context::Context;
+use super::data_owner::check_data_owner;
 use super::value::Value;
 use crate::config::ClusterConfig;
 use crate::server::{check_init, check_providers, decline_import, raft_config};
@@ -131,6 +132,7 @@ pub(super) async fn run(
 async fn init(new_tailnet: bool, context: &mut Context<'_, '_>) -> anyhow::Result<()> {
     let mut config = context.config()?;
     config.new_tailnet = new_tailnet;
+    check_data_owner(&config.cluster.data_dir)?;
     for warning in check_init(&config)? {
         context.out.note(&format!("warning: {warning}"));
     }
@@ -150,6 +152,7 @@ async fn join(args: JoinArgs, context: &mut Context<'_, '_>) -> anyhow::Result<(
     };
     let token: JoinToken = text.parse()?;
     let config = context.config()?.cluster;
+    check_data_owner(&config.data_dir)?;
     context.out.note(&format!(
         "joining cluster {} through {}",
         token.cluster_id(),

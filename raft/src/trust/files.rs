@@ -2,8 +2,10 @@
 
 use std::fs::{self, DirBuilder, File, OpenOptions};
 use std::io::{self, Write};
-use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
+use std::os::unix::fs::{DirBuilderExt, MetadataExt, OpenOptionsExt, fchown};
 use std::path::Path;
+
+use rustix::process::geteuid;
 
 /// Creates a folder that only its owner can access; an existing folder is not changed.
 pub(super) fn create_private(path: &Path) -> io::Result<()> {
@@ -16,11 +18,14 @@ pub(super) fn write_durably(path: &Path, content: &[u8]) -> io::Result<()> {
 }
 
 /// Writes the file `path` atomically: writes and syncs the file `temp` in the same folder, renames
-/// it, and syncs the folder. The file is durable on return and readable by its owner only.
+/// it, and syncs the folder. The file is durable on return and readable by its owner only. A file
+/// that root replaces keeps its owner, who would otherwise lose access to it.
 pub(super) fn write_through(temp: &Path, path: &Path, content: &[u8]) -> io::Result<()> {
     // A crash may have left the temporary file, and its permissions are unknown.
     remove_if_exists(temp)?;
-    let written = write_new(temp, content).and_then(|()| fs::rename(temp, path));
+    let replaced = fs::metadata(path).ok().filter(|_| geteuid().is_root());
+    let owner = replaced.map(|file| file.uid()).filter(|uid| *uid != 0);
+    let written = write_new(temp, owner, content).and_then(|()| fs::rename(temp, path));
     written.inspect_err(|_| drop(fs::remove_file(temp)))?;
     sync_parent(path)
 }
@@ -42,12 +47,15 @@ fn remove_if_exists(path: &Path) -> io::Result<bool> {
     }
 }
 
-fn write_new(path: &Path, content: &[u8]) -> io::Result<()> {
+fn write_new(path: &Path, owner: Option<u32>, content: &[u8]) -> io::Result<()> {
     let mut file = OpenOptions::new()
         .write(true)
         .create_new(true)
         .mode(0o600)
         .open(path)?;
+    if owner.is_some() {
+        fchown(&file, owner, None)?;
+    }
     file.write_all(content)?;
     file.sync_all()
 }

@@ -10,6 +10,7 @@ use hydrascale_raft::{
 };
 
 use super::super::context::Context;
+use super::super::data_owner::check_data_owner;
 use super::super::progress::Count;
 use super::super::sealing::check_sealing_key;
 use super::super::value::Value;
@@ -32,6 +33,7 @@ pub(super) async fn recover(
     context: &mut Context<'_, '_>,
 ) -> anyhow::Result<()> {
     let config = context.config()?.cluster;
+    check_data_owner(&config.data_dir)?;
     let raft = raft_config(&config)?;
     if hydrascale_raft::is_recovery_interrupted(&raft)? {
         context

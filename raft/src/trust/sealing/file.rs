@@ -153,7 +153,8 @@ pub enum SealingFileError {
     },
     /// Other users can read or write the file.
     #[error(
-        "other users can access the sealing key file {} (mode {mode:04o}): run `chmod 600 {}`",
+        "other users can access the sealing key file {} (mode {mode:04o}): run `chmod 600 {}`, \
+         and make the user of the replica its owner",
         path.display(),
         path.display()
     )]
