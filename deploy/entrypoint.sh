@@ -2,14 +2,15 @@
 # Entrypoint of the container image.
 #
 # In a container with the folders of headscale, the program runs under that name, as in headscale's
-# image. Otherwise, and whenever /var/lib/hydrascale has data, it runs as `hydrascale`, and changes
-# from root to the user hydrascale. Any other user that the container is started with stays.
+# image. Otherwise, and whenever /var/lib/hydrascale has data of another user than root, it runs as
+# `hydrascale`, and changes from root to the user hydrascale. Any other user that the container is
+# started with stays.
 set -eu
 
 name=hydrascale
 if [ -d /etc/headscale ] || [ -d /var/lib/headscale ]; then
   # The error about an unreadable folder counts as data.
-  [ -n "$(ls /var/lib/hydrascale 2>&1)" ] || name=headscale
+  [ -n "$(find /var/lib/hydrascale -mindepth 1 -maxdepth 1 ! -uid 0 2>&1)" ] || name=headscale
 fi
 
 as_user=
@@ -21,9 +22,11 @@ if [ "$name" = hydrascale ] && [ "$(id -u)" -eq 0 ]; then
   }
 fi
 
-if [ "$name" = headscale ] && [ -d /var/lib/headscale ] && [ ! -w /var/lib/headscale ] && [ "$(id -u)" -ne 0 ]; then
-  echo "warning: cannot write /var/lib/headscale; run \`chown -R $(id -u)\` on that volume, or set \`user: root\`" >&2
-fi
+for folder in /var/lib/headscale /run/headscale; do
+  if [ "$name" = headscale ] && [ -d $folder ] && [ ! -w $folder ] && [ "$(id -u)" -ne 0 ]; then
+    echo "warning: cannot write $folder; give it to user $(id -u) (\`chown -R\` for a volume, the option \`uid\` for a tmpfs), or set \`user: root\`" >&2
+  fi
+done
 
 # Older compose files of headscale name the program in their command.
 case ${1:-} in headscale | hydrascale) name=$1 && shift ;; esac

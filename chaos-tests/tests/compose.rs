@@ -145,8 +145,13 @@ async fn down_and_up(context: Context) -> Result<()> {
     ensure!(after == before, "{before:?} became {after:?}");
     second.down().await?;
 
-    // The image of the previous version kept the state in its own folder, as its own user.
+    // With a `cluster:` block, the first start writes to this folder as root.
     fs::rename(volumes.join("lib/hydrascale"), volumes.join("earlier"))?;
+    let mut as_root = Container::up(&context, "as-root", &["serve"]).await?;
+    as_root.check_process("headscale", 0)?;
+    as_root.down().await?;
+
+    // The image of the previous version kept the state in that folder, as its own user.
     let mut chown = Command::new("chown");
     chown.args(["-R", &USER.to_string()]).arg(&volumes);
     ensure!(chown.status().await?.success(), "chown failed");
