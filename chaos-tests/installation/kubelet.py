@@ -4,6 +4,7 @@ import base64
 import itertools
 import json
 import os
+import re
 import shlex
 import ssl
 import subprocess
@@ -100,9 +101,11 @@ class Pod:
             self.probe()
 
     def start(self):
-        # $$ is the escape for $, and the chart uses no $(VARIABLE).
+        # $$ is the escape for $, and the commands use no $(VARIABLE).
         command = [word.replace("$$", "$") for word in self.own["command"]]
-        environment = {it["name"]: it.get("value", self.name) for it in self.own["env"]}
+        environment = {}
+        for it in self.own["env"]:
+            environment[it["name"]] = re.sub(r"\$\((\w+)\)", lambda used: environment[used[1]], it.get("value", self.name))
         self.restart_at, self.has_started = time.monotonic() + 10, False
         if self.spec["restartPolicy"] == "Never":
             self.process = self.test.start(self.name, command, env={**os.environ, **environment, "PATH": self.job_path()})

@@ -3,6 +3,7 @@
 import contextlib
 import json
 import os
+from base64 import b64decode
 from unittest.mock import patch
 
 from host import DEPLOY, SUBNET, Test, run, until, voters
@@ -50,6 +51,41 @@ class Chart(Test):
         self.assertIn("alice", replica().run("hydrascale users list"))
         allowed = lambda: run("kubectl", "get", "pdb", "hs", "-o", "jsonpath={.status.disruptionsAllowed}")
         until("one pod may be evicted", lambda: allowed() == "1")
+
+    def test_a_release_is_restored_from_a_backup_and_recovered_from_one_replica(self):
+        self.start_control_plane()
+        kubelet = Kubelet(self)
+        names = ["hs-0", "hs-1", "hs-2"]
+
+        def delete(*objects):
+            before = set(kubelet.pods)
+            run("kubectl", "delete", *objects)
+            runs = lambda: [uid for uid, pod in kubelet.pods.items() if pod.container and pod.container.run("true", check=False) == ""]
+            until("new pods run", lambda: len(runs()) == 3 and set(runs()) != before)
+
+        def restart(*flags):
+            run("helm", "upgrade", "--install", "hs", CHART, *VALUES, "--no-hooks", *flags)
+            delete("pod", "--selector=app.kubernetes.io/instance=hs")
+
+        def rebuild(pod, lost, line, **options):
+            """Follows KUBERNETES.md."""
+            run("kubectl", "patch", "secret", "hs-join-tokens", "--patch", '{"data": null}')
+            restart("--set=maintenance=true")
+            for name in lost:
+                delete(f"pvc/data-{name}", f"pod/{name}")
+            kubelet.container(pod).run(line, **options)
+            restart()
+            until("all three vote", lambda: voters(kubelet.container("hs-0")) == names)
+            self.assertIn("alice", kubelet.container("hs-2").run("hydrascale users list"))
+
+        run("helm", "install", "hs", CHART, *VALUES)
+        run("kubectl", "rollout", "status", "statefulset/hs", "--timeout=5m")
+        kubelet.container("hs-0").run("hydrascale users create alice")
+        backup = self.folder / "backup"
+        backup.write_bytes(b64decode(kubelet.container("hs-0").run("hydrascale backup create - | base64")))
+        with backup.open("rb") as file:
+            rebuild("hs-0", names, "hydrascale backup restore -", stdin=file)
+        rebuild("hs-1", ["hs-0", "hs-2"], "hydrascale cluster recover --unsafe --yes")
 
     def start_control_plane(self):
         self.enterContext(contextlib.chdir(self.folder))

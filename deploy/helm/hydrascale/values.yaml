@@ -54,5 +54,9 @@ metricsFrom: []
 # true: an upgrade fails unless the cluster tolerates the restart of a replica. Turn it off for one that is a repair.
 checkBeforeUpgrade: true
 
-# Image with sh and kubectl, for the job that runs before each upgrade.
+# true: a pod that starts does not run its replica, so that `backup restore` or `cluster recover` can use its volume.
+maintenance: false
+
+# Image with sh and kubectl, for the job that runs before each upgrade. The job has all rights on the tailnet, so use an
+# image that you trust, by its digest.
 kubectlImage: alpine/k8s:1.34.1

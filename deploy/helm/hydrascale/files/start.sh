@@ -1,7 +1,12 @@
 # Starts the replica of a pod. Without data it joins with its token, if there is one, or forms a cluster with the others.
 set -eu
-export HYDRASCALE_CLUSTER_REPLICA_NAME="$POD"
-export HYDRASCALE_CLUSTER_PEER_ADVERTISE_ADDR="$POD.$PEER_DOMAIN:7443"
+if [ "$(cat /etc/hydrascale/maintenance)" = true ]; then
+  echo "the replica is not started, because the value maintenance of the chart is true"
+  trap 'exit 0' TERM
+  sleep infinity &
+  wait
+fi
+
 export HYDRASCALE_CLUSTER_DERP_PUBLIC_HOST="$(echo "$RELAY_HOST" | sed "s/{index}/${POD##*-}/")"
 
 if [ -s "/join-tokens/$POD" ]; then

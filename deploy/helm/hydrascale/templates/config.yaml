@@ -6,6 +6,7 @@ metadata:
 data:
   config.yaml: {{ include "hydrascale.config" . | quote }}
   replicas: {{ .Values.replicas | quote }}
+  maintenance: {{ .Values.maintenance | quote }}
 ---
 {{- $name := printf "%s-bootstrap" .Release.Name }}
 {{- $new := printf "hssealkey:%s" (randBytes 32 | sha256sum) | b64enc }}

@@ -44,6 +44,9 @@ spec:
               valueFrom: {fieldRef: {fieldPath: metadata.name}}
             - name: PEER_DOMAIN
               value: {{ .Release.Name }}-peers.{{ .Release.Namespace }}.svc
+            # The commands of `kubectl exec` need these two, too.
+            - {name: HYDRASCALE_CLUSTER_REPLICA_NAME, value: $(POD)}
+            - {name: HYDRASCALE_CLUSTER_PEER_ADVERTISE_ADDR, value: "$(POD).$(PEER_DOMAIN):7443"}
             - name: RELAY_HOST
               value: {{ required "set relay.host, such as relay-{index}.example.com" .Values.relay.host | quote }}
           ports:
