@@ -34,6 +34,8 @@ test('all words of a query must match', () => {
     'is:expired,tagged': 'db old',
     'lastseen:<2026-02-01 disabled:any': 'old',
     'version:1.90': 'laptop',
+    'lap,old': 'laptop old',
+    'lap,': 'laptop',
     'a1e0::3': 'old',
     'constructor:x': '',
   };

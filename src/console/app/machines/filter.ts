@@ -51,7 +51,7 @@ function parseWord(word: string): Test {
   const [, minus, rest] = /^(-(?=.))?(.*)$/.exec(word)!;
   const [, key, values] = /^([a-z]+):(.*)$/.exec(rest) ?? [];
   const isKey = key !== undefined && Object.hasOwn(KEYS, key);
-  const tests = isKey ? values.split(',').map(KEYS[key]) : [hasText(rest)];
+  const tests = isKey ? values.split(',').map(KEYS[key]) : rest.split(',').filter(Boolean).map(hasText);
   return (machine) => (minus ? tests.every((test) => test(machine) === false) : tests.some((test) => test(machine)));
 }
 
