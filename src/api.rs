@@ -72,6 +72,7 @@ pub use self::clock::Clock;
 use self::credential::{AcceptsOauth, Credential};
 use self::error::{ApiError, ErrorKind};
 pub use self::limits::ApiLimits;
+use self::route_table::Route;
 use self::state::ReadState;
 pub use self::state::{Access, ApiState};
 use crate::acceptor::Connection;
@@ -144,53 +145,60 @@ async fn authenticate(
         Some(path) => v2::route_table::find(request.method(), path),
         None => route_table::find(request.method(), route.map(MatchedPath::as_str)),
     };
-    let has_effect = route.as_ref().is_ok_and(|(.., need)| need.has_effect());
     if let Some(parent) = trusted_parent(&api, request.headers()) {
         continue_trace(&span, parent);
     }
-    let cluster = api.cluster.clone();
-    let (mut parts, body) = request.into_parts();
-    let response = async {
-        match identify(&api, &parts, has_effect).await {
-            Ok((state, caller)) => {
-                record_use(&api, &parts, &caller);
-                parts.extensions.insert(ReadState(Arc::clone(&state)));
-                parts.extensions.insert(caller.clone());
-                let request = Request::from_parts(parts, body);
-                let response = match route {
-                    Ok(route) => {
-                        let handle = |request| {
-                            authorize::run(&cluster, &state, &caller, route, request, next)
-                        };
-                        let run = recheck::run(&api, &caller, request, handle);
-                        api.limits
-                            .run(&caller.name, limits::is_expensive(route), Box::pin(run))
-                            .await
-                    }
-                    Err(error) => error.into_response(),
-                };
-                if let Some(error) = response.extensions().get::<ApiError>() {
-                    error.log(&caller.name);
-                }
-                response
-            }
-            Err(error) => {
-                api.record_refusal(&parts.extensions, &error);
-                if let Some(connection) = parts.extensions.get::<Connection>() {
-                    connection.permit.revoke();
-                }
-                error.into_response()
-            }
-        }
-    };
-    let response = tokio::time::timeout(REQUEST_TIMEOUT, response.instrument(span)).await;
+    let response = respond(&api, route, request, next).instrument(span);
+    let response = tokio::time::timeout(REQUEST_TIMEOUT, response).await;
     let mut response = response.unwrap_or_else(|_| {
         let detail = "the request timed out; a change may have been made, check before you retry";
         ApiError::new(ErrorKind::OutcomeUnknown, detail).into_response()
     });
+    response.headers_mut().insert(
+        APPLIED_INDEX,
+        HeaderValue::from(api.cluster.applied_index()),
+    );
     response
-        .headers_mut()
-        .insert(APPLIED_INDEX, HeaderValue::from(cluster.applied_index()));
+}
+
+/// Identifies the caller, and runs the handler within the caller's rights and limits. Only a caller
+/// with valid credentials learns that a route does not exist.
+async fn respond(
+    api: &ApiState,
+    route: Result<Route, ApiError>,
+    request: Request,
+    next: Next,
+) -> Response {
+    let has_effect = route.as_ref().is_ok_and(|(.., need)| need.has_effect());
+    let (mut parts, body) = request.into_parts();
+    let (state, caller) = match identify(api, &parts, has_effect).await {
+        Ok(identified) => identified,
+        Err(error) => {
+            api.record_refusal(&parts.extensions, &error);
+            if let Some(connection) = parts.extensions.get::<Connection>() {
+                connection.permit.revoke();
+            }
+            return error.into_response();
+        }
+    };
+    record_use(api, &parts, &caller);
+    parts.extensions.insert(ReadState(Arc::clone(&state)));
+    parts.extensions.insert(caller.clone());
+    let request = Request::from_parts(parts, body);
+    let response = match route {
+        Ok(route) => {
+            let handle =
+                |request| authorize::run(&api.cluster, &state, &caller, route, request, next);
+            let run = Box::pin(recheck::run(api, &caller, request, handle));
+            api.limits
+                .run(&caller.name, limits::is_expensive(route), run)
+                .await
+        }
+        Err(error) => error.into_response(),
+    };
+    if let Some(error) = response.extensions().get::<ApiError>() {
+        error.log(&caller.name);
+    }
     response
 }
 
