@@ -122,10 +122,7 @@ pub async fn run(
         ..options
     };
     let mut cluster = Cluster::start_with(context, 3, options).await?;
-    let (term, leader) = (
-        cluster.term().await?,
-        cluster.replica(cluster.leader().await?)?,
-    );
+    let leader = cluster.replica(cluster.leader().await?)?;
     let balancer = Server::resolve(&Tls::Replicas.url(), Some(&cluster.certificate())).await?;
     let server = balancer.at(leader.client_address());
     let noise_key = fetch_server_key(&server).await?;
@@ -141,7 +138,7 @@ pub async fn run(
     generator.stop()?;
     sink.stop()?;
 
-    let before = Resources::of(leader).await?;
+    let (term, before) = (cluster.term().await?, Resources::of(leader).await?);
     let generator = Generator::start(attack, victim(leader.ip()).await?);
     let (latencies, growth) =
         tokio::join!(clients.measure(duration), watch(leader, before, duration));

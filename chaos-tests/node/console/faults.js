@@ -100,6 +100,8 @@ async function merge(admin, other) {
   await admin.checkAxe('review');
   await admin.confirm('Save');
   await admin.seeRow('4', 'carol', 'In force');
+  // The text arrives separately from the history.
+  await admin.seeNo('Review changes');
   assert.match(await admin.field('Policy text').inputValue(), /Engineers[^]*tag:www[^]*"8443"[^]*"80"/);
 
   await admin.click('Compare version 2');
@@ -151,7 +153,7 @@ async function signOut(admin) {
   await admin.confirm('Cancel');
   await admin.page.context().setOffline(false);
 
-  await admin.click('Sign out');
+  await Promise.all([admin.page.waitForEvent('load'), admin.click('Sign out')]);
   await admin.see('Use single sign-on');
   await admin.fill('API key', 'hskey-api-wrong');
   await expectRefusal(admin, 'API key', 'hskey-api-wrong', 'Sign in', /key/);
@@ -164,11 +166,9 @@ async function lostQuorum(admin, direct, key) {
   await admin.signIn(key);
   await direct.signIn(key, 'http://10.99.0.11:8080');
   await admin.seeRow('laptop');
-  await ask({ routeTo: [0, 1, 2] });
-  // Behind the balancer, the notice lasts only until the next request.
-  const noticed = admin.page.waitForFunction(() => document.body.innerText.includes('This page shows data from'));
   await ask({ cutOff: 0 });
-  await noticed;
+  await admin.see('This page shows data from');
+  await ask({ routeTo: [0, 1, 2] });
   await admin.goTo('Cluster');
   await admin.see('does not answer. Start it, or replace it');
   await admin.seeNo('This page shows data from');

@@ -49,10 +49,13 @@ async function register(names) {
   await ask({ register: [key, names] });
 }
 
-/** Returns the position of the leader. */
+/** Returns the position of the leader. Waits for the end of an election. */
 async function leader() {
-  const { leader, members } = await administer('cluster status');
-  return members.findIndex((member) => member.id === leader);
+  for (;;) {
+    const { leader, members } = await administer('cluster status');
+    const position = members.findIndex((member) => member.id === leader);
+    if (position >= 0) return position;
+  }
 }
 
 const createKey = () => administer('apikeys create');

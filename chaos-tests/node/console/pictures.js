@@ -4,7 +4,7 @@ const assert = require('node:assert/strict');
 const fs = require('node:fs');
 const { default: pixelmatch } = require('pixelmatch');
 const { PNG } = require('pngjs');
-const { administer, ask, createKey, startTailnet } = require('./fixture');
+const { administer, ask, createKey, leader, startTailnet } = require('./fixture');
 
 const MODES = {
   light: { colorScheme: 'light', width: 1100, height: 640 },
@@ -38,6 +38,8 @@ module.exports = async ({ open, serverUrl }) => {
   differences.push(...(await check(admin, 'sign-in')));
   await admin.signIn(await createKey());
   for (const [name, location, text] of PAGES) {
+    // A busy machine can cause an election.
+    if (name === 'cluster' && (await leader()) !== 0) await administer('cluster transfer-leader 1');
     await admin.page.goto(`${serverUrl}/console#/${location}`);
     await admin.page.getByRole('main').getByText(text).first().waitFor({ state: 'attached' });
     await admin.seeNo('Loading…');
