@@ -63,18 +63,22 @@ class Chart(Test):
             runs = lambda: [uid for uid, pod in kubelet.pods.items() if pod.container and pod.container.run("true", check=False) == ""]
             until("new pods run", lambda: len(runs()) == 3 and set(runs()) != before)
 
-        def restart(*flags):
-            run("helm", "upgrade", "--install", "hs", CHART, *VALUES, "--no-hooks", *flags)
-            delete("pod", "--selector=app.kubernetes.io/instance=hs")
-
         def rebuild(pod, lost, line, **options):
             """Follows KUBERNETES.md."""
-            run("kubectl", "patch", "secret", "hs-join-tokens", "--patch", '{"data": null}')
-            restart("--set=maintenance=true")
+            upgrade = ["helm", "upgrade", "--install", "hs", CHART, *VALUES, "--no-hooks"]
+            set_tokens = lambda patch: run("kubectl", "patch", "secret", "hs-join-tokens", "--patch", json.dumps(patch))
+            run(*upgrade, "--set=maintenance=true")
+            set_tokens({"data": None})
+            delete("pod", "--selector=app.kubernetes.io/instance=hs")
             for name in lost:
                 delete(f"pvc/data-{name}", f"pod/{name}")
             kubelet.container(pod).run(line, **options)
-            restart()
+            run(*upgrade)
+            delete("pod", pod)
+            for name in sorted(set(names) - {pod}):
+                token = until("there is a token", lambda: kubelet.container(pod).run("hydrascale cluster join-token create", check=False))
+                set_tokens({"stringData": {name: token.strip()}})
+                delete("pod", name)
             until("all three vote", lambda: voters(kubelet.container("hs-0")) == names)
             self.assertIn("alice", kubelet.container("hs-2").run("hydrascale users list"))
 
