@@ -5,6 +5,7 @@ if [ "$(cat /etc/hydrascale/maintenance)" = true ]; then
   trap 'exit 0' TERM
   sleep infinity &
   wait
+  exit 1
 fi
 
 export HYDRASCALE_CLUSTER_DERP_PUBLIC_HOST="$(echo "$RELAY_HOST" | sed "s/{index}/${POD##*-}/")"
