@@ -145,6 +145,7 @@ fn finish(result: anyhow::Result<()>, out: &mut Output<'_>) -> u8 {
 fn exit_code(error: &anyhow::Error) -> u8 {
     match error.downcast_ref::<ServeError>() {
         Some(error) if error.needs_operator() => EXIT_NO_RESTART,
+        Some(error) if error.is_disk_failure() => hydrascale_raft::EXIT_IO_ERROR,
         Some(_) | None => 1,
     }
 }

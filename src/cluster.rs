@@ -21,6 +21,7 @@ mod error;
 mod freshness;
 mod handle;
 mod hash_queue;
+mod health;
 mod imported_secrets;
 mod key_uses;
 #[cfg(any(test, feature = "fuzz"))]
@@ -47,6 +48,7 @@ pub use self::audit_event::{AuditEvent, audit_name};
 pub use self::consensus::{BackupBytes, Consensus, MemberChange, SealingPlan};
 pub use self::error::{ProposeError, ReadError};
 pub use self::handle::{Cluster, StreamGuard};
+pub use self::health::describe_offset;
 #[cfg(any(test, feature = "fuzz"))]
 pub(crate) use self::local::{LocalControl, plain_tailnet};
 pub use self::machine::{Applied, AppliedChange, Machine};

@@ -21,7 +21,6 @@ use axum::http::{HeaderMap, StatusCode};
 use axum::middleware::from_fn_with_state;
 use axum::response::{IntoResponse, Redirect, Response};
 use axum::routing::{any, get};
-use hydrascale_core::types::Timestamp;
 use tokio::sync::Semaphore;
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, timeout};
@@ -72,18 +71,12 @@ struct Sources {
     cluster: Cluster,
     streams: MapStreams,
     config: Reloadable<Config>,
-    clock: fn() -> Timestamp,
     /// One page is rendered at a time, so that clients keep the other cores.
     rendering: Arc<Semaphore>,
 }
 
 /// Returns the routes. Requests need the extension `ConnectInfo<SocketAddr>`.
-pub fn router(
-    cluster: &Cluster,
-    streams: &MapStreams,
-    config: Reloadable<Config>,
-    clock: fn() -> Timestamp,
-) -> Router {
+pub fn router(cluster: &Cluster, streams: &MapStreams, config: Reloadable<Config>) -> Router {
     let access = Arc::new(config.get().listeners.debug.clone());
     let ping = get(ping::page).post(ping::page);
     let mut router = Router::new()
@@ -114,7 +107,6 @@ pub fn router(
             cluster: cluster.clone(),
             streams: streams.clone(),
             config,
-            clock,
             rendering: Arc::new(Semaphore::new(1)),
         }))
 }
@@ -151,7 +143,7 @@ async fn show(
     let view = View {
         basis,
         config: sources.config.get(),
-        now: (sources.clock)(),
+        now: sources.cluster.now(),
         selection,
         wants_json: accept.is_some_and(|it| it.contains("application/json")),
         started: Instant::now(),

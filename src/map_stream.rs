@@ -50,6 +50,9 @@ use crate::cluster::Cluster;
 use crate::reloadable::Reloadable;
 use crate::tasks::Tasks;
 
+/// Function that returns the cluster time.
+type Clock = Arc<dyn Fn() -> Timestamp + Send + Sync>;
+
 /// All map streams of this replica. Cloning is cheap.
 #[derive(Clone)]
 pub struct MapStreams {
@@ -68,14 +71,15 @@ impl MapStreams {
     pub fn new(
         cluster: Cluster,
         config: Reloadable<NetmapConfig>,
-        clock: fn() -> Timestamp,
+        clock: impl Fn() -> Timestamp + Send + Sync + 'static,
     ) -> Self {
+        let clock: Clock = Arc::new(clock);
         let mut tasks = JoinSet::new();
         let metrics = MapMetrics::default();
         let feed = Feed::spawn(
             &cluster,
             &config,
-            clock,
+            Arc::clone(&clock),
             metrics.headscale.clone(),
             &mut tasks,
         );

@@ -17,6 +17,7 @@ mod file_checks;
 mod first_import;
 mod grpc;
 mod headscale_data;
+mod host_metrics;
 mod http;
 mod http_metrics;
 mod listeners;

@@ -4,7 +4,9 @@
 mod backup;
 mod bootstrap;
 mod certificates;
+mod clocks;
 mod failures;
+mod folders;
 mod harness;
 mod identity;
 mod membership;

@@ -48,7 +48,7 @@ pub struct ReplicaConfig {
     pub request_timeout: Duration,
     /// Replacements for dialled addresses; tests use them to put proxies between replicas.
     pub dial_overrides: DialOverrides,
-    /// Wall clock that stamps commands.
+    /// Wall clock of the host. It is one of the clocks from which the cluster time is derived.
     pub clock: Clock,
     /// Sets the parent of the span of a change that another replica forwarded. The parent is given
     /// as a W3C `traceparent`.

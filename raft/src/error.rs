@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use crate::{Cause, InitError, LevelError, ReplicaId, UnsealError};
+use crate::{Cause, FreeSpace, InitError, LevelError, ReplicaId, UnsealError};
 
 /// Error of joining a cluster.
 #[derive(Debug, thiserror::Error)]
@@ -35,8 +35,9 @@ pub enum JoinError {
 pub enum StartError {
     /// The data folder was never initialised or joined.
     #[error(
-        "data folder {} belongs to no cluster; create one (`cluster init`) or join one (`cluster \
-         join`)",
+        "data folder {} belongs to no cluster; if this replica had data and lost it, run `cluster \
+         replace` on another replica and join with the token that it prints; otherwise create a \
+         cluster (`cluster init`) or join one (`cluster join`)",
         path.display()
     )]
     NoIdentity {
@@ -58,7 +59,7 @@ pub enum StartError {
         /// Replica that the folder belonged to.
         replica: ReplicaId,
     },
-    /// The identity file and the store do not match: one of them was copied or replaced.
+    /// The identity file and the store do not match, or an earlier start has refused the folder.
     #[error("data folder {} cannot be used: {reason}", path.display())]
     ForeignFolder {
         /// Path of the folder.
@@ -96,6 +97,14 @@ pub enum StartError {
         #[source]
         source: Cause,
     },
+    /// The disk of the data folder is full.
+    #[error("the disk of {} is full ({space}); free some space or enlarge it", path.display())]
+    DiskFull {
+        /// Path of the folder.
+        path: PathBuf,
+        /// Space on the disk.
+        space: FreeSpace,
+    },
     /// Files of the store are damaged.
     #[error(
         "the store in {} is damaged; replace this replica with a new one (run `cluster replace` on \
@@ -131,6 +140,7 @@ impl StartError {
             | Self::Config { .. }
             | Self::Identity { .. }
             | Self::Storage { .. }
+            | Self::DiskFull { .. }
             | Self::Consensus(_) => false,
         }
     }
@@ -275,16 +285,25 @@ pub enum Fatal {
     /// The cluster has a feature level that this replica does not support.
     #[error(transparent)]
     Level(LevelError),
-    /// A later start of this replica is running: two processes use copies of its data folder.
-    #[error("another process is running with a copy of this replica's data folder")]
-    Replaced,
+    /// The data folder lacks writes that another replica has seen it make.
+    #[error(
+        "the data folder of replica {replica} went back in time: it is an older copy, such as a \
+         restored snapshot of a disk or a virtual machine, or another process uses a copy of it. \
+         It has lost writes that it acknowledged and will not start again. Run `cluster replace \
+         {replica}` on another replica, empty the folder, and join with the token that the command \
+         prints"
+    )]
+    WentBack {
+        /// Replica that the folder belongs to.
+        replica: ReplicaId,
+    },
 }
 
 impl Fatal {
     /// Returns true if every restart ends the same way, or does harm, until an operator acts.
     pub fn needs_operator(&self) -> bool {
         match self {
-            Self::Removed | Self::Sealed(_) | Self::Level(_) | Self::Replaced => true,
+            Self::Removed | Self::Sealed(_) | Self::Level(_) | Self::WentBack { .. } => true,
             Self::Storage { .. } | Self::Consensus { .. } => false,
         }
     }

@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::{fmt, io};
 
 /// Exit code for a failed disk (`EX_IOERR` in `sysexits.h`).
-pub(crate) const EXIT_IO_ERROR: i32 = 74;
+pub const EXIT_IO_ERROR: u8 = 74;
 
 /// Hook called once with the failed step and the error's chain; does not return in production.
 pub(crate) type IoErrorHook = Arc<dyn Fn(&str, &str) + Send + Sync>;
@@ -64,7 +64,7 @@ impl IoErrorHandler {
     reason = "destructors would write data that the failed disk may have damaged"
 )]
 fn exit_process() {
-    std::process::exit(EXIT_IO_ERROR)
+    std::process::exit(EXIT_IO_ERROR.into())
 }
 
 /// Returns the error of every operation after a disk failure.

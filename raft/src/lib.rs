@@ -19,6 +19,7 @@ mod blocking;
 mod cause;
 #[cfg(test)]
 mod cluster_tests;
+mod cluster_time;
 mod config;
 mod counters;
 mod error;
@@ -54,18 +55,20 @@ pub use self::backup::{
     restore,
 };
 pub use self::cause::Cause;
+pub use self::cluster_time::{CLOCK_TOLERANCE, TimeState};
 pub use self::config::{Bootstrap, Clock, DialOverrides, DiskFailure, ReplicaConfig};
 pub use self::counters::ReplicaMetrics;
 pub use self::error::{AdminError, Fatal, JoinError, ProposeError, ReadError, StartError};
-pub use self::fatal::chain;
+pub use self::fatal::{EXIT_IO_ERROR, chain};
 #[cfg(feature = "fuzz")]
 pub use self::fuzz::fuzz;
+pub use self::log::disk::FreeSpace;
 pub use self::membership::bootstrap::{BootstrapError, BootstrapOutcome};
 pub use self::replica::Replica;
 pub use self::replication::core::propose::{COMMAND_BYTES_MAX, Proposed};
 pub use self::replication::messages::{MessageHandler, MessageSink, SendMessagesError};
 pub use self::status::{
-    AuthorityStatus, CertificateStatus, JoinTokenStatus, MemberStatus, Role, Status,
+    AuthorityStatus, CertificateStatus, JoinTokenStatus, MemberStatus, ROUND_TRIP_MAX, Role, Status,
 };
 pub use self::trust::identity::InitError;
 pub use self::trust::sealing::{KeyId, Keyring, SealingFileError, SealingKeys, UnsealError};

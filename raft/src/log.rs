@@ -3,6 +3,7 @@
 
 pub(crate) mod codec;
 pub(crate) mod dedup;
+pub(crate) mod digest;
 pub(crate) mod disk;
 pub(crate) mod engine;
 pub(crate) mod load;
@@ -11,5 +12,6 @@ pub(crate) mod machine_store;
 pub(crate) mod meta;
 pub(crate) mod records;
 pub(crate) mod snapshot;
+pub(crate) mod starts;
 pub(crate) mod storage;
 pub(crate) mod type_config;

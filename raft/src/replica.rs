@@ -15,6 +15,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::Stream;
+use hydrascale_machine::Timestamp;
 use hydrascale_machine::levels::FIRST;
 use hydrascale_proto::raft::v1::manage_request::Op;
 use hydrascale_proto::raft::v1::proposal::Body;
@@ -188,6 +189,31 @@ impl Replica {
     /// elections (3 s times the timing multiplier). Proposals are then rejected at once.
     pub fn lacks_leader(&self) -> Option<Duration> {
         self.inner.core.lacks_leader()
+    }
+
+    /// Returns the cluster time: the time by which expiries must be judged. A step of one clock does
+    /// not move it by more than [`crate::CLOCK_TOLERANCE`], and it is never before the time of an
+    /// applied command.
+    pub fn now(&self) -> Timestamp {
+        Timestamp::from_unix_ms(self.inner.core.time.now_ms())
+    }
+
+    /// Returns the time of the clocks of an agreeing majority, or else of this replica's clock. An
+    /// operator may set the cluster time to it.
+    pub fn clocks(&self) -> Timestamp {
+        Timestamp::from_unix_ms(self.inner.core.clocks_ms())
+    }
+
+    /// Returns the reason and the remedy if this replica must not serve, because its state differs
+    /// from that of a majority.
+    pub fn halted(&self) -> Option<&str> {
+        self.inner.core.divergence.halted()
+    }
+
+    /// Stores that the data folder went back in time, which the application's state has shown, and
+    /// makes [`Self::fatal`] resolve. Blocks for one sync of the disk.
+    pub fn refuse_folder(&self) {
+        self.inner.core.lanes.incarnations().refuse_own();
     }
 
     /// Waits until this replica has applied log index `index`.

@@ -3,12 +3,18 @@
 //!
 //! Fields that an older replica does not send have their default value.
 
+use std::time::Duration;
+
 use data_encoding::{HEXLOWER, HEXLOWER_PERMISSIVE};
 use hydrascale_machine::{Levels, ReplicaId, Timestamp};
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use crate::KeyId;
+use crate::{CLOCK_TOLERANCE, FreeSpace, KeyId, TimeState};
+
+/// Longest round trip between replicas for which the default timing is tested. A longer one needs a
+/// higher [`crate::ReplicaConfig::timing_multiplier`].
+pub const ROUND_TRIP_MAX: Duration = Duration::from_millis(250);
 
 /// Status of a replica and its cluster, as seen by this replica at the last update; it is updated
 /// several times per second. `M` is the type of the members, to which a layer above may add its own
@@ -63,6 +69,15 @@ pub struct Status<M = MemberStatus> {
     /// Feature level of the cluster, as applied by this replica; `None` before the cluster is
     /// known.
     pub feature_level: Option<u32>,
+    /// Cluster time, by which commands are stamped and expiries are judged.
+    pub time: Timestamp,
+    /// Relation between the cluster time and the clocks of the voters.
+    pub time_state: TimeState,
+    /// Longest round trip between replicas that the timing of this replica allows, milliseconds.
+    pub round_trip_limit_ms: u64,
+    /// Reason and remedy if this replica has stopped serving because its state differs from that of
+    /// a majority.
+    pub halted: Option<String>,
 }
 
 /// Role of a replica in the cluster.
@@ -119,6 +134,32 @@ pub struct MemberStatus {
     /// automatic raise (`cluster.auto_upgrade: false`), at its last response.
     #[serde(rename = "holdsLevel")]
     pub manual_upgrade: bool,
+    /// Round trip from this replica to the member in milliseconds, while it is reachable.
+    pub round_trip_ms: Option<u64>,
+    /// Milliseconds by which its clock is ahead of the clocks of an agreeing majority, or else of
+    /// the cluster time; negative if it is behind. `None` while it is not reachable.
+    pub clock_offset_ms: Option<i64>,
+    /// Free bytes on the disk of its data folder, at its last response.
+    pub disk_free_bytes: Option<u64>,
+    /// Size of that disk in bytes.
+    pub disk_size_bytes: Option<u64>,
+    /// True if its state differed from this replica's at the same log index.
+    pub state_differs: bool,
+    /// True if it has stopped serving because its state differs from that of a majority.
+    pub halted: bool,
+    /// True if it is not reachable and its last start was refused, because its data folder went
+    /// back in time.
+    pub went_back: bool,
+}
+
+impl MemberStatus {
+    /// Returns the space on the disk of its data folder.
+    pub fn disk(&self) -> Option<FreeSpace> {
+        Some(FreeSpace {
+            available: self.disk_free_bytes?,
+            total: self.disk_size_bytes?,
+        })
+    }
 }
 
 /// Certificate that a replica presents to other replicas.
@@ -180,6 +221,15 @@ impl Status {
         self.role == Role::Leader
     }
 
+    /// Returns the offset of a member's clock in milliseconds if it exceeds [`CLOCK_TOLERANCE`]
+    /// against an agreeing majority. Such a member is not ready.
+    pub fn wrong_clock_ms(&self, id: ReplicaId) -> Option<i64> {
+        let has_majority = matches!(self.time_state, TimeState::Confirmed | TimeState::Ahead);
+        let is_far = |ms: &i64| Duration::from_millis(ms.unsigned_abs()) > CLOCK_TOLERANCE;
+        let offset_ms = self.member(id)?.clock_offset_ms;
+        offset_ms.filter(|ms| has_majority && is_far(ms))
+    }
+
     /// Sets the fields that follow from the reachability of the members.
     pub(crate) fn with_health(mut self) -> Self {
         let mut others = self
@@ -189,7 +239,10 @@ impl Status {
             .peekable();
         self.cut_off = others.peek().is_some() && !others.any(|other| other.reachable);
         let voters = self.members.iter().filter(|member| member.voter);
-        let reachable = voters.clone().filter(|member| member.reachable).count();
+        let reachable = voters
+            .clone()
+            .filter(|it| it.reachable && !it.halted)
+            .count();
         let needed = voters.count() / 2 + 1;
         self.quorum = reachable >= needed;
         self.tolerated_failures = reachable.saturating_sub(needed);
@@ -222,6 +275,10 @@ impl<M> Status<M> {
             sealing_key: self.sealing_key,
             authority: self.authority,
             feature_level: self.feature_level,
+            time: self.time,
+            time_state: self.time_state,
+            round_trip_limit_ms: self.round_trip_limit_ms,
+            halted: self.halted,
         }
     }
 }

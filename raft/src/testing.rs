@@ -119,6 +119,7 @@ impl StateMachine for Counter {
             value: value.clone(),
         })];
         Ok(Effects {
+            set_time_ms: None,
             writes,
             outcome: value,
         })
@@ -266,6 +267,7 @@ pub(crate) fn proposal(
     let proposal = Proposal {
         level: 0,
         stamped_ms,
+        time_epoch: 0,
         client_id,
         seq,
         lowest_unacked,

@@ -15,6 +15,10 @@ pub(crate) fn now() -> Instant {
 /// Accepted multipliers. With a larger one, a failover would take longer than clients wait.
 pub(crate) const MULTIPLIERS: std::ops::RangeInclusive<u32> = 1..=10;
 
+/// Leader lease and longest election timeout in milliseconds: several round trips between
+/// continents, with room for a retransmission.
+const ELECTION_MAX_MS: u64 = 1000;
+
 /// Durations that depend on the speed of the host.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Timing {
@@ -35,18 +39,23 @@ impl Timing {
 
     /// Leader lease and longest election timeout.
     pub(crate) fn election(self) -> Duration {
-        self.ms(500)
+        self.ms(ELECTION_MAX_MS)
     }
 
-    /// Timeout for a response on an append stream. Longer than a heartbeat interval: a slow fsync
-    /// must not make the leader send everything again.
+    /// Interval between heartbeats.
+    pub(crate) fn heartbeat(self) -> Duration {
+        self.ms(100)
+    }
+
+    /// Timeout for a response on an append stream. A slow fsync or a retransmitted
+    /// segment must not make the leader send everything again.
     pub(crate) fn append_answer(self) -> Duration {
-        self.ms(500)
+        self.ms(1500)
     }
 
     /// Timeout of TCP connect and TLS handshake together.
     pub(crate) fn connect(self) -> Duration {
-        self.ms(1000)
+        self.ms(2000)
     }
 
     /// Timeout of the handshake of an accepted connection.
@@ -54,9 +63,14 @@ impl Timing {
         self.ms(5000)
     }
 
-    /// Interval between probes of the other replicas, and timeout of a probe.
+    /// Interval between probes of the other replicas.
     pub(crate) fn probe(self) -> Duration {
         self.ms(500)
+    }
+
+    /// Timeout of a probe or of another short request.
+    pub(crate) fn answer(self) -> Duration {
+        self.ms(1000)
     }
 
     /// Time without a response after which a replica counts as unreachable.
@@ -110,13 +124,15 @@ impl Timing {
         let ms = |base: u64| base.saturating_mul(u64::from(self.multiplier));
         let consensus = Config {
             cluster_name: "hydrascale".to_owned(),
-            heartbeat_interval: ms(100),
-            election_timeout_min: ms(250),
-            election_timeout_max: ms(500),
+            // openraft uses this value as the timeout of a heartbeat, so it must exceed the longest
+            // round trip. `watch_leader` requests heartbeats at a shorter interval.
+            heartbeat_interval: ms(500),
+            election_timeout_min: ms(600),
+            election_timeout_max: ms(ELECTION_MAX_MS),
             enable_pre_vote: Some(true),
             // Twice the lease: allows a connected majority to elect a leader although the old
             // leader still reaches a minority of it.
-            quorum_loss_probe_interval: Some(ms(1000)),
+            quorum_loss_probe_interval: Some(ms(2 * ELECTION_MAX_MS)),
             // An extra election takes a second and avoids relying on a restored leadership.
             enable_leader_restore: Some(false),
             max_payload_entries: 256,

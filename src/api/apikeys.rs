@@ -48,6 +48,9 @@ pub(super) struct KeysResponse {
 pub(super) struct CreateRequest {
     #[schema(value_type = Option<Time>)]
     expiration: Option<Timestamp>,
+    /// Lifetime in milliseconds, in place of `expiration`. It does not depend on the caller's clock.
+    #[serde(rename = "lifetimeMs")]
+    lifetime_ms: Option<u64>,
     scopes: Option<BTreeSet<String>>,
 }
 
@@ -79,10 +82,11 @@ async fn create(
     if !scopes.is_empty() {
         AuditEvent::extend_target(&format!("scopes [{}]", scopes.join(" ")));
     }
+    let expiration = api.clock.expiry(body.expiration, body.lifetime_ms)?;
     let op = Op::CreateApiKey(CreateApiKey {
         prefix: secret.prefix().to_owned(),
         secret_hash: secret.hash(pepper).to_vec().into(),
-        expires_at_ms: Some(body.expiration.unwrap_or(Timestamp::GO_ZERO).unix_ms()),
+        expires_at_ms: Some(expiration.unwrap_or(Timestamp::GO_ZERO).unix_ms()),
         scopes,
         user_id: caller.user.map(|user| user.id.0),
     });

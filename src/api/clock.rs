@@ -1,13 +1,14 @@
-//! Wall clock for the check of expiry times.
+//! Clock for the check of expiry times.
 
 use std::fmt;
 use std::sync::Arc;
-use std::time::{SystemTime, UNIX_EPOCH};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use hydrascale_core::types::Timestamp;
 
-/// Source of the current time, for local decisions such as the expiry of a key. Replicated time
-/// comes from the leader.
+use super::error::ApiError;
+
+/// Source of the current time, for local decisions such as the expiry of a key.
 #[derive(Clone)]
 pub struct Clock(Arc<dyn Fn() -> Timestamp + Send + Sync>);
 
@@ -22,7 +23,7 @@ impl Clock {
         })
     }
 
-    /// Returns a clock that calls `now`, for tests.
+    /// Returns a clock that calls `now`.
     pub fn new(now: impl Fn() -> Timestamp + Send + Sync + 'static) -> Self {
         Self(Arc::new(now))
     }
@@ -30,6 +31,25 @@ impl Clock {
     /// Returns the current time.
     pub fn now(&self) -> Timestamp {
         (self.0)()
+    }
+
+    /// Returns the expiry that a request gives as a time or as a lifetime.
+    ///
+    /// # Errors
+    /// The request gives both.
+    pub(super) fn expiry(
+        &self,
+        expiration: Option<Timestamp>,
+        lifetime_ms: Option<u64>,
+    ) -> Result<Option<Timestamp>, ApiError> {
+        match (expiration, lifetime_ms) {
+            (Some(_), Some(_)) => {
+                let detail = "set expiration or lifetimeMs, not both";
+                Err(ApiError::bad_request(detail).at("body.lifetimeMs"))
+            }
+            (None, Some(ms)) => Ok(Some(self.now().saturating_add(Duration::from_millis(ms)))),
+            (expiration, None) => Ok(expiration),
+        }
     }
 }
 

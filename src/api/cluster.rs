@@ -4,6 +4,7 @@ mod backup;
 pub(crate) mod json;
 mod keys;
 mod members;
+mod time;
 mod upgrade;
 
 use std::time::Duration;
@@ -40,6 +41,7 @@ pub(super) fn routes() -> Router<ApiState> {
         .route("/cluster/token-key", post(keys::rotate_token_key))
         .route("/cluster/certificates", post(keys::renew_certificates))
         .route("/cluster/authority", post(keys::rotate_authority))
+        .route("/cluster/time", get(time::preview).post(time::reset))
         .route("/cluster/leader", post(members::lead))
         .route("/cluster/upgrade/finalize", post(upgrade::finalize))
         .route("/cluster/replica/{id}/promote", post(members::promote))
@@ -72,10 +74,9 @@ async fn create_join_token(
     AxumState(api): AxumState<ApiState>,
     JsonBody(body): JsonBody<CreateJoinToken>,
 ) -> Result<Json<CreatedJoinToken>, ApiError> {
+    let expiration = api.clock.expiry(body.expiration, body.lifetime_ms)?;
     let now = api.clock.now();
-    let expiration = body
-        .expiration
-        .unwrap_or_else(|| now.saturating_add(TOKEN_TTL));
+    let expiration = expiration.unwrap_or_else(|| now.saturating_add(TOKEN_TTL));
     let ttl = expiration.saturating_since(now);
     if ttl.is_zero() || ttl > TOKEN_TTL_MAX {
         let detail = "a join token must expire between now and 7 days from now";

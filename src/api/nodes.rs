@@ -174,18 +174,25 @@ async fn expire(
         }
         (None, true) => None,
         (Some(at), false) => Some(at),
-        (None, false) => Some(api.clock.now()),
+        (None, false) => Some(AT_ONCE),
     };
     propose_expiry(&api, node_id, expires_at).await?;
     NodeResponse::after(&api, NodeId(node_id), NodeView::Single)
 }
+
+/// Expiry that is in the past on every clock, so that the key expires when the command is applied.
+pub(super) const AT_ONCE: Timestamp = Timestamp::from_unix_ms(0);
 
 pub(super) async fn propose_expiry(
     api: &ApiState,
     node_id: u64,
     expires_at: Option<Timestamp>,
 ) -> Result<(), ApiError> {
-    let until = expires_at.map_or_else(|| "never".to_owned(), |at| at.to_string());
+    let until = match expires_at {
+        None => "never".to_owned(),
+        Some(AT_ONCE) => "now".to_owned(),
+        Some(at) => at.to_string(),
+    };
     AuditEvent::extend_target(&format!("expiry {until}"));
     let expires_at_ms = expires_at.map(Timestamp::unix_ms);
     api.cluster

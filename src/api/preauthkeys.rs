@@ -48,6 +48,8 @@ pub(super) struct CreateRequest {
     preapproved: Option<bool>,
     #[schema(value_type = Option<Time>)]
     expiration: Option<Timestamp>,
+    /// Lifetime in milliseconds, in place of `expiration`. It does not depend on the caller's clock.
+    lifetime_ms: Option<u64>,
     #[serde(alias = "acl_tags")]
     acl_tags: Option<Vec<String>>,
 }
@@ -99,8 +101,9 @@ async fn create(
         user_id,
         reusable: body.reusable.unwrap_or_default(),
         ephemeral: body.ephemeral.unwrap_or_default(),
-        expires_at_ms: body
-            .expiration
+        expires_at_ms: api
+            .clock
+            .expiry(body.expiration, body.lifetime_ms)?
             .filter(|at| !at.is_go_zero())
             .map(Timestamp::unix_ms),
         tags: body.acl_tags.unwrap_or_default(),

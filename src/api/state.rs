@@ -59,7 +59,7 @@ impl ApiState {
             cluster: cluster.clone(),
             streams: streams.clone(),
             access: Access::ApiKey,
-            clock: Clock::system(),
+            clock: Clock::new(cluster.clock()),
             policy_mode,
             webhooks: webhooks.clone(),
             limits: Arc::default(),

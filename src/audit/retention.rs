@@ -19,15 +19,11 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(30);
 const AGE_SLACK: Duration = Duration::from_secs(3600);
 
 /// Deletes records while this replica is the leader. Never returns.
-pub(crate) async fn run(
-    retention: Reloadable<AuditRetention>,
-    cluster: Cluster,
-    clock: fn() -> Timestamp,
-) {
+pub(crate) async fn run(retention: Reloadable<AuditRetention>, cluster: Cluster) {
     loop {
         sleep(CHECK_INTERVAL).await;
         if cluster.status().role == Role::Leader {
-            trim(&cluster, *retention.get(), clock()).await;
+            trim(&cluster, *retention.get(), cluster.now()).await;
         }
     }
 }

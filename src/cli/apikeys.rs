@@ -61,7 +61,7 @@ pub(super) async fn run(
             } else {
                 "/apikey/scoped"
             };
-            let body = json!({ "expiration": time::after(expiration), "scopes": scopes });
+            let body = json!({ "lifetimeMs": time::lifetime_ms(expiration), "scopes": scopes });
             let made = context.api()?.post(path, body).await?;
             context.out.result(&made.text("apiKey"), made.get("apiKey"))
         }

@@ -6,6 +6,7 @@ mod keys;
 mod members;
 mod recover;
 mod removal;
+mod reset_time;
 mod status;
 mod tokens;
 mod upgrade;
@@ -21,6 +22,7 @@ use self::keys::RotateCertificatesArgs;
 use self::members::{MemberArgs, TransferArgs};
 use self::recover::RecoverArgs;
 use self::removal::{RemoveArgs, ReplaceArgs, WaitArgs};
+use self::reset_time::ResetTimeArgs;
 use self::tokens::JoinTokenCommand;
 use self::upgrade::UpgradeCommand;
 use super::args::NewTailnetArgs;
@@ -74,6 +76,8 @@ pub(super) enum ClusterCommand {
     RotateCa(FollowArgs),
     /// Create a new cluster from this stopped replica after a permanent loss of quorum
     Recover(RecoverArgs),
+    /// Set the cluster time to the clocks of the replicas, after a leap or if it is ahead
+    ResetTime(ResetTimeArgs),
     /// Show, check and finalize the upgrade of all replicas to a new version
     #[command(subcommand)]
     Upgrade(UpgradeCommand),
@@ -120,6 +124,7 @@ pub(super) async fn run(
         ClusterCommand::RotateCertificates(args) => keys::rotate_certificates(args, context).await,
         ClusterCommand::RotateCa(args) => keys::rotate_authority(args, context).await,
         ClusterCommand::Recover(args) => recover::recover(args, context).await,
+        ClusterCommand::ResetTime(args) => reset_time::reset_time(args, context).await,
         ClusterCommand::Upgrade(command) => upgrade::run(command, context).await,
         ClusterCommand::Status => status::status(context).await,
         ClusterCommand::Digest => {

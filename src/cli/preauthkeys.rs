@@ -101,7 +101,7 @@ async fn create(mut args: CreateArgs, context: &mut Context<'_, '_>) -> anyhow::
     };
     let body = json!({
         "user": user, "reusable": args.reusable, "ephemeral": args.ephemeral,
-        "expiration": time::after(args.expiration), "aclTags": args.tags,
+        "lifetimeMs": time::lifetime_ms(args.expiration), "aclTags": args.tags,
         "preapproved": args.preapproved,
     });
     let made = context.api()?.post("/preauthkey", body).await?;

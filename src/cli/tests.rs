@@ -496,7 +496,12 @@ fn a_replica_that_is_not_there_is_named() {
 fn a_replica_that_was_removed_is_not_started_again_for_ever() {
     let code = |fatal| exit_code(&ServeError::Ended(fatal).into());
     assert_eq!(code(Fatal::Removed), EXIT_NO_RESTART);
-    assert_eq!(code(Fatal::Replaced), EXIT_NO_RESTART);
+    assert_eq!(
+        code(Fatal::WentBack {
+            replica: Default::default()
+        }),
+        EXIT_NO_RESTART
+    );
     let reason = "no memory".to_owned();
     assert_eq!(code(Fatal::Consensus { reason }), 1);
     assert_eq!(exit_code(&anyhow::anyhow!("no such user")), 1);

@@ -16,9 +16,10 @@ pub(super) fn now() -> Timestamp {
     Timestamp::from_unix_ms(i64::try_from(since.as_millis()).unwrap_or(i64::MAX))
 }
 
-/// Returns the expiry time of a lifetime that begins now.
-pub(super) fn after(lifetime: Duration) -> Timestamp {
-    now().saturating_add(lifetime)
+/// Converts a lifetime for a request. The replica computes the expiry, because the clock of this
+/// host may be wrong.
+pub(super) fn lifetime_ms(lifetime: Duration) -> u64 {
+    u64::try_from(lifetime.as_millis()).unwrap_or(u64::MAX)
 }
 
 /// Returns the time in a member; `None` if it is absent or Go's zero time.

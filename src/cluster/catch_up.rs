@@ -1,39 +1,55 @@
-//! Detects when this replica has caught up after its start; before that it may not even know the
-//! last committed index.
+//! Detects when this replica has caught up after its start; before that its state may be of any age.
+//! The same holds after its process was frozen, because the other replicas went on meanwhile.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use tokio::task::JoinSet;
+use tokio::time::{Instant, sleep};
 
 use super::consensus::Consensus;
 
 /// Delay between attempts while no leader confirms a read.
 const RETRY_AFTER: Duration = Duration::from_millis(200);
+/// Interval at which the process records that it runs.
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+/// Time without such a record after which the process counts as having been frozen.
+const FROZEN_AFTER: Duration = Duration::from_secs(5);
 
-/// True once a linearizable read has succeeded; never becomes false again.
+/// Last instant up to which the process has run without a freeze since a linearizable read.
 #[derive(Clone, Debug, Default)]
-pub(super) struct CaughtUp(Arc<AtomicBool>);
+pub(super) struct CaughtUp(Arc<Mutex<Option<Instant>>>);
 
 impl CaughtUp {
-    /// Starts a task that retries a linearizable read until it succeeds.
+    /// Starts a task that retries a linearizable read whenever this replica has not caught up.
     pub(super) fn spawn(consensus: Arc<dyn Consensus>, tasks: &mut JoinSet<()>) -> Self {
         let caught_up = Self::default();
         let this = caught_up.clone();
         tasks.spawn(async move {
-            while let Err(error) = consensus.read_index().await {
-                tracing::debug!(%error, "replica has not caught up yet");
-                tokio::time::sleep(RETRY_AFTER).await;
+            loop {
+                let start = Instant::now();
+                if !this.get()
+                    && let Err(error) = consensus.read_index().await
+                {
+                    tracing::debug!(%error, "replica has not caught up yet");
+                    sleep(RETRY_AFTER).await;
+                    continue;
+                }
+                this.confirm(start);
+                sleep(CHECK_INTERVAL).await;
             }
-            this.0.store(true, Ordering::Relaxed);
-            // A task that ends is reported as a fault.
-            std::future::pending::<()>().await;
         });
         caught_up
     }
 
+    /// Records that this replica was caught up at that instant.
+    pub(super) fn confirm(&self, at: Instant) {
+        let mut until = self.0.lock();
+        *until = until.max(Some(at));
+    }
+
     pub(super) fn get(&self) -> bool {
-        self.0.load(Ordering::Relaxed)
+        self.0.lock().is_some_and(|at| at.elapsed() < FROZEN_AFTER)
     }
 }

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use futures::stream::BoxStream;
-use hydrascale_core::types::ReplicaId;
+use hydrascale_core::types::{ReplicaId, Timestamp};
 use hydrascale_raft::{BackupError, JoinTokenStatus, KeyId, SealingKeys, Status};
 
 use super::error::{ProposeError, ReadError};
@@ -28,6 +28,19 @@ pub trait Consensus: Send + Sync + 'static {
     /// Returns the time since the last proof of a working leader once it exceeds the duration of an
     /// election, measured at this call.
     fn lacks_leader(&self) -> Option<Duration>;
+
+    /// Returns the cluster time.
+    fn now(&self) -> Timestamp;
+
+    /// Returns the time of the clocks of an agreeing majority, or else of this replica's clock.
+    fn clocks(&self) -> Timestamp {
+        self.now()
+    }
+
+    /// Returns the reason and the remedy if this replica must not serve.
+    fn halted(&self) -> Option<&str> {
+        None
+    }
 
     /// Returns the sealing keys of this replica.
     fn sealing_keys(&self) -> Arc<SealingKeys> {

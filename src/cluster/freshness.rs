@@ -12,7 +12,7 @@ use super::handle::Cluster;
 /// Age up to which a confirmation by the leader is reused.
 const CONFIRMATION_AGE_MAX: Duration = Duration::from_millis(500);
 /// Timeout for a confirmation.
-const CONFIRMATION_TIMEOUT: Duration = Duration::from_secs(1);
+const CONFIRMATION_TIMEOUT: Duration = Duration::from_secs(2);
 /// Time without a message of a leader after which none is asked.
 const CONTACT_LOST: Duration = Duration::from_millis(500);
 /// Time without a leader after which the local state no longer counts: longer than an election.
@@ -29,6 +29,10 @@ impl Cluster {
     /// # Errors
     /// This replica lags behind an active leader, or has been cut off for longer.
     pub async fn confirm_fresh(&self) -> Result<(), ReadError> {
+        if let Some(reason) = self.halted() {
+            let reason = reason.to_owned();
+            return Err(ReadError { reason });
+        }
         let (confirmed_at, start) = (&self.inner.freshness.0, Instant::now());
         let confirmed = *confirmed_at.lock();
         if confirmed.is_some_and(|at| start - at < CONFIRMATION_AGE_MAX) {
@@ -48,7 +52,9 @@ impl Cluster {
         let reason = match leaderless() {
             time if time < CONTACT_LOST => "it lags behind the leader".to_owned(),
             // The state on disk can be of any age.
-            _ if !self.has_caught_up() => "it has had no leader since its start".to_owned(),
+            _ if !self.has_caught_up() => {
+                "it has had no leader since it started or resumed".to_owned()
+            }
             time if time <= LEADERLESS_MAX => return Ok(()),
             time => format!(
                 "it has had no leader for {} s and accepts no API keys; its local socket still \

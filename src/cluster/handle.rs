@@ -6,13 +6,14 @@ use std::time::Duration;
 
 use hydrascale_core::policy::ParsedPolicy;
 use hydrascale_core::state::{MapStreamNo, State};
-use hydrascale_core::types::{NodeId, ReplicaId};
+use hydrascale_core::types::{NodeId, ReplicaId, Timestamp};
 use hydrascale_machine::{Bug, is_planted};
 use hydrascale_proto::state::v1 as pb;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_raft::Status;
 use tokio::sync::broadcast;
 use tokio::task::JoinSet;
+use tokio::time::Instant;
 
 use super::audit_event::{AuditEvent, has_audit_log};
 use super::audit_queue::AuditQueues;
@@ -146,6 +147,29 @@ impl Cluster {
         self.inner.consensus.lacks_leader()
     }
 
+    /// Returns the cluster time, by which every expiry is judged. A wrong clock of this host does
+    /// not change it.
+    pub fn now(&self) -> Timestamp {
+        self.inner.consensus.now()
+    }
+
+    /// Returns a function that reads [`Self::now`].
+    pub fn clock(&self) -> impl Fn() -> Timestamp + Send + Sync + use<> {
+        let consensus = Arc::clone(&self.inner.consensus);
+        move || consensus.now()
+    }
+
+    /// Returns the time of the clocks of an agreeing majority, or else of this replica's clock.
+    pub fn clocks(&self) -> Timestamp {
+        self.inner.consensus.clocks()
+    }
+
+    /// Returns the reason and the remedy if this replica must not serve, because its state differs
+    /// from that of a majority.
+    pub fn halted(&self) -> Option<&str> {
+        self.inner.consensus.halted()
+    }
+
     /// Proposes a command and waits until this replica has applied it, so that the caller reads its
     /// own write. Inside [`AuditEvent::scope`], the command contains an audit record.
     ///
@@ -157,9 +181,9 @@ impl Cluster {
     /// continues.
     pub async fn propose(&self, op: Op) -> Result<pb::Done, ProposeError> {
         if let Some(without) = self.lacks_leader() {
-            return Err(ProposeError::Unavailable {
-                reason: format!("no leader for {:.1} s", without.as_secs_f64()),
-            });
+            let no_leader = || format!("no leader for {:.1} s", without.as_secs_f64());
+            let reason = self.halted().map_or_else(no_leader, str::to_owned);
+            return Err(ProposeError::Unavailable { reason });
         }
         let op = if is_planted(Bug::AddressByProposer) {
             self.state().with_chosen_address(op)
@@ -178,11 +202,14 @@ impl Cluster {
     /// # Errors
     /// If no leader confirms the read in time.
     pub async fn linearizable(&self) -> Result<Arc<State>, ReadError> {
+        let start = Instant::now();
         self.inner.consensus.read_index().await?;
+        self.inner.caught_up.confirm(start);
         Ok(self.state())
     }
 
-    /// Returns true if this replica has applied everything that was committed when it started.
+    /// Returns true if this replica has applied everything that was committed when it started, or
+    /// when its process last resumed after a freeze.
     pub fn has_caught_up(&self) -> bool {
         self.inner.caught_up.get()
     }
@@ -213,6 +240,11 @@ impl Cluster {
             known_stream: Some(known.into()),
             ..update
         });
+    }
+
+    /// Returns the reports of [`Self::update_node`] that are not committed yet, the oldest first.
+    pub fn pending_reports(&self) -> Vec<pb::UpdateNode> {
+        self.inner.soft.pending_reports()
     }
 
     /// Registers a map stream of the node on this replica until the guard is dropped.

@@ -382,6 +382,10 @@ impl Consensus for LocalConsensus {
         status
     }
 
+    fn now(&self) -> Timestamp {
+        self.control.now()
+    }
+
     fn lacks_leader(&self) -> Option<Duration> {
         let without = self.control.log.lock().time_without_leader();
         (without > LEADERLESS_AFTER).then_some(without)

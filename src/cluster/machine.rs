@@ -4,13 +4,14 @@
 use std::panic::resume_unwind;
 use std::sync::{Arc, mpsc};
 use std::thread;
+use std::time::Duration;
 
 use arc_swap::ArcSwap;
 use bytes::Bytes;
 use hydrascale_core::state::{self, Change, DecodedRow, Loader, State};
 use hydrascale_core::types::Timestamp;
 use hydrascale_proto::state::v1 as pb;
-use hydrascale_raft::{ApplyContext, Effects, MachineError, Row, StateMachine};
+use hydrascale_raft::{ApplyContext, Effects, MachineError, Row, RowWrite, StateMachine};
 use parking_lot::Mutex;
 use prost::Message;
 use tokio::sync::{broadcast, watch};
@@ -156,7 +157,12 @@ impl StateMachine for Machine {
         Ok(Effects {
             writes: applied.writes,
             outcome: Bytes::from(applied.outcome.encode_to_vec()),
+            set_time_ms: applied.set_time.map(Timestamp::unix_ms),
         })
+    }
+
+    fn prepare_new_cluster(&self, lost: Duration) -> Vec<RowWrite> {
+        self.state().skip_ahead(lost)
     }
 
     fn publish(&self, applied: u64) {

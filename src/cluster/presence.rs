@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use hydrascale_core::types::{ReplicaId, Timestamp};
+use hydrascale_core::types::ReplicaId;
 use hydrascale_proto::state::v1 as pb;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_raft::{Role, Status};
@@ -24,12 +24,7 @@ const DOWN_AFTER: Duration = Duration::from_secs(10);
 const DOWN_AFTER_MAX: Duration = Duration::from_secs(20);
 
 /// Starts the presence task; it acts only while this replica leads.
-pub fn spawn_presence(
-    cluster: Cluster,
-    timing_multiplier: u32,
-    clock: fn() -> Timestamp,
-    tasks: &mut JoinSet<()>,
-) {
+pub fn spawn_presence(cluster: Cluster, timing_multiplier: u32, tasks: &mut JoinSet<()>) {
     tasks.spawn(async move {
         let mut timers = ContactTimers::new(down_after(timing_multiplier));
         let mut ticks = tokio::time::interval(CHECK_INTERVAL);
@@ -47,7 +42,7 @@ pub fn spawn_presence(
             if cluster
                 .state()
                 .next_deadline()
-                .is_some_and(|deadline| deadline <= clock())
+                .is_some_and(|deadline| deadline <= cluster.now())
             {
                 log_failure(
                     "tick",
@@ -70,7 +65,7 @@ async fn declare_down(cluster: &Cluster, id: ReplicaId, silence: Duration) {
     else {
         return;
     };
-    tracing::warn!(replica.id = id.0, "unresponsive replica declared dead");
+    tracing::info!(replica.id = id.0, "unresponsive replica declared dead");
     let down = pb::ReplicaDown {
         replica_id: id.0,
         incarnation: replica.incarnation,

@@ -6,7 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use futures::{FutureExt, StreamExt};
-use hydrascale_core::types::ReplicaId;
+use hydrascale_core::types::{ReplicaId, Timestamp};
 use hydrascale_proto::state::v1::RefusalCode;
 use hydrascale_raft::{
     AdminError, JoinTokenStatus, KeyId, ProposeError as RaftProposeError, Replica, SealingKeys,
@@ -44,6 +44,18 @@ impl Consensus for Replica {
 
     fn lacks_leader(&self) -> Option<Duration> {
         Self::lacks_leader(self)
+    }
+
+    fn now(&self) -> Timestamp {
+        Self::now(self)
+    }
+
+    fn clocks(&self) -> Timestamp {
+        Self::clocks(self)
+    }
+
+    fn halted(&self) -> Option<&str> {
+        Self::halted(self)
     }
 
     fn create_join_token(

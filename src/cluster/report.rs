@@ -7,6 +7,7 @@ use hydrascale_raft::{KeyId, Levels, MemberStatus, Status};
 
 use super::config_report::Configs;
 use super::handle::Cluster;
+use super::health;
 use super::status::{AnnouncedStatus, ClusterReport, MemberReport};
 use super::stopping::count_home_nodes;
 use super::upgrade::upgrade_status;
@@ -37,6 +38,7 @@ impl Cluster {
 }
 
 fn report(status: Status, state: &State) -> ClusterReport {
+    let health = health::warnings(&status);
     let status = status.map_members(|member| report_member(member, state));
     let settings = differing_digests(&status.members, state);
     let versions = differing(&status.members, "version", |announced| &announced.version);
@@ -44,7 +46,8 @@ fn report(status: Status, state: &State) -> ClusterReport {
         format!("{text}: expected during an upgrade; finish it soon (`cluster upgrade status`)")
     });
     let dead = status.members.iter().filter_map(dead_member);
-    let warnings = settings.into_iter().chain(versions).chain(dead);
+    let warnings = health.into_iter().chain(settings).chain(versions);
+    let warnings = warnings.chain(dead);
     let warnings = warnings.chain(failing_routers(state));
     let warnings = warnings.chain(moved_regions(state));
     let warnings = warnings.chain(overridden_keys(state));
@@ -211,7 +214,8 @@ fn nodes_without_relays(state: &State) -> Option<String> {
 /// Returns a warning for a member that was declared dead.
 fn dead_member(member: &MemberReport) -> Option<String> {
     let MemberStatus { id, name, .. } = &member.status;
-    member.is_dead().then(|| {
+    let has_other_warning = member.status.went_back || member.status.halted;
+    (member.is_dead() && !has_other_warning).then(|| {
         format!(
             "replica {id} ({name}) counts as dead: restart it, or replace it with a new one using \
              `cluster replace {id}`"

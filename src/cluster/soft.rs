@@ -41,6 +41,8 @@ struct Queue {
     order: VecDeque<Entry>,
     updates: BTreeMap<u64, pb::UpdateNode>,
     closes: BTreeMap<u64, MapStreamNo>,
+    /// Round whose outcome is not known yet.
+    in_flight: Arc<Vec<Op>>,
 }
 
 /// Reference to an entry in `updates` or `closes`, by node id.
@@ -138,6 +140,18 @@ impl SoftState {
         self.wake.notify_one();
     }
 
+    /// Returns the reports that are in flight or queued, the oldest first.
+    pub(super) fn pending_reports(&self) -> Vec<pb::UpdateNode> {
+        let queue = self.queue.lock();
+        let in_flight = queue.in_flight.iter().filter_map(|op| {
+            let Op::UpdateNode(update) = op else {
+                return None;
+            };
+            Some(update)
+        });
+        in_flight.chain(queue.updates.values()).cloned().collect()
+    }
+
     async fn run(self: Arc<Self>, proposals: Proposals, machine: Arc<Machine>, here: ReplicaId) {
         loop {
             self.requeue_resolved(&machine, here);
@@ -148,19 +162,20 @@ impl SoftState {
             }
             let results = join_all(round.iter().map(|op| proposals.propose(op.clone()))).await;
             let mut failed = false;
-            for (op, result) in round.into_iter().zip(results) {
+            for (op, result) in round.iter().zip(results) {
                 match result {
                     Err(ProposeError::Refused(refusal)) => {
-                        self.handle_refusal(op, &refusal, &machine);
+                        self.handle_refusal(op.clone(), &refusal, &machine);
                     }
                     Err(_) => {
                         failed = true;
                         proposals.metrics().soft_retry();
-                        self.requeue(op);
+                        self.requeue(op.clone());
                     }
                     Ok(_) => {}
                 }
             }
+            self.queue.lock().in_flight = Arc::default();
             if failed {
                 tokio::time::sleep(RETRY_AFTER).await;
             }
@@ -201,11 +216,11 @@ impl SoftState {
         }
     }
 
-    fn take_round(&self) -> Vec<Op> {
+    fn take_round(&self) -> Arc<Vec<Op>> {
         let mut queue = self.queue.lock();
-        std::iter::from_fn(|| queue.take_first())
-            .take(ROUND_MAX)
-            .collect()
+        let round = std::iter::from_fn(|| queue.take_first()).take(ROUND_MAX);
+        queue.in_flight = Arc::new(round.collect());
+        Arc::clone(&queue.in_flight)
     }
 
     /// Queues a report again; newer reports of the node override it.
@@ -249,7 +264,7 @@ mod tests {
             capver: Some(130),
             ..Default::default()
         };
-        assert_eq!(round, vec![Op::UpdateNode(expected)]);
+        assert_eq!(*round, vec![Op::UpdateNode(expected)]);
         assert!(soft.take_round().is_empty());
     }
 
@@ -274,7 +289,7 @@ mod tests {
             capver: Some(122),
             ..Default::default()
         };
-        assert_eq!(soft.take_round(), vec![Op::UpdateNode(expected)]);
+        assert_eq!(*soft.take_round(), vec![Op::UpdateNode(expected)]);
     }
 
     #[test]
@@ -290,7 +305,7 @@ mod tests {
         soft.update(report(5000));
         let mut seen = Vec::new();
         for _ in 0..4 {
-            for op in soft.take_round() {
+            for op in soft.take_round().to_vec() {
                 // Simulates a cluster that accepts no proposals.
                 seen.push(op.clone());
                 soft.requeue(op);

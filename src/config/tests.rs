@@ -62,6 +62,13 @@ fn the_example_is_valid_and_needs_no_notice() {
 }
 
 #[test]
+fn the_packaged_configuration_has_scheduled_backups_that_the_service_may_write() {
+    let directory = check(EXAMPLE).unwrap().backup.unwrap().directory;
+    let unit = include_str!("../../deploy/hydrascale.service");
+    assert!(unit.contains(&format!("\nReadWritePaths=-{}\n", directory.display())));
+}
+
+#[test]
 fn defaults_are_those_of_headscale_and_of_the_design() {
     let config = check(MINIMAL).unwrap();
     assert_eq!(config.listeners.client.to_string(), "127.0.0.1:8080");

@@ -1,13 +1,13 @@
 //! Context that all client requests of this replica share.
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use hydrascale_core::state::{Node, State};
 use hydrascale_core::types::{MachinePrivateKey, NodeKey, Timestamp};
 use tokio::sync::{Mutex, Semaphore};
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
@@ -45,6 +45,7 @@ struct Inner {
     large_bodies: Semaphore,
     anonymous_large_bodies: Semaphore,
     drain: CancellationToken,
+    drain_began: OnceLock<Instant>,
     tasks: TaskTracker,
     last_session_id: AtomicU64,
 }
@@ -72,6 +73,7 @@ impl Control {
             large_bodies: Semaphore::new(limits::LARGE_BODIES_MAX),
             anonymous_large_bodies: Semaphore::new(limits::LARGE_BODIES_MAX),
             drain: CancellationToken::new(),
+            drain_began: OnceLock::new(),
             tasks: TaskTracker::new(),
             last_session_id: AtomicU64::new(0),
             cluster,
@@ -90,9 +92,10 @@ impl Control {
         self.inner.logins.ended().await
     }
 
-    /// Stops accepting connections, asks all clients to reconnect elsewhere, spread over a few
+    /// Stops accepting sessions, asks all clients to reconnect elsewhere, spread over a few
     /// seconds, and waits until they have disconnected, at most [`limits::SHUT_DOWN_MAX`].
     pub async fn shut_down(&self) {
+        self.inner.drain_began.get_or_init(Instant::now);
         self.inner.drain.cancel();
         self.inner.tasks.close();
         if timeout(limits::SHUT_DOWN_MAX, self.inner.tasks.wait())
@@ -176,6 +179,21 @@ impl Control {
 
     pub(super) fn drain(&self) -> &CancellationToken {
         &self.inner.drain
+    }
+
+    /// Returns true once the replica has drained for [`limits::DRAIN_NOTICE`].
+    pub(super) fn refuses_sessions(&self) -> bool {
+        let began = self.inner.drain_began.get();
+        began.is_some_and(|at| at.elapsed() >= limits::DRAIN_NOTICE)
+    }
+
+    /// Resolves when a connection that is opened now must close: at the start of the drain, or
+    /// during the drain after time for one request.
+    pub(super) async fn closing(&self) {
+        match self.inner.drain.is_cancelled() {
+            true => tokio::time::sleep(limits::DRAIN_GRACE).await,
+            false => self.inner.drain.cancelled().await,
+        }
     }
 
     pub(super) fn tasks(&self) -> &TaskTracker {

@@ -91,6 +91,10 @@ pub const AUDIENCE_BYTES_MAX: usize = 1024;
 /// notification.
 pub const LOGIN_RECHECK: Duration = Duration::from_secs(30);
 
+/// Time for which a client may request map streams with an unknown node key before it is told to
+/// log in. A client that has just logged in again uses its old key for a moment.
+pub const UNKNOWN_NODE_GRACE: Duration = Duration::from_secs(3);
+
 /// Time that a map stream waits for this replica to catch up. Afterwards its client is sent to
 /// another replica or, if no leader was active meanwhile, served from the existing state.
 pub const BARRIER_TIMEOUT: Duration = Duration::from_secs(2);
@@ -127,5 +131,8 @@ pub const LAG_READY_MAX: u64 = 1000;
 pub const DRAIN_SPREAD: Duration = Duration::from_secs(5);
 /// Time that short requests have to finish after the GOAWAY of their session.
 pub const DRAIN_GRACE: Duration = Duration::from_secs(2);
+/// Time for which a draining replica still accepts sessions, until load balancers have noticed that
+/// it is not ready. After a failed attempt, an official client can wait 10 s before the next one.
+pub const DRAIN_NOTICE: Duration = Duration::from_secs(1);
 /// Time after which a shutdown no longer waits for clients.
 pub const SHUT_DOWN_MAX: Duration = Duration::from_secs(15);

@@ -50,7 +50,7 @@ pub enum Transport {
     },
 }
 
-/// Accepts connections until the replica drains; each connection is served in its own task.
+/// Accepts connections; each one is served in its own task.
 ///
 /// `router` is [`super::router`], merged with all other routes of the client port.
 pub async fn serve(
@@ -76,7 +76,8 @@ pub async fn serve(
     accept(&control, (listener, acceptor), serve).await;
 }
 
-/// Runs `serve` for each connection that `acceptor` admits, until the replica drains.
+/// Runs `serve` for each connection that `acceptor` admits. The port stays open during the drain: a
+/// load balancer would take a closed one for a dead replica, and cut all of its sessions at once.
 pub(super) async fn accept<F>(
     control: &Control,
     (listener, acceptor): (TcpListener, Acceptor),
@@ -86,11 +87,7 @@ pub(super) async fn accept<F>(
 {
     let shared = Arc::new((control.clone(), acceptor, serve));
     loop {
-        let accepted = tokio::select! {
-            () = control.drain().cancelled() => return,
-            accepted = listener.accept() => accepted,
-        };
-        let (tcp, remote) = match accepted {
+        let (tcp, remote) = match listener.accept().await {
             Ok(accepted) => accepted,
             Err(error) => {
                 tracing::warn!(%error, "accept failed");
@@ -172,7 +169,11 @@ async fn serve_tcp(
 async fn first_byte(control: &Control, tcp: &TcpStream, limit: Duration) -> Option<u8> {
     let mut first = [0];
     let peeking = timeout(limit, tcp.peek(&mut first));
-    let Ok(peeked) = control.drain().run_until_cancelled(peeking).await? else {
+    let peeked = tokio::select! {
+        peeked = peeking => peeked,
+        () = control.closing() => return None,
+    };
+    let Ok(peeked) = peeked else {
         control.metrics().limit_hit(Limit::HandshakeTime);
         return None;
     };
@@ -224,7 +225,7 @@ pub(super) async fn serve_connection<T>(
     let mut serving = std::pin::pin!(serving);
     let served = tokio::select! {
         served = serving.as_mut() => served,
-        () = control.drain().cancelled() => {
+        () = control.closing() => {
             serving.as_mut().graceful_shutdown();
             serving.await
         }

@@ -18,8 +18,10 @@ use bytes::Bytes;
 use h2::RecvStream;
 use h2::server::SendResponse;
 use hydrascale_core::lock::UpdateHash;
+use hydrascale_core::netmap::{Encoding, encode, unknown_node_message};
 use hydrascale_core::state::{Lock, MAX_HOSTINFO_BYTES, Node, State};
 use hydrascale_core::tailcfg::MapRequest;
+use hydrascale_core::types::NodeId;
 use hydrascale_proto::state::v1 as pb;
 use tokio::time::{sleep, timeout};
 use tracing::Instrument;
@@ -86,8 +88,7 @@ pub(super) async fn handle(
 ) -> Result<Option<Stream>, Reply> {
     let body = session.read_body(body).await?;
     let request: MapRequest = decode(&body)?;
-    session.refuse_if_too_stale()?;
-    let node = session.authenticate(&request.node_key).await?;
+    let node = authenticate(session, &request).await?;
     let is_report = !request.stream && request.omit_peers;
     if is_report {
         session.note_separate_update();
@@ -95,6 +96,10 @@ pub(super) async fn handle(
     // Before the report is compared and stamped: a lagging replica compares it with outdated
     // values, and stamps it as older than the node's move to this replica.
     let stale = !pass_barrier(session).await?;
+    // A report is accepted at any time: open streams need the paths in it.
+    if !is_report {
+        session.refuse_if_too_stale()?;
+    }
     // The node was deleted or got another key before this request, according to a newer state.
     let found = session.control.cluster().state();
     let still_there = found.node(node.id);
@@ -103,7 +108,10 @@ pub(super) async fn handle(
     };
     if !request.read_only && (is_report || !session.has_updated_separately()) {
         let hostinfo_json = storable_hostinfo(session, &body);
-        let update = build_update(&found, node, &request, hostinfo_json, is_report);
+        // Without a leader an earlier report may be pending, which this one must replace even where
+        // it equals the stored node.
+        let stored = Some(&**node).filter(|_| !stale);
+        let update = build_update(&found, node.id, stored, &request, hostinfo_json, is_report);
         if let Some(update) = update {
             session.control.cluster().update_node(update);
         }
@@ -124,6 +132,26 @@ pub(super) async fn handle(
         request,
         found,
     }))
+}
+
+/// Returns the node of the request.
+///
+/// # Errors
+/// Returns the response to send instead. For a stream of an unknown node that is a logout once:
+/// official clients retry after a 404 for ever, and keep their last netmap.
+async fn authenticate(session: &Session, request: &MapRequest) -> Result<Arc<Node>, Reply> {
+    let key = request.node_key;
+    session.authenticate(&key).await.map_err(|reply| {
+        if !(request.stream && reply.is_not_found() && session.is_logout_due(key)) {
+            return reply;
+        }
+        let encoding = match request.compress == "zstd" {
+            true => Encoding::Zstd,
+            false => Encoding::Raw,
+        };
+        let message = unknown_node_message(session.peer.machine_key, key);
+        Reply::frames(encode(&message, encoding))
+    })
 }
 
 /// Returns the kind of map that the client gets.
@@ -193,42 +221,46 @@ async fn pass_barrier(session: &Session) -> Result<bool, Reply> {
     Ok(false)
 }
 
-/// Builds the update that the request reports; `None` if it contains nothing new.
+/// Builds the update that the request reports; `None` if it contains nothing that differs from
+/// the `stored` node.
 ///
 /// In a report every value counts. In a streaming request, which clients other than Go's use for
 /// the same purpose, a zero or empty value means that the client does not know it yet
 /// (`control/tsp` streams with a zero disco key, tailscale-rs reports there alone).
 fn build_update(
     state: &State,
-    node: &Node,
+    id: NodeId,
+    stored: Option<&Node>,
     request: &MapRequest,
     hostinfo_json: Bytes,
     is_report: bool,
 ) -> Option<pb::UpdateNode> {
     let endpoints = endpoints(request);
     let reports_endpoints = is_report || !endpoints.addresses.is_empty();
-    let disco_key = request.disco_key.filter(|key| Some(*key) != node.disco_key);
+    let disco_key = request.disco_key;
+    let disco_key = disco_key.filter(|key| stored.is_none_or(|node| Some(*key) != node.disco_key));
     let capver = u16::try_from(request.version)
         .ok()
-        .filter(|v| *v != 0 && *v != node.capver);
+        .filter(|v| *v != 0 && stored.is_none_or(|node| *v != node.capver));
     let is_off = request.debug_flags.iter().any(|it| it == FORWARDING_OFF);
+    let has_new_endpoints = stored.is_none_or(|node| !are_stored(node, &endpoints));
     let update = pb::UpdateNode {
-        node_id: node.id.0,
+        node_id: id.0,
         disco_key: disco_key
             .map(|key| Bytes::copy_from_slice(key.as_bytes()))
             .unwrap_or_default(),
-        endpoints: (reports_endpoints && !are_stored(node, &endpoints)).then_some(endpoints),
-        hostinfo_json: if *hostinfo_json == *node.hostinfo_json {
+        endpoints: (reports_endpoints && has_new_endpoints).then_some(endpoints),
+        hostinfo_json: if stored.is_some_and(|node| *hostinfo_json == *node.hostinfo_json) {
             Bytes::new()
         } else {
             hostinfo_json
         },
         capver: capver.map(u32::from),
-        ip_forwarding_off: state.webhooks().ip_forwarding_update(node.id, is_off),
+        ip_forwarding_off: state.webhooks().ip_forwarding_update(id, is_off),
         ..pb::UpdateNode::default()
     };
     let unchanged = pb::UpdateNode {
-        node_id: node.id.0,
+        node_id: id.0,
         ..pb::UpdateNode::default()
     };
     (update != unchanged).then_some(update)

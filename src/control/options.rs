@@ -13,7 +13,7 @@ use serde::Serialize;
 use crate::dns_challenge::Publisher;
 use crate::reloadable::Reloadable;
 
-/// Function that returns the wall-clock time.
+/// Function that returns the current time.
 pub type Clock = Arc<dyn Fn() -> Timestamp + Send + Sync>;
 /// Function that returns the cluster's Noise key from the state, unsealed if it is sealed.
 pub type NoiseKeySource =

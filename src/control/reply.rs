@@ -63,6 +63,19 @@ impl Reply {
         }
     }
 
+    /// Creates a response with the frames of a map.
+    pub(super) fn frames(body: Bytes) -> Self {
+        Self {
+            body,
+            ..Self::empty(StatusCode::OK)
+        }
+    }
+
+    /// Returns true if the response says that the requested thing does not exist.
+    pub(super) fn is_not_found(&self) -> bool {
+        self.status == StatusCode::NOT_FOUND
+    }
+
     /// Creates the response to a request with an invalid field.
     pub(super) fn bad_field(field: &str, problem: impl Display) -> Self {
         Self::text(StatusCode::BAD_REQUEST, format!("{field}: {problem}"))

@@ -18,11 +18,12 @@ use hydrascale_budget::{Permit, Refusal, Source};
 use hydrascale_core::state::Node;
 use hydrascale_core::tailcfg::{self, DecodeError};
 use hydrascale_core::types::{MachineKey, NodeKey};
+use parking_lot::Mutex;
 use serde::de::DeserializeOwned;
 use serde_json::value::RawValue;
 use tokio::sync::futures::Notified;
 use tokio::sync::{Semaphore, SemaphorePermit};
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
 use super::context::Control;
@@ -30,6 +31,7 @@ use super::keep_alive::Progress;
 use super::limits::{
     ANONYMOUS_BODY_BYTES_MAX, ANONYMOUS_LARGE_BODY_BYTES, BODIES_PER_SESSION_MAX, BODY_BYTES_MAX,
     BODY_TIMEOUT, LARGE_BODIES_MAX, LARGE_BODY_BYTES, LOGIN_RECHECK, STALE_SERVICE_MAX,
+    UNKNOWN_NODE_GRACE,
 };
 use super::metrics::Limit;
 use super::rate_limits::LoginLimiter;
@@ -72,6 +74,8 @@ pub(super) struct Session {
     handed_off: CancellationToken,
     /// Number of refused requests.
     refusals: AtomicU32,
+    /// Unknown node key of the last map request, and the time of its logout until that is sent.
+    unknown_key: Mutex<Option<(NodeKey, Option<Instant>)>>,
 }
 
 impl Session {
@@ -86,6 +90,7 @@ impl Session {
             updated_separately: AtomicBool::new(false),
             handed_off: CancellationToken::new(),
             refusals: AtomicU32::new(0),
+            unknown_key: Mutex::default(),
         }
     }
 
@@ -157,17 +162,38 @@ impl Session {
         }
     }
 
-    /// Refuses the request if this replica has been without a leader for too long.
+    /// Refuses the request if this replica's state may lack too many changes, or is wrong.
     ///
     /// # Errors
     /// Returns the response to send instead.
     pub(super) fn refuse_if_too_stale(&self) -> Result<(), Reply> {
-        if self.control.leaderless() <= STALE_SERVICE_MAX {
+        let cluster = self.control.cluster();
+        let reason = if cluster.halted().is_some() {
+            "the state of this replica differs from that of the cluster"
+        } else if !cluster.has_caught_up() {
+            "this replica has not caught up with the cluster since it started or resumed"
+        } else if self.control.leaderless() > STALE_SERVICE_MAX {
+            // The session stays, because it may carry an open map stream.
+            self.control.metrics().limit_hit(Limit::StaleService);
+            let reason = "this replica has been cut off from the cluster for too long";
+            return Err(Reply::text(StatusCode::SERVICE_UNAVAILABLE, reason));
+        } else {
             return Ok(());
-        }
+        };
         self.control.metrics().limit_hit(Limit::StaleService);
-        let reason = "this replica has been cut off from the cluster for too long";
+        self.hand_off();
         Err(Reply::text(StatusCode::SERVICE_UNAVAILABLE, reason))
+    }
+
+    /// Returns true once for a node key that has been unknown for [`UNKNOWN_NODE_GRACE`] in this
+    /// session: its client must be told to log in.
+    pub(super) fn is_logout_due(&self, key: NodeKey) -> bool {
+        let mut unknown = self.unknown_key.lock();
+        let (_, due) = match &mut *unknown {
+            Some(known) if known.0 == key => known,
+            other => other.insert((key, Some(Instant::now() + UNKNOWN_NODE_GRACE))),
+        };
+        due.take_if(|at| *at <= Instant::now()).is_some()
     }
 
     /// Returns the node with this key if it has the machine key of the session.

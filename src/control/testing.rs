@@ -86,6 +86,13 @@ impl TestServer {
         Self::on(cluster, self.log.clone())
     }
 
+    /// Starts another replica that has the current state, and removes the leader before that replica
+    /// has asked it anything.
+    pub(super) async fn sibling_without_leader(&self) -> Self {
+        self.log.set_available(false);
+        Self::on(self.log.handle(ReplicaId(1)), self.log.clone())
+    }
+
     fn on(cluster: Cluster, log: LocalControl) -> Self {
         let clock = log.clone();
         let version = VersionInfo {

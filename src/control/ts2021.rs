@@ -34,6 +34,9 @@ const CLOSE_REASON_LEN_MAX: usize = 123;
 
 pub(super) async fn upgrade(State(control): State<Control>, request: Request) -> Response {
     let (mut parts, _body) = request.into_parts();
+    if control.refuses_sessions() {
+        return plain_error(StatusCode::SERVICE_UNAVAILABLE, "this replica is draining");
+    }
     control.noise_pacer().wait().await;
     match UpgradeRequest::parse(&parts.method, &parts.uri, &parts.headers) {
         Ok(UpgradeRequest::Raw(initiation)) => upgrade_raw(control, &initiation, &mut parts),

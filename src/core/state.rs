@@ -60,8 +60,8 @@ mod testing;
 mod unique;
 
 pub use self::apply::{
-    Applied, ApplyContext, ApplyError, EXTRA_RECORDS_MAX, IMPORTED_ID_MAX, POLICY_BYTES_MAX,
-    login_not_found,
+    Applied, ApplyContext, ApplyError, EXTRA_RECORDS_MAX, ExpiryChange, IMPORTED_ID_MAX, KeyKind,
+    POLICY_BYTES_MAX, login_not_found,
 };
 pub use self::attributes::{AttributeError, AttributeKind, NodeAttributes};
 pub use self::audit::{AUDIT_TEXT_BYTES_MAX, AUDIT_TRIM_ACTION, AuditChain, AuditLog, audit_hash};

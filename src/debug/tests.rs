@@ -115,12 +115,7 @@ fn pages(tailnet: &TestTailnet, variables: &[(&str, &str)]) -> Router {
         config.netmap().into(),
         Timestamp::default,
     );
-    router(
-        &tailnet.cluster,
-        &streams,
-        config.into(),
-        Timestamp::default,
-    )
+    router(&tailnet.cluster, &streams, config.into())
 }
 
 /// Requests a page, with `header` set to the media type of JSON.

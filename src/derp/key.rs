@@ -86,7 +86,7 @@ impl RelayPrivateKey {
             path: path.to_owned(),
             source,
         })?;
-        tracing::warn!(path = %path.display(), "no relay key found: new key created");
+        tracing::info!(path = %path.display(), "relay key created");
         Ok(key)
     }
 

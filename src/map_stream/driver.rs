@@ -9,12 +9,12 @@ use bytes::Bytes;
 use hydrascale_core::netmap::{KeepAlive, NetmapConfig};
 use hydrascale_core::state::State;
 use hydrascale_core::tailcfg::PingRequest;
-use hydrascale_core::types::Timestamp;
 use rand::Rng;
 use tokio::sync::broadcast::error::RecvError;
 use tokio::sync::{broadcast, watch};
 use tokio::time::{Instant, Sleep, sleep_until, timeout};
 
+use super::Clock;
 use super::compute_limit::ComputeLimit;
 use super::feed::{Feed, Item};
 use super::full_maps::{FullMaps, SLOT_TIME_MAX, Slot};
@@ -62,7 +62,7 @@ pub(super) struct StreamContext {
     pub(super) cluster: Cluster,
     pub(super) c2n: Arc<C2n>,
     pub(super) config: Reloadable<NetmapConfig>,
-    pub(super) clock: fn() -> Timestamp,
+    pub(super) clock: Clock,
     pub(super) feed: Feed,
     pub(super) full_maps: FullMaps,
     /// Concurrency limit for computing heavy deltas. It is separate from that of full maps: a full
@@ -163,13 +163,15 @@ impl<'a> Driver<'a> {
             Event::Timer => MessageKind::KeepAlive,
         };
         let step = match event {
-            Event::Item(Ok(Item::Delta(_, delta))) if self.stream.has_sent(delta.basis().index) => {
+            Event::Item(Ok(Item::Delta(_, delta)))
+                if self.stream.has_sent(delta.basis().version()) =>
+            {
                 Step::Idle
             }
             Event::Item(Ok(Item::Delta(since, delta))) if self.stream.has_sent(since) => {
                 self.compute_delta_step(delta, sink).await?
             }
-            Event::Item(Ok(Item::Reset(index))) if self.stream.has_sent(index) => Step::Idle,
+            Event::Item(Ok(Item::Reset(version))) if self.stream.has_sent(version) => Step::Idle,
             Event::Item(Ok(Item::Delta(..) | Item::Reset(_))) => {
                 self.context.metrics.resent_full_map();
                 Step::SendFullMap(None)

@@ -4,13 +4,15 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use hydrascale_core::netmap::{Basis, Delta, NetmapConfig};
-use hydrascale_core::state::Change;
-use hydrascale_core::types::Timestamp;
+use hydrascale_core::state::{Change, State};
+use hydrascale_core::types::{NodeId, Timestamp};
+use hydrascale_proto::state::v1::UpdateNode;
 use tokio::sync::broadcast::error::RecvError;
 use tokio::sync::{broadcast, watch};
 use tokio::task::{JoinSet, spawn_blocking};
 use tokio::time::{Instant, sleep_until, timeout_at};
 
+use super::Clock;
 use super::headscale_metrics::HeadscaleMetrics;
 use super::service_state::ServiceState;
 use super::shared_delta::SharedDelta;
@@ -37,9 +39,9 @@ const SERVICE_CHECK_INTERVAL: Duration = Duration::from_millis(500);
 /// Item sent to all streams.
 #[derive(Clone, Debug)]
 pub(super) enum Item {
-    /// Changes since this log index, at which the previous item ended.
+    /// Changes since this [`Basis::version`], at which the previous item ended.
     Delta(u64, Arc<SharedDelta>),
-    /// Anything may have changed up to this log index: streams send a new full map.
+    /// Anything may have changed up to this version: streams send a new full map.
     Reset(u64),
     /// The service state or the configuration has changed. Streams check both after every item,
     /// which costs less than waiting for them.
@@ -57,7 +59,7 @@ impl Feed {
     pub(super) fn spawn(
         cluster: &Cluster,
         config: &Reloadable<NetmapConfig>,
-        clock: fn() -> Timestamp,
+        clock: Clock,
         metrics: HeadscaleMetrics,
         tasks: &mut JoinSet<()>,
     ) -> Self {
@@ -65,21 +67,24 @@ impl Feed {
         // Subscribes before the state is read, so that no later change is missed.
         let changes = cluster.subscribe();
         let (index, state) = cluster.changed();
-        let first = Arc::new(Basis::of(index, state));
+        let first = Arc::new(Basis::of(index, Arc::clone(&state)));
         log_policy_error(&first);
         let (published, basis) = watch::channel(Arc::clone(&first));
         let batcher = Batcher {
             batch: Batch::default(),
-            sent_index: index,
+            committed: (index, state),
+            reports: Arc::default(),
+            sent_version: index,
             basis: first,
             published,
             items: items.clone(),
             clock,
             metrics,
         };
-        tasks.spawn(batcher.run(changes));
+        let (report_sender, reports) = watch::channel(Arc::default());
+        tasks.spawn(batcher.run(changes, reports));
         let (sender, service) = watch::channel(ServiceState::Normal);
-        tasks.spawn(watch_service_state(cluster.clone(), sender));
+        tasks.spawn(watch_cluster(cluster.clone(), sender, report_sender));
         tasks.spawn(wake_on_change(service.clone(), items.clone()));
         tasks.spawn(wake_on_change(config.subscribe(), items.clone()));
         Self {
@@ -115,30 +120,44 @@ impl Feed {
 /// Collects changes and publishes the resulting basis and delta.
 struct Batcher {
     batch: Batch,
-    /// Log index at which the previous item ended.
-    sent_index: u64,
+    /// Log index and state of the newest change.
+    committed: (u64, Arc<State>),
+    /// Uncommitted reports whose paths `basis` contains.
+    reports: Reports,
+    /// Version at which the previous item ended.
+    sent_version: u64,
     basis: Arc<Basis>,
     published: watch::Sender<Arc<Basis>>,
     items: broadcast::Sender<Item>,
-    clock: fn() -> Timestamp,
+    clock: Clock,
     metrics: HeadscaleMetrics,
 }
+
+/// Reports of nodes that the cluster could not commit, the oldest first.
+type Reports = Arc<Vec<UpdateNode>>;
 
 /// Changes that the next item contains.
 #[derive(Default)]
 struct Batch {
     change: Change,
-    newest: Option<Arc<Applied>>,
     /// True if anything may have changed.
     reset: bool,
 }
 
 impl Batcher {
-    async fn run(mut self, mut changes: broadcast::Receiver<Arc<Applied>>) {
+    async fn run(
+        mut self,
+        mut changes: broadcast::Receiver<Arc<Applied>>,
+        mut reports: watch::Receiver<Reports>,
+    ) {
         let mut quiet_until = Instant::now();
         loop {
-            if !self.take(changes.recv().await) {
-                return;
+            tokio::select! {
+                biased;
+                received = changes.recv() => if !self.take(received) {
+                    return;
+                },
+                Ok(()) = reports.changed() => {}
             }
             while let Ok(next) = timeout_at(quiet_until, changes.recv()).await {
                 if !self.take(next) {
@@ -146,7 +165,8 @@ impl Batcher {
                 }
             }
             let window = batch_window(self.items.receiver_count(), self.batch.change.nodes.len());
-            let Some(published) = self.publish().await else {
+            let reports = Arc::clone(&reports.borrow_and_update());
+            let Some(published) = self.publish(reports).await else {
                 return;
             };
             if published {
@@ -165,7 +185,7 @@ impl Batcher {
                     AppliedChange::Change(change) => self.batch.change.merge(change.clone()),
                     AppliedChange::Reset => self.batch.reset = true,
                 }
-                self.batch.newest = Some(applied);
+                self.committed = (applied.index, Arc::clone(&applied.state));
                 true
             }
             // The channel keeps the newest changes, so the next one received contains a newer
@@ -180,10 +200,15 @@ impl Batcher {
 
     /// Publishes the basis that results from the collected changes, and sends streams an item if it
     /// concerns any. Returns true if an item was sent; `None` when the replica stops.
-    async fn publish(&mut self) -> Option<bool> {
-        let Some(newest) = self.batch.newest.take() else {
+    async fn publish(&mut self, reports: Reports) -> Option<bool> {
+        let committed = self.committed.clone();
+        if committed.0 == self.basis.index && Arc::ptr_eq(&reports, &self.reports) {
             return Some(false);
-        };
+        }
+        let reports = [
+            std::mem::replace(&mut self.reports, Arc::clone(&reports)),
+            reports,
+        ];
         let change = std::mem::take(&mut self.batch.change);
         // Settings affect every message and change very rarely.
         let reset = std::mem::take(&mut self.batch.reset) || change.settings;
@@ -191,7 +216,7 @@ impl Batcher {
         let now = (self.clock)();
         let (nodes, start) = (change.nodes.len(), Instant::now());
         // On a blocking thread: a policy with many rules takes long, and heartbeats must not wait.
-        let compute = move || compute_delta(before, &newest, change, reset, now);
+        let compute = move || compute_delta(before, committed, &reports, change, reset, now);
         let delta = joined(spawn_blocking(compute).await)?;
         self.metrics.batch(nodes, start.elapsed());
         self.basis = Arc::clone(delta.basis());
@@ -199,9 +224,9 @@ impl Batcher {
         self.published.send_replace(Arc::clone(&self.basis));
         let concerns = reset || delta.concerns_clients();
         if concerns {
-            let since = std::mem::replace(&mut self.sent_index, self.basis.index);
+            let since = std::mem::replace(&mut self.sent_version, self.basis.version());
             let item = match reset {
-                true => Item::Reset(self.sent_index),
+                true => Item::Reset(self.sent_version),
                 false => Item::Delta(since, Arc::new(delta)),
             };
             // There is no receiver while no stream is open.
@@ -227,19 +252,27 @@ async fn wake_on_change<T>(mut value: watch::Receiver<T>, items: broadcast::Send
     }
 }
 
-/// Computes the next basis and the delta that leads to it.
+/// Computes the next basis and the delta that leads to it. `before` contains the paths of the first
+/// reports, and the next basis those of the second.
 fn compute_delta(
     before: Arc<Basis>,
-    newest: &Applied,
-    change: Change,
+    (index, mut state): (u64, Arc<State>),
+    [old_reports, reports]: &[Reports; 2],
+    mut change: Change,
     reset: bool,
     now: Timestamp,
 ) -> SharedDelta {
-    let state = Arc::clone(&newest.state);
-    let (after, change) = match reset {
-        true => (Basis::of(newest.index, state), change),
-        false => before.follow(newest.index, state, change),
+    let reported = old_reports.iter().chain(reports.iter());
+    let reported: Vec<NodeId> = reported.map(|report| NodeId(report.node_id)).collect();
+    if !reported.is_empty() {
+        state = Arc::new(state.with_paths(reports));
+        state.add_changes(&before.state, &reported, &mut change);
+    }
+    let (mut after, change) = match reset {
+        true => (Basis::of(index, state), change),
+        false => before.follow(index, state, change),
     };
+    after.revision = before.revision + u64::from(!reported.is_empty());
     SharedDelta::new(Delta::new(before, Arc::new(after), change, now))
 }
 
@@ -251,23 +284,27 @@ fn log_policy_error(basis: &Basis) {
     }
 }
 
-/// Evaluates the service state of this replica regularly and publishes its changes.
-async fn watch_service_state(cluster: Cluster, service: watch::Sender<ServiceState>) {
+/// Evaluates the service state of this replica regularly and publishes its changes. Without a
+/// leader it also publishes the reports of nodes, until they are committed.
+async fn watch_cluster(
+    cluster: Cluster,
+    service: watch::Sender<ServiceState>,
+    reports: watch::Sender<Reports>,
+) {
     loop {
         let lacks_leader = cluster.lacks_leader();
         let state = ServiceState::of(&cluster.status(), lacks_leader, cluster.is_drained());
-        service.send_if_modified(|current| {
-            let changed = *current != state;
-            if changed {
-                tracing::warn!(
-                    from = ?*current,
-                    to = ?state,
-                    "service to clients changed"
-                );
-                *current = state;
+        let before = *service.borrow();
+        if before != state {
+            service.send_replace(state);
+            state.log();
+        }
+        if lacks_leader.is_some() || !reports.borrow().is_empty() {
+            let pending = cluster.pending_reports();
+            if pending != **reports.borrow() {
+                reports.send_replace(Arc::new(pending));
             }
-            changed
-        });
+        }
         sleep_until(Instant::now() + SERVICE_CHECK_INTERVAL).await;
     }
 }

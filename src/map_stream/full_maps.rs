@@ -109,6 +109,7 @@ impl FullMaps {
             let builder = full_map.builder();
             Arc::ptr_eq(&full_map.config, &config)
                 && builder.basis.index >= needed
+                && builder.basis.revision == basis.revision
                 && now < builder.now.saturating_add(STATE_AGE_MAX)
         };
         if let Some(full_map) = newest.as_ref().filter(is_recent) {

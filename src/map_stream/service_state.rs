@@ -8,9 +8,12 @@ use hydrascale_raft::Status;
 
 /// Time without contact to any other replica after which clients are sent to other replicas.
 const HAND_OFF_AFTER: Duration = Duration::from_secs(30);
-/// Time for which a replica without a leader continues to serve its state; after a longer time the
-/// state would miss too many changes by administrators.
+/// Time for which a replica without a leader starts new map streams; after a longer time its state
+/// would miss too many changes by administrators. Open streams continue.
 pub const STALE_SERVICE_MAX: Duration = Duration::from_secs(15 * 60);
+/// Time without a leader after which clients are sent to other replicas although some respond: they
+/// may be a minority. Clients that find no better replica are back before [`STALE_SERVICE_MAX`].
+const LAST_HAND_OFF_AFTER: Duration = Duration::from_secs(13 * 60);
 /// First capability version with display messages (`tailcfg.DisplayMessages`).
 const DISPLAY_MESSAGES_CAPVER: u16 = 117;
 /// Id of the warning in `tailcfg.MapResponse.DisplayMessages`.
@@ -29,7 +32,7 @@ pub enum ServiceState {
     Degraded,
     /// No other replica has answered this one for a while: clients should use another replica. A
     /// replica without a quorum that another replica answers is cut off only after
-    /// [`STALE_SERVICE_MAX`].
+    /// [`LAST_HAND_OFF_AFTER`]. A replica that has halted is cut off at once.
     CutOff,
     /// Clients should move to other replicas, which are available.
     Drained,
@@ -41,12 +44,23 @@ impl ServiceState {
     /// should move to other replicas.
     pub fn of(status: &Status, lacks_leader: Option<Duration>, drained: bool) -> Self {
         match lacks_leader {
+            _ if status.halted.is_some() => Self::CutOff,
             Some(without) if status.cut_off && without >= HAND_OFF_AFTER => Self::CutOff,
-            Some(without) if without > STALE_SERVICE_MAX => Self::CutOff,
+            Some(without) if without > LAST_HAND_OFF_AFTER => Self::CutOff,
             // Also when drained: the other replicas have no leader either.
             Some(_) => Self::Degraded,
             None if drained => Self::Drained,
             None => Self::Normal,
+        }
+    }
+
+    /// Logs that this state begins.
+    pub(super) fn log(self) {
+        match self {
+            Self::Normal => tracing::info!("serving clients normally again"),
+            Self::Degraded => tracing::warn!("no leader; serving clients from the last state"),
+            Self::CutOff => tracing::warn!("cut off from the cluster; moving clients away"),
+            Self::Drained => tracing::info!("replica drained; moving clients away"),
         }
     }
 

@@ -39,14 +39,14 @@ pub enum MapKind {
     Unlock,
 }
 
-/// State of a stream: its log index, and the service state last reported to the client.
+/// State of a stream: its version, and the service state last reported to the client.
 #[derive(Clone, Debug)]
 pub(super) struct MapStream {
     request: StreamRequest,
     /// Key of the node when the stream started; the stream ends when the node gets another one.
     node_key: Option<NodeKey>,
-    /// Log index up to which the client has received all changes.
-    sent_index: u64,
+    /// [`Basis::version`] up to which the client has received all changes.
+    sent_version: u64,
     /// State in which the node was found; `None` after the first full map.
     found: Option<Arc<State>>,
     /// Basis of the messages sent so far. Streams that keep up share the newest one, so it costs
@@ -93,7 +93,7 @@ impl MapStream {
         Self {
             request,
             node_key,
-            sent_index: 0,
+            sent_version: 0,
             found: Some(found),
             basis: None,
             service: ServiceState::Normal,
@@ -134,15 +134,15 @@ impl MapStream {
             service.announce(&mut message, self.request.capver);
         }
         (self.service, self.is_expired) = (service, is_expired);
-        self.sent_index = basis.index;
+        self.sent_version = basis.version();
         self.basis = Some(Arc::clone(basis));
         self.found = None;
         Step::Send(shared.frame(viewer, &message, &peers, self.encoding()))
     }
 
-    /// Returns true if the client has received all changes up to this index.
-    pub(super) const fn has_sent(&self, index: u64) -> bool {
-        self.sent_index >= index
+    /// Returns true if the client has received all changes up to this version.
+    pub(super) const fn has_sent(&self, version: u64) -> bool {
+        self.sent_version >= version
     }
 
     /// Returns true if computing the step for a delta takes long.
@@ -158,7 +158,7 @@ impl MapStream {
         now: Timestamp,
     ) -> Step {
         let basis = delta.basis();
-        if self.has_sent(basis.index) {
+        if self.has_sent(basis.version()) {
             return Step::Idle;
         }
         let Some(frames) = self.frames(config, delta, now) else {
@@ -168,10 +168,10 @@ impl MapStream {
             DeltaFrames::Empty => Step::Idle,
             DeltaFrames::Frames(frames) => Step::Send(frames),
             DeltaFrames::Pieces(pieces) => Step::SendEach(pieces),
-            // `sent_index` does not change: the full map advances it.
+            // `sent_version` does not change: the full map advances it.
             DeltaFrames::FullMap(first) => return Step::SendFullMap(first),
         };
-        self.sent_index = basis.index;
+        self.sent_version = basis.version();
         self.basis = Some(Arc::clone(basis));
         step
     }

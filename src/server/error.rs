@@ -4,7 +4,7 @@ use std::io;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
-use hydrascale_raft::Fatal;
+use hydrascale_raft::{Fatal, StartError};
 
 use super::boot::BootError;
 use super::policy_file::PolicyFileError;
@@ -58,6 +58,15 @@ pub enum ServeError {
 }
 
 impl ServeError {
+    /// Returns true if the disk of the data folder is full or has failed.
+    pub fn is_disk_failure(&self) -> bool {
+        matches!(
+            self,
+            Self::Ended(Fatal::Storage { .. })
+                | Self::Boot(BootError::Start(StartError::DiskFull { .. }))
+        )
+    }
+
     /// Returns true if a restart is useless or harmful until an operator has fixed the error.
     pub fn needs_operator(&self) -> bool {
         match self {

@@ -20,6 +20,7 @@ use tokio::task::spawn_blocking;
 
 use super::backups::BackupMetrics;
 use super::derp_sources::DerpSourceMetrics;
+use super::host_metrics::HostMetrics;
 use super::http_metrics::HttpMetrics;
 use super::process_metrics::ProcessMetrics;
 use crate::acme::AcmeMetrics;
@@ -113,6 +114,7 @@ pub(super) fn metrics_router(sources: MetricsSources) -> Router {
     streams.c2n().metrics().register(&mut own);
     derp_sources.register(&mut own);
     acme.register(&mut own);
+    own.register_collector(Box::new(HostMetrics(cluster.clone())));
     register(
         &mut own,
         Box::new(move || {

@@ -60,7 +60,8 @@ async fn compare(path: &Path, cluster: &Cluster, keys: &SealingKeys) {
     let reason = match read(path) {
         Ok(Some(key)) if key == current => return,
         Ok(Some(_)) => "the file contains another key".to_owned(),
-        Ok(None) => "the file does not exist".to_owned(),
+        // The configuration of headscale always names a file, which a new tailnet does not need.
+        Ok(None) => return,
         Err(error) => chain(&error),
     };
     tracing::warn!(

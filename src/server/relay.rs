@@ -167,13 +167,16 @@ struct NodeAdmission {
 impl Admission for NodeAdmission {
     fn admit(&self, key: NodeKey, _source: IpAddr) -> BoxFuture<'_, Verdict> {
         async move {
-            let verdict = verdict_for(&self.cluster.state(), &key, now());
+            if self.cluster.halted().is_some() {
+                return Verdict::Deny(DenyReason::UnknownNode);
+            }
+            let verdict = verdict_for(&self.cluster.state(), &key, self.cluster.now());
             if verdict == Verdict::Allow {
                 return verdict;
             }
             // The node may have registered or logged in through another replica just before.
             match timeout(CATCH_UP_TIMEOUT, self.cluster.linearizable()).await {
-                Ok(Ok(state)) => verdict_for(&state, &key, now()),
+                Ok(Ok(state)) => verdict_for(&state, &key, self.cluster.now()),
                 Ok(Err(_)) | Err(_) => verdict,
             }
         }
@@ -203,17 +206,17 @@ pub(super) fn spawn_evictor(cluster: Cluster, relay: RelayHandle, tasks: &mut Jo
             let received = tokio::select! {
                 received = changes.recv() => received,
                 _ = ticks.tick() => {
-                    evict(&cluster.state(), &relay);
+                    evict(&cluster.state(), &relay, cluster.now());
                     continue;
                 }
             };
             match received {
                 Ok(applied) => {
                     if revokes_access(&applied.change) {
-                        evict(&applied.state, &relay);
+                        evict(&applied.state, &relay, cluster.now());
                     }
                 }
-                Err(RecvError::Lagged(_)) => evict(&cluster.state(), &relay),
+                Err(RecvError::Lagged(_)) => evict(&cluster.state(), &relay, cluster.now()),
                 Err(RecvError::Closed) => return,
             }
         }
@@ -222,7 +225,7 @@ pub(super) fn spawn_evictor(cluster: Cluster, relay: RelayHandle, tasks: &mut Jo
 
 /// Starts the task that moves the relay's clients to other relays while the replica is drained. The
 /// region's score in the DERP map moves most of them first; this task moves those that did not
-/// receive it.
+/// receive it. It also closes the relay of a replica that has halted.
 pub(super) fn spawn_drainer(cluster: Cluster, relay: RelayHandle, tasks: &mut JoinSet<()>) {
     tasks.spawn(async move {
         let mut ticks = interval(DRAIN_CHECK_INTERVAL);
@@ -230,6 +233,12 @@ pub(super) fn spawn_drainer(cluster: Cluster, relay: RelayHandle, tasks: &mut Jo
         let mut drained: Option<DrainProgress> = None;
         loop {
             ticks.tick().await;
+            if cluster.halted().is_some() {
+                // Its state may admit nodes that the cluster has removed.
+                relay.set_quiet(true);
+                relay.close_where(|_| true);
+                continue;
+            }
             match (cluster.is_drained(), drained) {
                 (false, None) => {}
                 (false, Some(_)) => {
@@ -287,8 +296,7 @@ fn revokes_access(applied: &AppliedChange) -> bool {
     }
 }
 
-fn evict(state: &State, relay: &RelayHandle) {
-    let now = now();
+fn evict(state: &State, relay: &RelayHandle, now: Timestamp) {
     relay.close_where(|key| verdict_for(state, key, now) != Verdict::Allow);
 }
 

@@ -9,7 +9,6 @@ use hydrascale_raft::Role;
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 
-use crate::api::Clock;
 use crate::cluster::Cluster;
 use crate::reloadable::Reloadable;
 
@@ -27,7 +26,7 @@ pub(super) fn spawn(
             if let Some(retention) = *retention.get()
                 && cluster.status().role == Role::Leader
             {
-                delete_before(&cluster, Clock::system().now().saturating_sub(retention)).await;
+                delete_before(&cluster, cluster.now().saturating_sub(retention)).await;
             }
         }
     });

@@ -16,7 +16,6 @@ use tokio_util::sync::CancellationToken;
 use super::acceptors::Acceptors;
 use super::acme::Acme;
 use super::boot::BootError;
-use super::clock::now;
 use super::error::ServeError;
 use super::http_metrics::HttpMetrics;
 use super::listeners::{ClientListeners, Listeners, cannot_listen};
@@ -159,7 +158,7 @@ impl RunningReplica {
                 backups,
                 budgets: [acceptors.client.budget, acceptors.relay.budget],
             };
-            let pages = debug::router(&cluster, &clients.streams, reloader.config(), now);
+            let pages = debug::router(&cluster, &clients.streams, reloader.config());
             let router = control::with_security_headers(metrics_router(sources).merge(pages));
             tasks.spawn(http::serve(listener, router));
         }
@@ -192,7 +191,9 @@ impl RunningReplica {
             biased;
             () = stop.cancelled() => Ok(()),
             fatal = self.replica.fatal() => Err(ServeError::Ended(fatal)),
-            Ok(fatal) = &mut self.announcement_refused => Err(ServeError::Fatal(fatal.to_string())),
+            Ok(refused) = &mut self.announcement_refused => {
+                Err(announcement_error(&refused, &self.replica, &self.cluster).await)
+            }
             Ok(refused) = &mut self.policy_refused => Err(refused.into()),
             Ok(sealed) = &mut self.unseal_failed => Err(BootError::from(sealed).into()),
             reason = first_ended_task => Err(ServeError::Fatal(reason)),
@@ -234,6 +235,24 @@ impl RunningReplica {
     }
 }
 
+/// Returns the error for a refused announcement. If the state knows a later start of this replica,
+/// the data folder went back in time, and the refusal is stored in it.
+async fn announcement_error(
+    refused: &AnnouncementRefused,
+    replica: &Replica,
+    cluster: &Cluster,
+) -> ServeError {
+    let known = cluster
+        .state()
+        .replica(replica.id())
+        .map(|it| it.incarnation);
+    if known <= Some(replica.incarnation()) {
+        return ServeError::Fatal(refused.to_string());
+    }
+    replica.refuse_folder();
+    ServeError::Ended(replica.fatal().await)
+}
+
 /// Parts that serve clients and administrators.
 struct ClientServices {
     control: Control,
@@ -257,7 +276,11 @@ fn serve_clients(
     tasks: &mut JoinSet<()>,
 ) -> Result<ClientServices, ServeError> {
     let config = &*reloader.config().get();
-    let streams = MapStreams::new(cluster.clone(), reloader.select(Config::netmap), now);
+    let streams = MapStreams::new(
+        cluster.clone(),
+        reloader.select(Config::netmap),
+        cluster.clock(),
+    );
     let metrics = ControlMetrics::default();
     let challenges = dns_challenges::spawn(config, listeners.name_server, cluster, tasks);
     let dns_metrics = challenges.as_ref().map(|it| it.metrics().clone());
@@ -266,6 +289,7 @@ fn serve_clients(
         noise_key: sealing::noise_key_source(keyring),
         bootstrap_names: Arc::new(move || names.addresses()),
         challenges,
+        clock: Arc::new(cluster.clock()),
         trusted_proxies: acceptors.client.trusted_proxies.clone(),
         ..ControlOptions::new(config.server_url.as_str(), version())
     };
@@ -438,12 +462,7 @@ fn spawn_cluster_tasks(
     });
     let announcement_refused =
         spawn_announcer(cluster.clone(), announcement, relay.cert_name(), tasks);
-    spawn_presence(
-        cluster.clone(),
-        config.cluster.timing_multiplier,
-        now,
-        tasks,
-    );
+    spawn_presence(cluster.clone(), config.cluster.timing_multiplier, tasks);
     spawn_route_approval(cluster.clone(), tasks);
     let retention = reloader.select(|config| config.tailnet.revoked_retention);
     super::revoked_keys::spawn(retention, cluster.clone(), tasks);
@@ -461,7 +480,7 @@ fn spawn_cluster_tasks(
 
 fn spawn_audit_tasks(reloader: &mut Reloader, cluster: &Cluster, tasks: &mut JoinSet<()>) {
     let limits = reloader.select(|config| config.audit.retention);
-    tasks.spawn(retention::run(limits, cluster.clone(), now));
+    tasks.spawn(retention::run(limits, cluster.clone()));
     let config = reloader.config().get();
     let exporter = Exporter {
         cluster: cluster.clone(),

@@ -123,10 +123,16 @@ where
 
 /// Returns the filter directives: the configured level for Hydrascale's own crates, whose targets
 /// start with `hydrascale`, and at most WARN for libraries. The DNS library is silent: it warns of
-/// each malformed query, which any host can send.
+/// each malformed query, which any host can send. The Raft library logs every failed request to a
+/// dead replica, and its own normal stop as an error; the replica logs outages and fatal errors
+/// itself, so that library is only heard at the level TRACE.
 fn directives(level: LevelFilter) -> String {
     let libraries = level.min(LevelFilter::WARN);
-    format!("{libraries},hickory_proto=off,hydrascale={level}")
+    let raft = match level == LevelFilter::TRACE {
+        true => libraries,
+        false => LevelFilter::OFF,
+    };
+    format!("{libraries},hickory_proto=off,openraft={raft},hydrascale={level}")
 }
 
 impl Drop for Telemetry {

@@ -77,6 +77,10 @@ impl Consensus for Log {
         }
     }
 
+    fn now(&self) -> Timestamp {
+        NOW
+    }
+
     fn lacks_leader(&self) -> Option<Duration> {
         None
     }

@@ -7,6 +7,7 @@ mod replica_id;
 mod timestamp;
 
 use std::error::Error;
+use std::time::Duration;
 
 use bytes::Bytes;
 
@@ -38,7 +39,8 @@ pub enum RowWrite {
 pub struct ApplyContext {
     /// Log index of the command's entry; strictly increasing.
     pub index: u64,
-    /// Replicated time, milliseconds since the Unix epoch; never goes back.
+    /// Replicated time, milliseconds since the Unix epoch. It only goes back through
+    /// [`Effects::set_time_ms`].
     pub now_ms: i64,
     /// Feature level of the cluster at this log index; equal on all replicas.
     pub level: u32,
@@ -51,6 +53,9 @@ pub struct Effects {
     pub writes: Vec<RowWrite>,
     /// Outcome for the proposer. It is stored and returned again for a repeated proposal.
     pub outcome: Bytes,
+    /// New replicated time in milliseconds since the Unix epoch, if the command sets it. It may be
+    /// earlier than the current one.
+    pub set_time_ms: Option<i64>,
 }
 
 /// Error that must stop the replica: its state may differ from that of other replicas.
@@ -86,4 +91,10 @@ pub trait StateMachine: Send + Sync + 'static {
 
     /// Makes the state up to log index `applied` visible to readers. All its writes are stored.
     fn publish(&self, applied: u64);
+
+    /// Returns the writes that prepare the loaded state for a new cluster, after a restore or a
+    /// recovery. Changes of up to `lost` after that state are missing in it.
+    fn prepare_new_cluster(&self, _lost: Duration) -> Vec<RowWrite> {
+        Vec::new()
+    }
 }

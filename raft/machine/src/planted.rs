@@ -28,11 +28,14 @@ pub enum Bug {
     /// The proposer of a node chooses its address, and apply accepts it unchecked. Implemented in
     /// the state machine of the application.
     AddressByProposer,
+    /// Apply panics when it creates the user `poison`. Implemented in the state machine of the
+    /// application.
+    ApplyPanics,
 }
 
 impl Bug {
     /// All bugs.
-    pub const ALL: [Self; 8] = [
+    pub const ALL: [Self; 9] = [
         Self::VoteNotSynced,
         Self::AckBeforeStoring,
         Self::ApplyNotDeterministic,
@@ -41,6 +44,7 @@ impl Bug {
         Self::SnapshotMetaRace,
         Self::InstallMarkerNotStored,
         Self::AddressByProposer,
+        Self::ApplyPanics,
     ];
 
     /// Returns the name of the bug in [`PLANTED_BUG`].
@@ -54,6 +58,7 @@ impl Bug {
             Self::SnapshotMetaRace => "snapshot-meta-race",
             Self::InstallMarkerNotStored => "install-marker-not-stored",
             Self::AddressByProposer => "address-by-proposer",
+            Self::ApplyPanics => "apply-panics",
         }
     }
 

@@ -4,6 +4,7 @@
 use std::collections::BTreeSet;
 use std::io;
 use std::sync::Arc;
+use std::time::Duration;
 
 use hydrascale_proto::raft::v1 as pb;
 use hydrascale_proto::raft::v1::ClusterRow;
@@ -22,7 +23,7 @@ use crate::log::storage::{OpenError, snapshot_dir};
 use crate::membership::reseal::AUTHORITY_KEY;
 use crate::trust::identity::{Folder, Identity};
 use crate::trust::tls::{Authority, PeerName, ReplicaKey, SignError};
-use crate::{ReplicaConfig, Row, RowWrite, StateMachine, UnsealError};
+use crate::{ReplicaConfig, Row, StateMachine, UnsealError};
 
 /// Ids of a new cluster and its first replica.
 pub(super) struct NewCluster {
@@ -58,12 +59,12 @@ pub(super) fn create(
         ..ClusterRow::default()
     };
     let mut batch = WriteBatch::new();
-    for write in ClusterRecords::for_new_cluster(&rows, &own, &old, position.now_ms) {
-        match write {
-            RowWrite::Delete(key) => batch.delete(Table::Cluster, key),
-            RowWrite::Put(row) => batch.put(Table::Cluster, row.key, row.value),
-        }
-    }
+    let records = ClusterRecords::for_new_cluster(&rows, &own, &old, position.now_ms);
+    batch.write_rows(Table::Cluster, records);
+    load::load(&**engine, machine)?;
+    let lost_ms = config.clock.now_ms().saturating_sub(position.now_ms);
+    let lost = Duration::from_millis(lost_ms.unsigned_abs());
+    batch.write_rows(Table::State, machine.prepare_new_cluster(lost));
     let position = alone(config, &begin, position.now_ms)?;
     batch.put(
         Table::StateMeta,
@@ -73,7 +74,6 @@ pub(super) fn create(
     put_own_facts(&mut batch, &cluster_id, &begin);
     install::clear(&**engine, Table::Dedup)?;
     engine.write(batch)?;
-    load::load(&**engine, machine)?;
     let snapshots = SnapshotStore::open(
         Arc::clone(engine),
         snapshot_dir(folder.path()),
@@ -134,6 +134,7 @@ fn alone(config: &ReplicaConfig, begin: &pb::LogId, now_ms: i64) -> Result<Posit
         applied: Some(log_id),
         membership: StoredMembership::new(Some(log_id), membership),
         now_ms,
+        time_epoch: 0,
     })
 }
 

@@ -12,18 +12,21 @@ use std::{fs, io};
 
 use futures::future::join_all;
 use openraft::EntryPayload;
+use rustls::time_provider::DefaultTimeProvider;
 
 use super::contact::{self, ContactResult};
 use super::new_cluster::{self, NewClusterError};
 use crate::cause::Cause;
 use crate::fatal::IoErrorHandler;
+use crate::fatal_slot::FatalSlot;
 use crate::log::codec::Membership;
 use crate::log::engine::{Engine, EngineError, KeyRange, Read, Table, WriteBatch};
-use crate::log::load::{self, Position};
+use crate::log::load::Position;
 use crate::log::log_store::log_behind;
-use crate::log::machine_store::MachineStore;
+use crate::log::machine_store::{MachineStore, Published};
 use crate::log::meta;
 use crate::log::snapshot::SnapshotStore;
+use crate::log::starts::Starts;
 use crate::log::storage::{self, OpenError};
 use crate::log::type_config::Command;
 use crate::replication::network::{AddressBook, Dialer, Incarnations, Lanes};
@@ -83,21 +86,24 @@ pub struct Recovered {
     pub kept: PathBuf,
 }
 
-/// Reads the data of the stopped replica of `config` and contacts the other members.
+/// Reads the data of the stopped replica of `config` and contacts the other members. `before` is
+/// as for [`recover`].
 ///
 /// # Errors
-/// The folder contains no replica that can be recovered, or the replica is running.
-pub async fn examine(config: &ReplicaConfig) -> Result<Loss, RecoverError> {
+/// The folder contains no replica that can be recovered, the replica is running, or its state is not
+/// from before that entry.
+pub async fn examine(config: &ReplicaConfig, before: Option<u64>) -> Result<Loss, RecoverError> {
     let folder = Folder::new(&config.data_dir);
     let identity = read_identity(&folder)?;
-    let (mut loss, incarnation) = {
+    let mut loss = {
         let (folder, identity, levels) = (folder.clone(), identity.clone(), config.levels);
         let looking = tokio::task::spawn_blocking(move || look(&folder, &identity, levels));
         looking
             .await
             .map_err(|error| RecoverError::failed(&config.data_dir, error))??
     };
-    let lanes = lanes(config, &folder, &identity, incarnation)?;
+    check_needed(&config.data_dir, &loss, before)?;
+    let lanes = lanes(config, &folder, &identity)?;
     let timing = Timing::new(config.timing_multiplier);
     let contact = loss.others.iter().map(|other| {
         contact::contact_member(
@@ -116,7 +122,7 @@ pub async fn examine(config: &ReplicaConfig) -> Result<Loss, RecoverError> {
 }
 
 /// Makes the stopped replica of `config` the only member of a new cluster, with everything in its
-/// log. Uses no network; blocks on the disk. The caller must have verified with [`examine`] that no
+/// log, or with the entries below the index `before`. Uses no network; blocks on the disk. The caller must have verified with [`examine`] that no
 /// other member runs. `accept` is called once `machine` has the complete state, and returns an
 /// error if a replica could not start with it. An interrupted recovery was already accepted, and is
 /// completed.
@@ -127,6 +133,7 @@ pub async fn examine(config: &ReplicaConfig) -> Result<Loss, RecoverError> {
 pub fn recover(
     config: &ReplicaConfig,
     machine: &Arc<dyn StateMachine>,
+    before: Option<u64>,
     accept: impl FnOnce() -> Result<(), Cause>,
 ) -> Result<Recovered, RecoverError> {
     let folder = Folder::new(&config.data_dir);
@@ -140,7 +147,7 @@ pub fn recover(
         let locked = storage::open_stopped(folder.path(), &identity.cluster_id, config.levels);
         let old = locked.map_err(|error| failed(error.into()))?;
         let identity = read_identity(&folder)?;
-        make(config, &*old, &making, &identity, machine).map_err(failed)?;
+        make(config, &*old, &making, &identity, machine, before).map_err(failed)?;
         if let Err(source) = accept() {
             // The next attempt removes what is left.
             let _ = fs::remove_dir_all(making.path());
@@ -182,26 +189,29 @@ fn read_identity(folder: &Folder) -> Result<Identity, RecoverError> {
     Ok(identity)
 }
 
-fn look(folder: &Folder, identity: &Identity, levels: Levels) -> Result<(Loss, u64), RecoverError> {
+fn look(folder: &Folder, identity: &Identity, levels: Levels) -> Result<Loss, RecoverError> {
     let failed = |error: NewClusterError| RecoverError::failed(folder.path(), error);
     let opened = storage::open_stopped(folder.path(), &identity.cluster_id, levels);
     let engine = opened.map_err(|error| failed(error.into()))?;
-    let read = || -> Result<(Loss, u64), NewClusterError> {
-        let incarnation = engine.value(Table::Meta, meta::INCARNATION)?;
-        let incarnation = incarnation.and_then(|row| row.as_ref().try_into().ok());
-        Ok((
-            loss_of(&*engine, identity)?,
-            incarnation.map_or(0, u64::from_le_bytes),
-        ))
-    };
-    let (loss, incarnation) = read().map_err(failed)?;
-    if loss.others.is_empty() {
-        return Err(RecoverError::Alone {
-            path: folder.path().to_owned(),
+    loss_of(&*engine, identity).map_err(failed)
+}
+
+/// Checks that a recovery would change anything, and that it can stop before the entry `before`.
+fn check_needed(path: &Path, loss: &Loss, before: Option<u64>) -> Result<(), RecoverError> {
+    let (path, applied, last) = (path.to_owned(), loss.applied_index, loss.last_index);
+    match before {
+        None if loss.others.is_empty() => Err(RecoverError::Alone {
+            path,
             replica: loss.replica,
-        });
+        }),
+        Some(index) if index <= applied || index > last => Err(RecoverError::NoSuchEntry {
+            path,
+            index,
+            applied,
+            last,
+        }),
+        None | Some(_) => Ok(()),
     }
-    Ok((loss, incarnation))
 }
 
 fn loss_of(engine: &dyn Read, identity: &Identity) -> Result<Loss, NewClusterError> {
@@ -255,10 +265,10 @@ fn lanes(
     config: &ReplicaConfig,
     folder: &Folder,
     identity: &Identity,
-    incarnation: u64,
 ) -> Result<Lanes, RecoverError> {
     let credentials = folder.credentials().map_err(RecoverError::identity)?;
-    let tls = Tls::new(&credentials).map_err(|error| RecoverError::failed(folder.path(), error))?;
+    let tls = Tls::new(&credentials, Arc::new(DefaultTimeProvider));
+    let tls = tls.map_err(|error| RecoverError::failed(folder.path(), error))?;
     let name = PeerName::new(identity.cluster_id.clone(), identity.replica_id);
     let addresses = AddressBook::default();
     let dialer = Dialer::new(
@@ -270,11 +280,12 @@ fn lanes(
     );
     Ok(Lanes::new(
         name,
-        incarnation,
         config.advertise_addr.clone(),
         (Arc::new(dialer), addresses),
-        Incarnations::default(),
-        crate::fatal_slot::FatalSlot::new(),
+        // Not a start of the folder: members that know it refuse the request, which shows that
+        // they run.
+        Incarnations::new(identity.replica_id, Arc::default(), FatalSlot::new()),
+        FatalSlot::new(),
         Arc::default(),
     ))
 }
@@ -286,6 +297,7 @@ fn make(
     making: &Folder,
     identity: &Identity,
     machine: &Arc<dyn StateMachine>,
+    before: Option<u64>,
 ) -> Result<(), NewClusterError> {
     match fs::remove_dir_all(making.path()) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error.into()),
@@ -295,7 +307,7 @@ fn make(
     making.keep_as(&format!("lost-{}", identity.cluster_id))?;
     let engine: Arc<dyn Engine> = Arc::new(storage::create(making.path())?);
     copy_state(old, &*engine)?;
-    replay(old, making, &engine, Arc::clone(machine), config.levels)?;
+    open_machine(config, making, &engine, Arc::clone(machine))?.replay(old, before)?;
     new_cluster::create(config, making, &engine, &**machine)?;
     Ok(())
 }
@@ -314,27 +326,24 @@ fn copy_state(old: &dyn Read, new: &dyn Engine) -> Result<(), EngineError> {
     new.write(batch)
 }
 
-/// Applies the entries in `old`'s log after the copied state.
-fn replay(
-    old: &dyn Read,
+/// Loads the copied state, so that the entries after it can be applied.
+fn open_machine(
+    config: &ReplicaConfig,
     making: &Folder,
     engine: &Arc<dyn Engine>,
     machine: Arc<dyn StateMachine>,
-    levels: Levels,
-) -> Result<(), NewClusterError> {
-    let loaded = load::load(&**engine, &*machine)?;
-    let snapshots = storage::snapshot_dir(making.path());
+) -> Result<MachineStore, NewClusterError> {
+    let (snapshots, levels) = (storage::snapshot_dir(making.path()), config.levels);
     let snapshots = SnapshotStore::open(Arc::clone(engine), snapshots, levels, Arc::default())?;
-    let mut store = MachineStore::new(
+    Ok(MachineStore::load(
         Arc::clone(engine),
         machine,
         Arc::new(snapshots),
-        loaded,
+        Published::new(config.clock.clone(), Starts::default()),
         levels,
         IoErrorHandler::new(Arc::new(|_: &str, _: &str| ())),
         Arc::default(),
-    );
-    Ok(store.replay(old)?)
+    )?)
 }
 
 /// Error of recovering a replica.
@@ -367,6 +376,23 @@ pub enum RecoverError {
         path: PathBuf,
         /// Replica that the folder belongs to.
         replica: ReplicaId,
+    },
+    /// The entry before which the recovery is to stop is already applied, or not in the log.
+    #[error(
+        "the replica in {} has applied the log up to index {applied} and its log ends at {last}, so \
+         it cannot be recovered up to the entry before {index}; use the index in the error with \
+         which the replica stopped, on a replica that has logged that error",
+        path.display()
+    )]
+    NoSuchEntry {
+        /// Path of the folder.
+        path: PathBuf,
+        /// Index of the entry.
+        index: u64,
+        /// Last index that the replica has applied.
+        applied: u64,
+        /// Last index in its log.
+        last: u64,
     },
     /// A replica could not start with the recovered state.
     #[error("the replica in {} was not recovered and is unchanged", path.display())]

@@ -115,7 +115,7 @@ async fn one_of_three_is_recovered_alone_with_all_entries_of_its_log() {
     }
     let config = old.replicas[1].config.clone();
     old.replicas[1].kill().await;
-    let loss = examine(&config).await.unwrap();
+    let loss = examine(&config, None).await.unwrap();
     assert_eq!(loss.others.len(), 2);
     assert!(
         loss.others
@@ -125,7 +125,7 @@ async fn one_of_three_is_recovered_alone_with_all_entries_of_its_log() {
     for index in [0, 2] {
         old.replicas[index].kill().await;
     }
-    let loss = examine(&config).await.unwrap();
+    let loss = examine(&config, None).await.unwrap();
     assert!(loss.others.iter().all(|other| !other.contact.may_run()));
     assert!(loss.last_index >= loss.applied_index && loss.leader.is_some());
 
@@ -146,7 +146,7 @@ async fn one_of_three_is_recovered_alone_with_all_entries_of_its_log() {
     assert!(matches!(read, ReadError::Unavailable { .. }), "{read}");
     assert_eq!(voters(&old.replicas[1].replica().status().borrow()), 1);
     old.replicas[1].kill().await;
-    let again = examine(&config).await.unwrap_err();
+    let again = examine(&config, None).await.unwrap_err();
     assert!(matches!(again, RecoverError::Alone { .. }), "{again}");
 }
 
@@ -171,7 +171,7 @@ async fn a_member_whose_address_accepts_connections_is_not_abandoned() {
         }
     };
     let loss = tokio::select! {
-        loss = examine(&config) => loss.unwrap(),
+        loss = examine(&config, None) => loss.unwrap(),
         () = refuse => unreachable!("the loop never ends"),
     };
     let unknown = |contact: &ContactResult| matches!(contact, ContactResult::Unknown { .. });
@@ -234,7 +234,7 @@ async fn a_recovery_that_is_refused_leaves_the_replica_as_it_was() {
     }
     let sums = Arc::new(Sums::default());
     let machine: Arc<dyn StateMachine> = sums.clone();
-    let refused = recover(&config, &machine, || {
+    let refused = recover(&config, &machine, None, || {
         Err(format!("it would begin with {}", sums.get("k")).into())
     });
     let refused = refused.unwrap_err();
@@ -286,5 +286,5 @@ fn undo(config: &ReplicaConfig, moved: usize) {
 
 fn go_on_alone(config: &ReplicaConfig) -> Result<Recovered, RecoverError> {
     let machine: Arc<dyn StateMachine> = Arc::new(Sums::default());
-    recover(config, &machine, || Ok(()))
+    recover(config, &machine, None, || Ok(()))
 }

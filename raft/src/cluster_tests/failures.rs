@@ -2,10 +2,8 @@
 
 use std::time::{Duration, Instant};
 
-use tokio::time::timeout;
-
-use super::harness::{PATIENCE, TestCluster, add, clock_ahead, voters};
-use crate::{MemberStatus, ReplicaConfig, Status};
+use super::harness::{TestCluster, add, voters};
+use crate::{ReplicaConfig, Status};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_dead_leader_is_replaced_and_catches_up_when_it_is_back() {
@@ -116,116 +114,6 @@ async fn a_leader_that_stops_hands_over_first() {
         .until("the next term", |now| now.term > before)
         .await;
     assert_eq!(voters(&now), 3);
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_leader_whose_clock_is_off_steps_back() {
-    let mut cluster = TestCluster::three().await;
-    let leader = cluster.leader().await;
-    let id = cluster.replicas[leader].id();
-    cluster.replicas[leader].stop().await;
-    cluster.replicas[leader].config.clock = clock_ahead(10_000);
-    cluster.replicas[leader].start().await;
-    let shifted = &cluster.replicas[leader];
-    shifted.until("a leader", |now| now.leader.is_some()).await;
-    // Another leader may transfer leadership to this replica, which must not keep it.
-    let handed = timeout(PATIENCE, async {
-        while shifted.replica().metrics().clock_handovers == 0 {
-            let _ = shifted.replica().transfer_leadership(Some(id), &[]).await;
-            tokio::task::yield_now().await;
-        }
-    });
-    handed
-        .await
-        .expect("leadership is transferred because of the clock");
-    shifted
-        .until("another leader", |now| {
-            now.leader.is_some_and(|leader| leader != id)
-        })
-        .await;
-    let other = cluster.replicas[(leader + 1) % 3].replica();
-    let ahead = cluster.replicas[(leader + 1) % 3]
-        .until("the other clock", |_| {
-            let ahead_ms = other.core().probes.clock_ahead_ms(id.0, PATIENCE);
-            ahead_ms.is_some_and(|ms| ms > 5000)
-        })
-        .await;
-    assert!(ahead.member(id).is_some());
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_clock_that_is_far_ahead_does_not_get_into_the_replicated_time() {
-    const HOUR_MS: u64 = 60 * 60 * 1000;
-    let mut cluster = TestCluster::three().await;
-    let leader = cluster.leader().await;
-    let id = cluster.replicas[leader].id();
-    cluster.replicas[leader].stop().await;
-    cluster.replicas[leader].config.clock = clock_ahead(HOUR_MS);
-    cluster.replicas[leader].start().await;
-    let shifted = &cluster.replicas[leader];
-    shifted
-        .until("the other clocks", |now| {
-            let probes = &shifted.replica().core().probes;
-            let known = |member: &&MemberStatus| probes.last(member.id.0).is_some();
-            now.leader.is_some() && now.members.iter().filter(known).count() == 2
-        })
-        .await;
-    // It may become leader, but must not stamp commands.
-    let _ = shifted.replica().transfer_leadership(Some(id), &[]).await;
-    shifted.add("k", 1).await;
-    let ahead_ms = shifted.sums.now_ms() - clock_ahead(0).now_ms();
-    assert!(ahead_ms < 60_000, "{ahead_ms}");
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn one_clock_against_one_does_not_make_the_replicated_time_leap() {
-    const DAY_MS: u64 = 24 * 60 * 60 * 1000;
-    let mut cluster = TestCluster::three().await;
-    let leader = cluster.leader().await;
-    let id = cluster.replicas[leader].id();
-    // Its proposals below are rejected; a short timeout ends them soon.
-    let other = (leader + 1) % 3;
-    cluster.replicas[other].stop().await;
-    cluster.replicas[other].config.request_timeout = Duration::from_secs(5);
-    cluster.replicas[other].start().await;
-    // Sets the replicated time, from which the clock then differs.
-    let first = cluster.replicas[leader].add("k", 1).await;
-    cluster.replicas[leader].stop().await;
-    cluster.replicas[leader].config.clock = clock_ahead(DAY_MS);
-    cluster.replicas[leader].start().await;
-    cluster.applied(first.index).await;
-    // With the third replica there would be a majority against the wrong clock.
-    let (third, third_id) = ((leader + 2) % 3, cluster.replicas[(leader + 2) % 3].id());
-    cluster.replicas[third].kill().await;
-    let shifted = &cluster.replicas[leader];
-    shifted
-        .until("silence of the third", |now| {
-            let member = now.member(third_id);
-            member.is_some_and(|third| !third.reachable)
-                && now.leader.is_some_and(|leader| leader != third_id)
-        })
-        .await;
-    // The other replica may be elected meanwhile, and its clock is right.
-    let refused = timeout(PATIENCE, async {
-        loop {
-            let _ = shifted.replica().transfer_leadership(Some(id), &[]).await;
-            if !shifted.replica().status().borrow().is_leader() {
-                tokio::task::yield_now().await;
-                continue;
-            }
-            match cluster.replicas[other].replica().propose(add("k", 1)).await {
-                Ok(_) => {}
-                Err(refused) if refused.to_string().contains("no majority of clocks") => {
-                    break refused;
-                }
-                Err(error) => println!("unexpected error, retrying: {error}"),
-            }
-        }
-    });
-    let refused = refused.await.unwrap();
-    assert!(!refused.is_outcome_unknown());
-    let ahead_ms = cluster.replicas[other].sums.now_ms() - clock_ahead(0).now_ms();
-    assert!(ahead_ms < 60_000, "{ahead_ms}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -13,7 +13,7 @@ use tokio::runtime::Handle;
 use tokio::time::timeout;
 
 use crate::{
-    AdminError, ApplyContext, BootstrapError, BootstrapOutcome, Clock, DialOverrides, DiskFailure,
+    AdminError, ApplyContext, BootstrapError, BootstrapOutcome, DialOverrides, DiskFailure,
     Effects, JoinError, JoinToken, MachineError, Proposed, Replica, ReplicaConfig, ReplicaId, Row,
     RowWrite, StartError, StateMachine, Status,
 };
@@ -66,6 +66,7 @@ impl StateMachine for Sums {
         let text = std::str::from_utf8(command).map_err(|_| halted("apply"))?;
         let (key, addend) = text.split_once(' ').ok_or_else(|| halted("apply"))?;
         let addend: i64 = addend.parse().map_err(|_| halted("apply"))?;
+        assert_ne!(key, POISON, "injected panic");
         self.now_ms.store(ctx.now_ms, Ordering::Relaxed);
         let mut sums = self.sums.lock();
         let sum = sums.entry(key.to_owned()).or_default();
@@ -76,6 +77,7 @@ impl StateMachine for Sums {
             value: value.clone(),
         };
         Ok(Effects {
+            set_time_ms: (key == SET_TIME).then_some(addend),
             writes: vec![RowWrite::Put(row)],
             outcome: value,
         })
@@ -83,6 +85,11 @@ impl StateMachine for Sums {
 
     fn publish(&self, _applied: u64) {}
 }
+
+/// Key whose command sets the replicated time to its addend.
+pub(super) const SET_TIME: &str = "time";
+/// Key whose command panics.
+pub(super) const POISON: &str = "poison";
 
 fn halted(step: &str) -> MachineError {
     MachineError {
@@ -407,12 +414,6 @@ pub(super) fn voters(status: &Status) -> usize {
     status.members.iter().filter(|member| member.voter).count()
 }
 
-/// Returns a clock that is `ahead_ms` ahead of the real one.
-pub(super) fn clock_ahead(ahead_ms: u64) -> Clock {
-    Clock::new(move || std::time::SystemTime::now() + Duration::from_millis(ahead_ms))
-}
-
-/// Returns the reason for which a join was rejected.
 pub(super) fn refused(joined: Result<ReplicaId, JoinError>) -> String {
     match joined {
         Err(JoinError::Refused { reason }) => reason,

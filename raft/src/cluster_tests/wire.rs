@@ -104,6 +104,7 @@ async fn a_command_sent_twice_applies_once_and_answers_the_same() {
         proposal: Some(pb::Proposal {
             level: 0,
             stamped_ms: 0,
+            time_epoch: 0,
             client_id: Bytes::from_static(b"0123456789abcdef"),
             seq: 7,
             lowest_unacked: 7,
@@ -192,6 +193,7 @@ async fn a_change_of_an_unknown_kind_is_refused_and_halts_no_replica() {
         proposal: Some(pb::Proposal {
             level: 0,
             stamped_ms: 0,
+            time_epoch: 0,
             client_id: Bytes::from_static(b"0123456789abcdef"),
             seq: 1,
             lowest_unacked: 1,
@@ -388,7 +390,9 @@ fn request<T>(cluster: &TestCluster, message: T) -> Request<T> {
         cluster_id: identity(&cluster.replicas[0]).cluster_id,
         from,
         to: 1,
-        incarnation: 1,
+        progress: Default::default(),
+        seen: None,
+        checked: None,
         level: 1,
         from_addr: "b.test:1".to_owned(),
     };

@@ -1,15 +1,15 @@
 //! Free disk space, and the limits below which a replica must react.
 
-use std::io;
 use std::path::Path;
+use std::{fmt, io};
 
 /// Space on a replica's disk, in bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct FreeSpace {
+pub struct FreeSpace {
     /// Bytes that this process can still write.
-    pub(crate) available: u64,
+    pub available: u64,
     /// Size of the file system.
-    pub(crate) total: u64,
+    pub total: u64,
 }
 
 impl FreeSpace {
@@ -23,6 +23,11 @@ impl FreeSpace {
             available: found.f_bavail.saturating_mul(found.f_frsize),
             total: found.f_blocks.saturating_mul(found.f_frsize),
         })
+    }
+
+    /// Returns true if an operator should make room: less than 2 GiB and less than 20 % are free.
+    pub fn is_scarce(self) -> bool {
+        self.available < self.low_mark() * SCARCE_FACTOR
     }
 
     /// Returns true if the space is too low for new proposals: this replica should transfer
@@ -44,6 +49,15 @@ impl FreeSpace {
     }
 }
 
+impl fmt::Display for FreeSpace {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (available, total) = (self.available >> 20, self.total >> 20);
+        write!(f, "{available} MiB of {total} MiB free")
+    }
+}
+
+/// Factor of the low limit for the one at which operators are warned.
+const SCARCE_FACTOR: u64 = 4;
 /// Space for a full write-ahead log, its flush and a snapshot of a large tailnet.
 const LOW_BYTES: u64 = 512 << 20;
 /// Divisor of the disk's size for the low limit: 5 %.

@@ -21,6 +21,7 @@ pub(crate) mod synced;
 mod tests;
 
 use bytes::Bytes;
+use hydrascale_machine::RowWrite;
 
 pub(crate) use self::error::{EngineError, is_damage};
 
@@ -127,6 +128,16 @@ impl WriteBatch {
         self.writes.push(Write::Delete(table, key));
     }
 
+    /// Adds puts and deletions of rows.
+    pub(crate) fn write_rows(&mut self, table: Table, rows: Vec<RowWrite>) {
+        for row in rows {
+            match row {
+                RowWrite::Delete(key) => self.delete(table, key),
+                RowWrite::Put(row) => self.put(table, row.key, row.value),
+            }
+        }
+    }
+
     /// Adds the deletion of a range of keys, the upper one excluded.
     pub(crate) fn delete_range(
         &mut self,
@@ -179,6 +190,12 @@ pub(crate) trait Engine: Read + Send + Sync + 'static {
 
     /// Waits until all earlier writes survive a power loss.
     fn sync(&self) -> Result<(), EngineError>;
+
+    /// Returns the number of the newest write. Numbers grow with every write, also across restarts.
+    fn written(&self) -> u64;
+
+    /// Returns the number of the newest write that is known to survive a power loss.
+    fn synced(&self) -> u64;
 
     /// Returns a view of all tables at the current point in time.
     fn view(&self) -> Box<dyn Read + '_>;

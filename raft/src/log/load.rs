@@ -5,6 +5,8 @@ use hydrascale_proto::raft::v1 as pb;
 use prost::Message;
 
 use super::dedup::{Dedup, DedupError};
+use super::digest::{Digest, RowDigest};
+use crate::cluster_time::ReplicatedTime;
 use crate::log::codec::{self, CodecError, LogId, StoredMembership};
 use crate::log::engine::{EngineError, KeyRange, Read, Table};
 use crate::log::meta;
@@ -17,8 +19,10 @@ pub(crate) struct Position {
     pub(crate) applied: Option<LogId>,
     /// Membership of the last applied membership entry.
     pub(crate) membership: StoredMembership,
-    /// Replicated time, milliseconds since the Unix epoch; never goes back.
+    /// Replicated time, milliseconds since the Unix epoch.
     pub(crate) now_ms: i64,
+    /// Log index of the last command that set the time; 0 if none did.
+    pub(crate) time_epoch: u64,
 }
 
 impl Position {
@@ -27,12 +31,21 @@ impl Position {
         self.applied.map_or(0, |id| id.index())
     }
 
+    /// Returns the replicated time with its epoch.
+    pub(crate) fn time(&self) -> ReplicatedTime {
+        ReplicatedTime {
+            ms: self.now_ms,
+            epoch: self.time_epoch,
+        }
+    }
+
     /// Encodes the position for its row or for a snapshot.
     pub(crate) fn to_proto(&self) -> pb::MachineState {
         pb::MachineState {
             applied: self.applied.as_ref().map(codec::log_id_to_proto),
             membership: Some(codec::stored_membership_to_proto(&self.membership)),
             now_ms: self.now_ms,
+            time_epoch: self.time_epoch,
         }
     }
 
@@ -43,6 +56,7 @@ impl Position {
             applied: state.applied.map(codec::log_id_from_proto),
             membership: codec::stored_membership_from_proto(membership)?,
             now_ms: state.now_ms,
+            time_epoch: state.time_epoch,
         })
     }
 
@@ -63,6 +77,17 @@ pub(crate) struct Loaded {
     pub(crate) position: Position,
     pub(crate) dedup: Dedup,
     pub(crate) records: ClusterRecords,
+    pub(crate) rows: RowDigest,
+}
+
+impl Loaded {
+    /// Returns the digest of the rows and of the replicated time.
+    pub(crate) fn digest(&self) -> Digest {
+        Digest {
+            index: self.position.index(),
+            value: self.rows.value().wrapping_add_signed(self.position.now_ms),
+        }
+    }
 }
 
 /// Error loading the stored state.
@@ -92,26 +117,33 @@ pub(crate) fn load(engine: &dyn Read, machine: &dyn StateMachine) -> Result<Load
     for row in engine.rows(Table::Dedup, KeyRange::all()) {
         dedup.load_row(row?)?;
     }
+    let mut digest = RowDigest::default();
     let mut rows = Vec::new();
     for row in engine.rows(Table::Cluster, KeyRange::all()) {
         let (key, value) = row?;
+        digest.put(Table::Cluster, &key, &value);
         rows.push(Row { key, value });
     }
     let records = ClusterRecords::load(rows)?;
     let mut rows = engine
         .rows(Table::State, KeyRange::all())
         .map(|row| match row {
-            Ok((key, value)) => Ok(Row { key, value }),
+            Ok((key, value)) => {
+                digest.put(Table::State, &key, &value);
+                Ok(Row { key, value })
+            }
             Err(error) => Err(MachineError {
                 message: "cannot read stored rows".to_owned(),
                 source: Some(Box::new(error)),
             }),
         });
     machine.load(position.index(), &mut rows)?;
+    drop(rows);
     machine.publish(position.index());
     Ok(Loaded {
         position,
         dedup,
         records,
+        rows: digest,
     })
 }

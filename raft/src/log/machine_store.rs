@@ -11,8 +11,8 @@ pub(crate) mod install;
 mod tests;
 
 use std::io;
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicI64, Ordering};
 
 use arc_swap::ArcSwap;
 use bytes::Bytes;
@@ -26,16 +26,19 @@ use prost::Message;
 use tokio::sync::watch;
 
 use self::chunk::Chunk;
+use crate::cluster_time::ClusterTime;
 use crate::counters::Counters;
 use crate::fatal::{IoErrorHandler, chain, stopped};
 use crate::log::codec::{Entry, LogId, SnapshotMeta, StoredMembership};
 use crate::log::dedup::{DedupDecision, LEAP_MS, client_id};
+use crate::log::digest::Digests;
 use crate::log::engine::{Engine, Read, Table};
-use crate::log::load::{self, Loaded};
+use crate::log::load::{self, Loaded, Position};
 use crate::log::log_store::log_behind;
 use crate::log::meta;
 use crate::log::records::ClusterRecords;
 use crate::log::snapshot::{SnapshotBuilder, SnapshotFile, SnapshotStore};
+use crate::log::starts::Starts;
 use crate::log::type_config::{Command, Response, TypeConfig};
 use crate::planted::is_planted;
 use crate::{Clock, StateMachine, blocking};
@@ -59,38 +62,58 @@ pub(crate) struct Published {
     pub(crate) applied: Arc<watch::Sender<u64>>,
     /// Records about the cluster itself.
     pub(crate) records: Arc<ArcSwap<ClusterRecords>>,
-    /// Replicated time, milliseconds since the Unix epoch.
-    pub(crate) now_ms: Arc<AtomicI64>,
+    /// Cluster time, which follows the replicated time.
+    pub(crate) time: Arc<ClusterTime>,
+    /// Digests of the state after the newest entries.
+    pub(crate) digests: Arc<Digests>,
+    /// Starts of this folder and of other replicas; they are stored with the applied entries.
+    pub(crate) starts: Arc<Starts>,
 }
 
 impl Published {
-    /// Publishes a complete state, at start or after a snapshot install.
-    fn reset(&self, loaded: &Loaded) {
+    /// Creates the values of a replica that has loaded nothing yet.
+    pub(crate) fn new(clock: Clock, starts: Starts) -> Self {
+        Self {
+            applied: Arc::new(watch::Sender::new(0)),
+            records: Arc::default(),
+            time: Arc::new(ClusterTime::new(clock)),
+            digests: Arc::default(),
+            starts: Arc::new(starts),
+        }
+    }
+
+    /// Loads the complete state into `machine` and publishes it, at start or after a snapshot
+    /// install.
+    pub(crate) fn load(
+        &self,
+        engine: &dyn Read,
+        machine: &dyn StateMachine,
+    ) -> Result<Loaded, load::LoadError> {
+        self.time.note_replicated(Position::read(engine)?.time());
+        let loaded = load::load(engine, machine)?;
         self.records.store(Arc::new(loaded.records.clone()));
-        self.now_ms.store(loaded.position.now_ms, Ordering::Relaxed);
-        self.applied.send_replace(loaded.position.index());
+        self.digests.push(loaded.digest());
+        Ok(loaded)
     }
 }
 
 impl MachineStore {
-    /// Creates the store with the state that [`load::load`] read from `engine`.
-    pub(crate) fn new(
+    /// Creates the store with the state in `engine`, which it loads into `machine`.
+    ///
+    /// # Errors
+    /// The state cannot be loaded.
+    pub(crate) fn load(
         engine: Arc<dyn Engine>,
         machine: Arc<dyn StateMachine>,
         snapshots: Arc<SnapshotStore>,
-        loaded: Loaded,
+        published: Published,
         levels: Levels,
         fatal: IoErrorHandler,
         counters: Arc<Counters>,
-    ) -> Self {
-        let (applied, _) = watch::channel(loaded.position.index());
-        let records = ArcSwap::from_pointee(loaded.records.clone());
-        let published = Published {
-            applied: Arc::new(applied),
-            records: Arc::new(records),
-            now_ms: Arc::new(AtomicI64::new(loaded.position.now_ms)),
-        };
-        Self {
+    ) -> Result<Self, load::LoadError> {
+        let loaded = published.load(&*engine, &*machine)?;
+        published.applied.send_replace(loaded.position.index());
+        Ok(Self {
             engine,
             machine,
             snapshots,
@@ -99,22 +122,22 @@ impl MachineStore {
             published,
             fatal,
             counters,
-        }
+        })
     }
 
-    /// Returns a handle for readers of the applied state.
-    pub(crate) fn published(&self) -> Published {
-        self.published.clone()
-    }
-
-    /// Applies all entries of `log` after the current position, committed or not.
+    /// Applies the entries of `log` after the current position, committed or not: all of them, or
+    /// those with an index below `before`.
     ///
     /// # Errors
     /// An entry cannot be read or applied, or the engine failed.
-    pub(crate) fn replay(&mut self, log: &dyn Read) -> io::Result<()> {
+    pub(crate) fn replay(&mut self, log: &dyn Read, before: Option<u64>) -> io::Result<()> {
         let mut chunk = Chunk::default();
         for entry in log_behind(log, self.loaded.position.applied) {
-            self.apply_entry(&mut chunk, entry?)
+            let entry = entry?;
+            if before.is_some_and(|before| entry.log_id.index() >= before) {
+                break;
+            }
+            self.apply_entry(&mut chunk, entry)
                 .map_err(io::Error::other)?;
             if chunk.is_full() {
                 self.commit(std::mem::take(&mut chunk))?;
@@ -138,20 +161,21 @@ impl MachineStore {
             ..
         } = chunk;
         self.loaded.dedup.flush(&mut batch);
+        self.published.starts.flush(&mut batch);
         let position = self.loaded.position.to_proto().encode_to_vec();
         batch.put(Table::StateMeta, meta::POSITION, position);
         self.engine
             .write(batch)
             .inspect_err(|error| self.fatal.report("apply", error))?;
         let applied = self.loaded.position.index();
+        let time = self.loaded.position.time();
+        self.published.time.note_replicated(time);
         self.machine.publish(applied);
         if records_changed {
             self.published
                 .records
                 .store(Arc::new(self.loaded.records.clone()));
         }
-        let now_ms = self.loaded.position.now_ms;
-        self.published.now_ms.store(now_ms, Ordering::Relaxed);
         self.published.applied.send_replace(applied);
         for (responder, response) in answers {
             responder.send(response);
@@ -175,6 +199,7 @@ impl MachineStore {
             }
         };
         self.loaded.position.applied = Some(log_id);
+        self.published.digests.push(self.loaded.digest());
         chunk.entries = chunk.entries.saturating_add(1);
         Ok(response)
     }
@@ -189,7 +214,10 @@ impl MachineStore {
             .map_err(|source| ApplyError::Level { index, source })?;
         let position = &mut self.loaded.position;
         let before_ms = position.now_ms;
-        position.now_ms = position.now_ms.max(proposal.stamped_ms);
+        // A stamp from before the time was set would undo that.
+        if proposal.time_epoch == position.time_epoch {
+            position.now_ms = position.now_ms.max(proposal.stamped_ms);
+        }
         if is_planted(Bug::ApplyNotDeterministic) {
             position.now_ms = position.now_ms.max(Clock::default().now_ms());
         }
@@ -249,17 +277,24 @@ impl MachineStore {
                     now_ms,
                     level: self.loaded.records.level(),
                 };
-                let effects = self
-                    .machine
-                    .apply(&context, &command)
+                let apply = AssertUnwindSafe(|| self.machine.apply(&context, &command));
+                let effects = catch_unwind(apply)
+                    .map_err(|_| ApplyError::Panic { index })?
                     .map_err(|source| ApplyError::Machine { index, source })?;
-                chunk.write_rows(Table::State, effects.writes);
+                if let Some(time_ms) = effects.set_time_ms {
+                    self.loaded.dedup.leap(time_ms.saturating_sub(now_ms));
+                    self.loaded.position.now_ms = time_ms;
+                    self.loaded.position.time_epoch = index;
+                }
+                self.loaded.rows.write(Table::State, &effects.writes);
+                chunk.batch.write_rows(Table::State, effects.writes);
                 Ok(effects.outcome)
             }
             Some(proposal::Body::Admin(admin @ Admin { op: Some(_) })) => {
                 let (rows, outcome) = self.loaded.records.apply(index, now_ms, &admin);
                 chunk.records_changed = chunk.records_changed || !rows.is_empty();
-                chunk.write_rows(Table::Cluster, rows);
+                self.loaded.rows.write(Table::Cluster, &rows);
+                chunk.batch.write_rows(Table::Cluster, rows);
                 Ok(outcome.encode_to_vec().into())
             }
             Some(proposal::Body::Admin(Admin { op: None })) | None => {
@@ -329,14 +364,18 @@ impl RaftStateMachine<TypeConfig> for MachineStore {
         let machine = Arc::clone(&self.machine);
         let snapshots = Arc::clone(&self.snapshots);
         let fatal = self.fatal.clone();
+        let published = self.published.clone();
         let install = move || {
             install::install(&*engine, &snapshots, &snapshot, &fatal)?;
-            load::load(&*engine, &*machine).map_err(io::Error::other)
+            published
+                .load(&*engine, &*machine)
+                .map_err(io::Error::other)
         };
         self.loaded = blocking::run(install).await.map_err(io::Error::other)??;
         // Count the install before the state is published.
         self.counters.snapshots_installed.add_one();
-        self.published.reset(&self.loaded);
+        let applied = self.loaded.position.index();
+        self.published.applied.send_replace(applied);
         Ok(())
     }
 
@@ -358,6 +397,16 @@ pub(crate) enum ApplyError {
         /// Error of the state machine.
         #[source]
         source: MachineError,
+    },
+    /// The application's state machine panicked, as it will on every replica and at every start.
+    #[error(
+        "applying log entry {index} panicked, which is a bug; if all replicas stop at this entry, \
+         stop them and keep everything before it with `cluster recover --unsafe --before-index \
+         {index}` on one of them"
+    )]
+    Panic {
+        /// Log index of the entry.
+        index: u64,
     },
     /// This version does not know the command type. Skipping the command would make this replica's
     /// state differ from the others'.

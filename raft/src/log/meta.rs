@@ -13,6 +13,12 @@ pub(crate) const FORMAT: &[u8] = b"format";
 pub(crate) const CLUSTER_ID: &[u8] = b"cluster_id";
 /// Number of starts, u64 little-endian.
 pub(crate) const INCARNATION: &[u8] = b"incarnation";
+/// Prefix of the starts of this folder, followed by the number of the start, u64 big-endian.
+pub(crate) const START_PREFIX: &[u8] = b"start/";
+/// Prefix of the progress seen of other replicas, followed by the replica id, u64 big-endian.
+pub(crate) const SEEN_PREFIX: &[u8] = b"seen/";
+/// Reason for which this folder must never start again, UTF-8.
+pub(crate) const REFUSED: &[u8] = b"refused";
 /// Newest vote, protobuf.
 pub(crate) const VOTE: &[u8] = b"vote";
 /// Newest committed log id known here, protobuf.

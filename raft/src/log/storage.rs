@@ -13,7 +13,6 @@ mod power_loss;
 mod tests;
 
 use std::path::{Path, PathBuf};
-use std::sync::atomic::AtomicI64;
 use std::sync::{Arc, Weak};
 use std::{fmt, fs, io};
 
@@ -23,19 +22,19 @@ use hydrascale_machine::{FEATURE_LEVELS, Levels, StateMachine};
 use tokio::sync::watch;
 
 pub(crate) use self::error::OpenError;
-use crate::blocking;
 use crate::counters::Counters;
 use crate::fatal::{IoErrorHandler, IoErrorHook};
 use crate::log::engine::rocks::RocksEngine;
 use crate::log::engine::{Engine, EngineError, Table, WriteBatch};
-use crate::log::load;
 use crate::log::log_store::LogStore;
 use crate::log::log_store::sync::SyncThread;
 use crate::log::machine_store::{MachineStore, Published, install};
 use crate::log::meta;
 use crate::log::records::ClusterRecords;
 use crate::log::snapshot::SnapshotStore;
+use crate::log::starts::Starts;
 use crate::trust::identity::{DATABASE_FOLDER, SNAPSHOT_FOLDER};
+use crate::{Clock, blocking};
 
 /// Configuration of a replica's storage.
 #[derive(Clone)]
@@ -52,6 +51,8 @@ pub(crate) struct StorageConfig {
     pub(crate) counters: Arc<Counters>,
     /// Feature levels that the replica supports.
     pub(crate) levels: Levels,
+    /// Wall clock of the host.
+    pub(crate) clock: Clock,
 }
 
 impl StorageConfig {
@@ -64,6 +65,7 @@ impl StorageConfig {
             on_fatal: IoErrorHandler::exit(),
             counters: Arc::default(),
             levels: FEATURE_LEVELS,
+            clock: Clock::default(),
         }
     }
 }
@@ -86,7 +88,6 @@ pub(crate) struct Storage {
     published: Published,
     snapshots: Arc<SnapshotStore>,
     sync: SyncThread,
-    incarnation: u64,
 }
 
 impl Storage {
@@ -115,8 +116,10 @@ impl Storage {
         machine: Arc<dyn StateMachine>,
     ) -> Result<Self, OpenError> {
         let counters = &config.counters;
+        let written = engine.written();
         check::format(&*engine)?;
         check::cluster(&*engine, config.cluster_id.as_deref())?;
+        check::refusal(&*engine)?;
         let snapshots = snapshot_dir(&config.dir);
         let snapshots = Arc::new(SnapshotStore::open(
             Arc::clone(&engine),
@@ -127,30 +130,28 @@ impl Storage {
         install::resume(&*engine, &snapshots)?;
         snapshots.recover()?;
         check::log(&*engine, snapshots.current().as_ref())?;
-        let incarnation = check::count_start(&*engine)?;
+        let published = Published::new(config.clock.clone(), Starts::begin(&engine, written)?);
         let fatal = IoErrorHandler::new(Arc::clone(&config.on_fatal));
         check::level(&*engine, config.levels)?;
-        let loaded = load::load(&*engine, &*machine)?;
-        let store = MachineStore::new(
+        let store = MachineStore::load(
             Arc::clone(&engine),
             machine,
             Arc::clone(&snapshots),
-            loaded,
+            published.clone(),
             config.levels,
             fatal.clone(),
             Arc::clone(counters),
-        );
+        )?;
         let sync = SyncThread::spawn(Arc::clone(&engine), fatal.clone(), Arc::clone(counters))
             .map_err(OpenError::Thread)?;
         let log = LogStore::open(Arc::clone(&engine), sync.queue(), fatal, config.sync_append)?;
         Ok(Self {
             engine,
             log,
-            published: store.published(),
+            published,
             machine: Some(store),
             snapshots,
             sync,
-            incarnation,
         })
     }
 
@@ -174,9 +175,9 @@ impl Storage {
         Arc::clone(&self.published.records)
     }
 
-    /// Returns the replicated time in milliseconds since the Unix epoch.
-    pub(crate) fn now_ms(&self) -> Arc<AtomicI64> {
-        Arc::clone(&self.published.now_ms)
+    /// Returns the values that follow the applied state.
+    pub(crate) fn published(&self) -> &Published {
+        &self.published
     }
 
     /// Returns the store of snapshot files, to send and to receive them.
@@ -187,7 +188,7 @@ impl Storage {
     /// Returns how often this folder was opened, including this time. The number is durable before
     /// any caller can see it.
     pub(crate) fn incarnation(&self) -> u64 {
-        self.incarnation
+        self.published.starts.incarnation()
     }
 
     /// Binds the folder permanently to a cluster; durable on return. Blocks on the disk.

@@ -9,18 +9,24 @@ use tokio::time::sleep;
 
 use crate::membership::members::ManageResult;
 use crate::replication::core::Core;
+use crate::timing::now;
+
+/// Number of probe intervals in which a failed request is part of a normal start, and is not logged.
+const QUIET_PROBES: u32 = 10;
 
 /// Requests admission until this replica is a member; the cluster's first replica is a member from
 /// the start.
 pub(crate) async fn seek_admission(core: Arc<Core>) {
     let mut reported = String::new();
     let mut waited = false;
+    let quiet_until = now() + core.timing.probe().saturating_mul(QUIET_PROBES);
     while !core.is_admitted() {
         // The entry that adds this replica is committed soon, or lost with the leader that wrote
         // it.
         let waits = core.member(core.id()).is_some() && !std::mem::replace(&mut waited, true);
         if !waits
             && let Err(reason) = core.ask_for_admission().await
+            && now() >= quiet_until
             && reason != reported
         {
             tracing::warn!(reason, "replica not yet a member of the cluster");

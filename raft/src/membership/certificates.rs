@@ -17,13 +17,11 @@ use zeroize::Zeroizing;
 use crate::log::records::{ClusterRecords, is_replaced};
 use crate::membership::reseal::AuthorityError;
 use crate::replication::core::Core;
-use crate::replication::core::clock::CLOCK_WRONG_MS;
 use crate::replication::core::probe::CertificateState;
 use crate::timing::now;
 use crate::trust::identity::Folder;
 use crate::trust::tls::{
-    Authority, Credentials, PeerName, RENEW_BEFORE, ReplicaKey, Tls, TlsError, expires_ms,
-    is_valid, sha256, validity_ms,
+    Authority, Credentials, PeerName, RENEW_BEFORE, ReplicaKey, Tls, TlsError, expires_ms, sha256,
 };
 use crate::{AdminError, AuthorityStatus, ReplicaId, blocking};
 
@@ -80,15 +78,12 @@ impl Core {
         if applied < in_use.as_of {
             return Ok(());
         }
-        let now = OffsetDateTime::now_utc();
+        let now = self.signing_time();
         if !is_due(&in_use, cluster, records.renewal_of(self.id()), now) {
             return match others_than(&in_use.authority, cluster) == in_use.also_trusted {
                 true => Ok(()),
                 false => self.trust(&in_use, cluster, applied).await,
             };
-        }
-        if self.is_clock_off() {
-            return Err(RenewError::Clock);
         }
         let authority = self.authority(cluster)?;
         let as_of = applied.max(records.renewal_of(self.id()));
@@ -99,18 +94,12 @@ impl Core {
         Ok(())
     }
 
-    /// Returns true if this replica's clock is known to be far from the cluster's: other replicas
-    /// would consider a certificate that it signs expired or not yet valid.
-    fn is_clock_off(&self) -> bool {
-        match self.leader() {
-            Some(leader) if leader == self.id() => !self.better_clocks(CLOCK_WRONG_MS).is_empty(),
-            Some(leader) => {
-                let within = self.timing.reachable_within();
-                let ahead_ms = self.probes.clock_ahead_ms(leader, within);
-                ahead_ms.is_some_and(|ahead_ms| ahead_ms.saturating_abs() > CLOCK_WRONG_MS)
-            }
-            None => false,
-        }
+    /// Returns the time from which the lifetime of a new certificate counts. It is never before the
+    /// cluster time, by which the other replicas verify the certificate. The clock counts as well: a
+    /// replica that was stopped until after the expiry must renew before it can ask the others.
+    pub(crate) fn signing_time(&self) -> OffsetDateTime {
+        let since_epoch = time::Duration::milliseconds(self.clocks_ms().max(self.time.now_ms()));
+        OffsetDateTime::UNIX_EPOCH.saturating_add(since_epoch)
     }
 
     /// Keeps the certificate and changes the other trusted authorities.
@@ -138,7 +127,7 @@ impl Core {
     }
 
     async fn take(&self, credentials: Credentials) -> Result<(), RenewError> {
-        let tls = Tls::new(&credentials)?;
+        let tls = Tls::new(&credentials, self.time.clone())?;
         let credentials = Arc::new(credentials);
         store(self.folder.clone(), Arc::clone(&credentials)).await?;
         self.tls.replace(&tls);
@@ -169,11 +158,11 @@ impl Core {
     fn not_yet(&self, cluster: &ClusterRow) -> Vec<ReplicaId> {
         let stored = self.effective_membership();
         let members = stored.membership().nodes().map(|(id, _)| *id);
-        let now_ms = unix_ms(OffsetDateTime::now_utc());
+        let now_ms = self.time.now_ms();
         let not_yet = members.filter(|id| match self.known_certificate(*id) {
             None => true,
             // Other replicas would reject the certificate.
-            Some(state) if !is_valid(state.expires_ms, now_ms) => true,
+            Some(state) if state.expires_ms <= now_ms => true,
             Some(state) if cluster.next_ca_certificate.is_empty() => {
                 state.issuer_sha256 != digest(&cluster.ca_certificate)
             }
@@ -251,7 +240,7 @@ impl Core {
                 ),
             });
         }
-        let now = OffsetDateTime::now_utc();
+        let now = self.signing_time();
         let failed = |reason: String| AdminError::Refused { reason };
         let next = Authority::create(&self.identity.cluster_id, now)
             .map_err(|error| failed(error.to_string()))?;
@@ -282,12 +271,9 @@ fn is_due(in_use: &Credentials, cluster: &ClusterRow, asked_at: u64, now: Offset
     // The next authority may have signed already: after a restart, records of that time are applied
     // again.
     let fits = issuer == cluster.ca_certificate || issuer == cluster.next_ca_certificate;
-    let (begins_ms, ends_ms) = validity_ms(&in_use.certificate);
-    let left_ms = ends_ms.saturating_sub(unix_ms(now));
+    let left_ms = expires_ms(&in_use.certificate).saturating_sub(unix_ms(now));
     let ending = i128::from(left_ms) < RENEW_BEFORE.whole_milliseconds();
-    // Signed while the clock was far ahead.
-    let not_begun = begins_ms > unix_ms(now);
-    !fits || asked_at > in_use.renewed_at || ending || not_begun
+    !fits || asked_at > in_use.renewed_at || ending
 }
 
 fn renewed(
@@ -341,12 +327,6 @@ fn unix_ms(now: OffsetDateTime) -> i64 {
 /// Error of renewing the credentials.
 #[derive(Debug, thiserror::Error)]
 enum RenewError {
-    /// Other replicas would reject the certificate.
-    #[error(
-        "this replica's clock differs from the cluster's by more than a minute; correct it and \
-         check its time service"
-    )]
-    Clock,
     /// This replica cannot sign with the authority.
     #[error("the certificate authority cannot sign")]
     Authority(#[from] AuthorityError),
@@ -375,26 +355,12 @@ mod tests {
     }
 
     #[test]
-    fn a_certificate_made_while_the_clock_was_ahead_is_renewed_once_it_is_right() {
+    fn a_certificate_is_renewed_before_its_expiry_and_on_request() {
         let made = OffsetDateTime::now_utc();
         let (in_use, cluster) = signed(made);
         let due = |later: Duration| is_due(&in_use, &cluster, 5, made + later);
-        assert!(!due(Duration::ZERO) && !due(Duration::days(200)));
-        // Other replicas accept it within the day of grace.
-        assert!(!due(Duration::hours(-23)));
-        assert!(due(Duration::hours(-25)) && due(Duration::days(-300)));
+        assert!(!due(Duration::days(-300)) && !due(Duration::days(200)));
         assert!(due(Duration::days(250)) && due(Duration::days(400)));
         assert!(is_due(&in_use, &cluster, 6, made), "renewal requested");
-    }
-
-    #[test]
-    fn a_member_with_an_invalid_certificate_delays_the_next_step() {
-        let made = OffsetDateTime::now_utc();
-        let (in_use, _) = signed(made);
-        let expires_ms = expires_ms(&in_use.certificate);
-        let valid = |later: Duration| is_valid(expires_ms, unix_ms(made + later));
-        assert!(valid(Duration::ZERO) && valid(Duration::days(364)) && valid(Duration::hours(-23)));
-        assert!(!valid(Duration::days(366)) && !valid(Duration::hours(-25)));
-        assert!(!is_valid(0, unix_ms(made)), "certificate not known");
     }
 }

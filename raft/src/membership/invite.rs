@@ -104,7 +104,7 @@ pub(crate) async fn record_token(
     let op = admin::Op::CreateJoinToken(CreateJoinToken {
         id,
         secret_hash,
-        expires_at_ms: core.config.clock.now_ms().saturating_add(ttl_ms),
+        expires_at_ms: core.time.now_ms().saturating_add(ttl_ms),
         replaces: replaces.map_or(0, |id| id.0),
     });
     let made = core.propose_admin(Admin { op: Some(op) }).await;

@@ -2,6 +2,7 @@
 //! can request them.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
@@ -41,6 +42,18 @@ pub(crate) enum ManageResult {
     Unavailable(String),
     /// The change may have been made or may still be made.
     Unknown(String),
+}
+
+impl fmt::Display for ManageResult {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Done { .. } => f.write_str("done"),
+            Self::NotLeader { .. } => f.write_str("this replica is not the leader"),
+            Self::Refused(reason) | Self::Unavailable(reason) | Self::Unknown(reason) => {
+                f.write_str(reason)
+            }
+        }
+    }
 }
 
 impl From<CallError> for ManageResult {
@@ -276,8 +289,8 @@ impl Core {
         let clashes = |id: u64, member: &Member| member.name == name && !replaced(id);
         if let Some((other, _)) = members.find(|(id, member)| clashes(**id, member)) {
             return Err(ManageResult::Refused(format!(
-                "replica {other} already has the name {name}; choose another name or remove it \
-                 first"
+                "replica {other} already has the name {name}; if that replica lost its data, \
+                 join with a token from `cluster replace {other}`; otherwise choose another name"
             )));
         }
         self.check_learner(replica_id, &addr).await?;

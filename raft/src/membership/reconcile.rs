@@ -55,7 +55,7 @@ pub(crate) async fn reconcile(core: Arc<Core>) {
         }
         let term = core.metrics().current_term;
         if known_term != Some(term) {
-            if core.know_the_records(core.timing.probe()).await.is_err() {
+            if core.know_the_records(core.timing.answer()).await.is_err() {
                 continue;
             }
             known_term = Some(term);
@@ -75,7 +75,9 @@ impl Core {
     async fn step_back_from_full_disk(&self) {
         match self.move_leadership(None, &[]).await {
             Ok(leader) => tracing::warn!(raft.leader = leader, "disk full, leadership transferred"),
-            Err(managed) => tracing::warn!(?managed, "disk full, but leadership transfer failed"),
+            Err(managed) => {
+                tracing::warn!(reason = %managed, "disk full, but leadership transfer failed")
+            }
         }
     }
 
@@ -222,7 +224,7 @@ impl Core {
         *attempts = attempts.wrapping_add(1);
         match self.move_leadership(Some(successor), &[]).await {
             Ok(_) => *attempts = 0,
-            Err(managed) => tracing::warn!(?managed, "leadership transfer failed"),
+            Err(managed) => tracing::warn!(reason = %managed, "leadership transfer failed"),
         }
     }
 
@@ -245,7 +247,7 @@ impl Core {
 /// Returns true if the change was made.
 fn made(change: Result<(), ManageResult>) -> bool {
     if let Err(managed) = &change {
-        tracing::debug!(?managed, "membership change postponed");
+        tracing::debug!(reason = %managed, "membership change postponed");
     }
     change.is_ok()
 }

@@ -1,7 +1,5 @@
 //! Reads, seals and reseals the private key of the certificate authority.
 
-use std::sync::Arc;
-
 use hydrascale_proto::raft::v1::{Admin, ClusterRow, ResealAuthority, admin};
 use rustls_pki_types::CertificateDer;
 use sha2::{Digest, Sha256};
@@ -133,11 +131,6 @@ impl Core {
         });
         let proposed = self.propose_admin(Admin { op: Some(op) }).await;
         proposed.map(drop).map_err(AdminError::from)
-    }
-
-    /// Returns the ids of the keys in this replica's key file, for other replicas.
-    pub(crate) fn sealing_keys(&self) -> Arc<[KeyId]> {
-        self.config.keyring.keys().ids().collect()
     }
 }
 

@@ -26,8 +26,10 @@ use super::service::PeerService;
 use crate::counters::Counters;
 use crate::membership::invite::JoinService;
 use crate::replication::core::IN_FLIGHT_MAX;
-use crate::replication::network::envelope::INCARNATION;
-use crate::replication::network::{JOIN_BYTES_MAX, MESSAGE_BYTES_MAX, PeerInfo, Refusal};
+use crate::replication::network::envelope::{PROGRESS, SEEN};
+use crate::replication::network::{
+    Incarnations, JOIN_BYTES_MAX, MESSAGE_BYTES_MAX, PeerInfo, Refusal,
+};
 use crate::timing::Timing;
 
 /// Concurrent calls of one connection: the full window of a replica and some control traffic.
@@ -104,14 +106,15 @@ impl Connections {
         S: AsyncRead + AsyncWrite + Unpin,
     {
         let services = self.services.clone();
-        let certified = info.name().is_some();
+        let caller = info.name().map(|name| name.replica_id);
+        let certified = caller.is_some();
         let (calls, exhausted) = (AtomicU32::new(0), Notify::new());
         let service = service_fn(|mut request: Request<Incoming>| {
             if !certified && calls.fetch_add(1, Ordering::Relaxed) >= UNCERTIFIED_CALLS_MAX {
                 exhausted.notify_one();
             }
             request.extensions_mut().insert(info.clone());
-            services.clone().call(request, certified)
+            services.clone().call(request, caller)
         });
         let silence = self.timing.reachable_within();
         let (streams, stream_window, connection_window) = if certified {
@@ -171,16 +174,16 @@ where
 pub(crate) struct Services {
     peer: PeerServer<PeerService>,
     join: JoinServer<JoinService>,
-    incarnation: u64,
+    incarnations: Incarnations,
     counters: Arc<Counters>,
 }
 
 impl Services {
-    /// Creates the services for the start `incarnation`.
+    /// Creates the services.
     pub(crate) fn new(
         peer: PeerService,
         join: JoinService,
-        incarnation: u64,
+        incarnations: Incarnations,
         counters: Arc<Counters>,
     ) -> Self {
         Self {
@@ -188,7 +191,7 @@ impl Services {
                 .max_decoding_message_size(MESSAGE_BYTES_MAX)
                 .max_encoding_message_size(MESSAGE_BYTES_MAX),
             join: JoinServer::new(join).max_decoding_message_size(JOIN_BYTES_MAX),
-            incarnation,
+            incarnations,
             counters,
         }
     }
@@ -198,20 +201,24 @@ impl Services {
     async fn call(
         mut self,
         request: Request<Incoming>,
-        certified: bool,
+        caller: Option<u64>,
     ) -> Result<Response<Body>, Infallible> {
         // The peer service answers unknown methods with UNIMPLEMENTED.
         if request.uri().path().starts_with(JOIN_PATH) {
             return self.join.call(request).await;
         }
-        if !certified {
+        let Some(caller) = caller else {
             self.counters.requests_refused.add_one();
             return Ok(Refusal::NoCertificate.into_status().into_http());
-        }
+        };
         let mut response = self.peer.call(request).await?;
-        response
-            .headers_mut()
-            .insert(INCARNATION, HeaderValue::from(self.incarnation));
+        let (own, seen) = (self.incarnations.own(), self.incarnations.seen(caller));
+        for (name, progress) in [(PROGRESS, Some(own)), (SEEN, seen)] {
+            let value = progress.and_then(|it| HeaderValue::try_from(it.to_string()).ok());
+            if let Some(value) = value {
+                response.headers_mut().insert(name, value);
+            }
+        }
         Ok(response)
     }
 }

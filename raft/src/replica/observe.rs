@@ -16,7 +16,9 @@ use crate::replication::core::Core;
 use crate::replication::core::probe::ProbeAnswer;
 use crate::timing::now;
 use crate::trust::identity::Identity;
-use crate::{CertificateStatus, Fatal, MemberStatus, ReplicaId, Role, Status};
+use crate::{
+    CertificateStatus, Fatal, MemberStatus, ROUND_TRIP_MAX, ReplicaId, Role, Status, TimeState,
+};
 
 type Metrics = openraft::RaftMetrics<TypeConfig>;
 
@@ -29,8 +31,8 @@ pub(crate) async fn observe(core: Arc<Core>) {
         core.renew_status();
         tokio::select! {
             biased;
-            changed = server.changed() => {
-                if changed.is_err() {
+            changed = server.changed(), if core.divergence.halted().is_none() => {
+                if changed.is_err() && core.divergence.halted().is_none() {
                     core.consensus_ended();
                     return;
                 }
@@ -42,7 +44,7 @@ pub(crate) async fn observe(core: Arc<Core>) {
 
 impl Core {
     fn consensus_ended(&self) {
-        if self.stopping.is_cancelled() {
+        if self.stopping.is_cancelled() || self.divergence.halted().is_some() {
             return;
         }
         let running = self.metrics().running_state;
@@ -64,6 +66,7 @@ impl Core {
         let contact = self.last_leader_contact(&metrics);
         // A leader that steps down has had a leader until now: itself.
         self.contact.renew_at(contact);
+        self.compare_clocks();
         let status = self.build_status(&metrics, contact);
         let before = self.status.send_replace(status.clone());
         self.note_change(&before, &status);
@@ -79,13 +82,18 @@ impl Core {
                 "leadership changed"
             );
         }
+        log_clock_change(before, now);
         if now.is_leader() && !before.is_leader() {
             self.counters.leaderships.add_one();
         }
     }
 
     fn build_status(&self, metrics: &Metrics, leader_contact: Instant) -> Status {
-        let role = role_of(metrics.state);
+        let halted = self.divergence.halted().map(str::to_owned);
+        let role = match halted {
+            Some(_) => Role::Follower,
+            None => role_of(metrics.state),
+        };
         // Read once and released before anything else is borrowed: a waiting writer blocks a second
         // reader.
         let applied = *self.applied.borrow();
@@ -94,7 +102,10 @@ impl Core {
             replica_id: ReplicaId(self.id()),
             incarnation: self.incarnation,
             role,
-            leader: metrics.current_leader.map(ReplicaId),
+            leader: metrics
+                .current_leader
+                .filter(|_| halted.is_none())
+                .map(ReplicaId),
             term: metrics.current_term,
             purged_index: metrics.purged.as_ref().map_or(0, |log| log.index()),
             last_log_index: metrics.last_log_index.unwrap_or(0),
@@ -125,6 +136,10 @@ impl Core {
             sealing_key: self.sealing_key(),
             authority: self.authority_status(),
             feature_level: self.level(),
+            time: Timestamp::from_unix_ms(self.time.now_ms()),
+            time_state: self.time.state(),
+            round_trip_limit_ms: millis(ROUND_TRIP_MAX * self.config.timing_multiplier),
+            halted,
             ..Status::default()
         };
         status.with_health()
@@ -139,15 +154,6 @@ impl Core {
         let is_member = |id: u64| stored.membership().get_node(&id).is_some();
         let members = stored.membership().nodes().map(|(id, member)| {
             let own = *id == self.id();
-            let answer = match own {
-                true => Some(self.own_answer(applied)),
-                false => self.probes.last(*id),
-            };
-            let answer = answer.as_ref();
-            let certificate = |answer: &ProbeAnswer| CertificateStatus {
-                expiry: Timestamp::from_unix_ms(answer.certificate.expires_ms),
-                renewing: answer.certificate.renewed_at < records.renewal_of(*id),
-            };
             let contact = heartbeat.and_then(|heartbeat| heartbeat.get(id).copied().flatten());
             let matched =
                 replication.and_then(|replication| replication.get(id).copied().flatten());
@@ -164,29 +170,46 @@ impl Core {
                     .map(ReplicaId),
                 last_contact_ms: contact.filter(|_| !own).map(|at| millis(at.elapsed())),
                 matched_index: matched.map(|log| log.index()),
-                applied_index: answer.map(|answer| answer.applied_index),
-                reachable: answer.is_some_and(|answer| {
-                    now().saturating_duration_since(answer.at) <= self.timing.reachable_within()
-                }),
-                sealing_keys: answer.map(|answer| answer.sealing_keys.to_vec()),
-                certificate: answer.map(certificate),
-                feature_levels: answer.map(|answer| answer.levels),
-                manual_upgrade: answer.is_some_and(|answer| answer.manual_upgrade),
+                ..self.probed_status(*id, applied, records.renewal_of(*id))
             }
         });
         members.collect()
     }
 
-    /// Returns this replica's own response to a probe.
-    fn own_answer(&self, applied: u64) -> ProbeAnswer {
-        ProbeAnswer {
-            at: now(),
-            clock_ahead_ms: 0,
-            applied_index: applied,
-            sealing_keys: self.sealing_keys(),
-            certificate: Arc::new(self.certificate_state()),
-            levels: self.config.levels,
-            manual_upgrade: !self.config.auto_upgrade,
+    /// Returns the fields of a member's status that come from its last response to a probe.
+    /// `renewal` is the log index of the last request to renew its certificate.
+    fn probed_status(&self, id: u64, applied: u64, renewal: u64) -> MemberStatus {
+        let own = id == self.id();
+        let answer = match own {
+            true => Some(ProbeAnswer::new(&self.identify(), Duration::ZERO)),
+            false => self.probes.last(id),
+        };
+        let within = self.timing.reachable_within();
+        let is_recent =
+            |answer: &&ProbeAnswer| now().saturating_duration_since(answer.at) <= within;
+        let (answer, recent) = (answer.as_ref(), answer.as_ref().filter(is_recent));
+        let certificate = |answer: &ProbeAnswer| CertificateStatus {
+            expiry: Timestamp::from_unix_ms(answer.certificate.expires_ms),
+            renewing: answer.certificate.renewed_at < renewal,
+        };
+        let reference_ms = self.time.majority_ms();
+        let reference_ms = reference_ms.unwrap_or_else(|| self.time.now_ms());
+        let disk = answer.and_then(|answer| answer.disk);
+        MemberStatus {
+            applied_index: answer.map(|it| if own { applied } else { it.applied_index }),
+            reachable: recent.is_some(),
+            sealing_keys: answer.map(|answer| answer.sealing_keys.to_vec()),
+            certificate: answer.map(certificate),
+            feature_levels: answer.map(|answer| answer.levels),
+            manual_upgrade: answer.is_some_and(|answer| answer.manual_upgrade),
+            round_trip_ms: recent.filter(|_| !own).map(|it| millis(it.round_trip())),
+            clock_offset_ms: recent.map(|it| it.clock.ms_at(now()).saturating_sub(reference_ms)),
+            disk_free_bytes: disk.map(|disk| disk.available),
+            disk_size_bytes: disk.map(|disk| disk.total),
+            state_differs: self.divergence.differs(id),
+            halted: answer.is_some_and(|answer| answer.halted),
+            went_back: recent.is_none() && self.lanes.incarnations().is_rejected(id),
+            ..MemberStatus::default()
         }
     }
 }
@@ -199,6 +222,36 @@ pub(crate) fn initial_status(identity: &Identity, incarnation: u64) -> watch::Se
         incarnation,
         ..Status::default()
     })
+}
+
+/// Logs that this replica's clock has become wrong or right, or that the cluster time has stopped or
+/// resumed following the clocks.
+fn log_clock_change(before: &Status, now: &Status) {
+    let wrong_ms = |status: &Status| status.wrong_clock_ms(status.replica_id);
+    match (wrong_ms(before), wrong_ms(now), now.time_state) {
+        (None, Some(offset_ms), _) => tracing::warn!(
+            offset_ms,
+            "clock differs from those of the other replicas; not ready until it is corrected"
+        ),
+        (Some(_), None, TimeState::Confirmed) => tracing::info!("clock correct again"),
+        _ => {}
+    }
+    match (before.time_state, now.time_state) {
+        (before, now) if before == now => {}
+        (_, TimeState::Unconfirmed) => tracing::warn!(
+            time = %now.time,
+            "clocks disagree or made a leap, so the cluster time does not follow them; correct \
+             the clock, or confirm it with `cluster reset-time`"
+        ),
+        (_, TimeState::Ahead) => tracing::warn!(
+            time = %now.time,
+            "cluster time is ahead of the clocks; if they are right, run `cluster reset-time`"
+        ),
+        (TimeState::Unconfirmed | TimeState::Ahead, TimeState::Confirmed) => {
+            tracing::info!("cluster time follows the clocks again");
+        }
+        (_, TimeState::Unknown | TimeState::Confirmed) => {}
+    }
 }
 
 fn millis(duration: Duration) -> u64 {

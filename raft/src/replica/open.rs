@@ -12,7 +12,7 @@ use crate::log::meta;
 use crate::log::storage::{OpenError, Storage, StorageConfig};
 use crate::trust::identity::{Folder, Identity, IdentityError};
 use crate::trust::tls::{Credentials, PeerName};
-use crate::{DiskFailure, Fatal, InitError, ReplicaConfig, ReplicaId, blocking};
+use crate::{DiskFailure, Fatal, FreeSpace, InitError, ReplicaConfig, ReplicaId, blocking};
 
 /// Returns true if the folder contains the identity of a replica.
 pub(super) fn is_initialised(data_dir: &Path) -> Result<bool, StartError> {
@@ -81,8 +81,17 @@ pub(super) async fn open_storage(
         on_fatal: disk_hook(config.disk_failure, fatal.clone()),
         counters: Arc::clone(counters),
         levels: config.levels,
+        clock: config.clock.clone(),
         ..StorageConfig::new(&config.data_dir)
     };
+    if let Ok(space) = FreeSpace::of(&config.data_dir)
+        && space.is_critical()
+    {
+        return Err(StartError::DiskFull {
+            path: config.data_dir.clone(),
+            space,
+        });
+    }
     let opening = blocking::run(move || open(&settings));
     let opened = opening.await.map_err(|error| StartError::Storage {
         path: config.data_dir.clone(),
@@ -96,6 +105,10 @@ pub(super) async fn open_storage(
         Opening::Failed(error @ OpenError::WrongCluster { .. }) => StartError::ForeignFolder {
             path: config.data_dir.clone(),
             reason: error.to_string(),
+        },
+        Opening::Failed(OpenError::Refused(reason)) => StartError::ForeignFolder {
+            path: config.data_dir.clone(),
+            reason,
         },
         Opening::Failed(OpenError::Level(error)) => StartError::Level(error),
         Opening::Failed(error) if error.is_damage() => StartError::Damaged {
@@ -135,9 +148,10 @@ pub(super) fn bind(storage: Storage, identity: &Identity) -> Result<Storage, Ope
     match stored {
         None if identity.has_store => {
             let reason = format!(
-                "the store of replica {} is missing although it ran before, and with an empty \
-                 store the replica could contradict what it acknowledged; remove the replica \
-                 from the cluster, empty the folder and join again",
+                "the store of replica {0} is missing although it ran before, and with an empty \
+                 store the replica could contradict what it acknowledged; run `cluster \
+                 replace {0}` on another replica, empty the folder, and join with the token that \
+                 the command prints",
                 identity.replica_id
             );
             return Err(Opening::Foreign(reason));

@@ -19,8 +19,7 @@ use crate::ReplicaId;
 use crate::log::codec::{CodecError, vote_to_proto};
 use crate::log::type_config::TypeConfig;
 use crate::membership::members::ManageResult;
-use crate::replication::core::probe::CertificateState;
-use crate::replication::core::{Appended, Core, IN_FLIGHT_MAX, ReadIndexResult};
+use crate::replication::core::{Appended, Core, IN_FLIGHT_MAX, ReadIndexResult, VERSION};
 use crate::replication::network::message::{
     append_from_proto, append_reply_to_proto, transfer_from_proto, transfer_reply_to_proto,
     vote_reply_to_proto, vote_request_from_proto,
@@ -120,8 +119,15 @@ impl Peer for PeerService {
         let core = Arc::clone(&self.core);
         let answers = self.core.raft.stream_append(requests).map(move |answer| {
             let answer = answer.map_err(|fatal| unavailable(&fatal))?;
+            let incarnations = core.lanes.incarnations();
+            if incarnations.went_back() {
+                return Err(Refusal::WentBack.into_status());
+            }
             note_contact(&core, &answer);
-            Ok(append_reply_to_proto(&answer))
+            Ok(pb::AppendReply {
+                synced: incarnations.own().synced,
+                ..append_reply_to_proto(&answer)
+            })
         });
         // The error that ended the requests follows the responses to the requests before it.
         let rest = stream::once(async move { broken.lock().take() })
@@ -308,38 +314,13 @@ impl Peer for PeerService {
         request: Request<pb::IdentifyRequest>,
     ) -> Result<Response<pb::IdentifyReply>, Status> {
         self.core.guard.admit(&request)?;
-        let suspect = request.get_ref().suspect;
-        let suspect_is_gone = suspect != 0 && self.core.misses(suspect).await;
-        let metrics = self.core.metrics();
+        let request = request.into_inner();
+        let suspect_is_gone = request.suspect != 0 && self.core.misses(request.suspect).await;
         Ok(Response::new(pb::IdentifyReply {
-            cluster_id: self.core.identity.cluster_id.clone(),
-            replica_id: self.core.id(),
-            incarnation: self.core.incarnation,
-            name: self.core.config.name.clone(),
-            addr: self.core.config.advertise_addr.clone(),
-            level_min: self.core.config.levels.min,
-            level_max: self.core.config.levels.max,
-            clock_ms: self.core.config.clock.now_ms(),
-            term: metrics.current_term,
-            leader: metrics.current_leader.unwrap_or(0),
-            last_log_index: metrics.last_log_index.unwrap_or(0),
-            committed_index: metrics.local_committed.map_or(0, |log| log.index()),
-            applied_index: *self.core.applied.borrow(),
-            certificate: Some(certificate_to_proto(self.core.certificate_state())),
-            sealing_key_ids: self.core.config.keyring.keys().wire_ids(),
-            level: self.core.level().unwrap_or(0),
-            manual_upgrade: !self.core.config.auto_upgrade,
             suspect_is_gone,
+            digest: self.core.digests.at(request.digest_index),
+            ..self.core.identify()
         }))
-    }
-}
-
-fn certificate_to_proto(state: CertificateState) -> pb::CertificateState {
-    pb::CertificateState {
-        expires_ms: state.expires_ms,
-        issuer_sha256: state.issuer_sha256.into(),
-        trusted_sha256: state.trusted_sha256.into_iter().map(Into::into).collect(),
-        renewed_at: state.renewed_at,
     }
 }
 
@@ -431,3 +412,49 @@ fn unavailable(fatal: &Fatal<TypeConfig>) -> Status {
 
 /// Length that the log's records of answered commands expect.
 const CLIENT_ID_BYTES: usize = 16;
+
+impl Core {
+    /// Returns the identity and the status of this replica, as the response to a probe.
+    pub(super) fn identify(&self) -> pb::IdentifyReply {
+        let (metrics, time) = (self.metrics(), self.time.stamp());
+        let certificate = self.certificate_state();
+        pb::IdentifyReply {
+            cluster_id: self.identity.cluster_id.clone(),
+            replica_id: self.id(),
+            incarnation: self.incarnation,
+            name: self.config.name.clone(),
+            addr: self.config.advertise_addr.clone(),
+            level_min: self.config.levels.min,
+            level_max: self.config.levels.max,
+            clock_ms: self.config.clock.now_ms(),
+            term: metrics.current_term,
+            leader: metrics.current_leader.unwrap_or(0),
+            last_log_index: metrics.last_log_index.unwrap_or(0),
+            committed_index: metrics.local_committed.map_or(0, |log| log.index()),
+            applied_index: *self.applied.borrow(),
+            certificate: Some(pb::CertificateState {
+                expires_ms: certificate.expires_ms,
+                issuer_sha256: certificate.issuer_sha256.into(),
+                trusted_sha256: certificate
+                    .trusted_sha256
+                    .into_iter()
+                    .map(Into::into)
+                    .collect(),
+                renewed_at: certificate.renewed_at,
+            }),
+            sealing_key_ids: self.config.keyring.keys().wire_ids(),
+            level: self.level().unwrap_or(0),
+            manual_upgrade: !self.config.auto_upgrade,
+            time_ms: time.map(|time| time.ms),
+            time_epoch: time.map_or(0, |time| time.epoch),
+            version: VERSION.to_owned(),
+            halted: self.divergence.halted().is_some(),
+            disk: self.disk.space().map(|space| pb::DiskSpace {
+                free_bytes: space.available,
+                size_bytes: space.total,
+            }),
+            suspect_is_gone: false,
+            digest: None,
+        }
+    }
+}

@@ -26,8 +26,8 @@ use crate::membership::certificates::certify;
 use crate::membership::invite::JoinService;
 use crate::membership::reconcile::reconcile;
 use crate::replication::core::{
-    Consensus, Core, Disk, Probes, READ_QUEUE, ReadRequest, Window, probe, serve_reads, watch_disk,
-    watch_leader,
+    Consensus, Core, Disk, Divergence, Probes, READ_QUEUE, ReadRequest, Window, probe, serve_reads,
+    watch_disk, watch_leader,
 };
 use crate::replication::network::{
     AddressBook, Dialer, Guard, Incarnations, Lanes, LeaderContact, NetworkFactory,
@@ -105,6 +105,7 @@ async fn prepare(
     };
     let mut storage = open_storage(&config, &identity, &fatal, &counters, bound).await?;
     check_seal(&config, &storage);
+    warn_of_long_gap(&config, &storage);
     if !identity.has_store {
         let marked = folder.mark_store(&identity);
         marked.map_err(|error| unreadable(folder.path(), error))?;
@@ -142,6 +143,22 @@ fn check_seal(config: &ReplicaConfig, storage: &Storage) {
     }
 }
 
+/// Logs a warning if the clock is long after the last command. A single replica accepts its clock at
+/// the start, because it cannot know for how long it was stopped.
+fn warn_of_long_gap(config: &ReplicaConfig, storage: &Storage) {
+    const DAY_MS: i64 = 24 * 60 * 60 * 1000;
+    const LONG_GAP_DAYS: i64 = 7;
+    let last_ms = storage.published().time.now_ms();
+    let days = config.clock.now_ms().saturating_sub(last_ms) / DAY_MS;
+    if days >= LONG_GAP_DAYS {
+        tracing::warn!(
+            days,
+            "clock is many days after the last change; if it is wrong, correct it and, on a single \
+             replica, run `cluster reset-time`"
+        );
+    }
+}
+
 /// Parts that exist before consensus.
 struct Parts {
     config: ReplicaConfig,
@@ -175,12 +192,13 @@ fn build_network(
         addresses.set_listed(peer.replica_id, &peer.addr);
     }
     let name = PeerName::new(identity.cluster_id.clone(), identity.replica_id);
-    let tls = Tls::new(credentials).map_err(|error| unreadable(parts.folder.path(), error))?;
+    let tls = Tls::new(credentials, storage.published().time.clone());
+    let tls = tls.map_err(|error| unreadable(parts.folder.path(), error))?;
     let transport = open(&name, &tls, &addresses);
-    let incarnations = Incarnations::default();
+    let starts = Arc::clone(&storage.published().starts);
+    let incarnations = Incarnations::new(identity.replica_id, starts, parts.fatal.clone());
     let lanes = Lanes::new(
         name.clone(),
-        storage.incarnation(),
         config.advertise_addr.clone(),
         (transport, addresses.clone()),
         incarnations.clone(),
@@ -236,7 +254,10 @@ async fn build_core(
         guard,
         applied: storage.applied(),
         records: storage.records(),
-        replicated_ms: storage.now_ms(),
+        time: Arc::clone(&storage.published().time),
+        digests: Arc::clone(&storage.published().digests),
+        starts: Arc::clone(&storage.published().starts),
+        divergence: Divergence::default(),
         snapshots: Some(storage.snapshots()).into(),
         contact: LeaderContact::new(),
         probes: Probes::default(),
@@ -325,7 +346,8 @@ fn connections(prepared: &Prepared) -> Connections {
     };
     let peer = PeerService::new(Arc::clone(core));
     let join = JoinService::new(Arc::clone(core));
-    let services = Services::new(peer, join, core.incarnation, Arc::clone(&core.counters));
+    let incarnations = core.lanes.incarnations().clone();
+    let services = Services::new(peer, join, incarnations, Arc::clone(&core.counters));
     Connections::new(services, core.timing, tasks, &ends)
 }
 

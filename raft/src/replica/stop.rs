@@ -80,7 +80,8 @@ impl Inner {
         }
         match self.core.move_leadership(None, &[]).await {
             Ok(leader) => tracing::info!(raft.leader = leader, "leadership transferred"),
-            Err(managed) => tracing::warn!(?managed, "leadership transfer failed"),
+            // The other replicas may be stopping as well.
+            Err(managed) => tracing::info!(reason = %managed, "leadership not transferred"),
         }
     }
 

@@ -2,13 +2,14 @@
 
 pub(crate) mod clock;
 mod disk;
+mod divergence;
 mod failover;
+mod outages;
 pub(crate) mod probe;
 pub(crate) mod propose;
 pub(crate) mod read;
 mod window;
 
-use std::sync::atomic::AtomicI64;
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
@@ -22,16 +23,20 @@ use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
 
 pub(crate) use self::disk::{Disk, watch_disk};
+pub(crate) use self::divergence::{Divergence, VERSION};
 pub(crate) use self::failover::watch_leader;
 pub(crate) use self::probe::{Probes, probe};
 pub(crate) use self::propose::{AdminDenied, Appended};
 pub(crate) use self::read::{QUEUE as READ_QUEUE, ReadIndexResult, ReadRequest, serve_reads};
 pub(crate) use self::window::{IN_FLIGHT_MAX, Window};
+use crate::cluster_time::ClusterTime;
 use crate::counters::Counters;
 use crate::fatal_slot::FatalSlot;
+use crate::log::digest::Digests;
 use crate::log::machine_store::MachineStore;
 use crate::log::records::ClusterRecords;
 use crate::log::snapshot::SnapshotStore;
+use crate::log::starts::Starts;
 use crate::log::type_config::{Member, TypeConfig};
 use crate::replication::network::{Guard, Lanes, LeaderContact, RemovedReplicas};
 use crate::timing::{Timing, now};
@@ -55,8 +60,10 @@ pub(crate) struct Core {
     pub(crate) raft: Consensus,
     pub(crate) applied: watch::Receiver<u64>,
     pub(crate) records: Arc<ArcSwap<ClusterRecords>>,
-    /// Replicated time, as applied by this replica, milliseconds since the Unix epoch.
-    pub(crate) replicated_ms: Arc<AtomicI64>,
+    pub(crate) time: Arc<ClusterTime>,
+    pub(crate) digests: Arc<Digests>,
+    pub(crate) divergence: Divergence,
+    pub(crate) starts: Arc<Starts>,
     /// Emptied when the replica stops, so that the database can be closed.
     pub(crate) snapshots: ArcSwapOption<SnapshotStore>,
     /// TLS configuration of new connections, in both directions.
@@ -88,7 +95,8 @@ impl Core {
 
     /// Returns the leader, if this replica knows one.
     pub(crate) fn leader(&self) -> Option<u64> {
-        self.raft.server_metrics().borrow_watched().current_leader
+        let leader = self.raft.server_metrics().borrow_watched().current_leader;
+        leader.filter(|_| self.divergence.halted().is_none())
     }
 
     /// Returns the membership in force, committed or not.
@@ -195,12 +203,16 @@ impl Core {
     /// election.
     pub(crate) fn lacks_leader(&self) -> Option<Duration> {
         let without = self.time_without_leader();
-        (without > self.timing.leaderless_after()).then_some(without)
+        let is_halted = self.divergence.halted().is_some();
+        (without > self.timing.leaderless_after() || is_halted).then_some(without)
     }
 
     /// Returns the reason for which requests that need a leader fail at once, so that the caller
     /// can try another replica.
     pub(crate) fn no_leader(&self) -> Option<String> {
+        if let Some(reason) = self.divergence.halted() {
+            return Some(reason.to_owned());
+        }
         let without = self.lacks_leader()?;
         Some(format!(
             "no leader for {:.1} s: too few replicas are running, or this one cannot reach them",

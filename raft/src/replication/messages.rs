@@ -46,7 +46,7 @@ pub(crate) async fn send_messages(
     let ended = lanes.client(to.0, Lane::Application).carry(request).await;
     let ended = match ended {
         Ok(response) => lanes.answer(to.0, response).map(drop),
-        Err(status) => Err(lanes.classify_error(&status)),
+        Err(status) => Err(lanes.classify_error(to.0, &status)),
     };
     ended.map_err(|error: CallError| SendMessagesError {
         to,

@@ -16,7 +16,6 @@ use super::machine::Ledger;
 use super::network::{Hub, PORT, host_name};
 use super::replica::{CLUSTER, Running, SimulatedReplica, member};
 use super::secrets::Secrets;
-use crate::Fatal;
 use crate::world::{chance, millis, note, random, violation};
 
 /// Replicas of one simulation.
@@ -283,7 +282,7 @@ impl Cluster {
             let Some(fatal) = one.replica.core().fatal.reported() else {
                 continue;
             };
-            if !one.disk.is_powerless() && fatal != Fatal::Replaced {
+            if !one.disk.is_powerless() {
                 let id = one.replica.id();
                 violation(format!("no fatal: replica {id} stopped: {fatal}"));
             }

@@ -106,6 +106,14 @@ impl Engine for Disk {
         self.synced.note(written)
     }
 
+    fn written(&self) -> u64 {
+        self.disk.written()
+    }
+
+    fn synced(&self) -> u64 {
+        self.disk.synced()
+    }
+
     fn view(&self) -> Box<dyn Read + '_> {
         self.disk.view()
     }

@@ -165,6 +165,7 @@ impl StateMachine for Lists {
             value: line.text(),
         };
         Ok(Effects {
+            set_time_ms: None,
             writes: vec![RowWrite::Put(row)],
             outcome: line.text(),
         })

@@ -99,8 +99,8 @@ fn bugs_that_any_seed_shows_are_caught() {
 fn every_planted_bug_is_caught() {
     let seeds_max = number("HYDRASCALE_SIM_SEEDS", 300);
     let mut missed = Vec::new();
-    // The state machine of the simulation has no addresses.
-    let here = |bug: &Bug| *bug != Bug::AddressByProposer;
+    // The state machine of the simulation has no addresses and no users.
+    let here = |bug: &Bug| !matches!(bug, Bug::AddressByProposer | Bug::ApplyPanics);
     for bug in Bug::ALL.into_iter().filter(here) {
         match caught(bug, seeds_max) {
             Some((seed, what)) => println!("| {} | simulation, {what} | seed {seed} |", bug.name()),

@@ -13,7 +13,7 @@ mod settings;
 mod verify;
 
 pub(crate) use self::authority::{
-    Authority, RENEW_BEFORE, ReplicaKey, SignError, expires_ms, is_valid, sha256, validity_ms,
+    Authority, RENEW_BEFORE, ReplicaKey, SignError, expires_ms, sha256,
 };
 pub(crate) use self::name::PeerName;
 #[cfg(test)]

@@ -54,6 +54,9 @@ pub(crate) struct CreateJoinToken {
     /// Expiry time; if absent, one hour from now.
     #[schema(value_type = Option<Time>)]
     pub(crate) expiration: Option<Timestamp>,
+    /// Lifetime in milliseconds, in place of `expiration`. It does not depend on the caller's clock.
+    #[serde(rename = "lifetimeMs")]
+    pub(crate) lifetime_ms: Option<u64>,
     /// Replica that the new one replaces.
     #[schema(value_type = Option<u64>)]
     pub(crate) replaces: Option<ReplicaId>,
@@ -124,4 +127,50 @@ pub(crate) struct RotateTokenKey {
     /// True if the old key is no longer published.
     #[serde(default)]
     pub(crate) revoke: bool,
+}
+
+/// Effect of setting the cluster time to the clocks of the replicas.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub(crate) struct TimeReset {
+    /// Cluster time before.
+    #[schema(value_type = Time)]
+    pub(crate) previous: Timestamp,
+    /// Cluster time afterwards: the clocks of an agreeing majority, or else the clock of the
+    /// responding replica.
+    #[schema(value_type = Time)]
+    pub(crate) time: Timestamp,
+    /// Keys that become valid again.
+    pub(crate) unexpired: Vec<AffectedKey>,
+    /// Keys that expire.
+    pub(crate) expired: Vec<AffectedKey>,
+}
+
+/// Key that expires or becomes valid if the cluster time is set.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub(crate) struct AffectedKey {
+    /// `node`, `pre-auth key` or `API key`.
+    pub(crate) kind: String,
+    /// Id of the node or the key.
+    pub(crate) id: String,
+    /// Name of the node, or prefix of the key.
+    pub(crate) name: String,
+    /// Expiry afterwards.
+    #[schema(value_type = Option<Time>)]
+    pub(crate) expiry: Option<Timestamp>,
+}
+
+/// Request to set the cluster time to the clocks of the replicas.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct ResetTime {
+    /// Step in milliseconds that the caller has reviewed: `time` minus `previous` of the preview.
+    /// The request is refused if the step differs from it by more than 10 s.
+    pub(crate) step_ms: i64,
+}
+
+impl TimeReset {
+    /// Returns the step of the cluster time in milliseconds; negative if it goes back.
+    pub(crate) fn step_ms(&self) -> i64 {
+        self.time.unix_ms().saturating_sub(self.previous.unix_ms())
+    }
 }

@@ -28,6 +28,13 @@ pub(super) struct ClusterStatus {
     sealing_key: Option<String>,
     authority: Option<Authority>,
     feature_level: Option<u32>,
+    /// Cluster time, by which expiries are judged.
+    time: Time,
+    /// `confirmed`, `unconfirmed`, `ahead`, or `unknown` without a quorum.
+    time_state: String,
+    round_trip_limit_ms: u64,
+    /// Reason for which this replica has stopped serving.
+    halted: Option<String>,
     upgrade: Upgrade,
     warnings: Vec<String>,
     /// Configuration keys that have no effect or another name.
@@ -46,6 +53,17 @@ struct Member {
     reachable: bool,
     applied_index: Option<u64>,
     announced: Option<Announcement>,
+    round_trip_ms: Option<u64>,
+    /// Negative if the clock is behind.
+    clock_offset_ms: Option<i64>,
+    disk_free_bytes: Option<u64>,
+    disk_size_bytes: Option<u64>,
+    /// True if its state differs from that of the responding replica.
+    state_differs: bool,
+    /// True if it has stopped serving, because its state differs from that of a majority.
+    halted: bool,
+    /// True if its last start was refused, because its data folder went back in time.
+    went_back: bool,
 }
 
 #[derive(ToSchema)]

@@ -262,6 +262,10 @@ fn cluster() -> Vec<Op> {
             .takes::<admin::RotateSealingKey>().returns::<admin::ActiveSealingKey>(),
         Op::new("POST /cluster/token-key", "rotateTokenKey", "Replace the key of identity tokens")
             .takes::<admin::RotateTokenKey>().returns::<Empty>(),
+        Op::new("GET /cluster/time", "previewTimeReset", "Show the effect of a reset of the time")
+            .returns::<admin::TimeReset>(),
+        Op::new("POST /cluster/time", "resetTime", "Set the cluster time to the clocks")
+            .takes::<admin::ResetTime>().returns::<admin::TimeReset>(),
         Op::new("POST /cluster/certificates", "renewPeerCertificates", "Renew peer certificates")
             .takes::<admin::RenewCertificates>().returns::<Empty>(),
         Op::new("POST /cluster/authority", "rotateAuthority", "Replace the certificate authority")

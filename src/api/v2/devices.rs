@@ -202,7 +202,7 @@ async fn expire(
     ReadState(state): ReadState,
     Path(id): Path<String>,
 ) -> Result<Json<Empty>, ApiError> {
-    nodes::propose_expiry(&api, find(&state, &id)?.id.0, Some(api.clock.now())).await?;
+    nodes::propose_expiry(&api, find(&state, &id)?.id.0, Some(nodes::AT_ONCE)).await?;
     Ok(Json(Empty {}))
 }
 

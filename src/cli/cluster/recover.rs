@@ -23,6 +23,10 @@ pub(in crate::cli) struct RecoverArgs {
     /// Accept that changes stored only on the lost replicas may be lost
     #[arg(long = "unsafe", required = true)]
     acknowledged: bool,
+    /// Keep only the log entries before this index, after replicas stopped because they cannot
+    /// apply that entry
+    #[arg(long, value_name = "INDEX")]
+    before_index: Option<u64>,
     /// Do not ask for confirmation
     #[arg(long)]
     yes: bool,
@@ -41,34 +45,43 @@ pub(super) async fn recover(
             .note("completing an interrupted recovery of this data folder");
     } else {
         let progress = context.out.progress();
-        let asking = Box::pin(hydrascale_raft::examine(&raft));
+        let asking = Box::pin(hydrascale_raft::examine(&raft, args.before_index));
         let loss = progress
             .run("contacting the other replicas", &Count::default(), asking)
             .await?;
-        context.out.note(&report(&loss));
+        context.out.note(&report(&loss, args.before_index));
         check_no_member_running(&loss.others)?;
-        let question = "Abandon the unreachable replicas and all changes that only they have?";
+        let question = match args.before_index {
+            Some(_) => "Abandon these entries and the other replicas?",
+            None => "Abandon the unreachable replicas and all changes that only they have?",
+        };
         let confirmed = args.yes || context.confirm(question, "Replica not recovered")?;
         if !confirmed {
             return Ok(());
         }
     }
-    finish(raft, context).await
+    finish(raft, args.before_index, context).await
 }
 
-async fn finish(raft: ReplicaConfig, context: &mut Context<'_, '_>) -> anyhow::Result<()> {
+async fn finish(
+    raft: ReplicaConfig,
+    before: Option<u64>,
+    context: &mut Context<'_, '_>,
+) -> anyhow::Result<()> {
     let folder = raft.data_dir.display().to_string();
     let progress = context.out.progress();
-    let recovering = progress.run_blocking("recovering", move |_| recover_readable(&raft));
+    let recovering = progress.run_blocking("recovering", move |_| recover_readable(&raft, before));
     let Recovered {
         cluster_id,
         replica,
         kept,
     } = recovering.await??;
     let (replica, kept) = (replica.to_string(), kept.display().to_string());
+    let limit = before.map(|index| format!(" before index {index}"));
+    let limit = limit.unwrap_or_default();
     let sentence = format!(
         "Created cluster {cluster_id} as replica {replica} in {folder}, with all entries of the \
-         log. The old store is in {kept}: delete it once you have checked that no data is missing. \
+         log{limit}. The old store is in {kept}: delete it once you have checked that no data is missing. \
          Start the replica with `serve`, then join the other replicas with empty data folders. \
          Never start a replica of the old cluster again"
     );
@@ -82,10 +95,10 @@ async fn finish(raft: ReplicaConfig, context: &mut Context<'_, '_>) -> anyhow::R
 }
 
 /// Recovers the replica, unless the configured keys cannot unseal its secrets.
-fn recover_readable(raft: &ReplicaConfig) -> Result<Recovered, RecoverError> {
+fn recover_readable(raft: &ReplicaConfig, before: Option<u64>) -> Result<Recovered, RecoverError> {
     let filled = Arc::new(Machine::new());
     let machine: Arc<dyn StateMachine> = filled.clone();
-    hydrascale_raft::recover(raft, &machine, || {
+    hydrascale_raft::recover(raft, &machine, before, || {
         let key = sealing_key_of(&filled.state());
         check_sealing_key(key, &raft.keyring.keys(), "recover").map_err(Cause::from)
     })
@@ -128,7 +141,7 @@ fn named(member: &LostMember) -> String {
     format!("replica {} ({}, {})", member.id, member.name, member.addr)
 }
 
-fn report(loss: &Loss) -> String {
+fn report(loss: &Loss, before: Option<u64>) -> String {
     let mut lines = vec![format!(
         "Replica {} of cluster {}",
         loss.replica, loss.cluster_id
@@ -151,6 +164,11 @@ fn report(loss: &Loss) -> String {
          {leader}",
         loss.applied_index, loss.committed_index, loss.last_index, loss.last_term,
     ));
+    if let Some(index) = before {
+        let last = loss.last_index;
+        lines.push(format!("The log entries {index} to {last} are not applied"));
+        return lines.join("\n");
+    }
     let open = loss.last_index.saturating_sub(loss.committed_index);
     if open > 0 {
         lines.push(format!(
@@ -201,7 +219,7 @@ mod tests {
 
     #[test]
     fn the_report_names_what_may_be_missing() {
-        let text = report(&loss(silent()));
+        let text = report(&loss(silent()), None);
         for part in [
             "replica 5 (b, b:7443), voter: no answer (Connection refused)",
             "log ends at 12 (term 3); last leader: replica 5 in term 3",

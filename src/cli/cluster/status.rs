@@ -66,6 +66,9 @@ fn member_table(report: &ClusterReport) -> Table {
         "Reachable",
         "Lag",
         "Last contact",
+        "Round trip",
+        "Clock",
+        "Disk free",
         "Streams",
         "Drained",
         "Version",
@@ -88,6 +91,9 @@ fn member_table(report: &ClusterReport) -> Table {
             ),
             or_empty(members::lag(report, member)).into(),
             contact.unwrap_or_default().into(),
+            or_empty(status.round_trip_ms.map(|ms| format!("{ms} ms"))).into(),
+            or_empty(status.clock_offset_ms.map(seconds)).into(),
+            or_empty(status.disk_free_bytes.map(gibibytes)).into(),
             or_empty(announced.map(|announced| announced.streams)).into(),
             drained.into(),
             version.unwrap_or_default().into(),
@@ -100,7 +106,9 @@ fn member_table(report: &ClusterReport) -> Table {
 fn role(report: &ClusterReport, member: &MemberReport) -> String {
     let status = &member.status;
     let role = if status.voter { "voter" } else { "learner" };
-    if status.leaving {
+    if status.halted {
+        format!("{role}, halted")
+    } else if status.leaving {
         format!("{role}, leaving")
     } else if status.voter && status.non_voting {
         "voter, to be demoted".to_owned()
@@ -115,6 +123,15 @@ fn role(report: &ClusterReport, member: &MemberReport) -> String {
     } else {
         role.to_owned()
     }
+}
+
+/// Formats an offset with its sign, rounded towards zero to a tenth of a second.
+fn seconds(offset_ms: i64) -> String {
+    format!("{:+.1} s", (offset_ms / 100) as f64 / 10.0)
+}
+
+fn gibibytes(bytes: u64) -> String {
+    format!("{:.1} GiB", bytes as f64 / f64::from(1 << 30))
 }
 
 fn or_empty(value: Option<impl ToString>) -> String {

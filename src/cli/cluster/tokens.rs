@@ -60,7 +60,8 @@ async fn create(
     context: &mut Context<'_, '_>,
 ) -> anyhow::Result<Value> {
     let body = CreateJoinToken {
-        expiration: Some(time::after(lifetime)),
+        expiration: None,
+        lifetime_ms: Some(time::lifetime_ms(lifetime)),
         replaces,
     };
     let body = serde_json::to_value(body)?;

@@ -65,6 +65,10 @@ impl Consensus for Gated {
         Status::default()
     }
 
+    fn now(&self) -> hydrascale_core::types::Timestamp {
+        Default::default()
+    }
+
     fn lacks_leader(&self) -> Option<Duration> {
         *self.without_leader.lock()
     }

@@ -9,10 +9,12 @@ use axum::extract::State;
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
 
+use crate::cluster::describe_offset;
 use crate::control::context::Control;
 use crate::control::limits::LAG_READY_MAX;
 use crate::control::options::HEADSCALE_API;
 
+const NOT_CAUGHT_UP: &str = "this replica has not caught up since it started or resumed";
 const CONTENT_TYPE: &str = "application/health+json";
 
 pub(super) async fn health() -> Response {
@@ -51,11 +53,24 @@ fn not_ready(control: &Control) -> Option<String> {
         return Some(error.to_string());
     }
     let status = control.cluster().status();
+    if let Some(reason) = status.halted {
+        return Some(reason);
+    }
+    if let Some(offset_ms) = status.wrong_clock_ms(status.replica_id) {
+        return Some(format!(
+            "the clock of this replica is {} compared with the other replicas; correct it, and \
+             check the time service of this host",
+            describe_offset(offset_ms)
+        ));
+    }
     if let Some(without) = control.cluster().lacks_leader() {
-        return Some(format!("no leader for {:.1} s", without.as_secs_f64()));
+        return Some(format!(
+            "no leader for {:.1} s: too few replicas are running, or this one cannot reach them",
+            without.as_secs_f64()
+        ));
     }
     if !control.cluster().has_caught_up() {
-        return Some("this replica has not caught up since it started".to_owned());
+        return Some(NOT_CAUGHT_UP.to_owned());
     }
     if control.cluster().is_stopping() {
         return Some("this replica is stopping".to_owned());

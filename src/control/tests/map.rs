@@ -301,6 +301,53 @@ async fn a_replica_without_a_leader_serves_known_nodes_with_a_warning_but_not_fo
 }
 
 #[tokio::test(start_paused = true)]
+async fn without_a_leader_peers_learn_a_new_home_relay_and_nothing_else() {
+    let (server, key) = server_with_key().await;
+    let (viewer, viewer_session) = join(&server, &key, 1).await;
+    let (mover, mover_session) = join(&server, &key, 2).await;
+    let mut frames = viewer_session.map(&viewer.map_request(json!({}))).await;
+    frames.next().await.unwrap();
+    server.log.set_available(false);
+    let too_long = limits::STALE_SERVICE_MAX + Duration::from_secs(1);
+    server.log.advance(too_long);
+    let hostinfo = json!({ "Hostname": "renamed", "NetInfo": { "PreferredDERP": 907 } });
+    let moved = report(&mover, json!({ "Hostinfo": hostinfo }));
+    let (status, _) = mover_session.post("/machine/map", &moved).await;
+    assert_eq!(status, StatusCode::OK);
+    loop {
+        let frame = frames.next().await.unwrap().to_string();
+        assert!(!frame.contains("renamed"), "{frame}");
+        if frame.contains(":907") {
+            break;
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_replica_that_has_not_caught_up_since_its_start_serves_no_netmap() {
+    let (server, client, _) = registered().await;
+    let restarted = server.sibling_without_leader().await;
+    let session = client.dial(&restarted).await;
+    let request = client.map_request(json!({}));
+    let (status, reason) = session.post("/machine/map", &request).await;
+    assert_eq!(status, StatusCode::SERVICE_UNAVAILABLE);
+    assert!(reason.contains("has not caught up"), "{reason}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_client_whose_node_is_unknown_is_told_to_log_in_once() {
+    let (server, client) = (TestServer::start().await, TestClient::new(1));
+    let session = client.dial(&server).await;
+    let request = client.map_request(json!({}));
+    let status = async || session.post("/machine/map", &request).await.0;
+    assert_eq!(status().await, StatusCode::NOT_FOUND);
+    tokio::time::advance(limits::UNKNOWN_NODE_GRACE).await;
+    let message = session.map(&request).await.next().await.unwrap();
+    assert_eq!(message["Node"]["Expired"], true);
+    assert_eq!(status().await, StatusCode::NOT_FOUND);
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_draining_replica_ends_its_map_streams() {
     let (server, client, session) = registered().await;
     let mut frames = session.map(&client.map_request(json!({}))).await;

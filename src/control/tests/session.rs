@@ -171,6 +171,18 @@ async fn a_draining_replica_ends_its_sessions_within_seconds() {
     assert!(started.elapsed() <= limits::DRAIN_SPREAD + limits::DRAIN_GRACE * 3);
 }
 
+#[tokio::test(start_paused = true)]
+async fn a_draining_replica_answers_health_checks_and_starts_no_more_sessions() {
+    let server = TestServer::start().await;
+    server.control.shut_down().await;
+    tokio::time::advance(limits::DRAIN_NOTICE).await;
+    for path in ["/health/ready", "/ts2021"] {
+        let (status, _, body) = server.get(path).await;
+        assert_eq!(status, StatusCode::SERVICE_UNAVAILABLE);
+        assert!(String::from_utf8_lossy(&body).contains("draining"));
+    }
+}
+
 #[tokio::test]
 async fn the_server_key_is_the_clusters() {
     let server = TestServer::start().await;

@@ -18,6 +18,9 @@ use crate::types::{NodeId, Timestamp};
 pub struct Basis {
     /// Raft log index of [`Self::state`].
     pub index: u64,
+    /// Number of times that this replica has changed the state without a log entry
+    /// ([`State::with_paths`]).
+    pub revision: u64,
     /// State of the tailnet.
     pub state: Arc<State>,
     /// Policy engine for the nodes of the state.
@@ -39,6 +42,7 @@ impl Basis {
         let engine = Arc::new(Engine::of(&state));
         Self {
             index,
+            revision: 0,
             connectors: Connectors::of(&state, &engine),
             engine,
             routes: Arc::new(RouteTable::of(&state)),
@@ -57,12 +61,18 @@ impl Basis {
         change.derp_map |= self.engine.document().derp_map != engine.document().derp_map;
         let next = Self {
             index,
+            revision: self.revision,
             connectors: self.connectors.follow(&state, &engine, &change),
             engine,
             routes,
             state,
         };
         (next, change)
+    }
+
+    /// Returns a number that grows from each basis of a replica to the next one.
+    pub const fn version(&self) -> u64 {
+        self.index.saturating_add(self.revision)
     }
 
     /// Returns the DERP map: the regions of the state, with the additions and omissions of the

@@ -15,7 +15,7 @@ use crate::dns::node_name;
 use crate::lock::LOCK_ATTRIBUTE;
 use crate::state::{HostinfoSummary, Node, State};
 use crate::tailcfg::{self, CapMap, Hostinfo, Location, MapResponse};
-use crate::types::{RegionId, Timestamp};
+use crate::types::{MachineKey, NodeKey, RegionId, Timestamp};
 
 /// Attribute of a node whose client stores its netmap, and starts from it while no replica can be
 /// reached.
@@ -141,6 +141,22 @@ pub fn logout_message(
         key_expiry: Some(LONG_EXPIRED),
         expired: true,
         ..describe(config, state, node, BTreeSet::new(), now)
+    };
+    MapResponse {
+        node: Some(node),
+        ..MapResponse::default()
+    }
+}
+
+/// Returns the message that tells a client whose node the cluster does not know to log in.
+pub fn unknown_node_message(machine_key: MachineKey, key: NodeKey) -> MapResponse {
+    let node = tailcfg::Node {
+        key,
+        machine: Some(machine_key),
+        key_expiry: Some(LONG_EXPIRED),
+        expired: true,
+        hostinfo: Some(Default::default()),
+        ..Default::default()
     };
     MapResponse {
         node: Some(node),

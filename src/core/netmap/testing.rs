@@ -81,6 +81,7 @@ pub fn node(number: u8) -> Node {
         routes_set_under: 0,
         awaits_approval: false,
         owner_suspended: false,
+        expired_on_request: false,
         attributes: Default::default(),
         pre_auth_key_id: None,
         ephemeral: false,

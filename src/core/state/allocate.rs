@@ -72,6 +72,12 @@ impl Pool {
         }
     }
 
+    /// Returns the number of addresses, or the greatest `u64` if there are more.
+    pub(super) fn size(&self) -> u64 {
+        let size = self.last.saturating_add(1).saturating_sub(self.first);
+        u64::try_from(size).unwrap_or(u64::MAX)
+    }
+
     /// Returns the next free address after the cursor; without a cursor, the first free address.
     pub(super) fn after(
         &self,

@@ -28,13 +28,16 @@ mod labels;
 mod lock;
 mod login;
 mod map_streams;
+mod new_cluster;
 mod nodes;
 mod oauth;
 mod overrides;
+mod paths;
 mod policy;
 mod provider_users;
 mod register;
 mod replicas;
+mod reset_time;
 mod result;
 mod routers;
 mod routes;
@@ -55,6 +58,7 @@ use hydrascale_proto::state::v1::{Audited, Command, Done, Outcome, Refusal, Refu
 pub use self::extra_records::EXTRA_RECORDS_MAX;
 pub use self::import::IMPORTED_ID_MAX;
 pub use self::policy::POLICY_BYTES_MAX;
+pub use self::reset_time::{ExpiryChange, KeyKind};
 pub use self::result::login_not_found;
 use self::result::{OpResult, refuse};
 pub use self::txn::ApplyContext;
@@ -71,6 +75,8 @@ pub struct Applied {
     pub writes: Vec<RowWrite>,
     /// Differences to the previous state, for readers.
     pub change: Change,
+    /// New replicated time, if the command sets it.
+    pub set_time: Option<Timestamp>,
 }
 
 /// Error of a command that cannot be applied. The replica must stop: without the command, its state
@@ -103,6 +109,7 @@ impl State {
             Some(op) => txn.run(op, 0),
             None => return Err(ApplyError::UnknownOperation { index: ctx.index }),
         };
+        let set_time = txn.set_time;
         let (state, writes, change) = txn.finish();
         *self = state;
         Ok(Applied {
@@ -111,6 +118,7 @@ impl State {
             },
             writes,
             change,
+            set_time,
         })
     }
 
@@ -211,6 +219,7 @@ impl Txn<'_> {
             Op::AddDnsChallenge(op) => self.add_dns_challenge(op),
             Op::DeleteDnsChallenge(op) => self.delete_dns_challenge(op),
             Op::ConfigureAcme(op) => self.configure_acme(op),
+            Op::ResetTime(op) => self.reset_time(op),
             Op::RenewAcmeCertificate(_) => self.renew_acme_certificate(),
             Op::SetAcmeProgress(op) => self.set_acme_progress(op),
             Op::ReserveLabels(op) => self.reserve_labels(op),

@@ -90,6 +90,7 @@ pub(super) fn node(row: v1::NodeRow) -> Result<Node, RowError> {
         pre_auth_key_id: row.pre_auth_key_id,
         ephemeral: row.ephemeral,
         expires_at: timestamp(row.expires_at_ms),
+        expired_on_request: row.expired_on_request,
         created_at: Timestamp::from_unix_ms(row.created_at_ms),
         last_seen: timestamp(row.last_seen_ms),
     })
@@ -111,6 +112,7 @@ pub(super) fn pre_auth_key(row: v1::PreAuthKeyRow) -> Result<PreAuthKey, RowErro
         imported_hash: row.imported_hash,
         encrypted_key: row.encrypted_key.into(),
         expires_at: timestamp(row.expires_at_ms),
+        expired_on_request: row.expired_on_request,
         created_at: Timestamp::from_unix_ms(row.created_at_ms),
         tags: row.tags,
     })
@@ -122,6 +124,7 @@ pub(super) fn api_key(row: v1::ApiKeyRow) -> Result<ApiKey, RowError> {
         prefix: row.prefix,
         secret_hash: array("secret_hash", &row.secret_hash)?,
         expires_at: timestamp(row.expires_at_ms),
+        expired_on_request: row.expired_on_request,
         created_at: Timestamp::from_unix_ms(row.created_at_ms),
         last_used_at: timestamp(row.last_used_at_ms),
         scopes: row.scopes,

@@ -126,10 +126,13 @@ impl State {
                 text.to_owned()
             }
         };
+        // Clients close their connection to a region whose definition changes. Otherwise they send
+        // through a frozen relay until their read timeout of 120 s (Tailscale 1.102).
+        let suffix = replica.down_since.map_or("", |_| " (down)");
         let region = DerpRegion {
             region_id: id,
             region_code: or_name(&relay.region_code),
-            region_name: or_name(&relay.region_name),
+            region_name: or_name(&relay.region_name) + suffix,
             no_measure_no_home: replica.relay.is_none(),
             nodes: vec![relay_node(id, relay)],
             ..DerpRegion::default()
@@ -199,7 +202,9 @@ mod tests {
         world.replica_up(1, 1);
         assert!(world.replica_down(1, 1).change.derp_map);
         assert!(json(&world).contains(r#"{"900":10000.0}"#));
+        assert!(json(&world).contains(" (down)"));
         assert!(world.replica_up(1, 2).change.derp_map);
+        assert!(!json(&world).contains(" (down)"));
         assert!(json(&world).contains(r#"{"900":1.0}"#));
     }
 

@@ -80,6 +80,7 @@ pub fn required_level(op: &Op) -> u32 {
         Op::ResealNoiseKey(_) => 2,
         Op::InitTailnet(_)
         | Op::Tick(_)
+        | Op::ResetTime(_)
         | Op::UpdateSettings(_)
         | Op::CreateUser(_)
         | Op::RenameUser(_)

@@ -96,6 +96,8 @@ pub struct Node {
     pub ephemeral: bool,
     /// Time at which the node key expires; `None` means never.
     pub expires_at: Option<Timestamp>,
+    /// True if an administrator or a logout ended the node key: it is expired at any time.
+    pub expired_on_request: bool,
     /// Time of the first registration.
     pub created_at: Timestamp,
     /// Time at which the last map stream ended; `None` before the first one ended.
@@ -144,6 +146,8 @@ pub struct PreAuthKey {
     pub encrypted_key: Vec<u8>,
     /// Time at which the key expires; `None` means at once, as in headscale's API.
     pub expires_at: Option<Timestamp>,
+    /// True if an administrator ended the key: it is expired at any time.
+    pub expired_on_request: bool,
     /// Time at which the key was created.
     pub created_at: Timestamp,
     /// Tags of the nodes that register with the key.
@@ -163,6 +167,8 @@ pub struct ApiKey {
     pub imported_hash: String,
     /// Time at which the key expires; `None` means never.
     pub expires_at: Option<Timestamp>,
+    /// True if an administrator ended the key: it is expired at any time.
+    pub expired_on_request: bool,
     /// Time at which the key was created.
     pub created_at: Timestamp,
     /// Time of the last recorded request with the key.

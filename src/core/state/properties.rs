@@ -7,6 +7,7 @@ mod import;
 mod lock;
 mod operations;
 mod overrides;
+mod reset_time;
 mod scim;
 mod sign_ins;
 mod users;

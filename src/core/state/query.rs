@@ -388,7 +388,7 @@ impl Node {
 
     /// Returns true if the node key has expired at this time.
     pub fn is_expired(&self, now: Timestamp) -> bool {
-        self.expires_at.is_some_and(|at| at <= now)
+        self.expired_on_request || self.expires_at.is_some_and(|at| at <= now)
     }
 }
 
@@ -400,7 +400,7 @@ impl PreAuthKey {
 
     /// Returns true if the key has expired; a key without an expiry is never valid.
     pub fn is_expired(&self, now: Timestamp) -> bool {
-        self.expires_at.is_none_or(|at| at <= now)
+        self.expired_on_request || self.expires_at.is_none_or(|at| at <= now)
     }
 }
 
@@ -419,6 +419,6 @@ impl PendingLogin {
 impl ApiKey {
     /// Returns true if the key has expired.
     pub fn is_expired(&self, now: Timestamp) -> bool {
-        self.expires_at.is_some_and(|at| at <= now)
+        self.expired_on_request || self.expires_at.is_some_and(|at| at <= now)
     }
 }

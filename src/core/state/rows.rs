@@ -142,6 +142,7 @@ pub(super) fn node(node: &Node) -> Row {
         pre_auth_key_id: node.pre_auth_key_id,
         ephemeral: node.ephemeral,
         expires_at_ms: node.expires_at.map(|at| at.unix_ms()),
+        expired_on_request: node.expired_on_request,
         created_at_ms: node.created_at.unix_ms(),
         last_seen_ms: node.last_seen.map(|at| at.unix_ms()),
         routes_set_under: node.routes_set_under,
@@ -168,6 +169,7 @@ pub(super) fn pre_auth_key(key: &PreAuthKey) -> Row {
         imported_hash: key.imported_hash.clone(),
         encrypted_key: key.encrypted_key.clone().into(),
         expires_at_ms: key.expires_at.map(|at| at.unix_ms()),
+        expired_on_request: key.expired_on_request,
         created_at_ms: key.created_at.unix_ms(),
         tags: key.tags.clone(),
     };
@@ -180,6 +182,7 @@ pub(super) fn api_key(key: &ApiKey) -> Row {
         prefix: key.prefix.clone(),
         secret_hash: key.secret_hash.to_vec().into(),
         expires_at_ms: key.expires_at.map(|at| at.unix_ms()),
+        expired_on_request: key.expired_on_request,
         created_at_ms: key.created_at.unix_ms(),
         last_used_at_ms: key.last_used_at.map(|at| at.unix_ms()),
         scopes: key.scopes.clone(),

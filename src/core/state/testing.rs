@@ -54,6 +54,7 @@ pub(super) fn node() -> Node {
         routes_set_under: 0,
         awaits_approval: false,
         owner_suspended: false,
+        expired_on_request: false,
         attributes: Default::default(),
         pre_auth_key_id: None,
         ephemeral: false,
@@ -164,6 +165,7 @@ impl World {
             op: Some(op.into().0),
         };
         let applied = self.state.apply(&ctx, &command).unwrap();
+        self.now = applied.set_time.unwrap_or(self.now);
         self.log.push((ctx, command));
         for write in &applied.writes {
             match write {
@@ -462,7 +464,7 @@ operations! {
     CreateUser RenameUser DestroyUser SetUserRole
     PutScimUser PutScimGroup DeleteScimGroup
     SyncUser SetUserSuspended SetDeviceApproval ApproveNode
-    CreatePreAuthKey ExpirePreAuthKey DeletePreAuthKey CreateApiKey ExpireApiKey DeleteApiKey
+    CreatePreAuthKey ExpirePreAuthKey DeletePreAuthKey CreateApiKey ExpireApiKey DeleteApiKey ResetTime
     RegisterNode StartLogin ApproveLogin RejectLogin LogoutNode
     SetRouterHealth
     OverrideDns PatchSplitDns OverrideSettings SetNodeIpv4 RevokeNodeApproval

@@ -127,6 +127,7 @@ fn a_rows_bytes_are_pinned() {
     let proposal = Proposal {
         level: 0,
         stamped_ms: 1000,
+        time_epoch: 0,
         client_id: Bytes::from_static(b"0123456789abcdef"),
         seq: 7,
         lowest_unacked: 5,
@@ -200,6 +201,7 @@ fn entry() -> impl Strategy<Value = Entry> {
             let proposal = Proposal {
                 level: 0,
                 stamped_ms,
+                time_epoch: 0,
                 client_id,
                 seq,
                 lowest_unacked,

@@ -114,6 +114,14 @@ impl Engine for FaultEngine {
         Ok(())
     }
 
+    fn written(&self) -> u64 {
+        self.inner.written()
+    }
+
+    fn synced(&self) -> u64 {
+        self.inner.synced()
+    }
+
     fn view(&self) -> Box<dyn Read + '_> {
         assert!(
             !self.panic_in_views.load(Ordering::SeqCst),

@@ -91,6 +91,14 @@ impl Engine for RocksEngine {
         self.synced.note(written)
     }
 
+    fn written(&self) -> u64 {
+        self.db.latest_sequence_number()
+    }
+
+    fn synced(&self) -> u64 {
+        self.synced.newest()
+    }
+
     fn view(&self) -> Box<dyn Read + '_> {
         Box::new(RocksView {
             engine: self,

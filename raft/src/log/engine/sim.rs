@@ -34,12 +34,6 @@ impl SimEngine {
         self.state.lock().pending.len()
     }
 
-    /// Returns the number of batches written, including those preserved by earlier crashes.
-    pub(crate) fn written(&self) -> u64 {
-        let state = self.state.lock();
-        state.synced + state.pending.len() as u64
-    }
-
     /// Returns the engine after a power loss that preserved the first `kept` unsynced batches.
     pub(crate) fn crash(&self, kept: usize) -> Self {
         let state = self.state.lock();
@@ -99,6 +93,15 @@ impl Engine for SimEngine {
             apply(durable, &batch);
         }
         Ok(())
+    }
+
+    fn written(&self) -> u64 {
+        let state = self.state.lock();
+        state.synced + state.pending.len() as u64
+    }
+
+    fn synced(&self) -> u64 {
+        self.state.lock().synced
     }
 
     fn view(&self) -> Box<dyn Read + '_> {

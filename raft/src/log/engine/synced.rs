@@ -18,6 +18,7 @@ use std::fs::File;
 use std::io;
 use std::os::unix::fs::FileExt as _;
 use std::path::Path;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use super::error::{Damage, EngineError, FILE};
 
@@ -26,7 +27,7 @@ const BYTES: usize = 12;
 /// Mark of the newest synced write of one database.
 pub(crate) struct SyncedMark {
     file: File,
-    noted: u64,
+    noted: AtomicU64,
 }
 
 impl SyncedMark {
@@ -48,23 +49,30 @@ impl SyncedMark {
                 }
             }
         };
+        let noted = AtomicU64::new(noted);
         Ok(Self { file, noted })
     }
 
     /// Returns an error if the database ends before the newest synced write.
     pub(crate) fn check(&self, found: u64) -> Result<(), EngineError> {
-        if found < self.noted {
+        if found < self.newest() {
             let damage = Damage::Short {
                 found,
-                synced: self.noted,
+                synced: self.newest(),
             };
             return Err(EngineError::new("check the synced mark", damage));
         }
         Ok(())
     }
 
+    /// Returns the number of the newest write that is known to be synced.
+    pub(crate) fn newest(&self) -> u64 {
+        self.noted.load(Ordering::Acquire)
+    }
+
     /// Records that all writes up to `synced` survive a power loss.
     pub(crate) fn note(&self, synced: u64) -> Result<(), EngineError> {
+        self.noted.fetch_max(synced, Ordering::AcqRel);
         let written = self.file.write_all_at(&encode(synced), 0);
         written.map_err(|error| EngineError::new("write the synced mark", error))
     }

@@ -1,9 +1,8 @@
 //! Entries that were applied in memory and are written as one batch.
 
-use hydrascale_machine::RowWrite;
 use openraft::storage::ApplyResponder;
 
-use crate::log::engine::{Table, WriteBatch};
+use crate::log::engine::WriteBatch;
 use crate::log::type_config::{Response, TypeConfig};
 
 /// Entries applied in memory, with their rows that are not written yet.
@@ -24,16 +23,6 @@ impl Chunk {
     /// Returns true if the chunk has reached its size limit and must be written.
     pub(super) fn is_full(&self) -> bool {
         self.entries >= CHUNK_ENTRIES || self.batch.bytes() >= CHUNK_BYTES
-    }
-
-    /// Adds changes of rows to the batch.
-    pub(super) fn write_rows(&mut self, table: Table, rows: Vec<RowWrite>) {
-        for row in rows {
-            match row {
-                RowWrite::Delete(key) => self.batch.delete(table, key),
-                RowWrite::Put(row) => self.batch.put(table, row.key, row.value),
-            }
-        }
     }
 }
 

@@ -5,7 +5,7 @@ use prost::Message;
 
 use super::error::{FORMAT, OpenError};
 use crate::Levels;
-use crate::log::codec::{self, CodecError, LogId};
+use crate::log::codec::{self, LogId};
 use crate::log::engine::{Engine, KeyRange, Table, WriteBatch};
 use crate::log::load::Position;
 use crate::log::snapshot::SnapshotFile;
@@ -61,23 +61,12 @@ pub(super) fn level(engine: &dyn Engine, levels: Levels) -> Result<(), OpenError
     Ok(())
 }
 
-/// Counts this start. Returns the number of starts, which is durable by then.
-pub(super) fn count_start(engine: &dyn Engine) -> Result<u64, OpenError> {
-    let stored = engine.value(Table::Meta, meta::INCARNATION)?;
-    let last = match stored {
-        Some(row) => u64::from_le_bytes(
-            row.as_ref()
-                .try_into()
-                .map_err(|_| CodecError::Missing("incarnation"))?,
-        ),
-        None => 0,
-    };
-    let next = last.saturating_add(1);
-    let mut batch = WriteBatch::new();
-    batch.put(Table::Meta, meta::INCARNATION, next.to_le_bytes().to_vec());
-    engine.write(batch)?;
-    engine.sync()?;
-    Ok(next)
+/// Checks that the folder was not refused in an earlier start.
+pub(super) fn refusal(engine: &dyn Engine) -> Result<(), OpenError> {
+    match engine.value(Table::Meta, meta::REFUSED)? {
+        Some(reason) => Err(OpenError::Refused(String::from_utf8_lossy(&reason).into())),
+        None => Ok(()),
+    }
 }
 
 /// Checks that the log has no gap after the last purge and contains all entries known to exist.

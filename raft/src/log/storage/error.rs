@@ -47,6 +47,9 @@ pub(crate) enum OpenError {
         /// Expected cluster.
         expected: String,
     },
+    /// An earlier start found that the folder must not be used, for this reason.
+    #[error("{0}")]
+    Refused(String),
     /// A row is damaged.
     #[error("damaged row in the data folder")]
     Codec(#[from] CodecError),

@@ -8,7 +8,7 @@ use openraft::testing::log::{StoreBuilder, Suite};
 use prost::Message;
 use tempfile::TempDir;
 
-use super::{OpenError, Storage, StorageConfig, check, meta};
+use super::{OpenError, Storage, StorageConfig, meta};
 use crate::log::codec;
 use crate::log::engine::sim::SimEngine;
 use crate::log::engine::{Engine, EngineError, KeyRange, Read, Table, WriteBatch};
@@ -40,19 +40,6 @@ async fn openrafts_suite_passes_on_rocksdb() {
 #[tokio::test(start_paused = true)]
 async fn openrafts_suite_passes_in_memory() {
     Suite::test_all(Builder(Kind::Sim)).await.unwrap();
-}
-
-#[test]
-fn a_damaged_start_counter_does_not_begin_anew() {
-    let engine = SimEngine::default();
-    assert_eq!(check::count_start(&engine).unwrap(), 1);
-    for damaged in [&b"short"[..], b"longer than it is"] {
-        let mut batch = WriteBatch::new();
-        batch.put(Table::Meta, meta::INCARNATION, damaged);
-        engine.write(batch).unwrap();
-        let refused = check::count_start(&engine);
-        assert!(matches!(refused, Err(OpenError::Codec(_))), "{refused:?}");
-    }
 }
 
 #[test]

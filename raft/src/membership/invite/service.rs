@@ -5,7 +5,6 @@ use std::sync::Arc;
 use hydrascale_proto::raft::v1 as pb;
 use hydrascale_proto::raft::v1::{Admin, UseJoinToken, admin, admin_outcome};
 use hydrascale_rpc::join_server::Join;
-use time::OffsetDateTime;
 use tokio::sync::Semaphore;
 use tonic::{Request, Response, Status};
 
@@ -57,21 +56,22 @@ impl JoinService {
         self.check_sealing(&request)?;
         let authority = self.core.authority(&cluster).map_err(internal)?;
         let probe = PeerName::new(ours.clone(), 0);
-        let now = OffsetDateTime::now_utc();
+        let now = self.core.signing_time();
         // An invalid public key must not use up the token.
         authority
             .sign(&probe, &request.public_key, now)
             .map_err(|error| Denied::Refused(format!("invalid public key: {error}")))?;
-        let op = admin::Op::UseJoinToken(UseJoinToken {
+        let join = UseJoinToken {
             id: request.token_id,
             secret_hash: JoinToken::secret_hash(&request.secret),
             name: request.name,
             public_key: request.public_key.clone(),
             non_voting: request.non_voting,
             ca_sha256: sha256(authority.certificate()).to_vec().into(),
-        });
-        let admin = Admin { op: Some(op) };
-        self.try_out(&admin).await?;
+        };
+        self.try_out(&join).await?;
+        let op = Some(admin::Op::UseJoinToken(join));
+        let admin = Admin { op };
         let done = self.core.propose_admin(admin).await.map_err(denied)?;
         self.check_pending(done.replica_id)?;
         let name = PeerName::new(ours.clone(), done.replica_id);
@@ -121,21 +121,44 @@ impl JoinService {
 
     /// Rejects a request that the log would reject, without writing an entry: a client without a
     /// token must not be able to fill the log. Only the log checks the expiry.
-    async fn try_out(&self, admin: &Admin) -> Result<(), Denied> {
-        let outcome = || {
-            let mut records = ClusterRecords::clone(&self.core.records.load());
-            records.apply(0, 0, admin).1.result
-        };
-        if !matches!(outcome(), Some(admin_outcome::Result::Refused(_))) {
+    async fn try_out(&self, join: &UseJoinToken) -> Result<(), Denied> {
+        if self.refusal(join).is_none() {
             return Ok(());
         }
         // The token may be newer than the entries that this replica has applied.
         let read = self.core.read_index().await;
         read.map_err(|error| Denied::Unavailable(error.to_string()))?;
-        match outcome() {
-            Some(admin_outcome::Result::Refused(reason)) => Err(Denied::Refused(reason)),
-            Some(admin_outcome::Result::Done(_)) | None => Ok(()),
+        self.refusal(join).map(Denied::Refused).map_or(Ok(()), Err)
+    }
+
+    /// Returns the reason for which the join would fail, according to the local records.
+    fn refusal(&self, join: &UseJoinToken) -> Option<String> {
+        let mut records = ClusterRecords::clone(&self.core.records.load());
+        if let Some(id) = self.member_with_same_name(&records, join) {
+            return Some(format!(
+                "replica {id} has the name {} and is still a member; if it lost its data, run \
+                 `cluster replace {id}` on another replica and join with the token that the command \
+                 prints; otherwise choose another cluster.replica_name",
+                join.name
+            ));
         }
+        let op = Some(admin::Op::UseJoinToken(join.clone()));
+        match records.apply(0, 0, &Admin { op }).1.result? {
+            admin_outcome::Result::Refused(reason) => Some(reason),
+            admin_outcome::Result::Done(_) => None,
+        }
+    }
+
+    /// Returns the member whose name would keep the joining replica from being admitted. Only the
+    /// holder of a token learns of it.
+    fn member_with_same_name(&self, records: &ClusterRecords, join: &UseJoinToken) -> Option<u64> {
+        let token = records.tokens().find(|token| token.id == join.id);
+        let token = token.filter(|token| token.secret_hash == join.secret_hash)?;
+        let stored = self.core.effective_membership();
+        let mut members = stored.membership().nodes();
+        let stays = |id: u64| id != token.replaces && !records.is_removed(id);
+        let same = members.find(|(id, member)| member.name == join.name && stays(**id));
+        same.map(|(id, _)| *id)
     }
 
     fn peers(&self) -> Vec<pb::Member> {

@@ -1,43 +1,54 @@
-//! Checks if this replica's clock may stamp commands: a stamp permanently moves the replicated
-//! time.
+//! Compares the clocks of the replicas: for the cluster time, and to choose a leader whose clock is
+//! right.
 
 use std::collections::BTreeSet;
-use std::sync::atomic::Ordering;
 
 use super::Core;
+use crate::cluster_time::{Evidence, ReplicatedTime};
+use crate::timing::now;
 
-/// Clock difference to a majority of the voters above which the leader transfers leadership:
-/// clients would notice such times.
+/// Clock difference to a majority of the voters above which the leader transfers leadership: it
+/// talks to outside services, whose certificates it verifies by its own clock.
 pub(crate) const CLOCK_OFF_MS: i64 = 2000;
 
-/// Clock difference to a majority of the voters above which the leader does not stamp commands.
-pub(crate) const CLOCK_WRONG_MS: i64 = 60_000;
-
-/// Maximum step of the replicated time by one stamp, unless the clocks of a majority confirm it.
-const LEAP_MS: i64 = 60 * 60 * 1000;
-
 impl Core {
-    /// Returns the time for a command that is appended now.
-    ///
-    /// # Errors
-    /// The reason for which the clock cannot be trusted.
-    pub(super) fn stamp(&self) -> Result<i64, String> {
-        let now_ms = self.config.clock.now_ms();
-        if let Some(replica) = self.better_clocks(CLOCK_WRONG_MS).first() {
-            return Err(format!(
-                "the leader's clock is wrong; replica {replica} should take over leadership"
-            ));
+    /// Returns the time for a command that is appended now; `None` until clocks have been compared.
+    pub(super) fn stamp(&self) -> Option<ReplicatedTime> {
+        self.time.stamp().or_else(|| {
+            self.compare_clocks();
+            self.time.stamp()
+        })
+    }
+
+    /// Updates the cluster time from this replica's clock and the last responses to probes.
+    pub(crate) fn compare_clocks(&self) {
+        let voters: BTreeSet<u64> = self.effective_membership().voter_ids().collect();
+        let mut evidence = Evidence {
+            voters: voters.len(),
+            ..Evidence::default()
+        };
+        if voters.contains(&self.id()) {
+            evidence.clocks.push(self.config.clock.now_ms());
         }
-        let leap_ms = now_ms.saturating_sub(self.replicated_ms.load(Ordering::Relaxed));
-        let (ahead, voters) = self.clocks();
-        if leap_ms > LEAP_MS && !is_leap_confirmed(&ahead, voters) {
-            return Err(format!(
-                "the leader's clock is {} s after the last command, and no majority of clocks \
-                 confirms it",
-                leap_ms / 1000
-            ));
+        for (id, answer) in self.probes.recent(self.timing.reachable_within()) {
+            let time = answer.time_at(now());
+            evidence.times.extend(time);
+            // The only voter judges its clock itself, and its learners follow the result.
+            let clock_ms = match voters.len() {
+                1 => time.map(|time| time.ms),
+                _ => Some(answer.clock.ms_at(now())),
+            };
+            let clock_ms = clock_ms.filter(|_| voters.contains(&id));
+            evidence.clocks.extend(clock_ms);
         }
-        Ok(now_ms)
+        self.time.compare(&evidence);
+    }
+
+    /// Returns the best guess of the real time in milliseconds since the Unix epoch: the clocks of
+    /// an agreeing majority, or else this replica's clock.
+    pub(crate) fn clocks_ms(&self) -> i64 {
+        let majority_ms = self.time.majority_ms();
+        majority_ms.unwrap_or_else(|| self.config.clock.now_ms())
     }
 
     /// Returns the replicas that should lead instead of this one, the best first, if most clocks
@@ -54,18 +65,14 @@ impl Core {
     /// replica), and the number of voters.
     fn clocks(&self) -> (Vec<(u64, i64)>, usize) {
         let voters: BTreeSet<u64> = self.effective_membership().voter_ids().collect();
-        let within = self.timing.reachable_within();
-        let ahead = |id: &u64| Some((*id, self.probes.clock_ahead_ms(*id, within)?));
-        let others = voters.iter().filter(|id| **id != self.id());
-        (others.filter_map(ahead).collect(), voters.len())
+        let own_ms = self.config.clock.now_ms();
+        let answers = self.probes.recent(self.timing.reachable_within());
+        let ahead = answers
+            .into_iter()
+            .filter(|(id, _)| voters.contains(id))
+            .map(|(id, answer)| (id, answer.clock.ms_at(now()).saturating_sub(own_ms)));
+        (ahead.collect(), voters.len())
     }
-}
-
-/// Returns true if a majority of the voters, including this replica, has a clock that is not more
-/// than [`LEAP_MS`] behind.
-fn is_leap_confirmed(ahead: &[(u64, i64)], voters: usize) -> bool {
-    let confirming = ahead.iter().filter(|(_, ahead)| *ahead >= -LEAP_MS).count();
-    confirming + 1 > voters / 2
 }
 
 /// Returns the replicas that should lead instead if a majority of the voters agrees that this
@@ -109,24 +116,12 @@ mod tests {
 
     #[test]
     fn leadership_never_goes_to_a_clock_that_is_as_far_off_on_the_other_side_of_the_middle() {
-        let day_ms = 24 * LEAP_MS;
+        let day_ms = 24 * 3_600_000;
         for third in [day_ms, 9000] {
             let ahead = [(2, third), (3, 2500)];
             assert_eq!(clock_successors(&ahead, 3, CLOCK_OFF_MS), [3, 2]);
         }
         let ahead = [(2, -day_ms), (3, -3000), (4, -3100), (5, 10)];
         assert_eq!(clock_successors(&ahead, 5, CLOCK_OFF_MS), [3, 4, 2]);
-    }
-
-    #[test]
-    fn a_leap_of_time_takes_a_majority_of_clocks() {
-        const DAY_MS: i64 = 24 * LEAP_MS;
-        assert!(is_leap_confirmed(&[], 1));
-        assert!(is_leap_confirmed(&[(2, 100)], 2));
-        assert!(!is_leap_confirmed(&[(2, -DAY_MS)], 2));
-        assert!(is_leap_confirmed(&[(2, -100), (3, -DAY_MS)], 3));
-        // The third voter did not respond.
-        assert!(!is_leap_confirmed(&[(2, -DAY_MS)], 3));
-        assert!(!is_leap_confirmed(&[], 3));
     }
 }

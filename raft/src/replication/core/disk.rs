@@ -5,25 +5,39 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use tokio::time::{MissedTickBehavior, interval};
 
 use super::Core;
 use crate::log::disk::FreeSpace;
 use crate::{Fatal, blocking};
 
-/// Interval between checks; a disk does not fill up within seconds.
-const INTERVAL: Duration = Duration::from_secs(5);
+/// Interval between checks.
+const INTERVAL: Duration = Duration::from_secs(2);
 
 /// Result of the last check of the disk.
 #[derive(Debug, Default)]
 pub(crate) struct Disk {
     low: AtomicBool,
+    space: Mutex<Option<FreeSpace>>,
 }
 
 impl Disk {
     /// Returns true if there is too little space to accept proposals.
     pub(crate) fn is_low(&self) -> bool {
         self.low.load(Ordering::Relaxed)
+    }
+
+    /// Returns the space at the last check.
+    pub(crate) fn space(&self) -> Option<FreeSpace> {
+        *self.space.lock()
+    }
+
+    fn note_space(&self, space: FreeSpace) {
+        let before = self.space.lock().replace(space);
+        if space.is_scarce() && !before.is_some_and(FreeSpace::is_scarce) {
+            tracing::warn!(%space, "little free space on the disk of the data folder");
+        }
     }
 
     /// Stores the result of a check and logs it if it changed.
@@ -47,8 +61,9 @@ pub(crate) async fn watch_disk(core: Arc<Core>) {
         let path = core.config.data_dir.clone();
         let space = blocking::run(move || FreeSpace::of(&path)).await;
         let Ok(Ok(space)) = space else { continue };
+        core.disk.note_space(space);
         if space.is_critical() {
-            let reason = format!("only {} bytes are free on the disk", space.available);
+            let reason = format!("the disk is full ({space}); free some space or enlarge it");
             core.fatal.report(Fatal::Storage { reason });
         }
         core.disk.note(space.is_low());

@@ -1,4 +1,4 @@
-//! Fast failover when the leader's process has ended.
+//! Heartbeats, and fast failover when the leader's process has ended.
 //!
 //! An election timeout handles a leader that does not respond, which may be due to a slow disk or a
 //! busy host. A host that refuses connections to the leader's port is different: the process is not
@@ -18,16 +18,23 @@ use tokio::time::{Instant, MissedTickBehavior, interval};
 use super::Core;
 use crate::timing::{Timing, now};
 
-/// Monitors the leader until the replica stops.
+/// Sends heartbeats while this replica leads, and monitors the leader otherwise, until the replica
+/// stops.
 pub(crate) async fn watch_leader(core: Arc<Core>) {
     let mut ticks = interval(core.timing.glance());
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let mut backoff = Backoff::new(core.timing);
     loop {
         ticks.tick().await;
-        let Some(leader) = core.leader().filter(|id| *id != core.id()) else {
+        let Some(leader) = core.leader() else {
             continue;
         };
+        if leader == core.id() {
+            ticks.reset_after(core.timing.heartbeat());
+            // Fails only if consensus has ended, which `observe` reports.
+            let _ = core.raft.trigger().heartbeat().await;
+            continue;
+        }
         if core.silence() < core.silence_before_failover(leader) {
             backoff = Backoff::new(core.timing);
         } else if backoff.is_over() {
@@ -88,7 +95,9 @@ impl Core {
             .voter_ids()
             .filter(|id| *id != leader && *id < self.id());
         let before_me = u32::try_from(rivals.count()).unwrap_or(u32::MAX);
-        self.timing.silence(before_me)
+        // The leader sends the next heartbeat only after the response to the previous one.
+        let round_trip = self.probes.last(leader).map(|last| last.round_trip());
+        self.timing.silence(before_me) + round_trip.unwrap_or_default()
     }
 
     async fn is_gone_for_a_majority(&self, leader: u64) -> bool {
@@ -105,22 +114,21 @@ impl Core {
         let answers: FuturesUnordered<_> = others.map(|id| self.sees_gone(*id, leader)).collect();
         let missing = voters.len() / 2;
         // Does not wait for a replica that hangs.
-        answers
-            .filter(|gone| ready(*gone))
-            .take(missing)
-            .count()
-            .await
-            == missing
+        let confirming: Vec<u64> = answers.filter_map(ready).take(missing).collect().await;
+        // A voter with a longer log would not vote for this replica. It acts in its own turn.
+        let own = self.metrics().last_log_index.unwrap_or(0);
+        confirming.len() == missing && confirming.iter().all(|last| *last <= own)
     }
 
-    /// Returns true if `voter` confirms that `suspect` is not running.
-    async fn sees_gone(&self, voter: u64, suspect: u64) -> bool {
-        let request = IdentifyRequest { suspect };
-        let reply = self
-            .lanes
-            .identify(voter, self.timing.probe(), request)
-            .await;
-        reply.is_ok_and(|reply| reply.suspect_is_gone)
+    /// Returns the last log index of `voter` if it confirms that `suspect` is not running.
+    async fn sees_gone(&self, voter: u64, suspect: u64) -> Option<u64> {
+        let request = IdentifyRequest {
+            suspect,
+            ..IdentifyRequest::default()
+        };
+        let reply = self.lanes.identify(voter, self.timing.answer(), request);
+        let reply = reply.await.ok()?;
+        reply.suspect_is_gone.then_some(reply.last_log_index)
     }
 
     async fn take_over(&self, leader: u64) {

@@ -1,5 +1,5 @@
-//! Probes the other replicas for reachability, clocks and addresses. Also takes snapshots of a log
-//! that grows slowly.
+//! Probes the other replicas for reachability, clocks, digests and addresses. Also takes snapshots of
+//! a log that grows slowly.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -12,8 +12,14 @@ use parking_lot::Mutex;
 use tokio::time::{MissedTickBehavior, interval};
 
 use super::Core;
+use super::outages::Outages;
+use crate::cluster_time::{Reading, ReplicatedTime};
+use crate::replication::network::CallError;
 use crate::timing::now;
-use crate::{Fatal, KeyId, Levels};
+use crate::{Fatal, FreeSpace, KeyId, Levels};
+
+/// Number of probes from which the round trip is taken.
+const ROUND_TRIPS_KEPT: usize = 8;
 
 /// Interval between snapshots of a log that grows too slowly to trigger one; keeps restarts short.
 const SNAPSHOT_INTERVAL: Duration = Duration::from_secs(15 * 60);
@@ -27,8 +33,17 @@ pub(crate) struct Probes(Mutex<BTreeMap<u64, ProbeAnswer>>);
 pub(crate) struct ProbeAnswer {
     /// Time of arrival.
     pub(crate) at: Instant,
-    /// Difference of its wall clock to this replica's, milliseconds; positive if it is ahead.
-    pub(crate) clock_ahead_ms: i64,
+    /// Its wall clock. The reading refers to the monotonic clock, so that a step of this replica's
+    /// wall clock shows at once.
+    pub(crate) clock: Reading,
+    /// Its cluster time, if it knew it.
+    time: Option<ReplicatedTime>,
+    /// Durations of the last probes, the newest first.
+    round_trips: [Duration; ROUND_TRIPS_KEPT],
+    /// Space on its disk.
+    pub(crate) disk: Option<FreeSpace>,
+    /// True if it stopped serving because its state differs.
+    pub(crate) halted: bool,
     /// Newest entry that it had applied.
     pub(crate) applied_index: u64,
     /// Keys in its key file.
@@ -39,6 +54,51 @@ pub(crate) struct ProbeAnswer {
     pub(crate) levels: Levels,
     /// True if it does not allow an automatic raise of the cluster's feature level.
     pub(crate) manual_upgrade: bool,
+}
+
+impl ProbeAnswer {
+    /// Converts the response to a probe that took `round_trip` and has just arrived.
+    pub(crate) fn new(reply: &IdentifyReply, round_trip: Duration) -> Self {
+        let at = now();
+        let keys = reply.sealing_key_ids.iter();
+        Self {
+            at,
+            // The clock was read between request and response; the middle has the smallest error.
+            clock: Reading {
+                ms: reply.clock_ms,
+                at: at.checked_sub(round_trip / 2).unwrap_or(at),
+            },
+            time: reply.time_ms.map(|ms| ReplicatedTime {
+                ms,
+                epoch: reply.time_epoch,
+            }),
+            round_trips: [round_trip; ROUND_TRIPS_KEPT],
+            disk: reply.disk.map(|disk| FreeSpace {
+                available: disk.free_bytes,
+                total: disk.size_bytes,
+            }),
+            halted: reply.halted,
+            applied_index: reply.applied_index,
+            sealing_keys: keys.filter_map(|id| KeyId::from_bytes(id)).collect(),
+            certificate: Arc::new(certificate(reply)),
+            levels: levels_of(reply),
+            manual_upgrade: reply.manual_upgrade,
+        }
+    }
+
+    /// Returns the shortest of the last round trips, which excludes retransmissions and handshakes.
+    pub(crate) fn round_trip(&self) -> Duration {
+        self.round_trips.into_iter().min().unwrap_or_default()
+    }
+
+    /// Returns its cluster time at `now`. The time of the transfer is not added, so that replicas
+    /// that take the latest of their times do not push each other ahead.
+    pub(super) fn time_at(&self, now: Instant) -> Option<ReplicatedTime> {
+        self.time.map(|ReplicatedTime { ms, epoch }| {
+            let ms = Reading { ms, at: self.at }.ms_at(now);
+            ReplicatedTime { ms, epoch }
+        })
+    }
 }
 
 /// Certificate of a replica and the authorities that it trusts.
@@ -60,15 +120,22 @@ impl Probes {
         self.0.lock().get(&replica).cloned()
     }
 
-    /// Returns the clock difference of a replica if it responded `within` that time.
-    pub(crate) fn clock_ahead_ms(&self, replica: u64, within: Duration) -> Option<i64> {
-        self.last(replica)
-            .filter(|last| now().saturating_duration_since(last.at) < within)
-            .map(|last| last.clock_ahead_ms)
+    /// Returns the last responses of the replicas that responded `within` that time.
+    pub(crate) fn recent(&self, within: Duration) -> Vec<(u64, ProbeAnswer)> {
+        let answers = self.0.lock();
+        let recent = answers
+            .iter()
+            .filter(|(_, last)| now().saturating_duration_since(last.at) < within);
+        recent.map(|(id, last)| (*id, last.clone())).collect()
     }
 
-    fn note(&self, replica: u64, answer: ProbeAnswer) {
-        self.0.lock().insert(replica, answer);
+    fn note(&self, replica: u64, mut answer: ProbeAnswer) {
+        let mut answers = self.0.lock();
+        if let Some(before) = answers.get(&replica) {
+            let older = answer.round_trips.iter_mut().skip(1);
+            older.zip(before.round_trips).for_each(|(to, it)| *to = it);
+        }
+        answers.insert(replica, answer);
     }
 
     fn retain(&self, known: impl Fn(u64) -> bool) {
@@ -81,11 +148,18 @@ pub(crate) async fn probe(core: Arc<Core>) {
     let mut ticks = interval(core.timing.probe());
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let mut snapshot_due = now() + SNAPSHOT_INTERVAL;
+    let mut outages = Outages::default();
     loop {
+        // Taken before the pause, in which the other replicas apply the same entry.
+        let digest = core.digests.newest();
         ticks.tick().await;
         let others = core.others();
         core.probes.retain(|replica| others.contains(&replica));
-        core.probe_all(&others, core.timing.probe()).await;
+        let probe = |id: &u64| core.probe_one(*id, digest.index, core.timing.answer());
+        let results = join_all(others.iter().map(probe)).await;
+        let results: BTreeMap<_, _> = others.into_iter().zip(results).collect();
+        outages.log(&results, now());
+        core.compare_digests(digest, &results).await;
         if now() >= snapshot_due {
             snapshot_due = now() + SNAPSHOT_INTERVAL;
             core.snapshot_if_grown().await;
@@ -112,20 +186,28 @@ impl Core {
 
     /// Probes replicas concurrently; each has `patience` to respond.
     pub(crate) async fn probe_all(&self, replicas: &[u64], patience: Duration) {
-        join_all(replicas.iter().map(|id| self.probe_one(*id, patience))).await;
+        join_all(replicas.iter().map(|id| self.probe_one(*id, 0, patience))).await;
     }
 
-    async fn probe_one(&self, replica: u64, patience: Duration) {
-        let asked = self.config.clock.now_ms();
-        let request = IdentifyRequest::default();
-        match self.lanes.identify(replica, patience, request).await {
-            Ok(reply) => {
-                let answered = self.config.clock.now_ms();
-                self.probes.note(replica, answer(&reply, asked, answered));
-                self.check_cluster_level(reply.level);
-            }
-            Err(error) => tracing::debug!(replica.id = replica, %error, "replica does not respond"),
-        }
+    async fn probe_one(&self, replica: u64, digest_index: u64, patience: Duration) -> ProbeResult {
+        let ask = async || {
+            let request = IdentifyRequest {
+                digest_index,
+                ..IdentifyRequest::default()
+            };
+            let asked = now();
+            let reply = self.lanes.identify(replica, patience, request).await?;
+            Ok((reply, now().saturating_duration_since(asked)))
+        };
+        let (reply, round_trip) = match ask().await {
+            // The first request of a start is refused, with the progress that it must check.
+            Err(CallError::Refused { .. }) if self.probes.last(replica).is_none() => ask().await?,
+            answered => answered?,
+        };
+        let answer = ProbeAnswer::new(&reply, round_trip);
+        self.probes.note(replica, answer);
+        self.check_cluster_level(reply.level);
+        Ok(reply)
     }
 
     /// Stops this replica if the cluster's feature level was raised beyond its own while it was
@@ -151,24 +233,8 @@ impl Core {
     }
 }
 
-/// The other clock is read between the request and the response; the middle of the two has the
-/// smallest error.
-fn answer(reply: &IdentifyReply, asked_ms: i64, answered_ms: i64) -> ProbeAnswer {
-    let middle = asked_ms.saturating_add(answered_ms.saturating_sub(asked_ms) / 2);
-    ProbeAnswer {
-        at: now(),
-        clock_ahead_ms: reply.clock_ms.saturating_sub(middle),
-        applied_index: reply.applied_index,
-        sealing_keys: reply
-            .sealing_key_ids
-            .iter()
-            .filter_map(|id| KeyId::from_bytes(id))
-            .collect(),
-        certificate: Arc::new(certificate(reply)),
-        levels: levels_of(reply),
-        manual_upgrade: reply.manual_upgrade,
-    }
-}
+/// Response to a probe, or the reason why there is none.
+pub(super) type ProbeResult = Result<IdentifyReply, CallError>;
 
 fn certificate(reply: &IdentifyReply) -> CertificateState {
     let reported = reply.certificate.clone().unwrap_or_default();

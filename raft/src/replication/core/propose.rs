@@ -75,6 +75,7 @@ impl Core {
         })?;
         let mut proposal = Proposal {
             stamped_ms: 0,
+            time_epoch: 0,
             client_id: client_id(self.id(), self.incarnation),
             seq: ticket.seq(),
             lowest_unacked: 0,
@@ -140,7 +141,7 @@ impl Core {
     }
 
     /// Appends a command if this replica leads, and waits until this replica has applied it. The
-    /// leader's clock stamps the command.
+    /// leader stamps the command with the cluster time.
     pub(crate) async fn append_here(&self, mut proposal: Proposal, patience: Duration) -> Appended {
         let known = match &proposal.body {
             Some(Body::Command(_)) => true,
@@ -163,10 +164,11 @@ impl Core {
         if self.disk.is_low() {
             return Appended::NotTaken("the leader's disk is nearly full".to_owned());
         }
-        proposal.stamped_ms = match self.stamp() {
-            Ok(stamp) => stamp,
-            Err(reason) => return Appended::NotTaken(reason),
+        let Some(stamp) = self.stamp() else {
+            let reason = "the leader has not compared its clock with a majority yet";
+            return Appended::NotTaken(reason.to_owned());
         };
+        (proposal.stamped_ms, proposal.time_epoch) = (stamp.ms, stamp.epoch);
         let writing = self.raft.client_write(Command(proposal));
         let Ok(written) = timeout(patience, writing).await else {
             return Appended::Unknown(format!("not committed within {patience:?}"));

@@ -212,7 +212,7 @@ impl PeerNetwork {
     where
         F: Future<Output = Result<Response<R>, Status>>,
     {
-        let patience = option.soft_ttl();
+        let patience = option.hard_ttl();
         self.lanes()
             .call(self.target, Lane::Control, patience, message, method)
             .await

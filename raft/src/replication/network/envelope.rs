@@ -7,6 +7,7 @@ use tonic::metadata::{Ascii, MetadataMap, MetadataValue};
 use tonic::{Code, Status};
 
 use crate::Levels;
+use crate::log::starts::Progress;
 
 /// Metadata of a request.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -17,8 +18,12 @@ pub(crate) struct Envelope {
     pub(crate) from: u64,
     /// Receiving replica.
     pub(crate) to: u64,
-    /// Number of starts of the sender.
-    pub(crate) incarnation: u64,
+    /// Progress of the sender's data folder.
+    pub(crate) progress: Progress,
+    /// Furthest progress that the sender has seen of the receiver.
+    pub(crate) seen: Option<Progress>,
+    /// Progress that the receiver has seen of the sender, and that the sender has checked.
+    pub(crate) checked: Option<Progress>,
     /// Feature level of the request, which is that of the sender's cluster.
     pub(crate) level: u32,
     /// `host:port` at which other replicas reach the sender.
@@ -37,7 +42,12 @@ impl Envelope {
         put(CLUSTER_ID, self.cluster_id.clone());
         put(FROM, self.from.to_string());
         put(TO, self.to.to_string());
-        put(INCARNATION, self.incarnation.to_string());
+        put(PROGRESS, self.progress.to_string());
+        for (key, progress) in [(SEEN, self.seen), (CHECKED, self.checked)] {
+            if let Some(progress) = progress {
+                put(key, progress.to_string());
+            }
+        }
         put(LEVEL, self.level.to_string());
         put(FROM_ADDR, self.from_addr.clone());
     }
@@ -51,17 +61,18 @@ impl Envelope {
             cluster_id: text(metadata, CLUSTER_ID)?.to_owned(),
             from: number(metadata, FROM)?,
             to: number(metadata, TO)?,
-            incarnation: number(metadata, INCARNATION)?,
+            progress: number(metadata, PROGRESS)?,
+            seen: progress_in(metadata, SEEN),
+            checked: progress_in(metadata, CHECKED),
             level: number(metadata, LEVEL)?,
             from_addr: text(metadata, FROM_ADDR)?.to_owned(),
         })
     }
 }
 
-/// Returns the number of starts of the replica that responded; `None` if the response does not
-/// contain it.
-pub(super) fn incarnation_of(metadata: &MetadataMap) -> Option<u64> {
-    number(metadata, INCARNATION).ok()
+/// Returns the progress in a field of a request or a response, if it has that field.
+pub(super) fn progress_in(metadata: &MetadataMap, field: &'static str) -> Option<Progress> {
+    number(metadata, field).ok()
 }
 
 fn text<'a>(metadata: &'a MetadataMap, field: &'static str) -> Result<&'a str, Refusal> {
@@ -115,13 +126,10 @@ pub(crate) enum Refusal {
         /// Feature levels that this replica supports.
         supported: Levels,
     },
-    /// A later start of the same replica has been seen.
-    Replaced {
-        /// Number of starts of the sender.
-        incarnation: u64,
-        /// Latest number of starts seen.
-        latest: u64,
-    },
+    /// The sender's start has not checked the progress that the receiver has seen of its replica.
+    OtherStart,
+    /// The data folder of the receiver went back in time.
+    WentBack,
     /// The cluster removed the sender.
     Removed {
         /// Sender of the request.
@@ -144,16 +152,17 @@ impl Refusal {
         code_of(status) == Some(CODE_REMOVED)
     }
 
-    /// Returns true if the status means that a later start of the caller's replica exists.
-    pub(crate) fn is_replaced(status: &Status) -> bool {
-        code_of(status) == Some(CODE_REPLACED)
+    /// Returns true if the status means that the data folder of the callee went back in time.
+    pub(crate) fn is_went_back(status: &Status) -> bool {
+        code_of(status) == Some(CODE_WENT_BACK)
     }
 
     fn code(&self) -> &'static str {
         match self {
             Self::Removed { .. } => CODE_REMOVED,
-            Self::Replaced { .. } => CODE_REPLACED,
+            Self::WentBack => CODE_WENT_BACK,
             Self::NoCertificate
+            | Self::OtherStart
             | Self::Field { .. }
             | Self::WrongCluster { .. }
             | Self::WrongSender { .. }
@@ -201,14 +210,8 @@ impl fmt::Display for Refusal {
                     "the request has feature level {level}; this replica supports {supported}"
                 )
             }
-            Self::Replaced {
-                incarnation,
-                latest,
-            } => write!(
-                f,
-                "start {incarnation} of this replica was replaced by start {latest}; check that \
-                 only one process uses its data folder"
-            ),
+            Self::OtherStart => f.write_str("another start of the sending replica was seen last"),
+            Self::WentBack => f.write_str("the data folder of this replica went back in time"),
             Self::Removed { replica } => {
                 write!(
                     f,
@@ -223,13 +226,16 @@ impl fmt::Display for Refusal {
 const CLUSTER_ID: &str = "cluster-id";
 const FROM: &str = "from-replica";
 const TO: &str = "to-replica";
-/// Number of starts of the sender; responses contain it too.
-pub(crate) const INCARNATION: &str = "incarnation";
+/// Progress of the sender; responses contain it too.
+pub(crate) const PROGRESS: &str = "progress";
+/// Progress seen of the receiver; responses contain it too.
+pub(crate) const SEEN: &str = "seen";
+const CHECKED: &str = "checked";
 const LEVEL: &str = "proto-level";
 const FROM_ADDR: &str = "from-addr";
 const CODE: &str = "refusal";
 const CODE_REMOVED: &str = "removed";
-const CODE_REPLACED: &str = "replaced";
+const CODE_WENT_BACK: &str = "went-back";
 const CODE_MISMATCH: &str = "mismatch";
 
 #[cfg(test)]
@@ -243,7 +249,9 @@ mod tests {
             cluster_id: "c".to_owned(),
             from: 1,
             to: 2,
-            incarnation: 3,
+            progress: "3.4.5".parse().unwrap(),
+            seen: "6.7.8".parse().ok(),
+            checked: None,
             level: 1,
             from_addr: "a:7443".to_owned(),
         };
@@ -258,13 +266,9 @@ mod tests {
     #[test]
     fn the_refusals_that_end_a_replica_are_recognised() {
         let removed = Refusal::Removed { replica: 3 }.into_status();
-        assert!(Refusal::is_removed(&removed) && !Refusal::is_replaced(&removed));
-        let replaced = Refusal::Replaced {
-            incarnation: 1,
-            latest: 2,
-        }
-        .into_status();
-        assert!(Refusal::is_replaced(&replaced) && !Refusal::is_removed(&replaced));
+        assert!(Refusal::is_removed(&removed) && !Refusal::is_went_back(&removed));
+        let went_back = Refusal::WentBack.into_status();
+        assert!(Refusal::is_went_back(&went_back) && !Refusal::is_removed(&went_back));
         assert!(!Refusal::is_removed(&Refusal::OwnCall.into_status()));
     }
 }

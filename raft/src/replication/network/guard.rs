@@ -92,25 +92,23 @@ impl Guard {
             .get::<PeerInfo>()
             .and_then(PeerInfo::name);
         let checked = Envelope::read(request.metadata()).and_then(|envelope| {
-            self.check(certified, &envelope)
-                .map(|caller| (caller, envelope))
+            let caller = self.check(certified, &envelope)?;
+            self.addresses
+                .set_reported(caller.replica_id, &envelope.from_addr);
+            Ok(caller)
         });
-        match checked {
-            Ok((caller, envelope)) => {
-                self.addresses
-                    .set_reported(caller.replica_id, &envelope.from_addr);
-                Ok(caller)
-            }
-            Err(refusal) => {
+        checked.map_err(|refusal| {
+            // The first request of every start gets this refusal.
+            if refusal != Refusal::OtherStart {
                 self.counters.requests_refused.add_one();
                 tracing::warn!(
                     replica.id = certified.map(|name| name.replica_id),
                     reason = %refusal,
                     "replica request rejected"
                 );
-                Err(refusal.into_status())
             }
-        }
+            refusal.into_status()
+        })
     }
 
     fn check(&self, certified: Option<&PeerName>, envelope: &Envelope) -> Result<Caller, Refusal> {
@@ -152,13 +150,13 @@ impl Guard {
                 replica: replica_id,
             });
         }
-        let incarnation = envelope.incarnation;
-        self.incarnations
-            .observe(replica_id, incarnation)
-            .map_err(|latest| Refusal::Replaced {
-                incarnation,
-                latest,
-            })?;
+        if !self.incarnations.check_own(replica_id, envelope.seen) {
+            return Err(Refusal::WentBack);
+        }
+        let (progress, checked) = (envelope.progress, envelope.checked);
+        if !self.incarnations.admit(replica_id, progress, checked) {
+            return Err(Refusal::OtherStart);
+        }
         Ok(Caller { replica_id })
     }
 }
@@ -230,20 +228,23 @@ mod tests {
     }
 
     #[test]
-    fn an_older_start_of_a_replica_is_refused_once_a_newer_one_was_seen() {
+    fn only_the_latest_start_that_has_checked_its_history_is_accepted() {
         let guard = guard(&[]);
         let name = PeerName::new("c", 2);
-        let start = |incarnation| Envelope {
-            incarnation,
-            ..envelope()
+        let check = |progress: &str, checked: &str| {
+            let envelope = Envelope {
+                progress: progress.parse().unwrap(),
+                checked: checked.parse().ok(),
+                ..envelope()
+            };
+            guard.check(Some(&name), &envelope).map(drop)
         };
-        assert!(guard.check(Some(&name), &start(5)).is_ok());
-        assert!(guard.check(Some(&name), &start(6)).is_ok());
-        let replaced = Refusal::Replaced {
-            incarnation: 5,
-            latest: 6,
-        };
-        assert_eq!(guard.check(Some(&name), &start(5)), Err(replaced));
+        assert_eq!(check("5.1.10", ""), Ok(()));
+        assert_eq!(check("6.2.20", ""), Err(Refusal::OtherStart));
+        assert_eq!(check("5.1.11", ""), Ok(()), "a copy does not displace it");
+        assert_eq!(check("6.2.20", "5.1.10"), Err(Refusal::OtherStart));
+        assert_eq!(check("6.2.20", "5.1.11"), Ok(()));
+        assert_eq!(check("5.1.12", "6.2.20"), Err(Refusal::OtherStart));
     }
 
     #[test]
@@ -262,7 +263,7 @@ mod tests {
             PeerName::new("c", 1),
             removed_replicas,
             AddressBook::default(),
-            Incarnations::default(),
+            Incarnations::new(1, Arc::default(), crate::fatal_slot::FatalSlot::new()),
             Arc::default(),
             LEVELS,
         )
@@ -273,7 +274,9 @@ mod tests {
             cluster_id: "c".to_owned(),
             from: 2,
             to: 1,
-            incarnation: 1,
+            progress: Default::default(),
+            seen: None,
+            checked: None,
             level: 1,
             from_addr: "b:1".to_owned(),
         }

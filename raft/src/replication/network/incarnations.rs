@@ -1,49 +1,134 @@
-//! Latest known start of each replica.
+//! Checks in every message that neither its sender nor its receiver has a data folder that went back
+//! in time ([`Starts`]).
+//!
+//! Each message contains the progress of its sender, and the progress that the sender has seen of
+//! the receiver. The receiver checks the latter against the history of its folder. A new start of a
+//! replica is accepted once it has passed that check: if it responds to a request, or if its request
+//! repeats the progress that it has checked.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use parking_lot::Mutex;
 
-/// Numbers of starts by replica id. Only the latest start of a replica counts: an older process
-/// with a copy of the same data folder must not vote or acknowledge.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct Incarnations(Arc<Mutex<BTreeMap<u64, u64>>>);
+use crate::fatal::chain;
+use crate::fatal_slot::FatalSlot;
+use crate::log::starts::{Progress, Starts};
+use crate::{Fatal, ReplicaId};
+
+/// Progress of this replica and of the others. Clones share it.
+#[derive(Clone, Debug)]
+pub(crate) struct Incarnations(Arc<Inner>);
+
+#[derive(Debug)]
+struct Inner {
+    own: u64,
+    starts: Arc<Starts>,
+    fatal: FatalSlot,
+    went_back: AtomicBool,
+    /// Progress that each other replica has seen of this one, and that this one has reached.
+    checked: Mutex<BTreeMap<u64, Progress>>,
+    /// Replicas whose last message came from a start that was not accepted.
+    rejected: Mutex<BTreeSet<u64>>,
+}
 
 impl Incarnations {
-    /// Records a message from the start `incarnation` of `replica`.
-    ///
-    /// # Errors
-    /// The latest start, if `incarnation` is older.
-    pub(crate) fn observe(&self, replica: u64, incarnation: u64) -> Result<(), u64> {
-        let mut latest_starts = self.0.lock();
-        let latest = latest_starts.entry(replica).or_insert(incarnation);
-        if incarnation < *latest {
-            return Err(*latest);
+    /// Creates the checks of the replica `own`, which reports to `fatal` if its folder went back.
+    pub(crate) fn new(own: u64, starts: Arc<Starts>, fatal: FatalSlot) -> Self {
+        Self(Arc::new(Inner {
+            own,
+            starts,
+            fatal,
+            went_back: AtomicBool::new(false),
+            checked: Mutex::default(),
+            rejected: Mutex::default(),
+        }))
+    }
+
+    /// Returns the progress of this replica.
+    pub(crate) fn own(&self) -> Progress {
+        self.0.starts.progress()
+    }
+
+    /// Returns the furthest progress seen of `replica`.
+    pub(crate) fn seen(&self, replica: u64) -> Option<Progress> {
+        self.0.starts.seen(replica)
+    }
+
+    /// Returns the last progress from `replica` that passed [`Self::check_own`].
+    pub(crate) fn checked(&self, replica: u64) -> Option<Progress> {
+        self.0.checked.lock().get(&replica).copied()
+    }
+
+    /// Checks the progress that `witness` has seen of this replica. Returns false if this replica's
+    /// folder went back in time, according to this witness or an earlier one.
+    pub(crate) fn check_own(&self, witness: u64, seen: Option<Progress>) -> bool {
+        match seen {
+            Some(seen) if !self.0.starts.has_reached(seen) => self.refuse_own(),
+            Some(seen) => drop(self.0.checked.lock().insert(witness, seen)),
+            None => {}
         }
-        *latest = incarnation;
-        Ok(())
+        !self.went_back()
+    }
+
+    /// Returns true if this replica's folder went back in time: it must not acknowledge anything.
+    pub(crate) fn went_back(&self) -> bool {
+        self.0.went_back.load(Ordering::SeqCst)
+    }
+
+    /// Stores that this replica's folder went back in time, and stops the replica. Blocks for one
+    /// sync of the disk, so that no restart can come before the record.
+    pub(crate) fn refuse_own(&self) {
+        if self.0.went_back.swap(true, Ordering::SeqCst) {
+            return;
+        }
+        let replica = ReplicaId(self.0.own);
+        let fatal = Fatal::WentBack { replica };
+        if let Err(error) = self.0.starts.refuse(&fatal.to_string()) {
+            let error = chain(&error);
+            tracing::error!(error, "cannot store the refusal of the data folder");
+        }
+        self.0.fatal.report(fatal);
+    }
+
+    /// Records the progress in a request, whose sender has `checked` that progress. Returns false
+    /// if the sender's start is not accepted.
+    pub(crate) fn admit(&self, from: u64, progress: Progress, checked: Option<Progress>) -> bool {
+        let continues = |known| checked == Some(known);
+        let is_accepted = self.0.starts.observe(from, progress, continues);
+        match progress.incarnation {
+            // A request of `cluster recover` says nothing about the folder.
+            0 => is_accepted,
+            _ => self.note(from, is_accepted),
+        }
+    }
+
+    /// Records the progress in a successful response. Returns false if a later start is known.
+    pub(crate) fn observe(&self, from: u64, progress: Progress) -> bool {
+        self.note(from, self.0.starts.observe(from, progress, |_| true))
+    }
+
+    /// Records if the start of `replica` that sent a message was accepted, and returns that.
+    pub(crate) fn note(&self, replica: u64, is_accepted: bool) -> bool {
+        let mut rejected = self.0.rejected.lock();
+        match is_accepted {
+            true => rejected.remove(&replica),
+            false => rejected.insert(replica),
+        };
+        is_accepted
+    }
+
+    /// Returns true if the last message of `replica` came from a start that was not accepted. After
+    /// a normal restart that lasts for one round trip.
+    pub(crate) fn is_rejected(&self, replica: u64) -> bool {
+        self.0.rejected.lock().contains(&replica)
     }
 
     /// Deletes the entries of removed replicas.
     pub(crate) fn forget(&self, removed: &BTreeSet<u64>) {
-        self.0
-            .lock()
-            .retain(|replica, _| !removed.contains(replica));
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn an_older_start_is_told_the_latest() {
-        let latest_starts = Incarnations::default();
-        assert_eq!(latest_starts.observe(1, 3), Ok(()));
-        assert_eq!(latest_starts.observe(1, 2), Err(3));
-        assert_eq!(latest_starts.observe(2, 1), Ok(()));
-        latest_starts.forget(&BTreeSet::from([1]));
-        assert_eq!(latest_starts.observe(1, 2), Ok(()));
+        self.0.starts.forget(removed);
+        self.0.checked.lock().retain(|id, _| !removed.contains(id));
+        self.0.rejected.lock().retain(|id| !removed.contains(id));
     }
 }

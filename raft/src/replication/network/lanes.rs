@@ -20,11 +20,12 @@ use tonic::{Code, ConnectError, Request, Response, Status};
 use tower::util::BoxCloneSyncService;
 use tower::{Service, ServiceExt, service_fn};
 
-use super::envelope::incarnation_of;
+use super::envelope::{PROGRESS, SEEN, progress_in};
 use super::{AddressBook, Dialer, Envelope, Incarnations, MESSAGE_BYTES_MAX, Refusal};
 use crate::fatal::chain;
 use crate::fatal_slot::FatalSlot;
 use crate::log::records::ClusterRecords;
+use crate::log::starts::Progress;
 use crate::trust::tls::PeerName;
 use crate::{FEATURE_LEVELS, Fatal};
 
@@ -66,7 +67,6 @@ pub(crate) struct Lanes(Arc<Inner>);
 
 struct Inner {
     own: PeerName,
-    incarnation: u64,
     advertised: String,
     transport: Arc<dyn Transport>,
     addresses: AddressBook,
@@ -88,7 +88,6 @@ impl Lanes {
     /// have the feature level in `records`.
     pub(crate) fn new(
         own: PeerName,
-        incarnation: u64,
         advertised: String,
         (transport, addresses): (Arc<dyn Transport>, AddressBook),
         incarnations: Incarnations,
@@ -98,7 +97,6 @@ impl Lanes {
         let channels = Mutex::default();
         Self(Arc::new(Inner {
             own,
-            incarnation,
             advertised,
             transport,
             addresses,
@@ -112,6 +110,11 @@ impl Lanes {
     /// Returns this replica's id.
     pub(crate) fn own_id(&self) -> u64 {
         self.0.own.replica_id
+    }
+
+    /// Returns the progress of this replica and of the others.
+    pub(crate) fn incarnations(&self) -> &Incarnations {
+        &self.0.incarnations
     }
 
     /// Stores the address of a replica from the membership.
@@ -148,7 +151,9 @@ impl Lanes {
             cluster_id: self.0.own.cluster_id.clone(),
             from: self.0.own.replica_id,
             to: target,
-            incarnation: self.0.incarnation,
+            progress: self.0.incarnations.own(),
+            seen: self.0.incarnations.seen(target),
+            checked: self.0.incarnations.checked(target),
             level: self.0.records.load().level().max(FEATURE_LEVELS.min),
             from_addr: self.0.advertised.clone(),
         };
@@ -175,7 +180,7 @@ impl Lanes {
         request.set_timeout(patience);
         match timeout(patience, method(self.client(target, lane), request)).await {
             Ok(Ok(response)) => self.answer(target, response),
-            Ok(Err(status)) => Err(self.classify_error(&status)),
+            Ok(Err(status)) => Err(self.classify_error(target, &status)),
             Err(_) => Err(CallError::TimedOut { patience }),
         }
     }
@@ -206,34 +211,39 @@ impl Lanes {
         Ok(response.into_inner())
     }
 
-    /// Returns the start of `target` that sent a response.
+    /// Returns the progress of the start of `target` that sent a response.
     ///
     /// # Errors
-    /// The response does not name its start, or it is not the latest.
+    /// The response does not name its start, it is not the latest, or it shows that this replica's
+    /// folder went back in time.
     pub(crate) fn start_of<R>(
         &self,
         target: u64,
         response: &Response<R>,
-    ) -> Result<u64, CallError> {
-        let start = incarnation_of(response.metadata()).ok_or_else(|| CallError::Failed {
+    ) -> Result<Progress, CallError> {
+        let metadata = response.metadata();
+        let start = progress_in(metadata, PROGRESS).ok_or_else(|| CallError::Failed {
             reason: "the response does not name the sender's start".to_owned(),
         })?;
+        let seen = progress_in(metadata, SEEN);
+        self.0.incarnations.check_own(target, seen);
         self.observe_start(target, start)?;
         Ok(start)
     }
 
-    /// Records a response of `target` from its start `start`.
+    /// Records a response of `target` with its progress.
     ///
     /// # Errors
-    /// A later start has been seen.
-    pub(crate) fn observe_start(&self, target: u64, start: u64) -> Result<(), CallError> {
-        let observed = self.0.incarnations.observe(target, start);
-        observed.map_err(|latest| CallError::Failed {
-            reason: format!(
-                "start {start} of replica {target} responded, but start {latest} has already been \
-                 seen"
-            ),
-        })
+    /// A later start has been seen, or this replica's folder went back in time.
+    pub(crate) fn observe_start(&self, target: u64, start: Progress) -> Result<(), CallError> {
+        let reason = if self.0.incarnations.went_back() {
+            Refusal::WentBack.to_string()
+        } else if !self.0.incarnations.observe(target, start) {
+            format!("an earlier start of replica {target} responded")
+        } else {
+            return Ok(());
+        };
+        Err(CallError::Failed { reason })
     }
 
     /// Opens new connections with the current certificate for future calls; calls in progress end
@@ -274,11 +284,13 @@ impl Lanes {
     }
 
     /// Classifies a failed call. Reports a response that must stop this replica.
-    pub(crate) fn classify_error(&self, status: &Status) -> CallError {
+    pub(crate) fn classify_error(&self, target: u64, status: &Status) -> CallError {
+        let seen = progress_in(status.metadata(), SEEN);
+        self.0.incarnations.check_own(target, seen);
         if Refusal::is_removed(status) {
             self.0.fatal.report(Fatal::Removed);
-        } else if Refusal::is_replaced(status) {
-            self.0.fatal.report(Fatal::Replaced);
+        } else if Refusal::is_went_back(status) {
+            self.0.incarnations.note(target, false);
         }
         CallError::of(status)
     }

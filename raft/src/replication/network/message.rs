@@ -59,6 +59,7 @@ pub(crate) fn append_reply_to_proto(result: &StreamAppendResult<TypeConfig>) -> 
         }
     };
     pb::AppendReply {
+        synced: 0,
         result: Some(result),
     }
 }

@@ -63,7 +63,7 @@ pub(super) async fn send(
     let mut client = lanes.client(target, Lane::Bulk);
     match progress.watch(client.install_snapshot(request)).await? {
         Ok(reply) => lanes.answer(target, reply),
-        Err(status) => Err(lanes.classify_error(&status)),
+        Err(status) => Err(lanes.classify_error(target, &status)),
     }
 }
 

@@ -135,7 +135,13 @@ fn renewed_credentials_take_the_place_of_all_parts_of_the_old_ones() {
     assert_eq!(read.trusted().count(), 2);
     assert_eq!(read.key.public_key(), renewed.key.public_key());
     assert_eq!((read.renewed_at, read.as_of), (7, 9));
-    assert!(Tls::new(&read).is_ok());
+    assert!(
+        Tls::new(
+            &read,
+            std::sync::Arc::new(rustls::time_provider::DefaultTimeProvider)
+        )
+        .is_ok()
+    );
     // The old files are removed, and only the owner can read the new one.
     assert!(!temp.path().join(KEY).exists() && !temp.path().join(CA_KEY).exists());
     let about = std::fs::metadata(temp.path().join(RENEWED)).unwrap();

@@ -11,10 +11,6 @@ use zeroize::Zeroizing;
 
 use super::PeerName;
 
-/// Time by which certificates are backdated: a replica whose clock is behind the signer's must
-/// still accept them.
-const BACKDATED: Duration = Duration::days(1);
-
 /// Lifetime of the authority's certificate. An operator replaces it with `cluster rotate-ca`.
 const AUTHORITY_LIFETIME: Duration = Duration::days(365 * 20);
 
@@ -144,30 +140,17 @@ pub(crate) fn sha256(certificate: &CertificateDer<'_>) -> [u8; 32] {
 /// Returns the end of a certificate's validity in milliseconds since the Unix epoch; 0 if the
 /// certificate cannot be parsed.
 pub(crate) fn expires_ms(certificate: &CertificateDer<'_>) -> i64 {
-    validity_ms(certificate).1
-}
-
-/// Returns the start and the end of a certificate's validity in milliseconds since the Unix epoch;
-/// both 0 if the certificate cannot be parsed.
-pub(crate) fn validity_ms(certificate: &CertificateDer<'_>) -> (i64, i64) {
     let parsed = x509_parser::parse_x509_certificate(certificate);
-    parsed.map_or((0, 0), |(_, certificate)| {
-        let validity = certificate.validity();
-        let ms = |at: x509_parser::time::ASN1Time| at.timestamp().saturating_mul(1000);
-        (ms(validity.not_before), ms(validity.not_after))
+    parsed.map_or(0, |(_, certificate)| {
+        let end = certificate.validity().not_after;
+        end.timestamp().saturating_mul(1000)
     })
 }
 
-/// Returns true if a replica certificate that expires at `expires_ms` is valid at `now_ms`, both in
-/// milliseconds since the Unix epoch. The start follows from the end: all replica certificates have
-/// the same lifetime.
-pub(crate) fn is_valid(expires_ms: i64, now_ms: i64) -> bool {
-    let left_ms = i128::from(expires_ms) - i128::from(now_ms);
-    (1..=(CERTIFICATE_LIFETIME + BACKDATED).whole_milliseconds()).contains(&left_ms)
-}
-
+/// Makes a certificate valid from the Unix epoch on: neither a signer whose clock is ahead nor a
+/// verifier whose clock is behind may cut a replica off.
 fn set_validity(params: &mut CertificateParams, now: OffsetDateTime, lifetime: Duration) {
-    params.not_before = now.saturating_sub(BACKDATED);
+    params.not_before = OffsetDateTime::UNIX_EPOCH;
     params.not_after = now.saturating_add(lifetime);
 }
 

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use arc_swap::ArcSwap;
 use rustls::crypto::{CryptoProvider, aws_lc_rs};
 use rustls::server::{VerifierBuilderError, WebPkiClientVerifier};
+use rustls::time_provider::TimeProvider;
 use rustls::version::TLS13;
 use rustls::{ClientConfig, RootCertStore, ServerConfig};
 use rustls_pki_types::CertificateDer;
@@ -95,12 +96,20 @@ pub(crate) fn client_settings(credentials: &Credentials) -> Result<Arc<ClientCon
 pub(crate) struct Tls(Arc<ArcSwap<(Arc<ServerConfig>, Arc<ClientConfig>)>>);
 
 impl Tls {
-    /// Builds the configurations from `credentials`.
+    /// Builds the configurations from `credentials`. They check the expiry of certificates by
+    /// `time`.
     ///
     /// # Errors
     /// The certificates and the key do not match.
-    pub(crate) fn new(credentials: &Credentials) -> Result<Self, TlsError> {
-        let both = (server_settings(credentials)?, client_settings(credentials)?);
+    pub(crate) fn new(
+        credentials: &Credentials,
+        time: Arc<dyn TimeProvider>,
+    ) -> Result<Self, TlsError> {
+        let (mut server, mut client) =
+            (server_settings(credentials)?, client_settings(credentials)?);
+        Arc::make_mut(&mut server).time_provider = Arc::clone(&time);
+        Arc::make_mut(&mut client).time_provider = time;
+        let both = (server, client);
         Ok(Self(Arc::new(ArcSwap::from_pointee(both))))
     }
 

@@ -203,6 +203,7 @@ impl Txn<'_> {
             routes_set_under: 0,
             awaits_approval: self.state.requires_device_approval() && !admission.preapproved,
             owner_suspended: false,
+            expired_on_request: false,
             attributes: Default::default(),
             pre_auth_key_id: admission.pre_auth_key_id,
             ephemeral: admission.ephemeral,

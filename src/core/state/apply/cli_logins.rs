@@ -94,7 +94,7 @@ impl Txn<'_> {
             .insert(login.id.clone(), Arc::new(login));
     }
 
-    fn delete_cli_login(&mut self, id: &str) {
+    pub(super) fn delete_cli_login(&mut self, id: &str) {
         self.delete(Table::CliLogins.name_key(id));
         self.state.cli_logins.remove(id);
     }

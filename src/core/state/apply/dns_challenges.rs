@@ -12,7 +12,7 @@ use crate::state::rows::{self, Table};
 use crate::types::NodeId;
 
 /// Life of a challenge. A certificate authority validates it within seconds.
-const CHALLENGE_LIFE: Duration = Duration::from_mins(10);
+pub(super) const CHALLENGE_LIFE: Duration = Duration::from_mins(10);
 
 impl Txn<'_> {
     pub(super) fn add_dns_challenge(&mut self, op: &AddDnsChallenge) -> OpResult {
@@ -41,7 +41,7 @@ impl Txn<'_> {
         Ok(done(op.node_id))
     }
 
-    fn put_dns_challenges(&mut self, id: NodeId, challenges: Vec<DnsChallenge>) {
+    pub(super) fn put_dns_challenges(&mut self, id: NodeId, challenges: Vec<DnsChallenge>) {
         if self.state.dns_challenges_of(id) == challenges {
             return;
         }

@@ -41,7 +41,7 @@ impl Txn<'_> {
         Ok(done(0))
     }
 
-    fn put_token_keys(&mut self, keys: TokenKeysRow) {
+    pub(super) fn put_token_keys(&mut self, keys: TokenKeysRow) {
         self.put(rows::token_keys(&keys));
         self.state.token_keys = Some(Arc::new(keys));
         self.change.keys = true;

@@ -65,9 +65,10 @@ impl Txn<'_> {
                 revoked_at: (self.ctx.level >= 3).then_some(now),
                 ..key
             });
-        } else if !op.revoke && !key.is_expired(now) {
+        } else if !op.revoke && !key.expired_on_request {
             self.put_pre_auth_key(PreAuthKey {
-                expires_at: Some(now),
+                expires_at: key.expires_at.map(|at| at.min(now)),
+                expired_on_request: true,
                 ..key
             });
         }
@@ -110,9 +111,10 @@ impl Txn<'_> {
     pub(super) fn expire_api_key(&mut self, op: &ExpireApiKey) -> OpResult {
         let key = self.existing_api_key(op.key_id)?;
         let now: Timestamp = self.now();
-        if !key.is_expired(now) {
+        if !key.expired_on_request {
             self.put_api_key(ApiKey {
-                expires_at: Some(now),
+                expires_at: Some(key.expires_at.map_or(now, |at| at.min(now))),
+                expired_on_request: true,
                 ..key
             });
         }

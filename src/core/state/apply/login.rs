@@ -200,9 +200,10 @@ impl Txn<'_> {
         let now = self.now();
         if node.ephemeral {
             self.delete_node_row(&node);
-        } else if !node.is_expired(now) {
+        } else {
             self.put_node(Node {
-                expires_at: Some(now),
+                expires_at: Some(node.expires_at.map_or(now, |at| at.min(now))),
+                expired_on_request: true,
                 ..(*node).clone()
             });
         }

@@ -70,7 +70,11 @@ impl Txn<'_> {
             Some(at) if at <= now && node.is_expired(now) => node.expires_at,
             at => at.map(|at| at.max(now)),
         };
-        self.put_node(Node { expires_at, ..node });
+        self.put_node(Node {
+            expires_at,
+            expired_on_request: expires_at.is_some_and(|at| at <= now),
+            ..node
+        });
         Ok(done(op.node_id))
     }
 

@@ -21,7 +21,7 @@ use crate::types::{NodeId, RegionId, Timestamp, UserId};
 pub struct ApplyContext {
     /// Log index of the command's entry.
     pub index: u64,
-    /// Replicated time; never decreases from one command to the next.
+    /// Replicated time; it decreases only by `ResetTime`.
     pub now: Timestamp,
     /// Feature level of the cluster at this log position.
     pub level: u32,
@@ -31,6 +31,8 @@ pub struct ApplyContext {
 pub(super) struct Txn<'a> {
     pub(super) state: State,
     pub(super) ctx: &'a ApplyContext,
+    /// Time that an operation of this command has set.
+    pub(super) set_time: Option<Timestamp>,
     writes: Vec<RowWrite>,
     /// Tailnet before the command. Its row is encoded at the end, because each new node changes it
     /// three times.
@@ -41,6 +43,7 @@ pub(super) struct Txn<'a> {
 /// State to restore if an operation is refused.
 pub(super) struct Savepoint {
     pub(super) state: State,
+    set_time: Option<Timestamp>,
     writes: usize,
     change: Change,
 }
@@ -51,13 +54,14 @@ impl<'a> Txn<'a> {
             stored_tailnet: state.tailnet.clone(),
             state,
             ctx,
+            set_time: None,
             writes: Vec::new(),
             change: Change::default(),
         }
     }
 
     pub(super) fn now(&self) -> Timestamp {
-        self.ctx.now
+        self.set_time.unwrap_or(self.ctx.now)
     }
 
     /// Returns the state, the last write of each row, and the change.
@@ -82,6 +86,7 @@ impl<'a> Txn<'a> {
     pub(super) fn savepoint(&mut self) -> Savepoint {
         Savepoint {
             state: self.state.clone(),
+            set_time: self.set_time,
             writes: self.writes.len(),
             change: std::mem::take(&mut self.change),
         }
@@ -96,6 +101,7 @@ impl<'a> Txn<'a> {
     /// Undoes everything done since the savepoint.
     pub(super) fn roll_back(&mut self, to: Savepoint) {
         self.state = to.state;
+        self.set_time = to.set_time;
         self.writes.truncate(to.writes);
         self.change = to.change;
     }
@@ -157,6 +163,8 @@ impl<'a> Txn<'a> {
     /// change, an administrator's decision about the routes no longer applies.
     pub(super) fn put_node(&mut self, mut node: Node) {
         node.owner_suspended = self.state.is_suspended(node.user_id);
+        // A login or an administrator has given the node a new expiry.
+        node.expired_on_request &= node.expires_at.is_some_and(|at| at <= self.now());
         let old = self.state.nodes.get(&node.id).cloned();
         if let Some(old) = &old {
             let is_owned_otherwise = (old.user_id, &old.tags) != (node.user_id, &node.tags);

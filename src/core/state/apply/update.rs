@@ -24,6 +24,17 @@ impl Txn<'_> {
                 format!("node {} has moved on since it reported this", node.id),
             ));
         }
+        self.read_report(&mut node, op)?;
+        if let Some(is_off) = op.ip_forwarding_off {
+            self.set_ip_forwarding_off(node.id, is_off);
+        }
+        self.replace_localhost(&mut node);
+        self.put_node(node);
+        Ok(done(op.node_id))
+    }
+
+    /// Copies the fields that a report sets to its node.
+    pub(super) fn read_report(&self, node: &mut Node, op: &UpdateNode) -> Result<(), Refusal> {
         if !op.disco_key.is_empty() {
             let key = DiscoKey::from_slice(&op.disco_key);
             let key = key.ok_or_else(|| invalid("disco key is not 32 bytes"))?;
@@ -33,7 +44,7 @@ impl Txn<'_> {
             node.endpoints = endpoints_from_proto(endpoints)?;
         }
         if !op.hostinfo_json.is_empty() {
-            self.replace_hostinfo(&mut node, &op.hostinfo_json)?;
+            self.replace_hostinfo(node, &op.hostinfo_json)?;
         }
         if let Some(home) = op.home_derp {
             let home = u16::try_from(home)
@@ -44,12 +55,7 @@ impl Txn<'_> {
             node.capver = u16::try_from(capver)
                 .map_err(|_| invalid(format!("capver {capver} is above 65535")))?;
         }
-        if let Some(is_off) = op.ip_forwarding_off {
-            self.set_ip_forwarding_off(node.id, is_off);
-        }
-        self.replace_localhost(&mut node);
-        self.put_node(node);
-        Ok(done(op.node_id))
+        Ok(())
     }
 
     /// Replaces a node's Hostinfo and the values derived from it: host name, DNS label (unless an

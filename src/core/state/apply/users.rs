@@ -1,5 +1,6 @@
 //! Users: create, rename, change the role and delete.
 
+use hydrascale_machine::{Bug, is_planted};
 use hydrascale_proto::state::v1::{
     CreateUser, DestroyUser, Refusal, RefusalCode, RenameUser, SetUserRole,
 };
@@ -14,6 +15,10 @@ const IMPORTED_LEVEL: u32 = 3;
 
 impl Txn<'_> {
     pub(super) fn create_user(&mut self, op: &CreateUser) -> OpResult {
+        assert!(
+            !(is_planted(Bug::ApplyPanics) && op.name == "poison"),
+            "planted bug"
+        );
         check_texts([
             &op.display_name,
             &op.email,

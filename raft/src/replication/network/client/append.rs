@@ -18,6 +18,7 @@ use tonic::Streaming;
 
 use super::stall::StallDetector;
 use super::{C, PeerNetwork, malformed};
+use crate::log::starts::Progress;
 use crate::replication::network::lanes::{CallError, Lane};
 use crate::replication::network::message::{append_reply_from_proto, append_to_proto};
 use crate::timing::now;
@@ -58,7 +59,7 @@ impl PeerNetwork {
         let response = match opened {
             Ok(Ok(response)) => response,
             Ok(Err(status)) => {
-                let error = self.lanes().classify_error(&status);
+                let error = self.lanes().classify_error(self.target, &status);
                 return Err(self.rpc_error(&error, RPCTypes::AppendEntries));
             }
             Err(_) => {
@@ -108,7 +109,7 @@ struct AppendResponses<'s> {
     network: &'s mut PeerNetwork,
     replies: Streaming<pb::AppendReply>,
     /// Start of the other replica that sends the responses.
-    start: u64,
+    start: Progress,
     pending: Arc<PendingRequests>,
     /// True if the requests were ended because the stream made no progress.
     stalled: Arc<AtomicBool>,
@@ -143,10 +144,11 @@ impl AppendResponses<'_> {
             match timeout(rest, self.replies.message()).await {
                 // A later start of the replica may have been seen since the stream was opened.
                 Ok(Ok(reply)) => {
+                    self.start.synced = reply.as_ref().map_or(0, |reply| reply.synced);
                     lanes.observe_start(self.network.target, self.start)?;
                     return Ok(reply);
                 }
-                Ok(Err(status)) => return Err(lanes.classify_error(&status)),
+                Ok(Err(status)) => return Err(lanes.classify_error(self.network.target, &status)),
                 Err(_) if self.pending.longest() >= self.patience => {
                     return Err(CallError::TimedOut {
                         patience: self.patience,
@@ -177,7 +179,7 @@ mod tests {
     use crate::fatal_slot::FatalSlot;
     use crate::log::type_config::Member;
     use crate::replication::network::client::NetworkFactory;
-    use crate::replication::network::envelope::INCARNATION;
+    use crate::replication::network::envelope::PROGRESS;
     use crate::replication::network::lanes::{Lanes, PeerChannel};
     use crate::replication::network::{AddressBook, ChannelError, Incarnations, Transport};
     use crate::testing::append_request;
@@ -195,10 +197,9 @@ mod tests {
         fn network(&self) -> PeerNetwork {
             let lanes = Lanes::new(
                 PeerName::new("cluster", 1),
-                1,
                 "one:7443".to_owned(),
                 (Arc::new(self.clone()), AddressBook::default()),
-                Incarnations::default(),
+                Incarnations::new(1, Arc::default(), FatalSlot::new()),
                 FatalSlot::new(),
                 Arc::default(),
             );
@@ -233,7 +234,7 @@ mod tests {
         };
         http::Response::builder()
             .header("content-type", "application/grpc")
-            .header(INCARNATION, "1")
+            .header(PROGRESS, "1.1.1")
             .body(Body::new(StreamBody::new(stream::once(end))))
             .unwrap()
     }

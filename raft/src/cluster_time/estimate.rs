@@ -1,0 +1,197 @@
+//! Decides the cluster time from the wall clocks of the voters. Pure code: all clocks are arguments.
+//!
+//! | clocks | cluster time |
+//! |---|---|
+//! | a majority of the voters agrees | the latest time that a majority of the clocks has reached |
+//! | the only voter, without a leap against its monotonic clock | its clock |
+//! | either of these is far behind the replicated time | continues with the monotonic clock |
+//! | no agreement, or a leap | continues with the monotonic clock |
+
+use std::time::{Duration, Instant};
+
+use serde::{Deserialize, Serialize};
+
+use super::ReplicatedTime;
+
+/// Greatest difference between clocks that count as agreeing, and greatest step of a single
+/// replica's clock that is followed. One wrong clock never moves the cluster time further.
+pub const CLOCK_TOLERANCE: Duration = Duration::from_secs(10);
+
+/// Interval at which a single replica accepts the small steps that its clock has made, so that
+/// regular corrections of a drifting clock do not add up to a leap.
+const ACCEPT_STEPS_EVERY: Duration = Duration::from_secs(60 * 60);
+
+/// Relation between the cluster time and the clocks of the voters.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum TimeState {
+    /// Too few voters respond to compare their clocks.
+    #[default]
+    Unknown,
+    /// The cluster time follows the clocks.
+    Confirmed,
+    /// The clocks disagree, or the clock of the only voter made a leap.
+    Unconfirmed,
+    /// The replicated time is ahead of the clocks, until an operator resets it.
+    Ahead,
+}
+
+/// Value of a clock at an instant of this replica's monotonic clock.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Reading {
+    /// Milliseconds since the Unix epoch.
+    pub(crate) ms: i64,
+    /// Instant of the reading.
+    pub(crate) at: Instant,
+}
+
+impl Reading {
+    /// Returns the value that the clock has at `now` unless it was set meanwhile.
+    pub(crate) fn ms_at(self, now: Instant) -> i64 {
+        let passed = now.saturating_duration_since(self.at).as_millis();
+        self.ms
+            .saturating_add(i64::try_from(passed).unwrap_or(i64::MAX))
+    }
+}
+
+/// Current values of the clocks that a replica knows, in milliseconds since the Unix epoch.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Evidence {
+    /// Number of voters.
+    pub(crate) voters: usize,
+    /// Wall clocks of the voters that responded recently, including this replica if it votes.
+    pub(crate) clocks: Vec<i64>,
+    /// Cluster time of the other replicas that responded recently; never later than the real value.
+    pub(crate) times: Vec<ReplicatedTime>,
+}
+
+/// Estimate of the cluster time.
+#[derive(Clone, Debug)]
+pub(super) struct Estimate {
+    replicated: ReplicatedTime,
+    time: Reading,
+    /// Time against which a single replica detects a leap; `None` until clocks have been compared
+    /// in this start and this epoch.
+    accepted: Option<Reading>,
+    /// Time of the agreeing majority at the last comparison.
+    majority: Option<Reading>,
+    state: TimeState,
+}
+
+impl Estimate {
+    /// Creates an estimate that continues from the replicated time.
+    pub(super) fn new(replicated: ReplicatedTime, now: Instant) -> Self {
+        Self {
+            replicated,
+            time: reading(replicated.ms, now),
+            accepted: None,
+            majority: None,
+            state: TimeState::Unknown,
+        }
+    }
+
+    /// Returns the cluster time; `None` if neither a command nor a comparison has provided one.
+    pub(super) fn time_ms(&self, now: Instant) -> Option<i64> {
+        let is_known = self.accepted.is_some() || self.replicated.ms != 0;
+        is_known.then(|| self.continued_ms(now))
+    }
+
+    /// Returns the cluster time with its epoch, once clocks have been compared. Before that it lacks
+    /// the time for which the replica was stopped.
+    pub(super) fn stamp(&self, now: Instant) -> Option<ReplicatedTime> {
+        self.accepted.map(|_| ReplicatedTime {
+            ms: self.continued_ms(now),
+            epoch: self.replicated.epoch,
+        })
+    }
+
+    pub(super) fn majority_ms(&self, now: Instant) -> Option<i64> {
+        self.majority.map(|majority| majority.ms_at(now))
+    }
+
+    pub(super) fn state(&self) -> TimeState {
+        self.state
+    }
+
+    /// Records the replicated time. A new epoch discards the estimate.
+    pub(super) fn note_replicated(&mut self, replicated: ReplicatedTime, now: Instant) {
+        if replicated.epoch != self.replicated.epoch {
+            *self = Self::new(replicated, now);
+        }
+        self.replicated = replicated;
+        self.advance_to(replicated.ms, now);
+    }
+
+    /// Compares the estimate with the clocks, and follows them if they can be trusted.
+    pub(super) fn compare(&mut self, evidence: &Evidence, now: Instant) {
+        let quorum = evidence.voters / 2 + 1;
+        let reached = reached_by(quorum, &evidence.clocks);
+        let is_trusted = |ms: &i64| match evidence.voters {
+            1 => self.accepted.is_none_or(|it| agree(it.ms_at(now), *ms)),
+            _ => evidence.clocks.iter().filter(|it| agree(**it, *ms)).count() >= quorum,
+        };
+        let trusted = reached.filter(is_trusted);
+        self.majority = trusted.map(|ms| reading(ms, now));
+        self.state = match (trusted, reached) {
+            (Some(ms), _) if self.is_far_behind(ms) => TimeState::Ahead,
+            (Some(_), _) => TimeState::Confirmed,
+            (None, Some(_)) => TimeState::Unconfirmed,
+            (None, None) => TimeState::Unknown,
+        };
+        match trusted.filter(|_| self.state == TimeState::Confirmed) {
+            Some(ms) => self.follow(ms, evidence.voters == 1, now),
+            None => self.continue_without_clocks(evidence, reached, now),
+        }
+    }
+
+    fn follow(&mut self, ms: i64, is_alone: bool, now: Instant) {
+        self.time = reading(ms, now);
+        let is_recent = |it: &Reading| now.saturating_duration_since(it.at) < ACCEPT_STEPS_EVERY;
+        let kept = self.accepted.filter(|it| is_alone && is_recent(it));
+        self.accepted = kept.or(Some(self.time));
+    }
+
+    /// Takes the time of replicas that have a later one, because they ran while this one did not.
+    /// If none has a time, `reached` serves once: one clock cannot have moved it forward.
+    fn continue_without_clocks(&mut self, evidence: &Evidence, reached: Option<i64>, now: Instant) {
+        let times = evidence.times.iter();
+        let of_others = times.filter(|it| it.epoch == self.replicated.epoch);
+        let first = reached.filter(|_| self.accepted.is_none());
+        if let Some(ms) = of_others.map(|it| it.ms).max().or(first) {
+            self.advance_to(ms, now);
+            self.accepted = Some(self.time);
+        }
+    }
+
+    fn is_far_behind(&self, ms: i64) -> bool {
+        ms < self.replicated.ms && !agree(ms, self.replicated.ms)
+    }
+
+    fn advance_to(&mut self, ms: i64, now: Instant) {
+        if ms > self.time.ms_at(now) {
+            self.time = reading(ms, now);
+        }
+    }
+
+    fn continued_ms(&self, now: Instant) -> i64 {
+        self.time.ms_at(now).max(self.replicated.ms)
+    }
+}
+
+/// Returns the latest time that at least `count` of the clocks have reached.
+fn reached_by(count: usize, clocks: &[i64]) -> Option<i64> {
+    let mut sorted = clocks.to_vec();
+    sorted.sort_unstable();
+    sorted.iter().rev().nth(count.saturating_sub(1)).copied()
+}
+
+fn agree(one_ms: i64, other_ms: i64) -> bool {
+    Duration::from_millis(one_ms.abs_diff(other_ms)) <= CLOCK_TOLERANCE
+}
+
+fn reading(ms: i64, at: Instant) -> Reading {
+    Reading { ms, at }
+}
+
+#[cfg(test)]
+mod tests;

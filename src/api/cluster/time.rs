@@ -1,0 +1,76 @@
+//! Routes that set the cluster time to the clocks of the replicas, and preview that.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::Json;
+use axum::extract::State as AxumState;
+use hydrascale_core::state::{ExpiryChange, KeyKind, State};
+use hydrascale_proto::state::v1 as pb;
+use hydrascale_proto::state::v1::command::Op;
+use hydrascale_raft::CLOCK_TOLERANCE;
+
+use super::super::blocking::run_blocking;
+use super::super::body::JsonBody;
+use super::super::error::ApiError;
+use super::super::state::{ApiState, ReadState};
+use super::json::{AffectedKey, ResetTime, TimeReset};
+use crate::cluster::AuditEvent;
+
+/// Returns the effect that [`reset`] would have now.
+pub(super) async fn preview(
+    AxumState(api): AxumState<ApiState>,
+    ReadState(state): ReadState,
+) -> Result<Json<TimeReset>, ApiError> {
+    effect(&api, state).await.map(Json)
+}
+
+/// Sets the cluster time, if the step is still the one that the caller has reviewed.
+pub(super) async fn reset(
+    AxumState(api): AxumState<ApiState>,
+    ReadState(state): ReadState,
+    JsonBody(ResetTime { step_ms }): JsonBody<ResetTime>,
+) -> Result<Json<TimeReset>, ApiError> {
+    let effect = effect(&api, state).await?;
+    if Duration::from_millis(effect.step_ms().abs_diff(step_ms)) > CLOCK_TOLERANCE {
+        let detail = format!(
+            "the cluster time would change by {} ms, not by {step_ms} ms: a clock or the cluster \
+             time has changed since the preview; review it again",
+            effect.step_ms()
+        );
+        return Err(ApiError::bad_request(detail).at("body.stepMs"));
+    }
+    let TimeReset { previous, time, .. } = effect;
+    AuditEvent::extend_target(&format!("from {previous} to {time}"));
+    let time_ms = time.unix_ms();
+    let op = Op::ResetTime(pb::ResetTime { time_ms });
+    api.cluster.propose(op).await?;
+    tracing::info!(%previous, %time, "cluster time set");
+    Ok(Json(effect))
+}
+
+async fn effect(api: &ApiState, state: Arc<State>) -> Result<TimeReset, ApiError> {
+    let (previous, time) = (api.cluster.now(), api.cluster.clocks());
+    let changes = run_blocking(move || state.expiry_changes(previous, time)).await?;
+    let (expired, unexpired): (Vec<_>, Vec<_>) = changes.into_iter().partition(|it| it.is_expired);
+    Ok(TimeReset {
+        previous,
+        time,
+        unexpired: unexpired.into_iter().map(affected_key).collect(),
+        expired: expired.into_iter().map(affected_key).collect(),
+    })
+}
+
+fn affected_key(change: ExpiryChange) -> AffectedKey {
+    let kind = match change.kind {
+        KeyKind::Node => "node",
+        KeyKind::PreAuth => "pre-auth key",
+        KeyKind::Api => "API key",
+    };
+    AffectedKey {
+        kind: kind.to_owned(),
+        id: change.id.to_string(),
+        name: change.name,
+        expiry: change.expires_at,
+    }
+}

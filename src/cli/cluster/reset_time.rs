@@ -1,0 +1,65 @@
+//! `cluster reset-time`: lists what a reset of the cluster time changes, and then makes it.
+
+use clap::Args;
+
+use super::super::context::Context;
+use super::super::table::Table;
+use crate::api::cluster::json::{AffectedKey, ResetTime, TimeReset};
+
+#[derive(Debug, Args)]
+pub(in crate::cli) struct ResetTimeArgs {
+    /// Only list the keys that would expire or become valid again
+    #[arg(long)]
+    dry_run: bool,
+    /// Do not ask for confirmation
+    #[arg(long, conflicts_with = "dry_run")]
+    yes: bool,
+}
+
+pub(super) async fn reset_time(
+    args: ResetTimeArgs,
+    context: &mut Context<'_, '_>,
+) -> anyhow::Result<()> {
+    let answer = context.api()?.get("/cluster/time").await?;
+    let preview: TimeReset = answer.decode()?;
+    let text = describe(&preview, context.out.has_color());
+    if args.dry_run {
+        return context.out.result(&text, &answer);
+    }
+    context.out.note(&text);
+    if !args.yes && !context.confirm("Set the cluster time?", "Cluster time not changed")? {
+        return Ok(());
+    }
+    let step_ms = preview.step_ms();
+    let body = serde_json::to_value(ResetTime { step_ms })?;
+    let answer = context.api()?.post("/cluster/time", body).await?;
+    let sentence = format!("Cluster time set to {}", answer.text("time"));
+    context.out.result(&sentence, &answer)
+}
+
+fn describe(reset: &TimeReset, color: bool) -> String {
+    let TimeReset { previous, time, .. } = reset;
+    let mut text = format!("The cluster time is {previous}, and the clocks show {time}.");
+    for (keys, heading) in [
+        (&reset.unexpired, "These keys become valid again"),
+        (&reset.expired, "These keys expire"),
+    ] {
+        if !keys.is_empty() {
+            text.push_str(&format!("\n{heading}:\n{}", table(keys).render(color)));
+        }
+    }
+    if reset.unexpired.is_empty() && reset.expired.is_empty() {
+        text.push_str("\nNo key expires or becomes valid again.");
+    }
+    text
+}
+
+fn table(keys: &[AffectedKey]) -> Table {
+    let mut table = Table::new(&["Kind", "ID", "Name", "Expiry"]);
+    for key in keys {
+        let expiry = key.expiry.map(|at| at.to_string()).unwrap_or_default();
+        let cells = [key.kind.clone(), key.id.clone(), key.name.clone(), expiry];
+        table.row(cells.map(Into::into));
+    }
+    table
+}

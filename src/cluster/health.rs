@@ -1,0 +1,163 @@
+//! Warnings about the hosts of the replicas: states that differ, clocks, round trips and disks.
+
+use hydrascale_raft::{MemberStatus, Status, TimeState};
+
+/// Offset of a clock, in milliseconds, from which an operator should check its time service.
+const CLOCK_OFFSET_WARNING_MS: u64 = 2000;
+
+/// Returns the warnings, the most urgent first.
+pub(super) fn warnings(status: &Status) -> Vec<String> {
+    let checks = [state, folder, clock, round_trip, disk];
+    let of_members = checks.into_iter().flat_map(|check| {
+        let members = status.members.iter();
+        members.filter_map(move |member| check(status, member))
+    });
+    let own = status.halted.clone().into_iter().chain(time(status));
+    own.chain(of_members).collect()
+}
+
+fn time(status: &Status) -> Option<String> {
+    let time = status.time;
+    match status.time_state {
+        TimeState::Unknown | TimeState::Confirmed => None,
+        TimeState::Unconfirmed => Some(format!(
+            "the clocks of the replicas disagree or made a leap, so the cluster time ({time}) does \
+             not follow them: correct the wrong clock, or run `cluster reset-time` on a replica \
+             whose clock is right"
+        )),
+        TimeState::Ahead => Some(format!(
+            "the cluster time ({time}) is ahead of the clocks of the replicas, so keys expire \
+             early: if the clocks are right, run `cluster reset-time`"
+        )),
+    }
+}
+
+fn state(status: &Status, member: &MemberStatus) -> Option<String> {
+    let MemberStatus { id, name, .. } = member;
+    if status.halted.is_some() {
+        // The reason for which this replica halted describes the difference.
+        None
+    } else if member.halted {
+        Some(format!(
+            "the state of replica {id} ({name}) differs from that of a majority, so it has stopped \
+             serving: keep a copy of its data folder, then run `cluster replace {id}`"
+        ))
+    } else {
+        member.state_differs.then(|| {
+            format!(
+                "the state of replica {id} ({name}) differs from that of replica {}: compare their \
+                 data, keep copies of both data folders, and replace the wrong one (`cluster \
+                 replace`)",
+                status.replica_id
+            )
+        })
+    }
+}
+
+fn folder(_: &Status, member: &MemberStatus) -> Option<String> {
+    let MemberStatus { id, name, .. } = member;
+    member.went_back.then(|| {
+        format!(
+            "the data folder of replica {id} ({name}) went back in time, so it cannot start again: \
+             run `cluster replace {id}`"
+        )
+    })
+}
+
+fn clock(status: &Status, member: &MemberStatus) -> Option<String> {
+    let MemberStatus { id, name, .. } = member;
+    let is_off = |ms: &i64| ms.unsigned_abs() > CLOCK_OFFSET_WARNING_MS;
+    // Without a comparison, the offset contains the time for which this replica was stopped.
+    let offset_ms = member.clock_offset_ms.filter(is_off);
+    let offset_ms = offset_ms.filter(|_| status.time_state != TimeState::Unknown)?;
+    let effect = match status.wrong_clock_ms(*id) {
+        Some(_) => ", so the replica is not ready",
+        None => "",
+    };
+    Some(format!(
+        "the clock of replica {id} ({name}) is {}{effect}: check the time service of its host",
+        describe_offset(offset_ms)
+    ))
+}
+
+/// Returns an offset of a clock as text, such as `10800 s behind`.
+pub fn describe_offset(offset_ms: i64) -> String {
+    let direction = if offset_ms < 0 { "behind" } else { "ahead" };
+    let seconds = offset_ms.unsigned_abs().saturating_add(500) / 1000;
+    format!("{seconds} s {direction}")
+}
+
+fn round_trip(status: &Status, member: &MemberStatus) -> Option<String> {
+    let MemberStatus { id, name, .. } = member;
+    let limit_ms = status.round_trip_limit_ms;
+    let ms = member.round_trip_ms.filter(|ms| *ms > limit_ms)?;
+    Some(format!(
+        "the round trip to replica {id} ({name}) takes {ms} ms, more than the limit of {limit_ms} \
+         ms: move it closer, or raise cluster.raft.timing_multiplier on all replicas"
+    ))
+}
+
+fn disk(_: &Status, member: &MemberStatus) -> Option<String> {
+    let MemberStatus { id, name, .. } = member;
+    let space = member.disk().filter(|space| space.is_scarce())?;
+    Some(format!(
+        "the disk of replica {id} ({name}) is nearly full ({space}): free some space or enlarge \
+         it; the replica stops when it is full"
+    ))
+}
+
+#[cfg(test)]
+mod tests {
+    use hydrascale_core::types::ReplicaId;
+
+    use super::*;
+
+    fn warnings_of(change: impl FnOnce(&mut MemberStatus)) -> Vec<String> {
+        let mut member = MemberStatus {
+            id: ReplicaId(2),
+            name: "b".to_owned(),
+            clock_offset_ms: Some(-1500),
+            round_trip_ms: Some(170),
+            disk_free_bytes: Some(3 << 30),
+            disk_size_bytes: Some(100 << 30),
+            ..MemberStatus::default()
+        };
+        change(&mut member);
+        warnings(&Status {
+            time_state: TimeState::Confirmed,
+            round_trip_limit_ms: 250,
+            members: vec![member],
+            ..Status::default()
+        })
+    }
+
+    #[test]
+    fn each_fault_of_a_host_has_one_warning_that_names_its_replica() {
+        assert!(warnings_of(|_| {}).is_empty());
+        let cases = [
+            (
+                "3 s ahead: check",
+                warnings_of(|it| it.clock_offset_ms = Some(3000)),
+            ),
+            (
+                "60 s behind, so",
+                warnings_of(|it| it.clock_offset_ms = Some(-60_000)),
+            ),
+            ("300 ms", warnings_of(|it| it.round_trip_ms = Some(300))),
+            (
+                "1024 MiB of",
+                warnings_of(|it| it.disk_free_bytes = Some(1 << 30)),
+            ),
+            ("differs", warnings_of(|it| it.state_differs = true)),
+            ("stopped serving", warnings_of(|it| it.halted = true)),
+            ("went back", warnings_of(|it| it.went_back = true)),
+        ];
+        for (text, warnings) in cases {
+            let is_right = |it: &String| it.contains(text) && it.contains("replica 2 (b)");
+            assert!(
+                matches!(&warnings[..], [one] if is_right(one)),
+                "{warnings:?}"
+            );
+        }
+    }
+}

@@ -1,0 +1,119 @@
+use hydrascale_proto::state::v1::{
+    CreateApiKey, CreatePreAuthKey, ExpireApiKey, ExpirePreAuthKey, SetNodeExpiry,
+};
+
+use super::*;
+use crate::state::testing::World;
+use crate::types::NodeId;
+
+const HOUR_MS: i64 = 3_600_000;
+const YEAR_MS: i64 = 365 * 24 * HOUR_MS;
+
+fn api_key(world: &mut World, id: u64) {
+    world.ok(CreateApiKey {
+        prefix: format!("{id:012x}"),
+        secret_hash: vec![0; 32].into(),
+        expires_at_ms: Some(world.now.unix_ms() + HOUR_MS),
+        ..CreateApiKey::default()
+    });
+}
+
+fn pre_auth_key(world: &mut World) -> u64 {
+    let command = CreatePreAuthKey {
+        tags: vec!["tag:a".to_owned()],
+        lifetime_ms: Some(HOUR_MS.unsigned_abs()),
+        ..CreatePreAuthKey::default()
+    };
+    world.create_key(command).id
+}
+
+fn expire_node(world: &mut World, id: NodeId, at_ms: i64) {
+    world.ok(SetNodeExpiry {
+        node_id: id.0,
+        expires_at_ms: Some(at_ms),
+    });
+}
+
+#[test]
+fn a_reset_revives_what_the_wrong_time_expired_and_nothing_that_was_revoked() {
+    let mut world = World::new();
+    let real = world.now;
+    let nodes = [1, 2].map(|device| world.add_node(device));
+    let pre_auth = [(); 2].map(|()| pre_auth_key(&mut world));
+    for (id, node) in (1..).zip(nodes) {
+        api_key(&mut world, id);
+        expire_node(&mut world, node, real.unix_ms() + HOUR_MS);
+    }
+    world.tick_after(YEAR_MS);
+    // By the wrong time these have expired already.
+    expire_node(&mut world, nodes[1], 0);
+    world.ok(ExpireApiKey { key_id: 2 });
+    world.ok(ExpirePreAuthKey {
+        key_id: pre_auth[1],
+        revoke: false,
+    });
+
+    let listed = world.state.expiry_changes(world.now, real);
+    let listed = listed
+        .iter()
+        .filter(|it| it.kind != KeyKind::PreAuth || pre_auth.contains(&it.id));
+    let listed: Vec<_> = listed.map(|it| (it.kind, it.id, it.is_expired)).collect();
+    let revived = [
+        (KeyKind::Node, nodes[0].0, false),
+        (KeyKind::PreAuth, pre_auth[0], false),
+        (KeyKind::Api, 1, false),
+    ];
+    assert_eq!(listed, revived);
+
+    let time_ms = real.unix_ms();
+    let applied = world.ok(ResetTime { time_ms });
+    assert!(applied.change.nodes[&nodes[0]].expiry);
+    let (state, now) = (&world.state, world.state.effective_now(real));
+    let expired = [0, 1].map(|place| {
+        [
+            state.node(nodes[place]).unwrap().is_expired(now),
+            state.pre_auth_key(pre_auth[place]).unwrap().is_expired(now),
+            state.api_key(place as u64 + 1).unwrap().is_expired(now),
+        ]
+    });
+    assert_eq!(expired, [[false; 3], [true; 3]]);
+    let applied = world.tick_after(HOUR_MS);
+    assert!(applied.change.nodes[&nodes[0]].expiry, "it expires again");
+}
+
+#[test]
+fn what_was_issued_while_the_time_was_ahead_does_not_last_longer_after_a_reset() {
+    let mut world = World::new();
+    let time_ms = world.now.unix_ms();
+    world.replica_up(1, 1);
+    let node = world.add_node(1);
+    world.tick_after(YEAR_MS);
+    api_key(&mut world, 1);
+    let pre_auth = pre_auth_key(&mut world);
+    world.start_login(2, 2);
+    let stream = world.open(node, 1, 1);
+    world.close(node, stream);
+
+    world.ok(ResetTime { time_ms });
+    assert_eq!(world.state.pending_logins().count(), 0);
+    world.tick_after(HOUR_MS);
+    let (state, now) = (&world.state, world.now);
+    assert!(state.api_key(1).unwrap().is_expired(now));
+    assert!(state.pre_auth_key(pre_auth).unwrap().is_expired(now));
+    assert!(!state.is_online(node));
+}
+
+#[test]
+fn a_revoked_key_is_expired_by_any_clock_until_it_is_renewed() {
+    let mut world = World::new();
+    let node = world.add_node(1);
+    api_key(&mut world, 1);
+    expire_node(&mut world, node, 0);
+    world.ok(ExpireApiKey { key_id: 1 });
+    let behind = Timestamp::default();
+    assert!(world.state.api_key(1).unwrap().is_expired(behind));
+    assert!(world.state.node(node).unwrap().is_expired(behind));
+    let later_ms = world.now.unix_ms() + HOUR_MS;
+    expire_node(&mut world, node, later_ms);
+    assert!(!world.state.node(node).unwrap().is_expired(world.now));
+}
