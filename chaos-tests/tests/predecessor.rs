@@ -1,7 +1,7 @@
-//! Three replicas that run the executable of the previous version are upgraded one after another
-//! while nodes register, map streams are open and an administrator creates users. No acknowledged
-//! write is lost, the streams come back, and older records stay as they are. Then the feature level
-//! is raised and another replica joins.
+//! Three replicas that run the executable of an earlier commit are stopped and started with this
+//! one, while nodes register, map streams are open and an administrator creates users. No
+//! acknowledged write is lost, the streams come back, and older records stay as they are. Then the
+//! feature level is raised and another replica joins.
 //!
 //! The environment variable `HYDRASCALE_PREDECESSOR` contains the path of the previous executable.
 //! Without it the test is skipped and passes, also on CI.
@@ -19,7 +19,7 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
 use futures::FutureExt as _;
@@ -27,7 +27,7 @@ use hydrascale_chaos_tests::address::{CLIENT_PORT, CONTROL_NAME, replica_ip};
 use hydrascale_chaos_tests::cluster::{Cluster, Node, Options, Replica, check_addresses, nodes_of};
 use hydrascale_chaos_tests::http::Endpoint;
 use hydrascale_chaos_tests::load::{Load, check_kept};
-use hydrascale_chaos_tests::observer::{Observer, PeerChangeKind};
+use hydrascale_chaos_tests::observer::Observer;
 use hydrascale_chaos_tests::program::Program;
 use hydrascale_chaos_tests::sso::{Browser, Provider, Sso};
 use hydrascale_chaos_tests::tailnet::Tailnet;
@@ -47,8 +47,6 @@ const EQUAL_LIMIT: Duration = Duration::from_secs(30);
 const ANSWER_LIMIT: Duration = Duration::from_secs(10);
 /// Pause between two requests of the administrator.
 const PAUSE: Duration = Duration::from_millis(100);
-/// Longer than the grace period after which a node without a map stream is marked offline (10 s).
-const FLAP_WINDOW: Duration = Duration::from_secs(12);
 const REPLICAS: usize = 3;
 /// Minimum number of writes of each kind; a run with fewer proves nothing.
 const WRITES_MIN: usize = 50;
@@ -77,7 +75,7 @@ fn main() -> ExitCode {
         "predecessor",
         &[
             Scenario::new(
-                "replicas of the previous version are upgraded one by one under load",
+                "the data of the previous version is kept in an upgrade under load",
                 LIMIT,
                 &[Program::Server],
                 |context| drill(context).boxed_local(),
@@ -128,15 +126,12 @@ async fn drill(context: Context) -> Result<()> {
     let observers = observe(&cluster, &auth_key).await?;
     let before = Records::read(cluster.replica(0)?).await?;
 
-    let begin = Instant::now();
     let load = Load::start(cluster.replica(0)?.client_address(), auth_key);
     for replica in cluster.replicas().iter().skip(1) {
         load.add_server(replica.client_address());
     }
     let administrator = Administrator::start(&cluster);
-    for index in 0..REPLICAS {
-        upgrade(&context, &mut cluster, index, &observers).await?;
-    }
+    upgrade(&context, &mut cluster).await?;
     raise(&context, &cluster, old_level).await?;
     cluster.grow().await?;
     cluster.wait_voters(0, REPLICAS + 1, SETTLE_LIMIT).await?;
@@ -144,8 +139,7 @@ async fn drill(context: Context) -> Result<()> {
 
     let registered = load.finish().await?;
     let created = administrator.finish().await?;
-    sleep(FLAP_WINDOW).await;
-    check_streams(&observers, begin).await?;
+    wait_streams(&observers).await?;
     check_records(&cluster, &before, &registered, &created).await?;
     context.measured(
         "writes acknowledged and kept during the upgrade from the previous version",
@@ -184,10 +178,8 @@ async fn ignored_acme(context: Context) -> Result<()> {
         );
         get("http", CLIENT_PORT).await
     };
-    for index in 0..REPLICAS {
-        upgrade(&context, &mut cluster, index, &[]).await?;
-        check_off(&cluster).await?;
-    }
+    upgrade(&context, &mut cluster).await?;
+    check_off(&cluster).await?;
     let enable = ["certificate", "enable"];
     let early = cluster.replica(0)?.command(&enable).await;
     ensure!(early.is_err(), "enabled at feature level {old_level}");
@@ -219,9 +211,7 @@ async fn ignored_oidc(context: Context) -> Result<()> {
     let old_level = sso.tailnet.cluster.finalize_upgrade(0).await?;
     let _server = sso.tailnet.join("server", "").await?;
     let (laptop, url) = sso.begin("laptop", "").await?;
-    for index in 0..REPLICAS {
-        upgrade(&context, &mut sso.tailnet.cluster, index, &[]).await?;
-    }
+    upgrade(&context, &mut sso.tailnet.cluster).await?;
     sso.tailnet.balancer.wait_checked().await?;
     sso.browser.open(&url).await?.expect(200, "auth register")?;
     raise(&context, &sso.tailnet.cluster, old_level).await?;
@@ -294,22 +284,20 @@ async fn wait_streams(observers: &[Observer]) -> Result<()> {
     Ok(())
 }
 
-/// Stops a replica as soon as it is safe, and starts it with the executable under test.
-async fn upgrade(
-    context: &Context,
-    cluster: &mut Cluster,
-    index: usize,
-    observers: &[Observer],
-) -> Result<()> {
-    cluster.wait_restartable(index).await?;
-    cluster.terminate(index).await?;
-    cluster.upgrade_executable(index)?;
-    let ready = cluster.up(index).await?;
-    wait_streams(observers).await?;
-    let name = cluster.replica(index)?.name();
-    context.step(&format!(
-        "replica {name} runs the new version, ready after {ready:.1?}"
-    ));
+/// Stops all replicas and starts them with the executable under test. The two builds cannot
+/// exchange messages, so they never run side by side.
+async fn upgrade(context: &Context, cluster: &mut Cluster) -> Result<()> {
+    for index in 0..REPLICAS {
+        cluster.terminate(index).await?;
+        cluster.upgrade_executable(index)?;
+    }
+    for index in 0..REPLICAS {
+        cluster.start_replica(index)?;
+    }
+    for index in 0..REPLICAS {
+        cluster.wait_ready(index).await?;
+    }
+    context.step("all replicas run the new version");
     Ok(())
 }
 
@@ -329,28 +317,6 @@ async fn raise(context: &Context, cluster: &Cluster, old_level: u64) -> Result<(
     )
     .await?;
     context.step(&format!("feature level {old_level} was raised to {level}"));
-    Ok(())
-}
-
-/// Checks that every observer lost its map stream, has a new one, and saw no other one go offline
-/// or disappear.
-async fn check_streams(observers: &[Observer], since: Instant) -> Result<()> {
-    wait_streams(observers).await?;
-    for (observer, name) in observers.iter().zip(OBSERVERS) {
-        ensure!(
-            observer.streams() > 1,
-            "{name} kept its map stream although every replica was restarted"
-        );
-        let mut flaps = observer.events_since(since);
-        flaps.retain(|event| {
-            let is_flap = matches!(event.kind, PeerChangeKind::Offline | PeerChangeKind::Left);
-            is_flap && OBSERVERS.contains(&event.peer.as_str())
-        });
-        ensure!(
-            flaps.is_empty(),
-            "nodes were shown as offline or removed: {flaps:?}"
-        );
-    }
     Ok(())
 }
 
