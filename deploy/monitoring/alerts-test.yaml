@@ -154,3 +154,47 @@ tests:
       - expr: count by (job) (ALERTS{alertname="HydrascaleWebhookEventsLost",alertstate="firing"})
         eval_time: 30m
         exp_samples: [{labels: '{job="bad"}', value: 1}]
+  - interval: 1m
+    input_series:
+      - {series: 'hydrascale_disk_free_bytes{job="bad",instance="a"}', values: 1e9x60}
+      - {series: 'hydrascale_disk_free_bytes{job="good",instance="a"}', values: 3e9x60}
+      - {series: 'hydrascale_disk_size_bytes{job="bad",instance="a"}', values: 1e11x60}
+      - {series: 'hydrascale_disk_size_bytes{job="good",instance="a"}', values: 1e11x60}
+    promql_expr_test:
+      - expr: count by (job) (ALERTS{alertname="HydrascaleDiskNearlyFull",alertstate="firing"})
+        eval_time: 30m
+        exp_samples: [{labels: '{job="bad"}', value: 1}]
+  - interval: 1m
+    input_series:
+      - {series: 'hydrascale_round_trip_max_seconds{job="bad",instance="a"}', values: 0.3x60}
+      - {series: 'hydrascale_round_trip_max_seconds{job="good",instance="a"}', values: 0.17x60}
+      - {series: 'hydrascale_round_trip_limit_seconds{job="bad",instance="a"}', values: 0.25x60}
+      - {series: 'hydrascale_round_trip_limit_seconds{job="good",instance="a"}', values: 0.25x60}
+    promql_expr_test:
+      - expr: count by (job) (ALERTS{alertname="HydrascaleLongRoundTrip",alertstate="firing"})
+        eval_time: 30m
+        exp_samples: [{labels: '{job="bad"}', value: 1}]
+  - interval: 1m
+    input_series:
+      - {series: 'hydrascale_clock_offset_seconds{job="bad",instance="a"}', values: -10800x60}
+      - {series: 'hydrascale_clock_offset_seconds{job="good",instance="a"}', values: 0.5x60}
+    promql_expr_test:
+      - expr: count by (job) (ALERTS{alertname="HydrascaleClockWrong",alertstate="firing"})
+        eval_time: 30m
+        exp_samples: [{labels: '{job="bad"}', value: 1}]
+  - interval: 1m
+    input_series:
+      - {series: 'hydrascale_clock_unconfirmed{job="bad",instance="a"}', values: 1x60}
+      - {series: 'hydrascale_clock_unconfirmed{job="good",instance="a"}', values: 0x60}
+    promql_expr_test:
+      - expr: count by (job) (ALERTS{alertname="HydrascaleTimeUnconfirmed",alertstate="firing"})
+        eval_time: 30m
+        exp_samples: [{labels: '{job="bad"}', value: 1}]
+  - interval: 1m
+    input_series:
+      - {series: 'hydrascale_state_differences{job="bad",instance="a"}', values: 1x60}
+      - {series: 'hydrascale_state_differences{job="good",instance="a"}', values: 0x60}
+    promql_expr_test:
+      - expr: count by (job) (ALERTS{alertname="HydrascaleStateDiffers",alertstate="firing"})
+        eval_time: 30m
+        exp_samples: [{labels: '{job="bad"}', value: 1}]

@@ -46,6 +46,36 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: Syncing the log takes more than 100 ms. Move the data folder to a faster disk.
+      - alert: HydrascaleDiskNearlyFull
+        expr: hydrascale_disk_free_bytes < hydrascale_disk_size_bytes / 10 and hydrascale_disk_free_bytes < 2 * 1024 ^ 3
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: The disk of the data folder is nearly full, and the replica stops when it is. Free some space or enlarge it.
+      - alert: HydrascaleLongRoundTrip
+        expr: hydrascale_round_trip_max_seconds > hydrascale_round_trip_limit_seconds
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: Another replica is too far away for the timers. Move it closer, or raise cluster.raft.timing_multiplier.
+      - alert: HydrascaleClockWrong
+        expr: abs(hydrascale_clock_offset_seconds) > 2
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: The clock of the replica differs from the cluster time. Check the time service of its host.
+      - alert: HydrascaleTimeUnconfirmed
+        expr: max by (job) (hydrascale_clock_unconfirmed) == 1
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: The cluster time does not follow the clocks. Correct them, or run `hydrascale cluster reset-time`.
+      - alert: HydrascaleStateDiffers
+        expr: max by (job) (hydrascale_state_differences) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: Replicas have different data. `hydrascale cluster status` names them and says what to do.
       - alert: HydrascaleWritesFail
         expr: rate(hydrascale_raft_proposals_failed_total[5m]) + rate(hydrascale_raft_proposals_unknown_total[5m]) > 0
         for: 10m
