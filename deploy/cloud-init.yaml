@@ -29,6 +29,7 @@ write_files:
       unix_socket: /run/hydrascale/hydrascale.sock
       prefixes: {v4: 100.64.0.0/10, v6: "fd7a:115c:a1e0::/48"}
       dns: {base_domain: tailnet.internal, override_local_dns: false}
+      backup: {directory: /var/backups/hydrascale}
       cluster:
         replica_name: {{ v1.local_hostname }}
         peer_listen_addr: {{ address }}:7443

@@ -194,12 +194,12 @@ log:
 #   output_form: 0.30
 
 # Automatic backups by this replica, at its start and then at this interval. `keep` is the number of
-# backups to retain. Use a directory on another disk. One replica with backups is enough, two are
-# safer.
-# backup:
-#   directory: /var/backups/hydrascale
-#   interval: 24h
-#   keep: 7
+# backups to retain. The packages create this directory; put it on another disk than the data folder,
+# and copy the files to another site. Remove the block to turn backups off.
+backup:
+  directory: /var/backups/hydrascale
+  interval: 24h
+  keep: 7
 
 # Single sign-on (LOGINS.md); the same on all replicas. Redirect URL: SERVER_URL/oidc/callback.
 # oidc:
@@ -295,7 +295,8 @@ cluster:
     # key_file: /etc/hydrascale/derp.key
 
   raft:
-    # Factor for all timers, for slow hosts: 1 to 10.
+    # Factor for all timers, 1 to 10; use the same on all replicas. 1 allows round trips of up to
+    # 250 ms between replicas, 2 of up to 500 ms. Raise it for longer ones, or for slow disks.
     timing_multiplier: 1
     # Number of log entries between two snapshots, and number of entries that are kept before a
     # snapshot for replicas that lag. A replica that lags further receives a snapshot instead.
