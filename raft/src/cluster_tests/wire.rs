@@ -224,7 +224,7 @@ async fn requests_that_do_not_fit_their_certificate_or_receiver_are_refused_with
         ("from-replica", "77", "certificate"),
         ("to-replica", "77", "not replica 77"),
         ("proto-level", "99", "level 99"),
-        ("incarnation", "many", "incarnation"),
+        ("progress", "many", "progress"),
         ("from-replica", "1", "certificate"),
     ];
     for (field, value, reason) in cases {

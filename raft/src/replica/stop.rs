@@ -75,7 +75,8 @@ impl Inner {
 
     async fn step_down(&self) {
         let alone = self.core.effective_membership().voter_ids().count() <= 1;
-        if alone || self.core.leader() != Some(self.core.id()) {
+        let went_back = self.core.lanes.incarnations().went_back();
+        if alone || went_back || self.core.leader() != Some(self.core.id()) {
             return;
         }
         match self.core.move_leadership(None, &[]).await {

@@ -197,7 +197,12 @@ impl Core {
             };
             let asked = now();
             let reply = self.lanes.identify(replica, patience, request).await?;
-            Ok((reply, now().saturating_duration_since(asked)))
+            let round_trip = now().saturating_duration_since(asked);
+            // If this process was frozen meanwhile, the time of the reading is unknown.
+            match round_trip > patience {
+                true => Err(CallError::TimedOut { patience }),
+                false => Ok((reply, round_trip)),
+            }
         };
         let (reply, round_trip) = match ask().await {
             // The first request of a start is refused, with the progress that it must check.

@@ -98,8 +98,8 @@ impl Guard {
             Ok(caller)
         });
         checked.map_err(|refusal| {
-            // The first request of every start gets this refusal.
-            if refusal != Refusal::OtherStart {
+            // The first request of every start gets the one; the other is logged as a fatal error.
+            if !matches!(refusal, Refusal::OtherStart | Refusal::WentBack) {
                 self.counters.requests_refused.add_one();
                 tracing::warn!(
                     replica.id = certified.map(|name| name.replica_id),

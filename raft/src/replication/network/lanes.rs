@@ -414,7 +414,8 @@ fn connect_error(status: &Status) -> Option<&(dyn Error + 'static)> {
     let mut cause = status.source();
     while let Some(error) = cause {
         if error.is::<ConnectError>() {
-            return Some(error);
+            // `ConnectError` only repeats the text of its source.
+            return error.source().or(Some(error));
         }
         cause = error.source();
     }
