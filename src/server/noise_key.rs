@@ -135,7 +135,7 @@ mod tests {
             lines.text()
         };
         let key = |byte| MachinePrivateKey::from_bytes([byte; 32]).expose_text();
-        assert!(logged().await.contains("does not exist"));
+        assert_eq!(logged().await, "");
         fs::write(&path, key(1)).unwrap();
         assert_eq!(logged().await, "");
         fs::write(&path, key(8)).unwrap();

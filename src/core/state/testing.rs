@@ -143,6 +143,16 @@ impl World {
         })
     }
 
+    /// Changes the rows, but not the state.
+    pub(super) fn write(&mut self, writes: &[RowWrite]) {
+        for write in writes {
+            match write {
+                RowWrite::Put(row) => self.rows.insert(row.key.clone(), row.value.clone()),
+                RowWrite::Delete(key) => self.rows.remove(key),
+            };
+        }
+    }
+
     /// Returns the rows that result from the writes of all commands.
     pub(super) fn rows(&self) -> Vec<Row> {
         let row = |(key, value): (&Bytes, &Bytes)| Row {
@@ -167,12 +177,7 @@ impl World {
         let applied = self.state.apply(&ctx, &command).unwrap();
         self.now = applied.set_time.unwrap_or(self.now);
         self.log.push((ctx, command));
-        for write in &applied.writes {
-            match write {
-                RowWrite::Put(row) => self.rows.insert(row.key.clone(), row.value.clone()),
-                RowWrite::Delete(key) => self.rows.remove(key),
-            };
-        }
+        self.write(&applied.writes);
         assert_eq!(self.state.rows().collect::<Vec<_>>(), self.rows());
         assert_eq!(
             State::load(self.rows()).unwrap(),

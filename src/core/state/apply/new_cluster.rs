@@ -61,22 +61,16 @@ impl State {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::state::Loader;
     use crate::state::testing::World;
 
-    /// Returns the ID and the addresses of the next node after a restore of `backup`.
-    fn next_node(backup: &State, lost: Option<Duration>) -> (u64, IpAddr, IpAddr) {
-        let mut loader = Loader::default();
-        let writes = lost.map(|lost| backup.skip_ahead(lost)).unwrap_or_default();
-        for row in backup.rows() {
-            let row = match writes.first() {
-                Some(RowWrite::Put(put)) if put.key == row.key => put.clone(),
-                _ => row,
-            };
-            loader.push(crate::state::DecodedRow::of(row)).unwrap();
-        }
+    /// Returns the ID and the addresses of the second node, after a restore if time was `lost`.
+    fn next_node(lost: Option<Duration>) -> (u64, IpAddr, IpAddr) {
         let mut world = World::new();
-        world.state = loader.finish();
+        world.add_node(1);
+        if let Some(lost) = lost {
+            world.write(&world.state.skip_ahead(lost));
+            world.state = State::load(world.rows()).unwrap();
+        }
         let id = world.add_node(2);
         let node = world.state.node(id).unwrap();
         (id.0, node.ipv4.unwrap().into(), node.ipv6.unwrap().into())
@@ -84,10 +78,8 @@ mod tests {
 
     #[test]
     fn a_node_after_a_restore_gets_neither_the_id_nor_the_addresses_of_a_lost_one() {
-        let mut world = World::new();
-        world.add_node(1);
-        let [lost, first, second] = [None, Some(0), Some(60)]
-            .map(|seconds| next_node(&world.state, seconds.map(Duration::from_secs)));
+        let [lost, first, second] =
+            [None, Some(0), Some(60)].map(|seconds| next_node(seconds.map(Duration::from_secs)));
         for (one, other) in [(lost, first), (first, second)] {
             assert!(one.0 < other.0 && one.1 < other.1 && one.2 < other.2);
         }
