@@ -79,6 +79,13 @@ impl Links {
         }
     }
 
+    /// Sets the modes of all links between replicas.
+    pub fn set_all(&self, modes: Modes) {
+        for proxy in self.proxies.values() {
+            proxy.set(modes);
+        }
+    }
+
     /// Removes all faults from all links.
     pub fn heal(&self) {
         self.block(&BlockedPairs::new());

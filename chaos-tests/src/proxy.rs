@@ -15,7 +15,7 @@ use tokio::{
     task::JoinSet,
 };
 
-pub use flow::{Flow, Modes};
+pub use flow::{Flow, Latency, Modes};
 use flow::{ResetConnection, forward_direction};
 
 /// Listening proxy. Its connections are closed when it is dropped.

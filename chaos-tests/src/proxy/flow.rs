@@ -5,6 +5,7 @@ use std::{
     time::{Duration, Instant},
 };
 
+use rand::Rng;
 use tokio::{
     io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _},
     sync::{mpsc, watch},
@@ -28,10 +29,48 @@ pub enum Flow {
     Block,
     /// Forwards data after this delay.
     Delay(Duration),
+    /// Forwards data as a long-distance link does.
+    Distant(Latency),
     /// Forwards this number of bytes per second.
     Throttle(u32),
     /// Resets the connection after this number of bytes.
     CutAfter(u64),
+}
+
+/// Delays of one direction of a long-distance link. A message is the data of one read. Messages stay
+/// in order, as with TCP: a stalled message also delays the messages after it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Latency {
+    /// Mean delay of a message that is not stalled.
+    pub delay: Duration,
+    /// Largest difference from the mean delay.
+    pub jitter: Duration,
+    /// Share of the messages that are stalled, in percent.
+    pub stalled_percent: u32,
+    /// Additional delay of a stalled message.
+    pub stall: Duration,
+}
+
+impl Latency {
+    /// Link between regions: a round trip takes 150 ms ± 20, and 1 % of the messages are stalled
+    /// for 400 ms.
+    pub const REGIONS: Self = Self {
+        delay: Duration::from_millis(75),
+        jitter: Duration::from_millis(10),
+        stalled_percent: 1,
+        stall: Duration::from_millis(400),
+    };
+
+    /// Chooses the delay of one message.
+    pub(super) fn draw(self, random: &mut impl Rng) -> Duration {
+        let range = self.delay.saturating_sub(self.jitter)..=self.delay + self.jitter;
+        let delay = random.random_range(range);
+        if random.random_ratio(self.stalled_percent, 100) {
+            delay + self.stall
+        } else {
+            delay
+        }
+    }
 }
 
 /// Modes of a link.
@@ -46,6 +85,15 @@ pub struct Modes {
 }
 
 impl Modes {
+    /// Returns the modes of a link with the same mode in both directions.
+    pub const fn both(flow: Flow) -> Self {
+        Self {
+            to_target: flow,
+            from_target: flow,
+            reset: false,
+        }
+    }
+
     /// Returns true if new connections succeed: a handshake needs both directions.
     pub(super) fn connects(&self) -> bool {
         self.to_target != Flow::Block && self.from_target != Flow::Block
@@ -125,15 +173,21 @@ impl<W: AsyncWrite + Unpin> DirectionWriter<W> {
     async fn forward(&mut self, read_at: Instant, piece: &[u8]) -> Result<(), ResetConnection> {
         match self.unblocked().await? {
             Flow::Pass | Flow::Block => self.to.write_all(piece).await?,
-            Flow::Delay(delay) => {
-                sleep_until((read_at + delay).into()).await;
-                self.unblocked().await?;
-                self.to.write_all(piece).await?;
+            Flow::Delay(delay) => self.forward_at(read_at + delay, piece).await?,
+            Flow::Distant(latency) => {
+                let delay = latency.draw(&mut rand::rng());
+                self.forward_at(read_at + delay, piece).await?;
             }
             Flow::Throttle(rate) => self.throttle(rate, piece).await?,
             Flow::CutAfter(limit) => self.forward_until(limit, piece).await?,
         }
         Ok(())
+    }
+
+    async fn forward_at(&mut self, due: Instant, piece: &[u8]) -> Result<(), ResetConnection> {
+        sleep_until(due.into()).await;
+        self.unblocked().await?;
+        Ok(self.to.write_all(piece).await?)
     }
 
     async fn throttle(&mut self, rate: u32, piece: &[u8]) -> Result<(), ResetConnection> {

@@ -4,6 +4,7 @@ use std::{
     time::{Duration, Instant},
 };
 
+use rand::{SeedableRng as _, rngs::StdRng};
 use tokio::{
     io::{AsyncReadExt as _, AsyncWriteExt as _},
     time::timeout,
@@ -178,4 +179,14 @@ async fn delay_and_throttle_take_their_time_and_lose_nothing() {
     pair.client.write_all(text.as_bytes()).await.unwrap();
     expect(&mut pair.server, &text).await;
     assert!(begin.elapsed() >= Duration::from_millis(100));
+}
+
+#[test]
+fn a_link_between_regions_stalls_one_message_in_a_hundred() {
+    let mut random = StdRng::seed_from_u64(1);
+    let delays = (0..10_000).map(|_| Latency::REGIONS.draw(&mut random).as_millis());
+    let (stalled, usual): (Vec<_>, Vec<_>) = delays.partition(|ms| *ms >= 400);
+    assert!((70..130).contains(&stalled.len()), "{}", stalled.len());
+    assert!(stalled.iter().all(|ms| (465..=485).contains(ms)));
+    assert!(usual.iter().all(|ms| (65..=85).contains(ms)));
 }
