@@ -1,6 +1,6 @@
-//! Write latency after the kill of a leader, a planned leadership transfer and the kill of a
-//! follower, with production timers, compared with etcd and its default timers. Also checks that no
-//! election happens without a fault.
+//! Write latency after the kill or freeze of a leader, a planned leadership transfer and the kill
+//! of a follower, with production timers, compared with etcd and its default timers. Also checks that
+//! no election happens without a fault.
 
 #![allow(
     clippy::print_stdout,
@@ -16,9 +16,10 @@ use hydrascale_benches::load::{millis, quantile};
 use hydrascale_chaos_tests::cluster::{Cluster, Options};
 use hydrascale_chaos_tests::etcd::{self, Etcd};
 use hydrascale_chaos_tests::http::Endpoint;
+use hydrascale_chaos_tests::process::Signal;
 use hydrascale_chaos_tests::program::Program;
 use hydrascale_chaos_tests::writes::{Api, Writer};
-use hydrascale_chaos_tests::{Context, Scenario, runner};
+use hydrascale_chaos_tests::{Context, Scenario, runner, wait};
 use tokio::time::sleep;
 
 const LIMIT: Duration = Duration::from_secs(1800);
@@ -55,6 +56,9 @@ fn main() -> ExitCode {
             }),
             Scenario::new("leader kills of etcd", LIMIT, &[Program::Etcd], |context| {
                 leader_kills_of_etcd(context).boxed_local()
+            }),
+            Scenario::new("leader freezes", LIMIT, &[Program::Server], |context| {
+                leader_freezes(context).boxed_local()
             }),
             Scenario::new("planned transfers", LIMIT, &[Program::Server], |context| {
                 transfers(context).boxed_local()
@@ -107,6 +111,35 @@ async fn leader_kills_of_etcd(context: Context) -> Result<()> {
         etcd.wait_ready(leader).await?;
     }
     report(&context, "the same for etcd with default settings", gaps);
+    Ok(())
+}
+
+async fn leader_freezes(context: Context) -> Result<()> {
+    let mut cluster = Cluster::start_with(&context, 3, Options::PRODUCTION).await?;
+    let (mut gaps, mut failed) = (Vec::new(), 0);
+    for fault in 0..FAULTS {
+        let leader = cluster.leader().await?;
+        let survivor = (leader + 1) % cluster.size();
+        let load = Writer::start(local(&cluster, survivor)?, USER, fault * NUMBERS, EVERY);
+        sleep(BEFORE).await;
+        cluster.replica(leader)?.signal(Signal::Stop).await?;
+        let frozen = Instant::now();
+        sleep(AFTER).await;
+        let writes = load.finish().await?;
+        gaps.push(writes.first_after(frozen)?);
+        failed += writes.failed();
+        cluster.replica(leader)?.signal(Signal::Continue).await?;
+        let follows =
+            async || (cluster.status(leader).await.ok()?["role"] == "follower").then_some(());
+        wait::until("the old leader follows", AFTER * 5, follows).await?;
+        cluster.wait_ready(leader).await?;
+    }
+    report(
+        &context,
+        "time from SIGSTOP of the leader to the next acknowledged write",
+        gaps,
+    );
+    context.measured("writes that failed during these freezes", failed);
     Ok(())
 }
 
