@@ -16,19 +16,22 @@ mod verdict;
 pub mod versions;
 pub mod watch;
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, time::Duration};
 
 pub use time::SHOWN;
 pub(crate) use time::nanos;
 pub use verdict::Verdict;
 
-use crate::history::{History, Leadership};
+use crate::{
+    cluster::TIME_TOLERANCE,
+    history::{History, Leadership, TimeReading},
+};
 
 /// Name of a checker in summaries, and its function.
 type Checker = (&'static str, fn(&History) -> Verdict);
 
 /// All checkers.
-const CHECKERS: [Checker; 15] = [
+const CHECKERS: [Checker; 16] = [
     ("linearizable", register::check),
     ("single-use", preauth::check),
     ("addresses", listing::addresses),
@@ -42,6 +45,7 @@ const CHECKERS: [Checker; 15] = [
     ("monotonic", watch::check),
     ("caught-up", caught_up::check),
     ("one-leader", one_leader),
+    ("cluster-time", cluster_time),
     ("progress", progress::check),
     ("replicas-equal", replicas_equal),
 ];
@@ -69,6 +73,24 @@ fn one_leader(history: &History) -> Verdict {
     Verdict::from_count(Ok(leaders.len()))
 }
 
+/// Checks that the time of the cluster is within the tolerance on every replica. No nemesis changes
+/// more than one clock at once.
+fn cluster_time(history: &History) -> Verdict {
+    let is_off =
+        |one: &&TimeReading| Duration::from_millis(one.ahead_ms.unsigned_abs()) > TIME_TOLERANCE;
+    match history.times.iter().find(is_off) {
+        Some(TimeReading {
+            at,
+            replica,
+            ahead_ms,
+        }) => Verdict::Violated(format!(
+            "after {:.1?}, the time on replica {replica} is off by {ahead_ms:+} ms",
+            Duration::from_nanos(*at)
+        )),
+        None => Verdict::from_count(Ok(history.times.len())),
+    }
+}
+
 fn replicas_equal(history: &History) -> Verdict {
     match &history.compared {
         None => Verdict::NothingSeen,
@@ -83,6 +105,23 @@ mod testing;
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_time_beyond_the_tolerance_is_found() {
+        let read = |ahead_ms| {
+            cluster_time(&History {
+                times: vec![TimeReading {
+                    at: 0,
+                    replica: 1,
+                    ahead_ms,
+                }],
+                ..History::default()
+            })
+        };
+        assert_eq!(read(10_000), Verdict::Holds(1));
+        assert!(matches!(read(10_001), Verdict::Violated(_)));
+        assert!(matches!(read(-10_001), Verdict::Violated(_)));
+    }
 
     #[test]
     fn leadership_that_goes_back_within_a_term_is_found() {

@@ -1,6 +1,8 @@
 //! Cluster of real replica processes, each with its own IP address.
 
+mod clock;
 mod config;
+mod folder;
 mod members;
 mod replica;
 mod state;
@@ -17,7 +19,10 @@ use futures::future::try_join_all;
 use serde_json::Value;
 use tokio::time::sleep;
 
+pub use clock::{CLOCK_DELAY, Skew, TIME_TOLERANCE, ms_ahead, time_of};
 pub use config::{Options, TIMING_MULTIPLIER, Tls};
+pub use folder::{CopyOf, FolderCopy};
+pub use members::Exit;
 pub use replica::{Replica, sum_of};
 pub use state::{Node, check_addresses, nodes_of};
 

@@ -12,6 +12,6 @@ mod recorder;
 pub use event::{Answer, Event, ListedNode, Op, OpId, Run, Version};
 pub use reader::{
     FaultPeriod, History, Leadership, Operation, PeerChange, ReadError, Sighting,
-    SnapshotInstallation, read, read_lines,
+    SnapshotInstallation, TimeReading, read, read_lines,
 };
 pub use recorder::Recorder;

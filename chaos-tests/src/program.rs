@@ -47,6 +47,8 @@ pub enum Program {
     Promtool,
     /// Python of the environment that has schemathesis.
     Schemathesis,
+    /// Library that is preloaded before the C library and reads the time from a file.
+    Faketime,
     /// OpenSSH client.
     Ssh,
     /// Folder with `tailscaled` and `tailscale` of the version under test.
@@ -108,6 +110,10 @@ impl Program {
                     .unwrap_or(root)
                     .join("bin")
             }
+            Self::Faketime => PathBuf::from(format!(
+                "/usr/lib/{}-linux-gnu/faketime/libfaketimeMT.so.1",
+                env::consts::ARCH
+            )),
             Self::PyJwt => PathBuf::from("/usr/lib/python3/dist-packages/jwt"),
             Self::Python => PathBuf::from("/usr/bin/python3"),
             Self::Schemathesis => clients.join("schemathesis/bin/python"),
@@ -144,7 +150,7 @@ impl Program {
             Self::Haproxy | Self::Ssh | Self::PyJwt | Self::Postgres => ".ci/packages test",
             Self::Python | Self::Rsyslog | Self::Nginx | Self::CaddyProxy => ".ci/packages test",
             Self::Chromium => ".ci/packages browser",
-            Self::Curl | Self::Knot | Self::Kdig => ".ci/packages test",
+            Self::Curl | Self::Knot | Self::Kdig | Self::Faketime => ".ci/packages test",
             Self::GrpcTools => ".ci/grpc-tools",
             Self::Promtool => ".ci/promtool",
             Self::Schemathesis => ".ci/schemathesis",

@@ -4,6 +4,7 @@
 mod leaders;
 pub mod series;
 mod snapshots;
+mod times;
 
 use std::{env, fs, ops::Range, path::Path, time::Duration};
 
@@ -29,12 +30,16 @@ use snapshots::Snapshots;
 const PLANTED_BUG: &str = "HYDRASCALE_PLANTED_BUG";
 /// Time without faults before the first one and after the last one.
 const CALM: Duration = Duration::from_secs(3);
-/// Duration of a fault: several elections with timers stretched by three.
+/// Duration of a fault: longer than the replacement of a frozen leader.
 const FAULT_MIN: Duration = Duration::from_secs(4);
 const FAULT_MAX: Duration = Duration::from_secs(6);
 /// Duration of a bridge partition: longer than the other replicas may take to elect another leader.
 const BRIDGE_MIN: Duration = GAP_MAX.saturating_add(Duration::from_secs(10));
 const BRIDGE_MAX: Duration = BRIDGE_MIN.saturating_add(Duration::from_secs(1));
+/// Duration of latency between all replicas: long enough for some hundred heartbeats on each link,
+/// so that several of them are stalled.
+const LATENCY_MIN: Duration = Duration::from_secs(15);
+const LATENCY_MAX: Duration = Duration::from_secs(20);
 /// Longest pause between two faults.
 const REST_MAX: Duration = Duration::from_secs(2);
 /// Time limit after the last fault until all replicas have the same state.
@@ -60,6 +65,8 @@ pub struct Plan {
     pub seed: u64,
     /// Number of voting replicas.
     pub voters: usize,
+    /// Factor for Raft's timers.
+    pub timing_multiplier: u32,
 }
 
 impl Plan {
@@ -81,12 +88,12 @@ impl Plan {
         let often = any(Nemesis::installs_snapshots).then_some(SNAPSHOT_OFTEN);
         let sometimes = any(Nemesis::damages_files).then_some(SNAPSHOT_SOMETIMES);
         Options {
-            log_level: "info",
+            timing_multiplier: self.timing_multiplier,
             proxied: true,
             snapshot_every: often.or(sometimes),
-            own_clock: any(|one| one == Nemesis::Clock),
+            own_clock: any(Nemesis::changes_clocks),
             disk_mib: any(|one| one == Nemesis::DiskFull).then_some(DISK_MIB),
-            ..Options::default()
+            ..Options::PRODUCTION
         }
     }
 }
@@ -106,6 +113,7 @@ pub async fn run(context: &Context, plan: &Plan, history: &Path) -> Result<()> {
     let recorder = Recorder::create(history, &plan.run())?;
     let leaders = Leaders::watch(&targets, &recorder);
     let snapshots = Snapshots::watch(&cluster, &recorder);
+    let mut times = times::spawn_watchers(&targets, &recorder);
     let mut clients =
         Clients::start(&plan.workloads, &targets, &api_key, &recorder, &mut random).await?;
     context.step("clients are running");
@@ -122,6 +130,13 @@ pub async fn run(context: &Context, plan: &Plan, history: &Path) -> Result<()> {
     sleep(CALM).await;
     clients.finish().await?;
     snapshots.finish().await;
+    times.shutdown().await;
+    // The status has the time by which a replica judges expiries; this is the replicated time.
+    if trouble.is_none()
+        && let Ok(ahead_ms) = cluster.replicated_ahead_ms(0).await
+    {
+        recorder.time(0, ahead_ms);
+    }
     let difference = match trouble {
         Some(trouble) => Some(trouble),
         None => difference(&mut cluster).await,
@@ -210,6 +225,8 @@ impl FaultPhase<'_> {
 fn length(nemesis: Nemesis) -> Range<Duration> {
     if nemesis == Nemesis::Bridge {
         BRIDGE_MIN..BRIDGE_MAX
+    } else if nemesis == Nemesis::Latency {
+        LATENCY_MIN..LATENCY_MAX
     } else {
         FAULT_MIN..FAULT_MAX
     }

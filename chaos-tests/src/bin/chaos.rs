@@ -80,6 +80,9 @@ struct RunArguments {
     /// Number of voting replicas.
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u8).range(3..=5))]
     voters: u8,
+    /// Factor for Raft's timers (`cluster.raft.timing_multiplier`).
+    #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..=10))]
+    timing_multiplier: u32,
     /// New file for the history. Without it, the history is kept only if the run is not green.
     #[arg(long)]
     history: Option<PathBuf>,
@@ -106,6 +109,7 @@ fn fault_run(arguments: &RunArguments) -> ExitCode {
             .seed
             .unwrap_or_else(|| u64::from(rand::random::<u32>())),
         voters: usize::from(arguments.voters),
+        timing_multiplier: arguments.timing_multiplier,
     };
     let history = arguments.history.clone();
     runner::alone("chaos", plan.seed, move |context| {

@@ -7,7 +7,10 @@ use std::{
 };
 
 use super::{listing::lists, time::nanos, verdict::Verdict};
-use crate::history::{History, Op, Operation};
+use crate::{
+    cluster::TIME_TOLERANCE,
+    history::{History, Op, Operation},
+};
 
 /// Time after the last fault within which every node's status must be correct: 25 s for streams on
 /// a dead replica, 10 s for closed streams, and a reserve for a slow test machine.
@@ -32,14 +35,14 @@ pub fn check(history: &History) -> Verdict {
             holds.entry(node_key).or_default().push(one);
         }
     }
-    // Timestamps from a leader whose clock was ahead remain: no node is marked offline until the
-    // clocks of the other replicas have reached them.
+    // A clock that was ahead may have moved the replicated time, by the tolerance at most. No node is
+    // marked offline until the clocks of the other replicas have reached that time.
     let ahead = history
         .faults
         .iter()
         .map(|fault| fault.clock_ahead_ms)
         .max();
-    let ahead = Duration::from_millis(ahead.unwrap_or_default());
+    let ahead = Duration::from_millis(ahead.unwrap_or_default()).min(TIME_TOLERANCE);
     let mut looked = 0;
     for (list, nodes) in lists(history) {
         let end = list.end.unwrap_or(u64::MAX);
@@ -158,7 +161,7 @@ mod tests {
     }
 
     #[test]
-    fn a_clock_that_was_ahead_counts_whatever_the_description_of_its_fault_says() {
+    fn a_clock_that_was_ahead_counts_up_to_the_tolerance() {
         let clock = |clock_ahead_ms, what: &str| {
             [FaultPeriod {
                 what: what.to_owned(),
@@ -168,16 +171,16 @@ mod tests {
         };
         let ahead = clock(86_679, "wrong time");
         assert_eq!(
-            checked_with(&ahead, (10, Some(50)), 150, true),
+            checked_with(&ahead, (10, Some(105)), 150, true),
             Verdict::Holds(1)
         );
         assert!(matches!(
-            checked_with(&ahead, (10, Some(50)), 180, true),
+            checked_with(&ahead, (10, Some(103)), 150, true),
             Verdict::Violated(_)
         ));
         let behind = clock(0, "clock of 0: +86679 ms");
         assert!(matches!(
-            checked_with(&behind, (10, Some(50)), 150, true),
+            checked_with(&behind, (10, Some(105)), 150, true),
             Verdict::Violated(_)
         ));
     }

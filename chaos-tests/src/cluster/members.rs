@@ -11,7 +11,12 @@ use super::{
     copy_executable,
     replica::Replica,
 };
-use crate::{log::Mark, program::Program, runner::Context, wait};
+use crate::{
+    log::{Log, Mark},
+    program::Program,
+    runner::Context,
+    wait,
+};
 
 /// Time limit for a removed replica to exit.
 const END_LIMIT: Duration = Duration::from_secs(40);
@@ -22,6 +27,52 @@ const SAFE_LIMIT: &str = "25s";
 const UPGRADED: &str = "hydrascale-upgraded";
 /// Line for [`Options::cluster_lines`] that makes a replica join as non-voting.
 const NON_VOTING: &str = "\n  non_voting: true";
+/// Time limit after the exit of a process until its log is complete.
+const LOG_LIMIT: Duration = Duration::from_secs(5);
+
+/// End of a replica's process that has exited by itself.
+#[derive(Debug)]
+pub struct Exit {
+    /// Exit code; `None` if a signal ended the process.
+    pub code: Option<i32>,
+    /// Log of the process.
+    pub log: Log,
+}
+
+impl Exit {
+    /// Exit code of a replica whose disk has failed or is full.
+    pub const DISK_FAILED: i32 = 74;
+    /// Exit code of a replica for which a restart cannot help.
+    pub const NEEDS_OPERATOR: i32 = 78;
+
+    /// Returns the first log line that contains `text`.
+    ///
+    /// # Errors
+    /// Returns an error if there is no such line.
+    pub async fn line_with(&self, text: &str) -> Result<String> {
+        let what = format!("the replica logs {text:?}");
+        let has_text = |line: &str| line.contains(text);
+        let line = self.log.wait_for(&what, Mark::START, LOG_LIMIT, has_text);
+        Ok(line.await?.text.to_string())
+    }
+
+    /// Checks the exit code, and that the log contains each of `texts`.
+    ///
+    /// # Errors
+    /// Returns an error with the path of the log.
+    pub async fn check(&self, code: i32, texts: &[&str]) -> Result<()> {
+        ensure!(
+            self.code == Some(code),
+            "the exit code is {:?}, expected {code}: see {}",
+            self.code,
+            self.log.path().display()
+        );
+        for text in texts {
+            self.line_with(text).await?;
+        }
+        Ok(())
+    }
+}
 
 impl Cluster {
     /// Starts `size` empty replicas at once, which form a cluster by themselves.
@@ -235,17 +286,28 @@ impl Cluster {
         Ok(())
     }
 
+    /// Waits until a replica has exited by itself, and marks it as stopped.
+    ///
+    /// # Errors
+    /// Returns an error if it still runs after `limit`.
+    pub async fn wait_exit(&mut self, index: usize, limit: Duration) -> Result<Exit> {
+        let replica = self.replica_mut(index)?;
+        let what = format!("replica {} exits", replica.name());
+        let (status, _) = wait::until(&what, limit, async || replica.exit_status()).await?;
+        let log = replica.log()?.clone();
+        replica.mark_stopped();
+        Ok(Exit {
+            code: status.code(),
+            log,
+        })
+    }
+
     /// Waits until a removed replica has exited by itself.
     ///
     /// # Errors
     /// Returns an error if it keeps running.
     pub async fn wait_removed(&mut self, index: usize) -> Result<()> {
-        let name = self.replica(index)?.name().to_owned();
-        let replica = self.replica_mut(index)?;
-        let ended = async || replica.has_exited().then_some(());
-        wait::until(&format!("replica {name} exits"), END_LIMIT, ended).await?;
-        self.replica_mut(index)?.mark_stopped();
-        Ok(())
+        self.wait_exit(index, END_LIMIT).await.map(drop)
     }
 
     /// Returns the replica id of a running replica.

@@ -4,20 +4,25 @@ use std::{
     fs,
     net::{Ipv4Addr, SocketAddr},
     path::{Path, PathBuf},
+    process::ExitStatus,
     time::Duration,
 };
 
-use anyhow::{Context as _, Result, ensure};
+use anyhow::{Context as _, Result, bail, ensure};
 use serde_json::Value;
 use tokio::process::Command;
 
-use super::config::{self, Options};
+use super::{
+    clock::Skew,
+    config::{self, Options},
+};
 use crate::{
     address::{CLIENT_PORT, METRICS_PORT, replica_ip},
     certificate, http, links,
     log::{Log, Mark},
     netns,
     process::{Process, Signal},
+    program::Program,
     wait,
 };
 
@@ -51,12 +56,6 @@ const NAMES: [&str; 6] = ["a", "b", "c", "d", "e", "f"];
 /// `/etc/hosts`.
 const WITH_HOSTS: &str = "mount --bind \"$1\" /etc/hosts && shift && exec \"$@\"";
 
-/// Library that is preloaded before the C library and reads the time from a file (package
-/// faketime).
-const CLOCK_LIBRARIES: [&str; 2] = [
-    "/usr/lib/x86_64-linux-gnu/faketime/libfaketimeMT.so.1",
-    "/usr/lib/aarch64-linux-gnu/faketime/libfaketimeMT.so.1",
-];
 /// Shell script that runs a program in the same process, with an empty `/dev/shm`. The library
 /// leaves shared memory of a killed process behind under its process id, where the next process
 /// with that id would find it.
@@ -93,11 +92,9 @@ impl Replica {
             fs::write(file, names)?;
         }
         let clock = options.own_clock.then(|| folder.join("clock"));
-        ensure!(
-            clock.is_none() || Self::clock_library().is_some(),
-            "{} not found, which wall clock faults need; install the package faketime",
-            CLOCK_LIBRARIES.join(" or ")
-        );
+        if let Some(missing) = Program::Faketime.missing().filter(|_| options.own_clock) {
+            bail!("wall clock faults need {missing}");
+        }
         if let Some(mib) = options.disk_mib {
             let data = folder.join("data");
             fs::create_dir(&data)?;
@@ -114,6 +111,9 @@ impl Replica {
             starts: 0,
         };
         replica.configure(options)?;
+        if options.own_clock {
+            replica.set_clock(Skew::NONE)?;
+        }
         Ok(replica)
     }
 
@@ -143,17 +143,18 @@ impl Replica {
         self.folder.join("data")
     }
 
-    /// Sets the replica's wall clock, in the syntax of `libfaketime`.
+    /// Sets the replica's wall clock, also for later starts. A running process has the new time
+    /// after [`CLOCK_DELAY`](super::CLOCK_DELAY).
     ///
     /// # Errors
     /// Returns an error if the replica uses the system clock.
-    pub fn set_clock(&self, text: &str) -> Result<()> {
+    pub fn set_clock(&self, skew: Skew) -> Result<()> {
         let file = self
             .clock
             .as_ref()
             .context("the replica has no clock of its own")?;
         let new = file.with_extension("new");
-        fs::write(&new, text)?;
+        fs::write(&new, skew.text())?;
         // Replaced atomically: the replica may read it at any time.
         Ok(fs::rename(&new, file)?)
     }
@@ -237,6 +238,11 @@ impl Replica {
             .is_some_and(|process| process.try_status().is_some())
     }
 
+    /// Returns the exit status if the process has exited by itself.
+    pub(super) fn exit_status(&mut self) -> Option<ExitStatus> {
+        self.process.as_mut()?.try_status()
+    }
+
     /// Marks the replica as stopped after its process has exited by itself, as expected.
     pub(super) fn mark_stopped(&mut self) {
         self.process = None;
@@ -252,9 +258,6 @@ impl Replica {
             "replica {} is already running",
             self.name
         );
-        if self.clock.is_some() {
-            self.set_clock("+0 x1.00")?;
-        }
         self.starts += 1;
         let mut command = self.launcher();
         command
@@ -288,10 +291,7 @@ impl Replica {
                 command.args(["sh", "-c", WITH_EMPTY_MEMORY, "sh"]);
             }
             command.args(["env", CLOCK_SECONDS, CLOCK_WALL_ONLY, CLOCK_FILES]);
-            command.arg(format!(
-                "LD_PRELOAD={}",
-                Self::clock_library().unwrap_or_default()
-            ));
+            command.arg(format!("LD_PRELOAD={}", Program::Faketime.path().display()));
             command.arg(format!("FAKETIME_TIMESTAMP_FILE={}", clock.display()));
         }
         command.arg(&self.executable);
@@ -326,6 +326,14 @@ impl Replica {
             self.folder.display()
         );
         Ok(took)
+    }
+
+    /// Returns the response to `/health/ready`.
+    ///
+    /// # Errors
+    /// Returns an error if the replica does not answer.
+    pub async fn readiness(&self) -> Result<http::Answer> {
+        http::get_local(&self.socket(), "/health/ready", PROBE_LIMIT).await
     }
 
     /// Kills the process with SIGKILL.
@@ -437,12 +445,6 @@ impl Replica {
     /// Returns the address of the metrics listener.
     pub fn metrics_address(&self) -> SocketAddr {
         SocketAddr::from((self.ip(), METRICS_PORT))
-    }
-
-    fn clock_library() -> Option<&'static str> {
-        CLOCK_LIBRARIES
-            .into_iter()
-            .find(|path| Path::new(path).exists())
     }
 
     /// Returns the sum of a metric over its labels; 0 if the metric is absent.

@@ -89,6 +89,15 @@ pub enum Event {
         /// Number of snapshots installed since the last event.
         count: u64,
     },
+    /// A replica reported the time of the cluster.
+    Time {
+        /// Time of the event.
+        at: u64,
+        /// Index of the replica.
+        replica: usize,
+        /// Difference from the correct time in ms; positive values are ahead.
+        ahead_ms: i64,
+    },
     /// The states of all replicas were compared after the last operation.
     Compared {
         /// Time of the event.

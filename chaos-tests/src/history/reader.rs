@@ -27,6 +27,8 @@ pub struct History {
     pub leaders: Vec<Leadership>,
     /// Snapshots that replicas installed.
     pub snapshots: Vec<SnapshotInstallation>,
+    /// Times of the cluster that replicas reported.
+    pub times: Vec<TimeReading>,
     /// Time at which the last fault was healed.
     pub healed_at: u64,
     /// Difference between the replicas at the end of the run, if any; the outer `None` means that
@@ -112,6 +114,17 @@ pub struct SnapshotInstallation {
     pub at: u64,
     /// Number of snapshots.
     pub count: u64,
+}
+
+/// Time of the cluster that a replica reported.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct TimeReading {
+    /// Time of the event.
+    pub at: u64,
+    /// Index of the replica.
+    pub replica: usize,
+    /// Difference from the correct time in ms; positive values are ahead.
+    pub ahead_ms: i64,
 }
 
 /// Error when reading a history.
@@ -248,6 +261,18 @@ impl Assembly {
                 self.pass(at)?;
                 let leadership = Leadership { at, term, replica };
                 self.history.leaders.push(leadership);
+            }
+            Event::Time {
+                at,
+                replica,
+                ahead_ms,
+            } => {
+                self.pass(at)?;
+                self.history.times.push(TimeReading {
+                    at,
+                    replica,
+                    ahead_ms,
+                });
             }
             Event::Compared { at, difference } => {
                 self.pass(at)?;

@@ -117,6 +117,15 @@ impl Recorder {
         self.record(|at, _| Event::Installed { at, replica, count });
     }
 
+    /// Records by how many ms the time of the cluster on a replica is ahead of the correct time.
+    pub fn time(&self, replica: usize, ahead_ms: i64) {
+        self.record(|at, _| Event::Time {
+            at,
+            replica,
+            ahead_ms,
+        });
+    }
+
     /// Records the result of comparing the replicas: their difference, if any.
     pub fn compared(&self, difference: Option<String>) {
         self.record(|at, _| Event::Compared { at, difference });

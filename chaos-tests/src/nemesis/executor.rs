@@ -3,6 +3,7 @@
 mod churn;
 mod clock;
 mod disk;
+mod rollback;
 
 use std::{collections::BTreeMap, path::PathBuf, time::Duration};
 
@@ -56,14 +57,17 @@ impl<'a> Executor<'a> {
                 Fault::Pause(victim) => self.signal(*victim, Signal::Stop).await?,
                 Fault::Partition(blocked) => self.links.block(blocked),
                 Fault::Link(replica, modes) => self.links.set(*replica, *modes),
+                Fault::AllLinks(modes) => self.links.set_all(*modes),
                 Fault::ClientLink(replica, modes) => self.links.set_client_link(*replica, *modes),
                 Fault::Clock(victim, skew) => self.set_clock(*victim, *skew)?,
                 Fault::FillDisk(victim) => self.fill_disk(*victim)?,
                 // These consist of steps, which `sustain` performs.
-                Fault::Churn(_, _)
+                Fault::ClockSteps(_, _)
+                | Fault::Churn(_, _)
                 | Fault::Transfer(_)
                 | Fault::Restart(_)
                 | Fault::Damage(_, _)
+                | Fault::Rollback(_, _)
                 | Fault::All(_) => {}
             }
         }
@@ -80,16 +84,21 @@ impl<'a> Executor<'a> {
         let end = Instant::now() + duration;
         let mut note = None;
         match fault {
+            Fault::ClockSteps(victim, skews) => self.step_clock(*victim, skews).await?,
             Fault::Churn(victim, step) => self.churn(*victim, *step).await?,
             Fault::Transfer(order) => self.transfer(order, end).await?,
             Fault::Restart(order) => self.restart(order).await?,
             Fault::Damage(victim, damage) => {
                 note = Some(self.damage(*victim, *damage, end).await?);
             }
+            Fault::Rollback(victim, rollback) => {
+                self.roll_back(*victim, *rollback, duration).await?
+            }
             Fault::Kill(_)
             | Fault::Pause(_)
             | Fault::Partition(_)
             | Fault::Link(_, _)
+            | Fault::AllLinks(_)
             | Fault::ClientLink(_, _)
             | Fault::Clock(_, _)
             | Fault::FillDisk(_)
@@ -117,15 +126,19 @@ impl<'a> Executor<'a> {
                     }
                 }
                 Fault::Pause(victim) => self.signal(*victim, Signal::Continue).await?,
-                Fault::Partition(_) | Fault::Link(_, _) | Fault::ClientLink(_, _) => {
-                    self.links.heal()
+                Fault::Partition(_)
+                | Fault::Link(_, _)
+                | Fault::AllLinks(_)
+                | Fault::ClientLink(_, _) => self.links.heal(),
+                Fault::Clock(victim, _) | Fault::ClockSteps(victim, _) => {
+                    self.reset_clock(*victim).await?
                 }
-                Fault::Clock(victim, _) => self.reset_clock(*victim)?,
                 Fault::FillDisk(victim) => note = Some(self.free_disk(*victim).await?),
                 Fault::Churn(_, _)
                 | Fault::Transfer(_)
                 | Fault::Restart(_)
                 | Fault::Damage(_, _)
+                | Fault::Rollback(_, _)
                 | Fault::All(_) => {}
             }
         }

@@ -1,14 +1,15 @@
 //! Faults and their random choice. Pure: the result depends only on the seed, the replicas and the
 //! leader.
 
-use std::{fmt, slice, time::Duration};
+use std::{array, fmt, slice, time::Duration};
 
 use rand::{Rng as _, rngs::StdRng, seq::SliceRandom as _};
 
 use super::{kind::Nemesis, topology};
 use crate::{
+    cluster::{CopyOf, Skew},
     links::BlockedPairs,
-    proxy::{Flow, Modes},
+    proxy::{Flow, Latency, Modes},
 };
 
 /// A fault. Replicas are given by index.
@@ -22,10 +23,14 @@ pub enum Fault {
     Partition(BlockedPairs),
     /// All links of this replica to other replicas have these modes.
     Link(usize, Modes),
+    /// All links between replicas have these modes.
+    AllLinks(Modes),
     /// The link between clients and this replica has these modes.
     ClientLink(usize, Modes),
     /// The wall clock of this replica is wrong.
     Clock(usize, Skew),
+    /// The wall clock of this replica has these errors in turn.
+    ClockSteps(usize, [Skew; 4]),
     /// An additional replica joins and is removed; this replica is killed before one of the steps.
     Churn(usize, ChurnStep),
     /// Leadership is transferred to these replicas in turn.
@@ -36,17 +41,19 @@ pub enum Fault {
     FillDisk(usize),
     /// A file of this replica is damaged while it is stopped.
     Damage(usize, Damage),
+    /// The data folder of this replica goes back in time.
+    Rollback(usize, Rollback),
     /// All of these faults at once.
     All(Vec<Self>),
 }
 
-/// Error of a wall clock.
+/// Return of a replica with an old copy of its data folder.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Skew {
-    /// Offset in ms; positive values are ahead.
-    pub offset_ms: i64,
-    /// Speed in percent of the correct speed.
-    pub rate_percent: u32,
+pub struct Rollback {
+    /// State of the replica while the copy is made.
+    pub copy_of: CopyOf,
+    /// Number of starts with the copy.
+    pub starts: u32,
 }
 
 /// Membership changes of the additional replica.
@@ -140,6 +147,10 @@ impl Nemesis {
             Self::DiskFull => Fault::FillDisk(one),
             Self::BitFlip => Fault::Damage(one, damage(random, false)),
             Self::Torn => Fault::Damage(one, damage(random, true)),
+            Self::ClockStep if random.random() => Fault::ClockSteps(leader, steps(random)),
+            Self::ClockStep => Fault::ClockSteps(one, steps(random)),
+            Self::Rollback => Fault::Rollback(one, rollback(random)),
+            Self::Latency => Fault::AllLinks(Modes::both(Flow::Distant(Latency::REGIONS))),
         }
     }
 }
@@ -183,11 +194,7 @@ fn slow_modes(random: &mut StdRng) -> Modes {
     } else {
         Flow::Throttle(random.random_range(2_000..50_000))
     };
-    Modes {
-        to_target: flow,
-        from_target: flow,
-        reset: false,
-    }
+    Modes::both(flow)
 }
 
 fn cut_modes(random: &mut StdRng) -> Modes {
@@ -224,6 +231,29 @@ fn skew(random: &mut StdRng) -> Skew {
     }
 }
 
+fn steps(random: &mut StdRng) -> [Skew; 4] {
+    array::from_fn(|_| step(random))
+}
+
+/// Chooses a step of a clock, from 1 ms to 31 years. All numbers of digits are equally likely.
+fn step(random: &mut StdRng) -> Skew {
+    let smallest = 10_i64.pow(random.random_range(0..12));
+    let size = random.random_range(smallest..10 * smallest);
+    Skew::step(if random.random() { size } else { -size })
+}
+
+fn rollback(random: &mut StdRng) -> Rollback {
+    let copy_of = if random.random() {
+        CopyOf::Stopped
+    } else {
+        CopyOf::Running
+    };
+    Rollback {
+        copy_of,
+        starts: random.random_range(2..=4),
+    }
+}
+
 fn damage(random: &mut StdRng, torn: bool) -> Damage {
     let file = match random.random_range(0..4) {
         0 | 1 => FileKind::Log,
@@ -257,6 +287,8 @@ impl Fault {
         let offsets = self.parts().iter().map(|part| {
             if let Self::Clock(_, skew) = part {
                 skew.offset_ms
+            } else if let Self::ClockSteps(_, skews) = part {
+                skews.iter().map(|skew| skew.offset_ms).fold(0, i64::max)
             } else {
                 0
             }
@@ -272,6 +304,7 @@ impl fmt::Display for Fault {
             Self::Pause(victim) => write!(f, "pause {victim}"),
             Self::Partition(blocked) => write!(f, "network blocked between {blocked:?}"),
             Self::Link(replica, modes) => write!(f, "links of {replica}: {}", text(modes)),
+            Self::AllLinks(modes) => write!(f, "all links: {}", text(modes)),
             Self::ClientLink(replica, modes) => {
                 write!(f, "clients' link to {replica}: {}", text(modes))
             }
@@ -280,6 +313,10 @@ impl fmt::Display for Fault {
                 "clock of {victim}: {:+} ms, at {} %",
                 skew.offset_ms, skew.rate_percent
             ),
+            Self::ClockSteps(victim, skews) => {
+                let offsets = skews.map(|skew| skew.offset_ms);
+                write!(f, "clock of {victim}: {offsets:+?} ms in turn")
+            }
             Self::Churn(victim, step) => {
                 write!(
                     f,
@@ -292,6 +329,12 @@ impl fmt::Display for Fault {
             Self::Damage(victim, damage) => {
                 let Damage { file, kind, .. } = damage;
                 write!(f, "damage {victim}: {kind:?} in {file:?}")
+            }
+            Self::Rollback(victim, Rollback { copy_of, starts }) => {
+                write!(
+                    f,
+                    "start {victim} {starts} times with an old copy of its folder ({copy_of:?})"
+                )
             }
             Self::All(parts) => {
                 for (index, part) in parts.iter().enumerate() {
@@ -315,6 +358,8 @@ fn text(modes: &Modes) -> String {
 
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeSet;
+
     use rand::SeedableRng as _;
 
     use super::*;
@@ -344,7 +389,9 @@ mod tests {
             Fault::Link(one, modes) | Fault::ClientLink(one, modes) => {
                 *one < size && *modes != Modes::default()
             }
-            Fault::Clock(one, _) => *one < size,
+            Fault::AllLinks(modes) => *modes != Modes::default(),
+            Fault::Clock(one, _) | Fault::ClockSteps(one, _) => *one < size,
+            Fault::Rollback(one, rollback) => *one < size && rollback.starts > 1,
             Fault::All(_) => false,
         }
     }
@@ -378,6 +425,14 @@ mod tests {
         assert_eq!(clock(-5).clock_ahead_ms(), 0);
         let both = Fault::All(vec![Fault::Pause(1), clock(7)]);
         assert_eq!(both.clock_ahead_ms(), 7);
+    }
+
+    #[test]
+    fn clock_steps_have_every_size_in_both_directions() {
+        let mut random = StdRng::seed_from_u64(1);
+        let offsets = (0..500).map(|_| step(&mut random).offset_ms);
+        let kinds: BTreeSet<_> = offsets.map(|ms| (ms.signum(), ms.abs().ilog10())).collect();
+        assert_eq!(kinds.len(), 2 * 12);
     }
 
     #[test]

@@ -48,11 +48,18 @@ pub enum Nemesis {
     BitFlip,
     /// Truncates a file of a stopped replica.
     Torn,
+    /// Steps a replica's wall clock several times, forwards or backwards, by a millisecond to years.
+    ClockStep,
+    /// Puts an old copy of its data folder back on a replica, starts the replica several times, and
+    /// replaces it.
+    Rollback,
+    /// Gives all links between replicas the latency of links between regions.
+    Latency,
 }
 
 impl Nemesis {
     /// All kinds.
-    pub const ALL: [Self; 22] = [
+    pub const ALL: [Self; 25] = [
         Self::Kill,
         Self::KillLeader,
         Self::Pause,
@@ -75,6 +82,9 @@ impl Nemesis {
         Self::DiskFull,
         Self::BitFlip,
         Self::Torn,
+        Self::ClockStep,
+        Self::Rollback,
+        Self::Latency,
     ];
 
     /// Returns the name in commands and histories.
@@ -102,6 +112,9 @@ impl Nemesis {
             Self::DiskFull => "disk-full",
             Self::BitFlip => "bit-flip",
             Self::Torn => "torn",
+            Self::ClockStep => "clock-step",
+            Self::Rollback => "rollback",
+            Self::Latency => "latency",
         }
     }
 
@@ -136,13 +149,21 @@ impl Nemesis {
             | Self::Combined
             | Self::DiskFull
             | Self::BitFlip
-            | Self::Torn => false,
+            | Self::Torn
+            | Self::ClockStep
+            | Self::Rollback
+            | Self::Latency => false,
         }
     }
 
     /// Returns true if a replica must install a snapshot after these faults.
     pub const fn installs_snapshots(self) -> bool {
         matches!(self, Self::Snapshot)
+    }
+
+    /// Returns true if the faults change wall clocks.
+    pub const fn changes_clocks(self) -> bool {
+        matches!(self, Self::Clock | Self::ClockStep)
     }
 
     /// Returns true if the faults damage files, for which snapshots must exist.

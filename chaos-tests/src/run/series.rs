@@ -218,7 +218,7 @@ mod tests {
         assert_eq!(all, draws(7, 20));
         let first: BTreeSet<Nemesis> = all
             .iter()
-            .take(6)
+            .take(Nemesis::ALL.len().div_ceil(NEMESES))
             .flat_map(|one| one.nemeses.clone())
             .collect();
         assert_eq!(first.len(), Nemesis::ALL.len());

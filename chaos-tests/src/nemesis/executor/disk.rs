@@ -111,17 +111,24 @@ impl Executor<'_> {
         self.cluster.mark_stopped(victim)?;
         let id = self
             .damaged
-            .remove(&victim)
+            .get(&victim)
+            .cloned()
             .context("the replica has no damaged files")?;
-        let words = ["cluster", "replace", &id];
+        self.replace_stopped(victim, &id).await?;
+        Ok(why)
+    }
+
+    /// Wipes the stopped replica with this id and replaces it by a new one.
+    pub(super) async fn replace_stopped(&mut self, victim: usize, id: &str) -> Result<()> {
+        self.damaged.remove(&victim);
+        let words = ["cluster", "replace", id];
         let made = self.retry_command(&words, Some(victim)).await?;
         let token = made["joinToken"]
             .as_str()
             .context("no join token in the output")?
             .to_owned();
         self.cluster.start_new(victim, &token).await?;
-        self.wait_voters(self.voters, victim).await?;
-        Ok(why)
+        self.wait_voters(self.voters, victim).await
     }
 
     /// Returns the last error that an exited replica logged.

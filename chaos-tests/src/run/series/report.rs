@@ -5,7 +5,6 @@ use std::{collections::BTreeMap, fmt::Write as _, fs, path::Path};
 use anyhow::Result;
 
 use super::result::RunResult;
-use crate::cluster::TIMING_MULTIPLIER;
 
 const TITLE: &str = "## Long runs\n";
 
@@ -33,8 +32,8 @@ fn section(done: &[RunResult]) -> Result<String> {
     write!(
         text,
         "\nWritten by `make chaos-long`: {} runs, {green} of them green. Each run has all \
-         workloads and 60 s of faults, with `timing_multiplier` {TIMING_MULTIPLIER}. To repeat a \
-         run: `chaos run --seed SEED --voters VOTERS --nemesis A,B,C,D`, with the nemeses in any \
+         workloads and 60 s of faults, at the default timing. To repeat a run: \
+         `chaos run --seed SEED --voters VOTERS --nemesis A,B,C,D`, with the nemeses in any \
          order.\n\n",
         done.len()
     )?;

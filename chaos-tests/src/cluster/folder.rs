@@ -1,0 +1,87 @@
+//! Copies of data folders, as the snapshot of a volume or of a virtual machine makes them.
+
+use std::{fs, path::Path, time::Duration};
+
+use anyhow::{Context as _, Result, ensure};
+use tempfile::TempDir;
+use tokio::process::Command;
+
+use super::Cluster;
+use crate::{process::Signal, wait};
+
+/// Time limit for all threads of a process to pause. A thread in a disk sync takes a while.
+const PAUSE_LIMIT: Duration = Duration::from_secs(30);
+
+/// State of a replica while its folder is copied.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum CopyOf {
+    /// The replica is stopped with SIGTERM, and started again afterwards.
+    Stopped,
+    /// The replica is paused with SIGSTOP, and the same process continues afterwards.
+    Running,
+}
+
+/// Copy of the data folder of a replica. It is deleted when it is dropped.
+pub struct FolderCopy {
+    index: usize,
+    folder: TempDir,
+}
+
+impl Cluster {
+    /// Copies the data folder of a running replica, and waits until the replica is ready again.
+    ///
+    /// # Errors
+    /// Returns an error if the folder cannot be copied or the replica does not become ready.
+    pub async fn copy_folder(&mut self, index: usize, of: CopyOf) -> Result<FolderCopy> {
+        let folder = tempfile::tempdir_in(self.context.scratch())?;
+        let replica = self.replica(index)?;
+        let data = replica.data();
+        match of {
+            CopyOf::Stopped => {
+                self.terminate(index).await?;
+                copy_contents(&data, folder.path()).await?;
+                self.start_replica(index)?;
+            }
+            CopyOf::Running => {
+                let pid = replica.pid().context("the replica is not running")?;
+                replica.signal(Signal::Stop).await?;
+                let paused = async || is_paused(pid).then_some(());
+                wait::until("the replica is paused", PAUSE_LIMIT, paused).await?;
+                copy_contents(&data, folder.path()).await?;
+                replica.signal(Signal::Continue).await?;
+            }
+        }
+        self.wait_ready(index).await?;
+        Ok(FolderCopy { index, folder })
+    }
+
+    /// Replaces the data folder of a stopped replica by its copy.
+    ///
+    /// # Errors
+    /// Returns an error if the replica is running or the folder cannot be copied.
+    pub async fn put_back(&self, copy: &FolderCopy) -> Result<()> {
+        let replica = self.replica(copy.index)?;
+        ensure!(!replica.is_up(), "replica {} is running", replica.name());
+        replica.wipe().context("empty the data folder")?;
+        copy_contents(copy.folder.path(), &replica.data()).await
+    }
+}
+
+async fn copy_contents(from: &Path, to: &Path) -> Result<()> {
+    let mut command = Command::new("cp");
+    let done = command.arg("-aT").arg(from).arg(to).output().await?;
+    let error = String::from_utf8_lossy(&done.stderr);
+    ensure!(done.status.success(), "copy {}: {error}", from.display());
+    Ok(())
+}
+
+/// Returns true if all threads of a process are paused.
+fn is_paused(pid: u32) -> bool {
+    let Ok(threads) = fs::read_dir(format!("/proc/{pid}/task")) else {
+        return false;
+    };
+    threads.flatten().all(|thread| {
+        let status = fs::read_to_string(thread.path().join("status"));
+        status.is_ok_and(|status| status.contains("\nState:\tT"))
+    })
+}
