@@ -21,7 +21,7 @@
 # make conformance     compare the policy engine with captures of Tailscale's service, and the API with headscale's
 # make first-run       time the first `make run` of REVISIONS, each with empty caches
 # make bench           measure a release build beside the version in use, etcd, derper and the machine's limits
-# make bench-failover  measure how faults delay writers, compared with etcd; 35 minutes
+# make bench-failover  measure how faults delay writers, compared with etcd; 40 minutes
 # make bench-snapshot  measure a snapshot of 100,000 nodes; 5 minutes
 # make bench-logins    measure 500 logins at once at a slow identity provider
 # make bench-api       measure the list of 10,000 nodes, compared with a copy of its bytes
@@ -95,6 +95,10 @@ planted: setup-build
 	@$(STAGE) planted-build cargo build $(PLANTED) --bins
 	@$(STAGE) planted-test-build cargo test $(PLANTED) --lib --no-run
 	@$(STAGE) planted cargo test $(PLANTED) --lib -- --include-ignored --nocapture planted_bug
+	@.ci/packages test
+	@$(STAGE) planted-faults-build cargo test $(PLANTED) --test faults --no-run
+	@CI=true HYDRASCALE_BIN=$(PLANTED_DIR)/debug/hydrascale HYDRASCALE_PLANTED_BUG=apply-panics \
+		$(STAGE) planted-faults cargo test $(PLANTED) --test faults -- "planted panic"
 
 # SEED=N repeats the runs of a seed.
 chaos: setup-build

@@ -1,0 +1,70 @@
+//! Replicas whose host fails less cleanly than by a kill, at the default timing: a wrong clock, a
+//! folder that went back in time, distance, a lack of CPU time, an empty or full disk.
+//!
+//! Each scenario first checks what users would notice, and then what operators are told.
+
+#![allow(missing_docs, reason = "a test")]
+
+mod checks;
+mod disk;
+mod folder;
+mod follower_clock;
+mod latency;
+mod leader_clock;
+mod logs;
+mod poison;
+
+use std::process::ExitCode;
+use std::time::Duration;
+
+use hydrascale_chaos_tests::program::Program;
+use hydrascale_chaos_tests::{Scenario, runner, scenarios};
+
+const LIMIT: Duration = Duration::from_secs(240);
+const LONG_LIMIT: Duration = Duration::from_secs(900);
+
+fn main() -> ExitCode {
+    runner::main_with_further("faults", short_scenarios(), further_scenarios())
+}
+
+fn short_scenarios() -> Vec<Scenario> {
+    let mut all = scenarios! {
+        LIMIT, &[Program::Server, Program::Faketime];
+        "clock: a leader that is a year ahead for 4 s does not move the time" => leader_clock::leader,
+        "clock: a leap on a single replica waits for a confirmation" => leader_clock::single_leap,
+        "clock: a single replica accepts it at its start, and a reset revives nothing" => leader_clock::single_start,
+        "clock: a follower that is three hours behind refuses an expired key" => follower_clock::behind,
+        "clock: a follower that is three hours ahead expires a node at once" => follower_clock::ahead,
+        "clock: a follower that starts a year off connects and says why it is not ready" => follower_clock::restarted,
+    };
+    all.extend(scenarios! {
+        LIMIT, &[Program::Server, Program::Faketime, Program::Haproxy, Program::Tailscale];
+        "clock: the clients of a follower that is a year ahead keep their peers" => follower_clock::clients,
+    });
+    all.extend(scenarios! {
+        LIMIT, &[Program::Server];
+        "folder: an old copy of a stopped replica is refused at every start" => folder::copy_of_stopped,
+        "folder: an old copy of a running replica is refused at every start" => folder::copy_of_running,
+        "folder: a restarted witness refuses an old copy, which then refuses itself" => folder::restarted_witness,
+        "folder: a replica that differs from a majority halts and keeps its data" => folder::differs_from_majority,
+        "folder: two replicas that differ without a majority warn and go on" => folder::differs_without_majority,
+        "latency: three regions have no election and no failed write in 30 s" => latency::regions_short,
+        "latency: a lack of CPU time causes no chain of elections" => latency::short_of_cpu,
+        "logs: a dead replica costs one line at its loss and one at its return" => logs::dead_short,
+        "logs: a normal stop and start have no warning and no error" => logs::restart,
+        "disk: a wiped replica is told to use `cluster replace`" => disk::wiped,
+        "disk: a replica warns before its disk is full, and then exits with 74" => disk::full,
+    });
+    all
+}
+
+/// Returns slow scenarios, and those that need the build of `make planted`.
+fn further_scenarios() -> Vec<Scenario> {
+    scenarios! {
+        LONG_LIMIT, &[Program::Server];
+        "slow: three regions have no election and no failed write in 10 minutes" => latency::regions_long,
+        "slow: a dead replica costs one line a minute" => logs::dead_long,
+        "planted panic: three replicas are recovered up to the entry" => poison::three,
+        "planted panic: a single replica is recovered up to the entry" => poison::single,
+    }
+}
