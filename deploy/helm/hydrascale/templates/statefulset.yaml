@@ -63,8 +63,11 @@ spec:
           # This works without a quorum, which a restart would not bring back.
           livenessProbe:
             httpGet: {path: /version, port: client, scheme: {{ $scheme }}}
+            periodSeconds: 5
             timeoutSeconds: 5
             failureThreshold: 6
+            # A frozen replica does not react to SIGTERM, and its clients get no revocations until it is killed.
+            terminationGracePeriodSeconds: 5
           readinessProbe:
             httpGet: {path: /health/ready, port: client, scheme: {{ $scheme }}}
             periodSeconds: 2
