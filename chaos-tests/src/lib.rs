@@ -37,6 +37,7 @@ pub mod program;
 pub mod proxy;
 pub mod requests;
 pub mod rest;
+pub mod reverse_proxy;
 pub mod run;
 pub mod runner;
 pub mod ssh;

@@ -25,6 +25,8 @@ pub enum Program {
     Nginx,
     /// Caddy, as a reverse proxy.
     CaddyProxy,
+    /// Traefik.
+    Traefik,
     /// Syslog server.
     Rsyslog,
     /// curl.
@@ -97,6 +99,7 @@ impl Program {
             Self::Knot => in_path("knotd").unwrap_or_else(|| PathBuf::from("knotd")),
             Self::Kdig => in_path("kdig").unwrap_or_else(|| PathBuf::from("kdig")),
             Self::GrpcTools => clients.join("grpc-1.86.0"),
+            Self::Traefik => clients.join("traefik-3.7.1/traefik"),
             Self::Promtool => clients.join("promtool"),
             Self::Pebble => clients.join("pebble-2.10.3/pebble"),
             Self::Haproxy => in_path("haproxy").unwrap_or_else(|| PathBuf::from("haproxy")),
@@ -152,6 +155,7 @@ impl Program {
             Self::Chromium => ".ci/packages browser",
             Self::Curl | Self::Knot | Self::Kdig | Self::Faketime => ".ci/packages test",
             Self::GrpcTools => ".ci/grpc-tools",
+            Self::Traefik => ".ci/traefik",
             Self::Promtool => ".ci/promtool",
             Self::Schemathesis => ".ci/schemathesis",
             Self::Pebble => ".ci/pebble",

@@ -1,18 +1,16 @@
-//! The configurations for nginx and Caddy in `deploy/` work with official clients: while a replica
-//! is dead, without a quorum, and with the client's own address in the audit log.
+//! The configurations for nginx, Caddy and Traefik in `deploy/` work with official clients: while a
+//! replica is dead, without a quorum, and with the client's own address in the audit log.
 
 #![allow(missing_docs, reason = "a test")]
 
-use std::fs;
 use std::process::ExitCode;
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
-use hydrascale_chaos_tests::address::{BALANCER_IP, balancer_address};
 use hydrascale_chaos_tests::clients::{ClientOptions, Tailscaled};
 use hydrascale_chaos_tests::cluster::{Cluster, Options, Tls};
-use hydrascale_chaos_tests::process::Process;
 use hydrascale_chaos_tests::program::Program;
+use hydrascale_chaos_tests::reverse_proxy::ReverseProxy;
 use hydrascale_chaos_tests::{Context, runner, scenarios, wait};
 use tokio::process::Command;
 
@@ -25,53 +23,46 @@ const NEEDS: &[Program] = &[
     Program::Nginx,
     Program::CaddyProxy,
 ];
+const NEEDS_TRAEFIK: &[Program] = &[
+    Program::Server,
+    Program::Tailscale,
+    Program::Curl,
+    Program::Traefik,
+];
 
 fn main() -> ExitCode {
-    let all = scenarios! {
+    let short = scenarios! {
         LIMIT, NEEDS;
         "clients join through nginx" => through_nginx,
         "clients join through Caddy" => through_caddy,
     };
-    runner::main("proxies", &all)
+    let further = scenarios! {
+        LIMIT, NEEDS_TRAEFIK;
+        "clients join through Traefik" => through_traefik,
+    };
+    runner::main_with_further("proxies", short, further)
 }
 
 async fn through_nginx(context: Context) -> Result<()> {
-    let folder = &context.scratch().to_string_lossy();
-    let site = include_str!("../../deploy/nginx.conf")
-        .replace("192.0.2.", "10.99.0.")
-        .replace("/etc/ssl/hydrascale", folder)
-        .replace("listen 443", &format!("listen {}", balancer_address()));
-    let file = format!("{folder}/nginx.conf");
-    let main = format!("daemon off; master_process off; pid {folder}/nginx.pid; events {{}}");
-    fs::write(&file, format!("{main} http {{ access_log off;\n{site}}}"))?;
-    let mut command = Command::new(Program::Nginx.path());
-    command.args(["-e", "stderr", "-c", &file]);
-    check(&context, command, 2001).await
+    check(&context, ReverseProxy::Nginx, 2001).await
 }
 
 async fn through_caddy(context: Context) -> Result<()> {
-    let folder = context.scratch().display();
-    let (url, tls) = (Tls::Balancer.url(), format!("{folder}/tls"));
-    let site = format!("{url} {{\nbind {BALANCER_IP}\ntls {tls}.crt {tls}.key");
-    let site = include_str!("../../deploy/Caddyfile")
-        .replace("192.0.2.", "10.99.0.")
-        .replace("hs.example.com {", &site);
-    let file = format!("{folder}/Caddyfile");
-    fs::write(&file, format!("{{\nadmin off\n}}\n{site}"))?;
-    let mut command = Command::new(Program::CaddyProxy.path());
-    command.args(["run", "--config", &file]);
-    command.env("HOME", context.scratch());
-    check(&context, command, 2011).await
+    check(&context, ReverseProxy::Caddy, 2011).await
 }
 
-async fn check(context: &Context, proxy: Command, user: u32) -> Result<()> {
+async fn through_traefik(context: Context) -> Result<()> {
+    check(&context, ReverseProxy::Traefik, 2021).await
+}
+
+async fn check(context: &Context, proxy: ReverseProxy, user: u32) -> Result<()> {
     let options = Options {
         tls: Tls::Balancer,
         blocks: "trusted_proxies: [10.99.0.0/24]",
         ..Options::default()
     };
     let mut cluster = Cluster::start_with(context, 3, options).await?;
-    let _proxy = Process::start("proxy", proxy, &context.scratch().join("proxy.log"))?;
+    let _proxy = proxy.start(context)?;
     let auth_key = cluster.create_auth_key("alice").await?;
     let join = async |hostname: &str, user| {
         let options = ClientOptions {

@@ -1,0 +1,85 @@
+//! HTTP proxies in front of the replicas, with the configurations of `deploy/`.
+
+use std::fs;
+
+use anyhow::Result;
+use tokio::process::Command;
+
+use crate::{
+    address::{BALANCER_IP, balancer_address},
+    cluster::Tls,
+    process::Process,
+    program::Program,
+    runner::Context,
+};
+
+/// HTTP proxy that terminates TLS at the address of the balancer.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ReverseProxy {
+    /// nginx with `deploy/nginx.conf`.
+    Nginx,
+    /// Caddy with `deploy/Caddyfile`.
+    Caddy,
+    /// Traefik with `deploy/traefik.yaml`.
+    Traefik,
+}
+
+impl ReverseProxy {
+    /// Starts the proxy for a cluster with [`Tls::Balancer`], without waiting until it listens.
+    ///
+    /// # Errors
+    /// Returns an error if the configuration cannot be written or the program cannot be started.
+    pub fn start(self, context: &Context) -> Result<Process> {
+        let folder = &context.scratch().to_string_lossy();
+        let command = match self {
+            Self::Nginx => nginx(folder),
+            Self::Caddy => caddy(folder),
+            Self::Traefik => traefik(folder),
+        };
+        Process::start("proxy", command?, &context.scratch().join("proxy.log"))
+    }
+}
+
+/// Replaces the example addresses of the replicas and the folder of the certificate.
+fn adapt(configuration: &str, folder: &str) -> String {
+    configuration
+        .replace("192.0.2.", "10.99.0.")
+        .replace("/etc/ssl/hydrascale", folder)
+}
+
+fn nginx(folder: &str) -> Result<Command> {
+    let site = adapt(include_str!("../../deploy/nginx.conf"), folder)
+        .replace("listen 443", &format!("listen {}", balancer_address()));
+    let file = format!("{folder}/nginx.conf");
+    let main = format!("daemon off; master_process off; pid {folder}/nginx.pid; events {{}}");
+    fs::write(&file, format!("{main} http {{ access_log off;\n{site}}}"))?;
+    let mut command = Command::new(Program::Nginx.path());
+    command.args(["-e", "stderr", "-c", &file]);
+    Ok(command)
+}
+
+fn caddy(folder: &str) -> Result<Command> {
+    let (url, tls) = (Tls::Balancer.url(), format!("{folder}/tls"));
+    let site = format!("{url} {{\nbind {BALANCER_IP}\ntls {tls}.crt {tls}.key");
+    let site =
+        adapt(include_str!("../../deploy/Caddyfile"), folder).replace("hs.example.com {", &site);
+    let file = format!("{folder}/Caddyfile");
+    fs::write(&file, format!("{{\nadmin off\n}}\n{site}"))?;
+    let mut command = Command::new(Program::CaddyProxy.path());
+    command.args(["run", "--config", &file]).env("HOME", folder);
+    Ok(command)
+}
+
+fn traefik(folder: &str) -> Result<Command> {
+    let routes = adapt(include_str!("../../deploy/traefik.yaml"), folder)
+        .replace("hs.example.com", &BALANCER_IP.to_string());
+    let file = format!("{folder}/hydrascale.yaml");
+    fs::write(&file, routes)?;
+    let address = balancer_address();
+    let mut command = Command::new(Program::Traefik.path());
+    command
+        .arg(format!("--providers.file.filename={file}"))
+        .arg(format!("--entryPoints.websecure.address={address}"))
+        .arg("--global.checkNewVersion=false");
+    Ok(command)
+}
