@@ -7,6 +7,7 @@
 # make planted         prove that the tests detect known bugs
 # make chaos           inject faults into real clusters for some minutes and check their histories
 # make chaos-long      inject faults for hours; resumes after an interruption and writes the report
+# make frozen          measure a frozen replica and a dead host behind each balancer; resumes; needs micromamba
 # make attack          attack every port of a replica from many addresses; resumes and prints the table
 # make audit-kills     check the audit log over 100 kills of the leader
 # make fuzz            fuzz every parser until it has had TIME seconds of CPU in all; resumes and writes the report
@@ -48,7 +49,7 @@ GATE := $(CARGO_TARGET_DIR)/debug/cost-gate benches/gate/expected.json
 IN_USE := 9094f20
 
 .DEFAULT_GOAL := help
-.PHONY: help check test gate simulate planted chaos chaos-long scenarios test-operator test-upgrade conformance run first-run \
+.PHONY: help check test gate simulate planted chaos chaos-long frozen scenarios test-operator test-upgrade conformance run first-run \
   console packages test-packages bench-console attack audit-kills fuzz advisories dist reproducible bench bench-failover bench-snapshot bench-logins bench-api bench-policy crash-loop build setup-build setup-test setup-tools
 
 help:
@@ -112,6 +113,13 @@ chaos-long: setup-build
 	@$(STAGE) chaos-build cargo build --locked --workspace --bins --tests
 	@$(STAGE) chaos-long $(CARGO_TARGET_DIR)/debug/chaos long --report chaos-tests/REPORT.md \
 	  --folder $(HYDRASCALE_TEST_CACHE)/chaos-long $(if $(RUNS),--runs $(RUNS)) $(if $(SEED),--seed $(SEED))
+
+frozen: setup-build
+	@.ci/packages test
+	@$(STAGE) tailscale .ci/tailscale
+	@$(STAGE) traefik .ci/traefik
+	@$(STAGE) test-build cargo build --locked --workspace --bins --tests
+	@$(STAGE) frozen .ci/frozen
 
 # The cache keeps the rows of each commit. PROFILE=dev attacks the build of the tests.
 attack: setup-build

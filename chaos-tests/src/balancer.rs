@@ -124,6 +124,21 @@ impl Balancer {
             .map(drop)
     }
 
+    /// Waits until a health check has shown that a replica is not ready, or does not answer.
+    ///
+    /// # Errors
+    /// Returns an error after `limit`.
+    pub async fn wait_not_ready(&self, replica: usize, limit: Duration) -> Result<()> {
+        let noticed = async || {
+            let states = self.admin("show servers state ready").await.ok()?;
+            // The servers follow a version and a header.
+            let state = states.lines().nth(2 + replica)?.split(' ').nth(5)?;
+            (state != "2").then_some(())
+        };
+        let what = "haproxy sends no new connections to the replica";
+        wait::until(what, limit, noticed).await.map(drop)
+    }
+
     /// Sends new connections only to replicas for which `takes` returns true. Open connections
     /// stay.
     ///

@@ -30,10 +30,16 @@ pub fn pin(user: u32, home: usize, replicas: usize) -> Result<()> {
 /// Returns an error if the kernel rejects the removal, for example because the client was not
 /// pinned.
 pub fn unpin(user: u32, home: usize, replicas: usize) -> Result<()> {
-    for other in (0..replicas).filter(|other| *other != home) {
-        ip(&format!("rule del {}", unreachable_stun(user, other)))?;
-    }
-    Ok(())
+    let mut others = (0..replicas).filter(|other| *other != home);
+    others.try_for_each(|other| allow(user, other))
+}
+
+/// Lets a pinned client also choose the relay of `replica`.
+///
+/// # Errors
+/// As [`unpin`].
+pub fn allow(user: u32, replica: usize) -> Result<()> {
+    ip(&format!("rule del {}", unreachable_stun(user, replica)))
 }
 
 /// Removes rules for the same user that an earlier scenario left behind.

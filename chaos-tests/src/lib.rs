@@ -14,6 +14,7 @@
 pub mod address;
 pub mod attack;
 pub mod balancer;
+pub mod blocked;
 pub mod certificate;
 pub mod checker;
 pub mod clients;

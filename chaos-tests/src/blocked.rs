@@ -1,0 +1,63 @@
+//! Routing rules that block packets inside the namespace.
+
+use std::net::{Ipv4Addr, SocketAddr};
+
+use anyhow::Result;
+
+use crate::netns::ip;
+
+/// Unused address with a fixed neighbour entry: packets that are routed to it leave through `a0` and
+/// are lost. A `blackhole` rule would report an error to the sender instead.
+const ABSENT_ROUTER: &str = "10.99.0.254";
+/// Routing table whose only route leads to [`ABSENT_ROUTER`].
+const LOSS_TABLE: u32 = 7;
+
+/// Active routing rules. They are removed when this value is dropped.
+#[derive(Default)]
+pub struct Blocked {
+    rules: Vec<String>,
+}
+
+impl Blocked {
+    /// Drops all packets from and to `host` silently, also those of open connections.
+    ///
+    /// # Errors
+    /// Returns an error if the kernel rejects a rule.
+    pub fn drop_packets(&mut self, host: Ipv4Addr) -> Result<()> {
+        ip(&format!(
+            "neighbour replace {ABSENT_ROUTER} lladdr 02:00:00:00:00:01 dev a0"
+        ))?;
+        // Clients would take a default route for a change of their network, and reconnect.
+        ip(&format!(
+            "route replace 10.99.0.0/24 via {ABSENT_ROUTER} dev a0 table {LOSS_TABLE}"
+        ))?;
+        self.add(&format!("to {host} lookup {LOSS_TABLE}"))?;
+        self.add(&format!("from {host} lookup {LOSS_TABLE}"))
+    }
+
+    /// Makes connections and datagrams to `address` fail at once.
+    ///
+    /// # Errors
+    /// Returns an error if the kernel rejects the rule.
+    pub fn refuse(&mut self, address: SocketAddr) -> Result<()> {
+        let (host, port) = (address.ip(), address.port());
+        self.add(&format!("to {host} dport {port} unreachable"))
+    }
+
+    fn add(&mut self, rule: &str) -> Result<()> {
+        // Before the rules of `homes`.
+        let rule = format!("pref 5 {rule}");
+        ip(&format!("rule add {rule}"))?;
+        self.rules.push(rule);
+        Ok(())
+    }
+}
+
+impl Drop for Blocked {
+    fn drop(&mut self) {
+        for rule in &self.rules {
+            // A rule that stays makes the next scenario fail.
+            let _ = ip(&format!("rule del {rule}"));
+        }
+    }
+}

@@ -1,0 +1,83 @@
+//! Official clients get revocations and keep their relayed paths when a replica freezes, its host
+//! disappears, the quorum is lost or a backup is restored. All clusters have production timing.
+
+#![allow(missing_docs, reason = "a test")]
+
+mod connections;
+mod minority;
+mod observe;
+mod restore;
+mod silent;
+
+use std::process::ExitCode;
+use std::time::Duration;
+
+use hydrascale_chaos_tests::program::Program;
+use hydrascale_chaos_tests::reverse_proxy::ReverseProxy::{Caddy, Nginx, Traefik};
+use hydrascale_chaos_tests::{Scenario, runner, scenarios};
+
+use crate::silent::Fault::{DeadHost, Frozen};
+use crate::silent::Front::{Direct, Haproxy, Proxy};
+
+const LIMIT: Duration = Duration::from_secs(360);
+const LONG_LIMIT: Duration = Duration::from_secs(25 * 60);
+const NEEDS: &[Program] = &[Program::Server, Program::Haproxy, Program::Tailscale];
+
+/// Creates one scenario for each row, which needs one more program than server and client.
+macro_rules! table {
+    ($run:path; $($claim:literal => $program:ident, $($argument:expr),+;)*) => {
+        [$(Scenario::new(
+            $claim,
+            LIMIT,
+            &[Program::Server, Program::Tailscale, Program::$program],
+            |context| Box::pin($run(context, $($argument),+)),
+        )),*]
+    };
+}
+
+fn main() -> ExitCode {
+    runner::main_with_further("frozen", short_scenarios(), further_scenarios())
+}
+
+fn short_scenarios() -> Vec<Scenario> {
+    let mut all = scenarios! {
+        LIMIT, NEEDS;
+        "a replica that is not ready keeps its connections until it freezes" => connections::not_ready,
+        "a stopping replica closes its sessions itself" => connections::stopping,
+        "a restarted replica without a quorum gives no access back" => minority::restarted,
+        "clients reach each other through the last relay" => minority::last_relay,
+        "a node that a restore has lost logs in again, and its addresses are not reused" => restore::lost_node,
+    };
+    all.extend(table! {
+        silent::measure;
+        "clients leave a frozen replica: HAProxy" => Haproxy, Haproxy, Frozen;
+    });
+    all
+}
+
+/// Returns variants and slow scenarios. `make frozen` runs those that start with "clients leave".
+fn further_scenarios() -> Vec<Scenario> {
+    let mut all = scenarios! {
+        LONG_LIMIT, NEEDS;
+        "a replica that was frozen gives no access back without a quorum" => minority::thawed,
+        "clients move to the last relay after 15 minutes without a quorum" => minority::last_relay_late,
+    };
+    all.extend(table! {
+        silent::measure;
+        "clients leave a dead host: HAProxy" => Haproxy, Haproxy, DeadHost;
+        "clients leave a frozen replica: nginx" => Nginx, Proxy(Nginx), Frozen;
+        "clients leave a dead host: nginx" => Nginx, Proxy(Nginx), DeadHost;
+        "clients leave a frozen replica: Caddy" => CaddyProxy, Proxy(Caddy), Frozen;
+        "clients leave a dead host: Caddy" => CaddyProxy, Proxy(Caddy), DeadHost;
+        "clients leave a frozen replica: Traefik" => Traefik, Proxy(Traefik), Frozen;
+        "clients leave a dead host: Traefik" => Traefik, Proxy(Traefik), DeadHost;
+        "clients leave a frozen replica: no balancer" => Server, Direct, Frozen;
+        "clients leave a dead host: no balancer" => Server, Direct, DeadHost;
+    });
+    all.extend(table! {
+        silent::idle;
+        "idle sessions outlast the read timeout of nginx" => Nginx, Nginx;
+        "idle sessions outlast the read timeout of Caddy" => CaddyProxy, Caddy;
+    });
+    all
+}

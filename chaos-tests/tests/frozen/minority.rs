@@ -1,0 +1,154 @@
+//! Clients without direct paths at the only replica that is left.
+
+use std::net::SocketAddr;
+use std::time::{Duration, Instant};
+
+use anyhow::{Result, ensure};
+use hydrascale_chaos_tests::address::{RELAY_PORT, STUN_PORT};
+use hydrascale_chaos_tests::blocked::Blocked;
+use hydrascale_chaos_tests::clients::Tailscaled;
+use hydrascale_chaos_tests::cluster::Options;
+use hydrascale_chaos_tests::process::Signal;
+use hydrascale_chaos_tests::program::Program;
+use hydrascale_chaos_tests::tailnet::Tailnet;
+use hydrascale_chaos_tests::{Context, homes};
+use serde_json::{Value, json};
+use tokio::time::sleep;
+
+use crate::observe::{lacks_peer, reach_each_other, reaches, time_until, until, wait_home};
+
+/// Replica that is left.
+const LAST: usize = 2;
+/// Time for which a user that was cut off must stay so after the clients have reached the replica.
+const WATCH: Duration = Duration::from_secs(10);
+/// Time without a quorum that is longer than `STALE_SERVICE_MAX` of the server.
+const LONG_OUTAGE: Duration = Duration::from_secs(16 * 60);
+
+#[derive(Clone, Copy)]
+enum Absence {
+    Stopped,
+    Frozen,
+}
+
+pub(crate) async fn restarted(context: Context) -> Result<()> {
+    outdated(&context, Absence::Stopped).await
+}
+
+pub(crate) async fn thawed(context: Context) -> Result<()> {
+    outdated(&context, Absence::Frozen).await
+}
+
+/// Cuts the user `bob` off while one replica is absent, and leaves only that replica.
+async fn outdated(context: &Context, absence: Absence) -> Result<()> {
+    let mut tailnet = Tailnet::start_with(context, Options::PRODUCTION).await?;
+    let bob = tailnet.cluster.create_auth_key("bob").await?;
+    tailnet.set_policy(&policy(&["alice@", "bob@"])).await?;
+    let (server, _) = join(&tailnet, "server", LAST, None).await?;
+    let (laptop, _) = join(&tailnet, "laptop", LAST, None).await?;
+    let (guest, _) = join(&tailnet, "guest", LAST, Some(bob)).await?;
+    until("bob has access", async || reaches(&guest, &server).await).await?;
+
+    match absence {
+        Absence::Stopped => tailnet.cluster.terminate(LAST).await?,
+        Absence::Frozen => tailnet.cluster.replica(LAST)?.signal(Signal::Stop).await?,
+    }
+    let file = context.scratch().join("policy.json");
+    std::fs::write(&file, policy(&["alice@"]).to_string())?;
+    let words = ["policy", "set", "-f", &file.to_string_lossy()];
+    tailnet.cluster.retry_command(0, &words).await?;
+    let is_cut_off =
+        async || lacks_peer(&server, "guest").await && lacks_peer(&guest, "server").await;
+    until("bob is cut off", is_cut_off).await?;
+
+    let marks = [&server, &guest].map(|it| (it.process().log(), it.process().log().mark()));
+    for other in 0..LAST {
+        tailnet.cluster.kill(other).await?;
+    }
+    match absence {
+        Absence::Stopped => tailnet.cluster.start_replica(LAST)?,
+        Absence::Frozen => {
+            let replica = tailnet.cluster.replica(LAST)?;
+            replica.signal(Signal::Continue).await?;
+        }
+    }
+    let is_refusal = |line: &str| line.contains("initial fetch failed 503");
+    let has_answered = async || {
+        let mut logs = marks.iter();
+        logs.all(|(log, mark)| !log.lines_since(*mark, is_refusal).is_empty())
+            || !is_cut_off().await
+    };
+    until("the replica answers the map requests", has_answered).await?;
+    let returned = time_until(Instant::now(), WATCH, async || !is_cut_off().await).await;
+    ensure!(returned.is_none(), "bob is a peer again");
+    let is_relayed = async || reach_each_other(&laptop, &server).await;
+    until("the relay serves alice", is_relayed).await?;
+    ensure!(!reaches(&guest, &server).await, "bob has access again");
+    tailnet.cluster.check_alive()
+}
+
+/// Returns a policy that gives these users access to the nodes of `alice`.
+fn policy(users: &[&str]) -> Value {
+    json!({"acls": [{"action": "accept", "src": users, "dst": ["alice@:*"]}]})
+}
+
+pub(crate) async fn last_relay(context: Context) -> Result<()> {
+    move_to_last_relay(&context, None).await
+}
+
+pub(crate) async fn last_relay_late(context: Context) -> Result<()> {
+    move_to_last_relay(&context, Some(LONG_OUTAGE)).await
+}
+
+/// Kills the home relays of two clients. The remaining relay is unreachable for `delay`.
+async fn move_to_last_relay(context: &Context, delay: Option<Duration>) -> Result<()> {
+    let mut tailnet = Tailnet::start_with(context, Options::PRODUCTION).await?;
+    let (laptop, laptop_user) = join(&tailnet, "laptop", 0, None).await?;
+    let (server, server_user) = join(&tailnet, "server", 1, None).await?;
+    wait_home(&server, "laptop", tailnet.cluster.replica(0)?.name()).await?;
+    wait_home(&laptop, "server", tailnet.cluster.replica(1)?.name()).await?;
+    let is_relayed = async || reach_each_other(&laptop, &server).await;
+    until("the clients reach each other", is_relayed).await?;
+
+    let mut blocked = Blocked::default();
+    for port in [RELAY_PORT, STUN_PORT] {
+        blocked.refuse(SocketAddr::from((
+            tailnet.cluster.replica(LAST)?.ip(),
+            port,
+        )))?;
+    }
+    for (home, user) in [laptop_user, server_user].into_iter().enumerate() {
+        homes::unpin(user, home, tailnet.cluster.size())?;
+    }
+    for other in 0..LAST {
+        tailnet.cluster.kill(other).await?;
+    }
+    if let Some(delay) = delay {
+        sleep(delay).await;
+    }
+    drop(blocked);
+    let took = until("the clients use the last relay", is_relayed).await?;
+    context.measured("relayed traffic without a quorum", format!("{took:.1?}"));
+    let last = tailnet.cluster.replica(LAST)?.name();
+    wait_home(&server, "laptop", last).await?;
+    wait_home(&laptop, "server", last).await?;
+    tailnet.cluster.check_alive()
+}
+
+/// Joins a client without direct paths whose map stream and home relay are at replica `home`, as
+/// `alice` unless there is another key. Returns the client and the user id of its process.
+async fn join(
+    tailnet: &Tailnet,
+    hostname: &str,
+    home: usize,
+    auth_key: Option<String>,
+) -> Result<(Tailscaled, u32)> {
+    let options = tailnet.client(hostname);
+    homes::pin(options.user, home, tailnet.cluster.size())?;
+    homes::forbid_direct_paths(options.user)?;
+    tailnet.balancer.route_to(|it| it == home).await?;
+    let client = Tailscaled::start(Program::Tailscale, &options).await?;
+    let auth_key = auth_key.unwrap_or(options.auth_key);
+    client.up(&format!("--auth-key={auth_key}")).await?;
+    tailnet.balancer.route_to(|_| true).await?;
+    Ok((client, options.user))
+}

@@ -1,0 +1,69 @@
+//! Observations of official clients.
+
+use std::time::{Duration, Instant};
+
+use anyhow::{Context as _, Result};
+use hydrascale_chaos_tests::clients::Tailscaled;
+use serde_json::Value;
+use tokio::time::{sleep, timeout_at};
+
+/// Time limit for a step that is not measured.
+pub(crate) const STEP_LIMIT: Duration = Duration::from_secs(60);
+/// Pause between two observations, each of which starts a process.
+const PAUSE: Duration = Duration::from_millis(200);
+
+/// Returns the time from `begin` until `holds` returns true; `None` if that takes more than `limit`.
+pub(crate) async fn time_until(
+    begin: Instant,
+    limit: Duration,
+    mut holds: impl AsyncFnMut() -> bool,
+) -> Option<Duration> {
+    let held = async {
+        while !holds().await {
+            sleep(PAUSE).await;
+        }
+        begin.elapsed()
+    };
+    timeout_at((begin + limit).into(), held).await.ok()
+}
+
+/// Waits until `holds` returns true. `what` is a clause that describes the condition.
+pub(crate) async fn until(what: &str, holds: impl AsyncFnMut() -> bool) -> Result<Duration> {
+    let took = time_until(Instant::now(), STEP_LIMIT, holds).await;
+    took.with_context(|| format!("condition not met within {STEP_LIMIT:?}: {what}"))
+}
+
+/// Returns the entry of a peer in the status of a client; `Value::Null` if it has no such peer.
+pub(crate) async fn peer(client: &Tailscaled, name: &str) -> Result<Value> {
+    let status = client.status().await?;
+    let mut peers = status["Peer"].as_object().into_iter().flatten();
+    let found = peers.find(|(_, peer)| peer["HostName"] == name);
+    Ok(found.map(|(_, peer)| peer.clone()).unwrap_or_default())
+}
+
+/// Returns true if the client answers and has no peer of this name.
+pub(crate) async fn lacks_peer(client: &Tailscaled, name: &str) -> bool {
+    peer(client, name).await.is_ok_and(|peer| peer.is_null())
+}
+
+/// Waits until the netmap of `viewer` shows the relay of `replica` as the home of the peer `name`.
+pub(crate) async fn wait_home(viewer: &Tailscaled, name: &str, replica: &str) -> Result<()> {
+    let is_home = async || {
+        let peer = peer(viewer, name).await.unwrap_or_default();
+        peer["Relay"] == replica
+    };
+    let what = format!("the home of {name} is the relay of replica {replica}");
+    until(&what, is_home).await.map(drop)
+}
+
+/// Returns true if `to` answers a ping of `from` that passes the tunnel and the packet filter.
+pub(crate) async fn reaches(from: &Tailscaled, to: &Tailscaled) -> bool {
+    let ping = format!("ping --icmp --c=1 --timeout=1s {}", to.hostname());
+    from.run(&ping).await.is_ok()
+}
+
+/// Returns true if each of the clients answers a ping of the other.
+pub(crate) async fn reach_each_other(one: &Tailscaled, other: &Tailscaled) -> bool {
+    let (there, back) = tokio::join!(reaches(one, other), reaches(other, one));
+    there && back
+}
