@@ -135,7 +135,7 @@ pub(super) const ROUTES: &[Route] = &[
     ("DELETE", "/cluster/join-token/{id}", "join_token.revoke", Operate(Cluster)),
     ("POST", "/cluster/sealing-key", "cluster.reseal", Operate(Secrets)),
     ("POST", "/cluster/token-key", "cluster.rotate_token_key", Write(Cluster)),
-    ("GET", "/cluster/time", "cluster.preview_time", Read(Secrets)),
+    ("GET", "/cluster/time", "cluster.preview_time", Operate(Secrets)),
     ("POST", "/cluster/time", "cluster.reset_time", Write(Secrets)),
     ("POST", "/cluster/certificates", "cluster.renew_certificates", Operate(Cluster)),
     ("POST", "/cluster/authority", "cluster.rotate_authority", Operate(Cluster)),

@@ -10,7 +10,8 @@ use tokio::time::{sleep_until, timeout};
 
 use crate::timers::coarse_deadline;
 
-/// Time between an answer and the next ping: below the idle limits of common load balancers.
+/// Time between an answer and the next ping: below the idle limits of common load balancers. The
+/// read timeouts in `deploy/nginx.conf` and `deploy/Caddyfile` must be longer.
 const INTERVAL: Duration = Duration::from_secs(25);
 /// Timeout for the answer.
 const TIMEOUT: Duration = Duration::from_secs(20);

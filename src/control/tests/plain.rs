@@ -92,7 +92,10 @@ async fn a_replica_without_a_leader_is_healthy_but_not_ready_and_says_why() {
     let (status, _, body) = server.get("/health/ready").await;
     assert_eq!(status, StatusCode::SERVICE_UNAVAILABLE);
     let reason = json(&body)["output"].as_str().unwrap().to_owned();
-    assert_eq!(reason, "no leader for 3.5 s");
+    assert_eq!(
+        reason,
+        "no leader for 3.5 s: too few replicas are running, or this one cannot reach them"
+    );
 }
 
 #[tokio::test]
@@ -103,7 +106,10 @@ async fn a_replica_that_has_not_caught_up_since_its_start_is_not_ready() {
     let (status, _, body) = sibling.get("/health/ready").await;
     assert_eq!(status, StatusCode::SERVICE_UNAVAILABLE);
     let reason = json(&body)["output"].as_str().unwrap().to_owned();
-    assert_eq!(reason, "this replica has not caught up since it started");
+    assert_eq!(
+        reason,
+        "this replica has not caught up since it started or resumed"
+    );
     server.log.set_behind(0);
     within(async {
         // Slower than the rate that one source is allowed.
