@@ -41,7 +41,7 @@ use crate::log::snapshot::{SnapshotBuilder, SnapshotFile, SnapshotStore};
 use crate::log::starts::Starts;
 use crate::log::type_config::{Command, Response, TypeConfig};
 use crate::planted::is_planted;
-use crate::{Clock, StateMachine, blocking};
+use crate::{CLOCK_TOLERANCE, Clock, RowWrite, StateMachine, blocking};
 
 /// Implementation of openraft's state machine. One task owns it and applies the log through it.
 pub(crate) struct MachineStore {
@@ -282,9 +282,7 @@ impl MachineStore {
                     .map_err(|_| ApplyError::Panic { index })?
                     .map_err(|source| ApplyError::Machine { index, source })?;
                 if let Some(time_ms) = effects.set_time_ms {
-                    self.loaded.dedup.leap(time_ms.saturating_sub(now_ms));
-                    self.loaded.position.now_ms = time_ms;
-                    self.loaded.position.time_epoch = index;
+                    self.set_time(chunk, index, time_ms);
                 }
                 self.loaded.rows.write(Table::State, &effects.writes);
                 chunk.batch.write_rows(Table::State, effects.writes);
@@ -292,15 +290,31 @@ impl MachineStore {
             }
             Some(proposal::Body::Admin(admin @ Admin { op: Some(_) })) => {
                 let (rows, outcome) = self.loaded.records.apply(index, now_ms, &admin);
-                chunk.records_changed = chunk.records_changed || !rows.is_empty();
-                self.loaded.rows.write(Table::Cluster, &rows);
-                chunk.batch.write_rows(Table::Cluster, rows);
+                self.write_records(chunk, rows);
                 Ok(outcome.encode_to_vec().into())
             }
             Some(proposal::Body::Admin(Admin { op: None })) | None => {
                 Err(ApplyError::Unknown { index })
             }
         }
+    }
+
+    /// Sets the replicated time, which starts a new epoch.
+    fn set_time(&mut self, chunk: &mut Chunk, index: u64, time_ms: i64) {
+        let step_ms = time_ms.saturating_sub(self.loaded.position.now_ms);
+        self.loaded.dedup.leap(step_ms);
+        self.loaded.position.now_ms = time_ms;
+        self.loaded.position.time_epoch = index;
+        if step_ms < 0 && u128::from(step_ms.unsigned_abs()) > CLOCK_TOLERANCE.as_millis() {
+            let rows = self.loaded.records.revoke_unused_tokens();
+            self.write_records(chunk, rows);
+        }
+    }
+
+    fn write_records(&mut self, chunk: &mut Chunk, rows: Vec<RowWrite>) {
+        chunk.records_changed = chunk.records_changed || !rows.is_empty();
+        self.loaded.rows.write(Table::Cluster, &rows);
+        chunk.batch.write_rows(Table::Cluster, rows);
     }
 }
 

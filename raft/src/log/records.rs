@@ -204,6 +204,18 @@ impl ClusterRecords {
         Ok((writes, 0))
     }
 
+    /// Revokes all unused join tokens, because the replicated time was set back: one that was created
+    /// at the wrong time would otherwise be valid for that much longer.
+    pub(crate) fn revoke_unused_tokens(&mut self) -> Vec<RowWrite> {
+        let tokens = self.tokens.values_mut();
+        let unused = tokens.filter(|token| token.r#use.is_none() && !token.revoked);
+        let revoke = |token: &mut JoinTokenRow| {
+            token.revoked = true;
+            put(token_key(&token.id), token)
+        };
+        unused.map(revoke).collect()
+    }
+
     fn forget_old_tokens(&mut self, now_ms: i64) -> Vec<RowWrite> {
         let mut writes = Vec::new();
         self.tokens.retain(|id, token| {

@@ -21,9 +21,10 @@ use crate::replication::core::probe::CertificateState;
 use crate::timing::now;
 use crate::trust::identity::Folder;
 use crate::trust::tls::{
-    Authority, Credentials, PeerName, RENEW_BEFORE, ReplicaKey, Tls, TlsError, expires_ms, sha256,
+    Authority, CERTIFICATE_LIFETIME, Credentials, PeerName, RENEW_BEFORE, ReplicaKey, Tls,
+    TlsError, expires_ms, sha256,
 };
-use crate::{AdminError, AuthorityStatus, ReplicaId, blocking};
+use crate::{AdminError, AuthorityStatus, ReplicaId, TimeState, blocking};
 
 /// Keeps this replica's credentials up to date and, on the leader, advances a replacement of the
 /// authority, until the replica stops.
@@ -79,7 +80,8 @@ impl Core {
             return Ok(());
         }
         let now = self.signing_time();
-        if !is_due(&in_use, cluster, records.renewal_of(self.id()), now) {
+        let is_too_long = self.time.state() == TimeState::Confirmed && lasts_too_long(&in_use, now);
+        if !is_due(&in_use, cluster, records.renewal_of(self.id()), now) && !is_too_long {
             return match others_than(&in_use.authority, cluster) == in_use.also_trusted {
                 true => Ok(()),
                 false => self.trust(&in_use, cluster, applied).await,
@@ -276,6 +278,12 @@ fn is_due(in_use: &Credentials, cluster: &ClusterRow, asked_at: u64, now: Offset
     !fits || asked_at > in_use.renewed_at || ending
 }
 
+/// Returns true if the certificate was signed by a clock that was ahead by more than a day.
+fn lasts_too_long(in_use: &Credentials, now: OffsetDateTime) -> bool {
+    let latest = now.saturating_add(CERTIFICATE_LIFETIME.saturating_add(time::Duration::DAY));
+    expires_ms(&in_use.certificate) > unix_ms(latest)
+}
+
 fn renewed(
     authority: &Authority,
     cluster: &ClusterRow,
@@ -362,5 +370,13 @@ mod tests {
         assert!(!due(Duration::days(-300)) && !due(Duration::days(200)));
         assert!(due(Duration::days(250)) && due(Duration::days(400)));
         assert!(is_due(&in_use, &cluster, 6, made), "renewal requested");
+    }
+
+    #[test]
+    fn a_certificate_from_a_clock_that_was_ahead_lasts_too_long() {
+        let made = OffsetDateTime::now_utc();
+        let (in_use, _) = signed(made);
+        assert!(!lasts_too_long(&in_use, made - Duration::HOUR));
+        assert!(lasts_too_long(&in_use, made - Duration::days(30)));
     }
 }

@@ -20,6 +20,13 @@ fn a_token_admits_one_replica() {
 }
 
 #[test]
+fn a_token_from_before_the_time_was_set_back_admits_no_replica() {
+    let mut records = with_token();
+    assert_eq!(records.revoke_unused_tokens().len(), 1);
+    assert!(use_token(&mut records, 42, 0, "key").is_err());
+}
+
+#[test]
 fn the_same_joiner_asking_again_gets_the_same_id() {
     let mut records = with_token();
     assert_eq!(use_token(&mut records, 42, 0, "key a"), Ok(42));

@@ -16,7 +16,7 @@ const AUTHORITY_LIFETIME: Duration = Duration::days(365 * 20);
 
 /// Lifetime of a replica's certificate. The replica renews it long before its end, see
 /// [`RENEW_BEFORE`].
-const CERTIFICATE_LIFETIME: Duration = Duration::days(365);
+pub(crate) const CERTIFICATE_LIFETIME: Duration = Duration::days(365);
 
 /// Remaining lifetime below which a replica renews its certificate. It leaves operators time to
 /// notice renewals that fail.
