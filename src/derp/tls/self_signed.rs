@@ -81,9 +81,9 @@ fn generate(names: &[String], now: Timestamp) -> Result<Zeroizing<Vec<u8>>, rcge
     params.distinguished_name = subject;
     let now =
         OffsetDateTime::from_unix_timestamp(seconds(now)).unwrap_or(OffsetDateTime::UNIX_EPOCH);
-    // The certificate must also be valid for clients whose clocks are slow.
-    params.not_before = now - Duration::DAY;
-    params.not_after = params.not_before + Duration::days(CERTIFICATE_DAYS);
+    // The clock of this host may be ahead, and those of clients behind.
+    params.not_before = OffsetDateTime::UNIX_EPOCH;
+    params.not_after = now + Duration::days(CERTIFICATE_DAYS);
     let certificate = params.self_signed(&key)?;
     let key_pem = Zeroizing::new(key.serialize_pem());
     Ok(Zeroizing::new(
@@ -131,5 +131,19 @@ fn normal(name: &str) -> String {
     match name.parse::<IpAddr>() {
         Ok(ip) => ip.to_string(),
         Err(_) => name.to_ascii_lowercase(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_certificate_from_a_clock_that_was_ahead_is_valid_at_the_real_time() {
+        let (real, ahead) = (1_800_000_000, Timestamp::from_unix_ms(2_000_000_000_000));
+        let pem = generate(&["relay.test".to_owned()], ahead).unwrap();
+        let chain = parse_chain(Path::new("relay.pem"), &pem).unwrap();
+        let (_, certificate) = x509_parser::parse_x509_certificate(&chain[0]).unwrap();
+        assert!(certificate.validity().not_before.timestamp() < real);
     }
 }
