@@ -36,6 +36,14 @@ pub(super) const DELTAS_KEPT: usize = 256;
 /// Interval at which the service state of this replica is evaluated.
 const SERVICE_CHECK_INTERVAL: Duration = Duration::from_millis(500);
 
+/// Step back of the cluster time from which clients need the new time. They ignore a smaller
+/// difference to their own clock.
+const TIME_STEP_MIN: Duration = Duration::from_secs(60);
+/// Time after which the full map with a new time is repeated. The official client (1.102) judges the
+/// expiry of peers by `tailcfg.MapResponse.ControlTime`, and may take that field into account only
+/// after the peers of the same message.
+const TIME_SETTLES_AFTER: Duration = Duration::from_secs(2);
+
 /// Item sent to all streams.
 #[derive(Clone, Debug)]
 pub(super) enum Item {
@@ -78,6 +86,8 @@ impl Feed {
             basis: first,
             published,
             items: items.clone(),
+            published_at: clock(),
+            repeat_at: None,
             clock,
             metrics,
         };
@@ -129,6 +139,10 @@ struct Batcher {
     basis: Arc<Basis>,
     published: watch::Sender<Arc<Basis>>,
     items: broadcast::Sender<Item>,
+    /// Cluster time of `basis`.
+    published_at: Timestamp,
+    /// Instant at which all streams get a full map again.
+    repeat_at: Option<Instant>,
     clock: Clock,
     metrics: HeadscaleMetrics,
 }
@@ -158,6 +172,9 @@ impl Batcher {
                     return;
                 },
                 Ok(()) = reports.changed() => {}
+                () = sleep_until(self.repeat_at.unwrap_or(quiet_until)), if self.repeat_at.is_some() => {
+                    (self.repeat_at, self.batch.reset) = (None, true);
+                }
             }
             while let Ok(next) = timeout_at(quiet_until, changes.recv()).await {
                 if !self.take(next) {
@@ -202,8 +219,15 @@ impl Batcher {
     /// concerns any. Returns true if an item was sent; `None` when the replica stops.
     async fn publish(&mut self, reports: Reports) -> Option<bool> {
         let committed = self.committed.clone();
-        if committed.0 == self.basis.index && Arc::ptr_eq(&reports, &self.reports) {
+        let is_same = committed.0 == self.basis.index && Arc::ptr_eq(&reports, &self.reports);
+        if is_same && !self.batch.reset {
             return Some(false);
+        }
+        let now = (self.clock)();
+        if std::mem::replace(&mut self.published_at, now).saturating_since(now) >= TIME_STEP_MIN {
+            // Only a full map contains the time.
+            self.batch.reset = true;
+            self.repeat_at = Some(Instant::now() + TIME_SETTLES_AFTER);
         }
         let reports = [
             std::mem::replace(&mut self.reports, Arc::clone(&reports)),
@@ -213,7 +237,6 @@ impl Batcher {
         // Settings affect every message and change very rarely.
         let reset = std::mem::take(&mut self.batch.reset) || change.settings;
         let before = Arc::clone(&self.basis);
-        let now = (self.clock)();
         let (nodes, start) = (change.nodes.len(), Instant::now());
         // On a blocking thread: a policy with many rules takes long, and heartbeats must not wait.
         let compute = move || compute_delta(before, committed, &reports, change, reset, now);
@@ -272,7 +295,7 @@ fn compute_delta(
         true => (Basis::of(index, state), change),
         false => before.follow(index, state, change),
     };
-    after.revision = before.revision + u64::from(!reported.is_empty());
+    after.revision = before.revision + u64::from(reset || !reported.is_empty());
     SharedDelta::new(Delta::new(before, Arc::new(after), change, now))
 }
 

@@ -164,3 +164,24 @@ async fn a_new_configuration_reaches_open_streams_although_the_state_is_unchange
     assert_eq!(map.domain, "new.test");
     assert_eq!(map.peers[0].name, "host2.new.test.");
 }
+
+#[tokio::test(start_paused = true)]
+async fn clients_get_the_time_twice_after_it_was_set_back() {
+    let mut tailnet = Tailnet::with_nodes(2).await;
+    let ahead = NOW.saturating_add(Duration::from_secs(3600));
+    let (time, read) = tokio::sync::watch::channel(ahead);
+    let config = NetmapConfig::default().into();
+    let streams = MapStreams::new(tailnet.cluster.clone(), config, move || *read.borrow());
+    let mut frames = tailnet.stream_on(&streams, request(NodeId(1)), 64);
+    assert_eq!(next(&mut frames).await.control_time, Some(ahead));
+    settled(&mut frames).await;
+
+    time.send_replace(NOW);
+    let time_ms = NOW.unix_ms();
+    let reset = Op::ResetTime(pb::ResetTime { time_ms });
+    tailnet.cluster.propose(reset).await.unwrap();
+    for _ in 0..2 {
+        let message = next(&mut frames).await;
+        assert_eq!((message.control_time, message.peers.len()), (Some(NOW), 1));
+    }
+}
