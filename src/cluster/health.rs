@@ -67,7 +67,11 @@ fn folder(_: &Status, member: &MemberStatus) -> Option<String> {
 fn clock(status: &Status, member: &MemberStatus) -> Option<String> {
     let MemberStatus { id, name, .. } = member;
     let is_off = |ms: &i64| ms.unsigned_abs() > CLOCK_OFFSET_WARNING_MS;
-    // Without a comparison, the offset contains the time for which this replica was stopped.
+    // Without a comparison, the offset contains the time for which this replica was stopped. A single
+    // replica cannot know if its clock or the cluster time is wrong.
+    if status.time_state != TimeState::Confirmed && status.members.len() == 1 {
+        return None;
+    }
     let offset_ms = member.clock_offset_ms.filter(is_off);
     let offset_ms = offset_ms.filter(|_| status.time_state != TimeState::Unknown)?;
     let effect = match status.wrong_clock_ms(*id) {
@@ -80,11 +84,15 @@ fn clock(status: &Status, member: &MemberStatus) -> Option<String> {
     ))
 }
 
-/// Returns an offset of a clock as text, such as `10800 s behind`.
+/// Returns an offset of a clock as text, such as `3 h behind`.
 pub fn describe_offset(offset_ms: i64) -> String {
     let direction = if offset_ms < 0 { "behind" } else { "ahead" };
-    let seconds = offset_ms.unsigned_abs().saturating_add(500) / 1000;
-    format!("{seconds} s {direction}")
+    let ms = offset_ms.unsigned_abs();
+    let units = [(86_400_000, "days"), (3_600_000, "h"), (60_000, "min")];
+    let unit = units.into_iter().find(|(length, _)| ms / length >= 2);
+    let (length, unit) = unit.unwrap_or((1000, "s"));
+    let count = ms.saturating_add(length / 2) / length;
+    format!("{count} {unit} {direction}")
 }
 
 fn round_trip(status: &Status, member: &MemberStatus) -> Option<String> {

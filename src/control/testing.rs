@@ -88,7 +88,7 @@ impl TestServer {
 
     /// Starts another replica that has the current state, and removes the leader before that replica
     /// has asked it anything.
-    pub(super) async fn sibling_without_leader(&self) -> Self {
+    pub(super) fn sibling_without_leader(&self) -> Self {
         self.log.set_available(false);
         Self::on(self.log.handle(ReplicaId(1)), self.log.clone())
     }

@@ -41,7 +41,7 @@ pub(super) async fn reset(
         return Err(ApiError::bad_request(detail).at("body.stepMs"));
     }
     let TimeReset { previous, time, .. } = effect;
-    AuditEvent::extend_target(&format!("from {previous} to {time}"));
+    AuditEvent::set_target(format!("from {previous} to {time}"));
     let time_ms = time.unix_ms();
     let op = Op::ResetTime(pb::ResetTime { time_ms });
     api.cluster.propose(op).await?;

@@ -326,7 +326,7 @@ async fn without_a_leader_peers_learn_a_new_home_relay_and_nothing_else() {
 #[tokio::test(start_paused = true)]
 async fn a_replica_that_has_not_caught_up_since_its_start_serves_no_netmap() {
     let (server, client, _) = registered().await;
-    let restarted = server.sibling_without_leader().await;
+    let restarted = server.sibling_without_leader();
     let session = client.dial(&restarted).await;
     let request = client.map_request(json!({}));
     let (status, reason) = session.post("/machine/map", &request).await;
