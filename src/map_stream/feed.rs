@@ -39,10 +39,8 @@ const SERVICE_CHECK_INTERVAL: Duration = Duration::from_millis(500);
 /// Step back of the cluster time from which clients need the new time. They ignore a smaller
 /// difference to their own clock.
 const TIME_STEP_MIN: Duration = Duration::from_secs(60);
-/// Time after which the full map with a new time is repeated. The official client (1.102) judges the
-/// expiry of peers by `tailcfg.MapResponse.ControlTime`, and may take that field into account only
-/// after the peers of the same message.
-const TIME_SETTLES_AFTER: Duration = Duration::from_secs(2);
+/// Interval at which the cluster time is checked for such a step.
+const TIME_CHECK_INTERVAL: Duration = Duration::from_secs(2);
 
 /// Item sent to all streams.
 #[derive(Clone, Debug)]
@@ -86,8 +84,8 @@ impl Feed {
             basis: first,
             published,
             items: items.clone(),
-            published_at: clock(),
-            repeat_at: None,
+            checked_time: clock(),
+            stepped_back: false,
             clock,
             metrics,
         };
@@ -139,10 +137,10 @@ struct Batcher {
     basis: Arc<Basis>,
     published: watch::Sender<Arc<Basis>>,
     items: broadcast::Sender<Item>,
-    /// Cluster time of `basis`.
-    published_at: Timestamp,
-    /// Instant at which all streams get a full map again.
-    repeat_at: Option<Instant>,
+    /// Cluster time at its last check.
+    checked_time: Timestamp,
+    /// True if the last check found that the cluster time was set back.
+    stepped_back: bool,
     clock: Clock,
     metrics: HeadscaleMetrics,
 }
@@ -165,16 +163,18 @@ impl Batcher {
         mut reports: watch::Receiver<Reports>,
     ) {
         let mut quiet_until = Instant::now();
+        let mut check_at = quiet_until + TIME_CHECK_INTERVAL;
         loop {
             tokio::select! {
                 biased;
+                () = sleep_until(check_at) => {
+                    check_at = Instant::now() + TIME_CHECK_INTERVAL;
+                    self.check_time();
+                }
                 received = changes.recv() => if !self.take(received) {
                     return;
                 },
                 Ok(()) = reports.changed() => {}
-                () = sleep_until(self.repeat_at.unwrap_or(quiet_until)), if self.repeat_at.is_some() => {
-                    (self.repeat_at, self.batch.reset) = (None, true);
-                }
             }
             while let Ok(next) = timeout_at(quiet_until, changes.recv()).await {
                 if !self.take(next) {
@@ -215,6 +215,16 @@ impl Batcher {
         }
     }
 
+    /// Requests full maps if the cluster time was set back, because only they contain the time, and
+    /// again at the next check. The official client (1.102) judges the expiry of peers by
+    /// `tailcfg.MapResponse.ControlTime`, and may use a new value only after the peers of its message.
+    fn check_time(&mut self) {
+        let now = (self.clock)();
+        let step = std::mem::replace(&mut self.checked_time, now).saturating_since(now);
+        let repeat = std::mem::replace(&mut self.stepped_back, step >= TIME_STEP_MIN);
+        self.batch.reset |= self.stepped_back || repeat;
+    }
+
     /// Publishes the basis that results from the collected changes, and sends streams an item if it
     /// concerns any. Returns true if an item was sent; `None` when the replica stops.
     async fn publish(&mut self, reports: Reports) -> Option<bool> {
@@ -224,11 +234,6 @@ impl Batcher {
             return Some(false);
         }
         let now = (self.clock)();
-        if std::mem::replace(&mut self.published_at, now).saturating_since(now) >= TIME_STEP_MIN {
-            // Only a full map contains the time.
-            self.batch.reset = true;
-            self.repeat_at = Some(Instant::now() + TIME_SETTLES_AFTER);
-        }
         let reports = [
             std::mem::replace(&mut self.reports, Arc::clone(&reports)),
             reports,

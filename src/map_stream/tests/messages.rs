@@ -177,9 +177,6 @@ async fn clients_get_the_time_twice_after_it_was_set_back() {
     settled(&mut frames).await;
 
     time.send_replace(NOW);
-    let time_ms = NOW.unix_ms();
-    let reset = Op::ResetTime(pb::ResetTime { time_ms });
-    tailnet.cluster.propose(reset).await.unwrap();
     for _ in 0..2 {
         let message = next(&mut frames).await;
         assert_eq!((message.control_time, message.peers.len()), (Some(NOW), 1));
