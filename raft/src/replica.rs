@@ -301,7 +301,10 @@ impl Replica {
     /// # Errors
     /// One of the replicas is not a member, or the cluster cannot be reached.
     pub async fn renew_certificates(&self, of: &[ReplicaId]) -> Result<(), AdminError> {
-        self.inner.core.renew_certificates(of).await
+        self.inner.core.renew_certificates(of).await?;
+        // The caller follows the progress in the status, where no request looks like a finished one.
+        self.inner.core.renew_status();
+        Ok(())
     }
 
     /// Starts replacing the certificate authority whose certificate has the SHA-256 `replaces`. The
@@ -311,7 +314,9 @@ impl Replica {
     /// # Errors
     /// A replica is joining, or the cluster cannot be reached.
     pub async fn rotate_authority(&self, replaces: &[u8]) -> Result<(), AdminError> {
-        self.inner.core.rotate_authority(replaces).await
+        self.inner.core.rotate_authority(replaces).await?;
+        self.inner.core.renew_status();
+        Ok(())
     }
 
     /// Returns the sealing keys of this replica. The caller replaces them when its key file has

@@ -52,7 +52,7 @@ impl Core {
         self.fatal.report(Fatal::Consensus { reason });
     }
 
-    fn renew_status(&self) {
+    pub(super) fn renew_status(&self) {
         let metrics = self.metrics();
         if metrics.running_state.is_err() {
             self.consensus_ended();
