@@ -128,18 +128,23 @@ async fn a_state_that_differs_alerts_all_and_halts_only_against_an_agreeing_majo
 async fn everything_before_an_entry_that_panics_is_recovered() {
     let mut cluster = TestCluster::single().await;
     let single = &mut cluster.replicas[0];
-    let index = single.add("k", 7).await.index + 1;
+    let last_change = single.add("k", 7).await.index;
+    let poisoned = async {
+        let applied = single.replica().propose(add(POISON, 1)).await;
+        assert!(applied.is_err(), "{applied:?}");
+        std::future::pending().await
+    };
     let fatal = tokio::select! {
         fatal = single.replica().fatal() => fatal.to_string(),
-        applied = single.replica().propose(add(POISON, 1)) => panic!("{applied:?}"),
+        never = poisoned => never,
     };
-    assert!(
-        fatal.contains(&format!("--before-index {index}")),
-        "{fatal}"
-    );
+    // The replica appends entries of its own, so only the message has the index.
+    let (_, rest) = fatal.split_once("--before-index ").unwrap();
+    let digits: String = rest.chars().take_while(char::is_ascii_digit).collect();
+    let index: u64 = digits.parse().unwrap();
     single.kill().await;
 
-    let applied = examine(&single.config, Some(index - 1)).await;
+    let applied = examine(&single.config, Some(last_change)).await;
     assert!(matches!(applied, Err(RecoverError::NoSuchEntry { .. })));
     examine(&single.config, Some(index)).await.unwrap();
     let machine: Arc<dyn StateMachine> = Arc::new(Sums::default());
