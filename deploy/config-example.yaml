@@ -122,6 +122,8 @@ policy:
 node:
   # Lifetime of a node's key, such as 180d; 0 = no expiry. Keys of tagged nodes never expire.
   expiry: 0
+  # Number of nodes above which a user's logins are refused; 0 = no limit. Tagged nodes have no user.
+  max_per_user: 0
   ephemeral:
     # Time offline after which an ephemeral node is deleted; must be more than 65s.
     inactivity_timeout: 30m
@@ -135,6 +137,10 @@ node:
 preauth_keys:
   # Time for which a key that was revoked through API v2 is still listed; 0 = forever.
   revoked_retention: 168h
+  # The same for a key that has expired, or whose single use has happened. Its nodes are not affected.
+  expired_retention: 720h
+  # Number of existing nodes of one key above which the key is refused; 0 = no limit.
+  max_nodes: 0
 
 # Client settings.
 logtail:

@@ -24,6 +24,7 @@ mod hash_queue;
 mod health;
 mod imported_secrets;
 mod key_uses;
+mod limited;
 #[cfg(any(test, feature = "fuzz"))]
 #[allow(clippy::unwrap_used, reason = "helpers of tests")]
 mod local;
@@ -49,6 +50,7 @@ pub use self::consensus::{BackupBytes, Consensus, MemberChange, SealingPlan};
 pub use self::error::{ProposeError, ReadError};
 pub use self::handle::{Cluster, StreamGuard};
 pub use self::health::describe_offset;
+pub use self::limited::with_limit;
 #[cfg(any(test, feature = "fuzz"))]
 pub(crate) use self::local::{LocalControl, plain_tailnet};
 pub use self::machine::{Applied, AppliedChange, Machine};

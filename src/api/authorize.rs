@@ -14,7 +14,7 @@ use super::caller::Caller;
 use super::error::ApiError;
 use super::fields::name_field;
 use super::route_table::{FOR_LIMITED_KEYS, Need, Route};
-use crate::cluster::{AuditEvent, Cluster, audit_name};
+use crate::cluster::{AuditEvent, Cluster, audit_name, with_limit};
 use crate::control::ClientAddress;
 
 /// Maximum length of a recorded path parameter, that of a DNS label. A longer one may be a secret.
@@ -54,7 +54,12 @@ pub(super) async fn run(
             next.run(request).await
         }
         (Ok(()), Need::Any | Need::Read(_) | Need::Write(_) | Need::ReadKeys | Need::WriteKeys) => {
-            event.clone().scope(next.run(request)).await
+            let limit = match need.has_effect() {
+                true => caller.limit(cluster, state).await,
+                false => None,
+            };
+            let handle = with_limit(limit, next.run(request));
+            event.clone().scope(handle).await
         }
     };
     let status = response.status();

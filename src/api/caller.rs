@@ -29,6 +29,9 @@ pub(super) struct Caller {
     pub(super) user: Option<Arc<User>>,
     /// Tags to which an OAuth client is limited; `None` allows all.
     tags: Option<Vec<String>>,
+    /// True if an OAuth client changes only the nodes and keys of these tags. One that has no tags
+    /// at all, such as a source of posture attributes, is meant for every node.
+    has_own_nodes: bool,
     /// Users and tags to which an API key is limited; `None` allows all.
     pub(super) owners: Option<OwnerLimit>,
 }
@@ -45,6 +48,7 @@ impl Caller {
             key: None,
             user: None,
             tags: None,
+            has_own_nodes: false,
         }
     }
 
@@ -60,6 +64,7 @@ impl Caller {
             key: Some(Arc::clone(key)),
             user,
             tags: None,
+            has_own_nodes: false,
         }
     }
 
@@ -78,12 +83,28 @@ impl Caller {
             key: None,
             user: None,
             tags: (!rights.covers(Rights::ALL)).then_some(tags),
+            has_own_nodes: !(client.tags.is_empty() && token.tags.is_empty()),
         })
     }
 
     /// Returns true if the caller can use only certain tags.
     pub(super) const fn is_limited_to_tags(&self) -> bool {
         self.tags.is_some()
+    }
+
+    /// Returns the users and tags whose nodes and pre-auth keys the caller may change; `None` for
+    /// all. For an OAuth client these are its tags, and those that they own in the policy.
+    pub(super) async fn limit(&self, cluster: &Cluster, state: &State) -> Option<OwnerLimit> {
+        let Some(own) = self.tags.as_ref().filter(|_| self.has_own_nodes) else {
+            return self.owners.clone();
+        };
+        let permissions = cluster.policy(state).await.permissions();
+        let permissions = permissions.unwrap_or_default();
+        let mut tags = permissions.owned_tags(Owner::Tags(own));
+        tags.extend(own.iter().map(String::as_str));
+        Some(OwnerLimit::new(
+            tags.into_iter().map(str::to_owned).collect(),
+        ))
     }
 
     /// Refuses an OAuth client unless it has these tags, or has tags that own them in the policy.

@@ -153,7 +153,9 @@ impl From<Refusal> for ApiError {
             RefusalCode::NotFound | RefusalCode::LoginNotFound => ErrorKind::NotFound,
             RefusalCode::AlreadyExists
             | RefusalCode::MachineMismatch
+            | RefusalCode::NodeLimit
             | RefusalCode::AddressesExhausted => ErrorKind::Conflict,
+            RefusalCode::Forbidden => ErrorKind::Forbidden,
             RefusalCode::Invalid
             | RefusalCode::Precondition
             | RefusalCode::AuthKeyInvalid

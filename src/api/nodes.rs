@@ -6,7 +6,7 @@ use axum::extract::{Path, State as AxumState};
 use axum::response::{IntoResponse, Response};
 use axum::{Extension, Json, Router, routing};
 use hydrascale_core::netmap::RouteTable;
-use hydrascale_core::policy::PolicyErrors;
+use hydrascale_core::policy::{Permissions, PolicyErrors};
 use hydrascale_core::state::{Node, State, tags_not_permitted};
 use hydrascale_core::types::{NodeId, Timestamp};
 use hydrascale_proto::state::v1::command::Op;
@@ -262,8 +262,7 @@ pub(super) async fn propose_tags(
         let detail = "cannot remove all tags from node: it would have no owner";
         return Err(ApiError::bad_request(detail).at("body.tags"));
     }
-    let permissions = api.cluster.policy(state).await.permissions();
-    let permissions = permissions.map_err(|errors| unreadable_policy(&errors))?;
+    let permissions = permissions(api, state).await?;
     let unknown: Vec<&str> = tags
         .iter()
         .filter(|tag| !permissions.defines(tag))
@@ -281,6 +280,12 @@ pub(super) async fn propose_tags(
     });
     api.cluster.propose(op).await?;
     Ok(())
+}
+
+/// Returns what the policy in force permits.
+pub(super) async fn permissions(api: &ApiState, state: &State) -> Result<Permissions, ApiError> {
+    let permissions = api.cluster.policy(state).await.permissions();
+    permissions.map_err(|errors| unreadable_policy(&errors))
 }
 
 /// Creates the error for a policy that a newer version has set and that this one cannot parse.

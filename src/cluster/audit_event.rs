@@ -9,6 +9,8 @@ use hydrascale_proto::state::v1 as pb;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_raft::Status;
 
+use super::limited::current_limit;
+
 /// Action of a person or a program. The texts may contain input of clients.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AuditEvent {
@@ -54,6 +56,7 @@ impl AuditEvent {
         Op::Audited(Box::new(pb::Audited {
             command: Some(Box::new(pb::Command { op: Some(op) })),
             entry: Some(self.entry(replica, None)),
+            limit: current_limit(),
         }))
     }
 

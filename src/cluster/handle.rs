@@ -23,6 +23,7 @@ use super::error::{ProposeError, ReadError};
 use super::freshness::Freshness;
 use super::hash_queue::HashQueue;
 use super::key_uses::KeyUses;
+use super::limited::current_limit;
 use super::machine::{Applied, Machine};
 use super::metrics::ClusterMetrics;
 use super::policy::PolicyReader;
@@ -190,7 +191,9 @@ impl Cluster {
         } else {
             op
         };
-        let op = match AuditEvent::current().filter(|_| has_audit_log(&self.status())) {
+        let is_audited =
+            |_: &AuditEvent| has_audit_log(&self.status()) || current_limit().is_some();
+        let op = match AuditEvent::current().filter(is_audited) {
             Some(event) => event.attach(op, self.inner.replica),
             None => op,
         };

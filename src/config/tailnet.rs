@@ -23,6 +23,8 @@ const STREAM_GRACE: Duration = Duration::from_secs(10);
 const REPLICA_GRACE: Duration = Duration::from_secs(25);
 /// Default of `preauth_keys.revoked_retention`.
 const REVOKED_RETENTION: Duration = Duration::from_secs(168 * 3600);
+/// Default of `preauth_keys.expired_retention`.
+const EXPIRED_RETENTION: Duration = Duration::from_secs(720 * 3600);
 
 /// Address ranges and lifetimes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -43,6 +45,13 @@ pub struct TailnetConfig {
     /// forever. The leader's value is in effect.
     #[serde(skip)]
     pub revoked_retention: Option<Duration>,
+    /// The same for keys that have expired or are used up (`preauth_keys.expired_retention`).
+    #[serde(skip)]
+    pub expired_retention: Option<Duration>,
+    /// Maximum number of nodes of one user (`node.max_per_user`); 0 = no limit.
+    pub nodes_per_user_max: u32,
+    /// Maximum number of nodes of one pre-auth key (`preauth_keys.max_nodes`); 0 = no limit.
+    pub nodes_per_key_max: u32,
 }
 
 impl TailnetConfig {
@@ -55,6 +64,8 @@ impl TailnetConfig {
                 _ => Err("must be sequential or random"),
             })
             .unwrap_or(false);
+        let retention = reader.duration("preauth_keys.expired_retention");
+        let retention = retention.unwrap_or(EXPIRED_RETENTION);
         Self {
             ipv4_prefix,
             ipv6_prefix,
@@ -62,6 +73,13 @@ impl TailnetConfig {
             ephemeral_inactivity: read_ephemeral_inactivity(reader),
             node_expiry: read_node_expiry(reader),
             revoked_retention: read_revoked_retention(reader),
+            expired_retention: Some(retention).filter(|it| !it.is_zero()),
+            nodes_per_user_max: reader
+                .integer("node.max_per_user", 0, u32::MAX)
+                .unwrap_or(0),
+            nodes_per_key_max: reader
+                .integer("preauth_keys.max_nodes", 0, u32::MAX)
+                .unwrap_or(0),
             login_ttl: reader
                 .duration("tuning.register_cache_expiration")
                 .filter(|ttl| ttl.as_millis() > 0)
@@ -80,6 +98,8 @@ impl TailnetConfig {
             login_ttl: self.login_ttl,
             stream_grace: STREAM_GRACE,
             replica_grace: REPLICA_GRACE,
+            nodes_per_user_max: self.nodes_per_user_max,
+            nodes_per_key_max: self.nodes_per_key_max,
         }
     }
 }

@@ -36,6 +36,8 @@ pub enum Limit {
     HostinfoBytes,
     /// `state::MAX_PENDING_LOGINS`
     PendingLogins,
+    /// `node.max_per_user` and `preauth_keys.max_nodes`
+    Nodes,
     /// `IDLE_TIMEOUT`
     Idle,
     /// `LOGINS_PER_SECOND`

@@ -4,6 +4,7 @@
 //! after any other status clients retry.
 
 mod answer;
+mod audit;
 mod lock;
 mod login_hostinfo;
 mod step;
@@ -39,6 +40,9 @@ pub(super) async fn handle(session: &Arc<Session>, body: RecvStream) -> Reply {
         Ok(response) => {
             if !response.error.is_empty() {
                 session.log_refusal("register", &response.error);
+                let cluster = session.control.cluster();
+                let event = registration.audit_event(&cluster.state());
+                cluster.audit_refusal(event, &response.error);
             }
             Reply::json(&response)
         }
@@ -158,8 +162,8 @@ impl Registration {
         Ok(answer::key_expired())
     }
 
-    /// Admits a node with an auth key, unless it requests tags that it cannot have: clients repeat
-    /// such a request forever, and it must not cost a log entry each time.
+    /// Admits a node with an auth key, unless its tags or a limit forbid it: clients repeat such a
+    /// request forever, and it must not cost a log entry each time.
     async fn admit(
         &self,
         state: &State,
@@ -172,24 +176,41 @@ impl Registration {
             return Ok(response);
         }
         let mut tags = self.requested_tags(state, &key).await;
-        if !tags.refused.is_empty() {
+        let refusal = |state: &State, tags: &RequestedTags<'_>| {
+            let is_new_device = state
+                .nodes_by_machine(self.session.peer.machine_key)
+                .count()
+                == 0;
+            if is_new_device && tags.refused.is_empty() && !state.limits_nodes() {
+                return None;
+            }
+            let op = self.registration(Some(&key), tags.grant.clone());
+            state.would_refuse(&op, self.session.control.now())
+        };
+        if refusal(state, &tags).is_some() {
             let newest = match (self.session.control.cluster().linearizable().await, &known) {
                 (Ok(newest), _) => newest,
                 (Err(_), Some(node)) => return Ok(answer::authorized(state, node)),
                 (Err(error), None) => return Err(Reply::unavailable(error.to_string())),
             };
             tags = self.requested_tags(&newest, &key).await;
-            if !tags.refused.is_empty() {
-                // An admitted node gets its normal response anyway, unless the key would give it
-                // another owner.
-                let op = self.registration(Some(&key), tags.grant.clone());
-                if let Some(refusal) = newest.would_refuse(&op, self.session.control.now()) {
-                    return Ok(answer::from_refusal(&refusal));
-                }
+            if let Some(refusal) = refusal(&newest, &tags) {
+                return Ok(self.refused(&refusal));
             }
         }
         let op = self.registration(Some(&key), tags.grant);
+        if self.may_change_owner(state, &key) {
+            let event = self.audit_event(state);
+            return event.scope(self.register(op, known)).await;
+        }
         self.register(op, known).await
+    }
+
+    fn refused(&self, refusal: &pb::Refusal) -> RegisterResponse {
+        if refusal.code() == RefusalCode::NodeLimit {
+            self.session.control.metrics().limit_hit(Limit::Nodes);
+        }
+        answer::from_refusal(refusal)
     }
 
     async fn requested_tags(&self, state: &State, key: &SecretText) -> RequestedTags<'_> {
@@ -198,7 +219,7 @@ impl Registration {
             return RequestedTags::default();
         };
         let cluster = self.session.control.cluster();
-        RequestedTags::of(cluster, state, self.session.peer.machine_key, key, wanted).await
+        RequestedTags::of(cluster, state, key, wanted).await
     }
 
     fn registration(&self, key: Option<&SecretText>, tag_grant: Option<pb::TagGrant>) -> Op {
@@ -225,7 +246,7 @@ impl Registration {
                 tracing::info!(node.id = done.id, "node registered");
                 self.answer_for(&cluster.state(), done.id)
             }
-            Err(ProposeError::Refused(refusal)) => Ok(answer::from_refusal(&refusal)),
+            Err(ProposeError::Refused(refusal)) => Ok(self.refused(&refusal)),
             Err(error) => match known {
                 Some(node) => Ok(answer::authorized(&cluster.state(), &node)),
                 None => answer_error(error),

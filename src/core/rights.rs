@@ -217,14 +217,24 @@ impl fmt::Display for Rights {
     }
 }
 
-/// Users and tags to whose nodes and pre-auth keys an API key is limited, by its scopes `user:ID` and
-/// `tag:NAME`.
+/// Users and tags to whose nodes and pre-auth keys a credential is limited: an API key by its scopes
+/// `user:ID` and `tag:NAME`, or an OAuth client by its tags.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct OwnerLimit(Vec<String>);
 
 impl OwnerLimit {
     /// Rights that such a key can have.
     pub const RIGHTS: Rights = Rights::write(Devices).with(Rights::write(AuthKeys));
+
+    /// Creates the limit to these users and tags; an empty one includes nothing.
+    pub const fn new(owners: Vec<String>) -> Self {
+        Self(owners)
+    }
+
+    /// Returns the users and tags.
+    pub fn names(&self) -> &[String] {
+        &self.0
+    }
 
     /// Returns true if the scope names a user or a tag instead of a permission.
     pub fn is_owner(scope: &str) -> bool {

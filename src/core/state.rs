@@ -29,6 +29,7 @@ mod level;
 mod load;
 mod load_error;
 mod lock;
+mod login_rules;
 mod model;
 mod names;
 mod oauth;

@@ -1,7 +1,10 @@
-//! Deletes revoked pre-auth keys after `preauth_keys.revoked_retention`.
+//! Deletes pre-auth keys some time after they have ended (`preauth_keys.revoked_retention` and
+//! `preauth_keys.expired_retention`).
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
+use hydrascale_core::state::{PreAuthKey, State};
 use hydrascale_core::types::Timestamp;
 use hydrascale_proto::state::v1::DeletePreAuthKey;
 use hydrascale_proto::state::v1::command::Op;
@@ -10,40 +13,45 @@ use tokio::task::JoinSet;
 use tokio::time::sleep;
 
 use crate::cluster::Cluster;
+use crate::config::TailnetConfig;
 use crate::reloadable::Reloadable;
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(60);
 
 /// Starts the task that deletes keys while this replica is the leader.
-pub(super) fn spawn(
-    retention: Reloadable<Option<Duration>>,
-    cluster: Cluster,
-    tasks: &mut JoinSet<()>,
-) {
+pub(super) fn spawn(config: Reloadable<TailnetConfig>, cluster: Cluster, tasks: &mut JoinSet<()>) {
     tasks.spawn(async move {
         loop {
             sleep(CHECK_INTERVAL).await;
-            if let Some(retention) = *retention.get()
-                && cluster.status().role == Role::Leader
-            {
-                delete_before(&cluster, cluster.now().saturating_sub(retention)).await;
+            if cluster.status().role == Role::Leader {
+                let config = config.get();
+                let [revoked, expired] = [config.revoked_retention, config.expired_retention]
+                    .map(|retention| Some(cluster.now().saturating_sub(retention?)));
+                delete(&cluster, due(&cluster.state(), revoked, expired)).await;
             }
         }
     });
 }
 
-async fn delete_before(cluster: &Cluster, limit: Timestamp) {
-    let due: Vec<u64> = cluster
-        .state()
-        .pre_auth_keys()
+/// Returns the keys that were revoked before the one time, or ended otherwise before the other. The
+/// key of an ephemeral node stays: an export to headscale needs it to mark the node as ephemeral.
+fn due(state: &State, revoked: Option<Timestamp>, expired: Option<Timestamp>) -> Vec<u64> {
+    let ephemeral = state.nodes().filter(|node| node.ephemeral);
+    let needed: BTreeSet<u64> = ephemeral.filter_map(|node| node.pre_auth_key_id).collect();
+    let is_due = |key: &PreAuthKey| match key.revoked {
         // A revocation below feature level 3 has no time.
-        .filter(|key| key.revoked && key.revoked_at.or(key.expires_at) < Some(limit))
-        .map(|key| key.id)
-        .collect();
-    for key_id in due {
+        true => key.revoked_at.or(key.expires_at) < revoked,
+        false => Some(key.ends_at()) < expired && !needed.contains(&key.id),
+    };
+    let keys = state.pre_auth_keys().filter(|key| is_due(key));
+    keys.map(|key| key.id).collect()
+}
+
+async fn delete(cluster: &Cluster, keys: Vec<u64>) {
+    for key_id in keys {
         let op = Op::DeletePreAuthKey(DeletePreAuthKey { key_id });
         if let Err(error) = cluster.propose(op).await {
-            tracing::debug!(%error, "cannot delete a revoked pre-auth key, retrying");
+            tracing::debug!(%error, "cannot delete a pre-auth key that has ended, retrying");
             return;
         }
     }
@@ -57,24 +65,24 @@ mod tests {
     use crate::api::testing::TestTailnet;
 
     #[tokio::test]
-    async fn only_revoked_keys_are_deleted_and_only_after_the_retention() {
-        let tailnet = TestTailnet::new().await;
+    async fn revoked_expired_and_used_keys_are_not_kept_for_ever() {
+        let mut tailnet = TestTailnet::new().await;
         tailnet.control.set_feature_level(Some(3));
-        for _ in 0..2 {
-            tailnet
-                .ok("POST", "/preauthkey", json!({"aclTags": ["tag:a"]}))
-                .await;
+        for lifetime_ms in [60_000, 5_000, 60_000] {
+            let key = json!({"aclTags": ["tag:a"], "lifetimeMs": lifetime_ms});
+            tailnet.ok("POST", "/preauthkey", key).await;
         }
-        tailnet
-            .ok("DELETE", "/api/v2/tailnet/-/keys/1", json!({}))
-            .await;
-        for (seconds, left) in [(0, 2), (1, 1)] {
-            delete_before(
-                &tailnet.cluster,
-                tailnet.after(Duration::from_secs(seconds)),
-            )
-            .await;
-            assert_eq!(tailnet.cluster.state().pre_auth_keys().count(), left);
-        }
+        let revoked = "/api/v2/tailnet/-/keys/1";
+        tailnet.ok("DELETE", revoked, json!({})).await;
+        tailnet.node("ann", "laptop", &[]).await;
+        let state = tailnet.cluster.state();
+        let after = |seconds| Some(tailnet.after(Duration::from_secs(seconds)));
+        assert_eq!(due(&state, after(0), after(0)), [0; 0]);
+        assert_eq!(due(&state, after(1), None), [1]);
+        assert_eq!(due(&state, None, after(1)), [4]);
+        assert_eq!(due(&state, after(6), after(6)), [1, 2, 4]);
+        delete(&tailnet.cluster, vec![1, 2, 4]).await;
+        let state = tailnet.cluster.state();
+        assert_eq!((state.pre_auth_keys().count(), state.node_count()), (1, 1));
     }
 }

@@ -464,8 +464,8 @@ fn spawn_cluster_tasks(
         spawn_announcer(cluster.clone(), announcement, relay.cert_name(), tasks);
     spawn_presence(cluster.clone(), config.cluster.timing_multiplier, tasks);
     spawn_route_approval(cluster.clone(), tasks);
-    let retention = reloader.select(|config| config.tailnet.revoked_retention);
-    super::revoked_keys::spawn(retention, cluster.clone(), tasks);
+    let retention = reloader.select(|config| config.tailnet.clone());
+    super::key_retention::spawn(retention, cluster.clone(), tasks);
     spawn_audit_tasks(reloader, cluster, tasks);
     let dns = reloader.select(|config| config.dns.clone());
     reserved_labels::spawn(dns, cluster.clone(), tasks);

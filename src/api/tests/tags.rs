@@ -82,7 +82,10 @@ async fn a_login_gives_the_tags_that_its_user_owns() {
         (status, &problem["detail"]),
         (
             400,
-            &json!("requested tags [tag:web] are invalid or not permitted")
+            &json!(
+                "requested tags [tag:web] are invalid or not permitted: tagOwners in the policy \
+                 must list the user for each"
+            )
         )
     );
     let answer = tailnet.ok("POST", "/auth/register", as_user("alice")).await;

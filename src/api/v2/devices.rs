@@ -7,6 +7,7 @@ use std::time::Duration;
 use axum::extract::{Path, Query, State as AxumState};
 use axum::response::{IntoResponse, Response};
 use axum::{Extension, Json, Router, routing};
+use hydrascale_core::rights::{Area, Rights};
 use hydrascale_core::state::{Node, State, label_of};
 use hydrascale_core::types::NodeId;
 use hydrascale_proto::state::v1::command::Op;
@@ -211,13 +212,26 @@ struct AddressRequest {
     ipv4: Ipv4Addr,
 }
 
+/// Sets the address of a device. A caller that is limited to tags cannot choose one with which the
+/// device would match other rules.
 async fn set_ipv4(
     AxumState(api): AxumState<ApiState>,
-    ReadState(state): ReadState,
+    Extension(caller): Extension<Caller>,
     Path(id): Path<String>,
     JsonBody(body): JsonBody<AddressRequest>,
 ) -> Result<Json<Empty>, ApiError> {
-    let (node_id, address) = (find(&state, &id)?.id.0, body.ipv4.to_bits());
+    // The state from the start of the request is as old as the caller has delayed the body.
+    let state = api.cluster.state();
+    let node = find(&state, &id)?;
+    let (node_id, address) = (node.id.0, body.ipv4.to_bits());
+    if caller.limit(&api.cluster, &state).await.is_some() {
+        let permissions = nodes::permissions(&api, &state).await?;
+        let old = node.ipv4.unwrap_or(Ipv4Addr::UNSPECIFIED);
+        if permissions.distinguishes(old.into(), body.ipv4.into()) {
+            let subject = "choosing an address for which the policy has other rules";
+            caller.require(Rights::write(Area::Policy), subject)?;
+        }
+    }
     AuditEvent::extend_target(&format!("address {}", body.ipv4));
     let op = Op::SetNodeIpv4(SetNodeIpv4 { node_id, address });
     api.cluster.propose(op).await?;

@@ -245,7 +245,7 @@ async fn checked_client(
             return Err(ApiError::bad_request(detail).at("body.tags"));
         }
     }
-    let allowed = caller.require_tags(&api.cluster, state, &tags).await;
+    let allowed = require_client_tags(api, state, caller, &scopes, &tags).await;
     allowed.map_err(|error| error.at("body.tags"))?;
     AuditEvent::set_target(format!(
         "OAuth client {id}, scopes [{}], tags [{}]",
@@ -278,7 +278,35 @@ async fn require_rights_of(
 ) -> Result<(), ApiError> {
     let rights = Rights::of_scopes(&client.scopes).within(Rights::ALL);
     caller.require(rights, "changing this OAuth client")?;
-    caller.require_tags(&api.cluster, state, &client.tags).await
+    require_client_tags(api, state, caller, &client.scopes, &client.tags).await
+}
+
+/// Refuses tags that the caller lacks. A client without tags can change every node, so a caller that
+/// is limited to its own nodes cannot have such a client change any.
+async fn require_client_tags(
+    api: &ApiState,
+    state: &State,
+    caller: &Caller,
+    scopes: &[String],
+    tags: &[String],
+) -> Result<(), ApiError> {
+    let rights = Rights::of_scopes(scopes);
+    let areas = [
+        Area::Devices,
+        Area::Routes,
+        Area::Posture,
+        AuthKeys,
+        OauthKeys,
+    ];
+    if tags.is_empty()
+        && areas.into_iter().any(|it| rights.covers(Rights::write(it)))
+        && caller.limit(&api.cluster, state).await.is_some()
+    {
+        let detail = "a client without tags is not limited to its own nodes, but this OAuth token \
+                      is: give the client a tag";
+        return Err(ApiError::new(ErrorKind::Forbidden, detail));
+    }
+    caller.require_tags(&api.cluster, state, tags).await
 }
 
 fn requested_area(body: &KeyRequest, default: Area) -> Result<Area, ApiError> {

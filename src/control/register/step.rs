@@ -149,7 +149,7 @@ pub(super) fn verified_key<'a>(state: &'a State, key: &SecretText) -> Option<&'a
 
 /// Returns the error with which the state machine would refuse the key. The state machine makes the
 /// final decision about expiry.
-fn key_refusal(key: &PreAuthKey, now: Timestamp) -> Option<&'static str> {
+pub(super) fn key_refusal(key: &PreAuthKey, now: Timestamp) -> Option<&'static str> {
     if key.revoked {
         Some("authkey revoked")
     } else if key.is_expired(now.saturating_sub(CLOCK_MARGIN)) {

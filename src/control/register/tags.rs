@@ -4,12 +4,11 @@ use std::collections::BTreeSet;
 
 use hydrascale_core::policy::{Owner, Permissions};
 use hydrascale_core::state::{PreAuthKey, State};
-use hydrascale_core::types::MachineKey;
 use hydrascale_proto::state::v1::TagGrant;
 
 use crate::cluster::Cluster;
 
-/// Requested tags that neither the key nor a node with the same machine key already has.
+/// Requested tags that the key does not have itself.
 #[derive(Default)]
 pub(super) struct RequestedTags<'a> {
     /// Tags granted by the policy; `None` if none are needed.
@@ -22,14 +21,10 @@ impl<'a> RequestedTags<'a> {
     pub(super) async fn of(
         cluster: &Cluster,
         state: &State,
-        machine_key: MachineKey,
         key: &PreAuthKey,
         requested: &'a [String],
     ) -> Self {
-        let has_tag = |tag: &String| {
-            let mut nodes = state.nodes_by_machine(machine_key);
-            key.tags.contains(tag) || nodes.any(|node| node.tags.contains(tag))
-        };
+        let has_tag = |tag: &String| key.tags.contains(tag);
         let missing: Vec<String> = requested
             .iter()
             .filter(|tag| !has_tag(tag))

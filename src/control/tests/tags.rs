@@ -1,5 +1,7 @@
 //! Tests of tags that a node requests when it registers (`--advertise-tags`).
 
+use std::time::Duration;
+
 use hydrascale_core::types::UserId;
 use hydrascale_proto::state::v1 as pb;
 use hydrascale_proto::state::v1::command::Op;
@@ -22,6 +24,10 @@ async fn server() -> (TestServer, UserId, UserId) {
     };
     server.cluster.propose(Op::SetPolicy(policy)).await.unwrap();
     (server, ann, bob)
+}
+
+fn error(response: &Value) -> &str {
+    response["Error"].as_str().unwrap_or_default()
 }
 
 fn asking(key: &str, tags: &[&str]) -> Value {
@@ -68,7 +74,7 @@ async fn a_device_gets_the_tags_that_its_keys_owner_owns_and_no_others() {
             }
             Err(tags) => {
                 let text = format!("requested tags [{tags}] are invalid or not permitted");
-                assert_eq!((&response["Error"], node), (&json!(text), None));
+                assert!(error(&response).starts_with(&text) && node.is_none());
             }
         }
     }
@@ -87,16 +93,41 @@ async fn a_known_device_that_asks_another_owners_key_for_tags_costs_no_log_entry
     let tagged = server.create_key(bob, tagged).await;
     let index = server.cluster.applied_index();
     // A node of the key's owner would need another node key.
-    let request = client.register_request(asking(&bobs, &["tag:lost"]));
+    let request = client.register_request(asking(&bobs, &["tag:db"]));
     assert_eq!(session.register(&request).await["NodeKeyExpired"], true);
     let request = client.register_request(asking(&tagged, &["tag:lost"]));
     let text = "requested tags [tag:lost] are invalid or not permitted";
-    assert_eq!(session.register(&request).await["Error"], text);
+    assert!(error(&session.register(&request).await).starts_with(text));
     assert_eq!(server.cluster.applied_index(), index);
-    // A key of the node's owner changes nothing for an admitted node, whatever tags it requests.
-    let again = server.create_key(ann, |_| {}).await;
-    let request = client.register_request(asking(&again, &["tag:lost"]));
+    // The key that admitted the node changes nothing, whatever tags it requests.
+    let request = client.register_request(asking(&anns, &["tag:lost"]));
     assert_eq!(session.register(&request).await["MachineAuthorized"], true);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_refused_login_and_a_change_of_owner_have_audit_records() {
+    let (server, ann, bob) = server().await;
+    server.cluster.finalize_upgrade().await.unwrap();
+    let anns = server.create_key(ann, |_| {}).await;
+    let bobs = server.create_key(bob, |_| {}).await;
+    let client = TestClient::new(1);
+    let session = client.dial(&server).await;
+    for (key, tag) in [(&anns, "tag:web"), (&bobs, "tag:prod"), (&bobs, "tag:db")] {
+        let request = client.register_request(asking(key, &[tag]));
+        session.register(&request).await;
+        tokio::time::sleep(Duration::from_secs(1)).await;
+    }
+    let state = server.cluster.state();
+    let records: Vec<_> = state.audit_log().before(u64::MAX).collect();
+    let [changed, refused] = &records[..] else {
+        panic!("{records:?}");
+    };
+    let entry = refused.entry.as_ref().unwrap();
+    assert_eq!(entry.actor, "pre-auth key 2");
+    assert_eq!(entry.target, "node 1 (device), pre-auth key 2");
+    assert!(entry.refusal().contains("tagOwners"), "{entry:?}");
+    let mut changes = changed.changes.iter();
+    assert!(changes.any(|it| it.before == "tag:web" && it.after == "tag:db"));
 }
 
 #[tokio::test]
@@ -109,10 +140,10 @@ async fn without_a_policy_no_user_owns_a_tag() {
     let request = client.register_request(asking(&key, &["tag:web"]));
     let response = session.register(&request).await;
     let text = "requested tags [tag:web] are invalid or not permitted";
-    assert_eq!(response["Error"], text);
+    assert!(error(&response).starts_with(text));
     // The client repeats the request forever, which must not cost log entries.
     let index = server.cluster.applied_index();
-    assert_eq!(session.register(&request).await["Error"], text);
+    assert!(error(&session.register(&request).await).starts_with(text));
     assert_eq!(server.cluster.applied_index(), index);
     // The key is still unused.
     let plain = client.register_request(asking(&key, &[]));

@@ -82,6 +82,8 @@ pub fn node(number: u8) -> Node {
         awaits_approval: false,
         owner_suspended: false,
         expired_on_request: false,
+        approval_revoked: false,
+        logged_out: false,
         attributes: Default::default(),
         pre_auth_key_id: None,
         ephemeral: false,
@@ -105,6 +107,8 @@ pub fn settings() -> Settings {
         login_ttl: 900 * second,
         stream_grace: 10 * second,
         replica_grace: 25 * second,
+        nodes_per_user_max: 0,
+        nodes_per_key_max: 0,
     }
 }
 

@@ -74,6 +74,24 @@ pub struct Document {
     uses_postures: bool,
 }
 
+impl Document {
+    /// Returns the selectors of all sections that give or limit access.
+    pub(super) fn selectors(&self) -> impl Iterator<Item = &Selector> {
+        let acls = self.acls.iter().flatten();
+        let acls = acls.flat_map(|it| it.src.iter().chain(it.dst.iter().map(|(dst, _)| dst)));
+        let grants = self.grants.iter().flatten();
+        let ssh = self.ssh.iter().flatten();
+        let approvers = &self.auto_approvers;
+        acls.chain(grants.flat_map(|it| it.src.iter().chain(&it.dst)))
+            .chain(ssh.flat_map(|it| it.src.iter().chain(&it.dst)))
+            .chain(self.node_attrs.iter().flat_map(|it| &it.target))
+            .chain(self.names.tag_owners.values().flatten())
+            .chain(approvers.routes.iter().flat_map(|(_, owners)| owners))
+            .chain(&approvers.exit_node)
+            .map(|located| &located.selector)
+    }
+}
+
 /// Named items of a policy: `groups`, `hosts`, `tagOwners`, `ipsets` and `postures`.
 #[derive(Clone, Debug, Default)]
 pub struct Names {

@@ -3,6 +3,7 @@
 //! compiled.
 
 use std::collections::BTreeSet;
+use std::net::IpAddr;
 use std::sync::Arc;
 
 use hydrascale_proto::state::v1::TagGrant;
@@ -10,7 +11,7 @@ use ipnet::IpNet;
 
 use super::document::Document;
 use super::owner::Owner;
-use super::policy_users::PolicyUsers;
+use super::policy_users::{PolicyUsers, local_name};
 use super::selector::{LocatedSelector, Selector};
 use crate::state::{Node, UserRole};
 
@@ -53,9 +54,29 @@ impl Permissions {
         }
     }
 
+    /// Returns true if the policy names a user by this name or e-mail address.
+    pub fn names_user(&self, name: &str) -> bool {
+        let is_name = |token: &str| !name.is_empty() && local_name(token) == name;
+        let mut members = self.document.names.groups.values().flatten();
+        let is_user = |it: &Selector| matches!(it, Selector::User(token) if is_name(token));
+        members.any(|member| is_name(&member.text)) || self.document.selectors().any(is_user)
+    }
+
+    /// Returns true if an address, range, host or ipset of the policy contains only one of the two
+    /// addresses.
+    pub fn distinguishes(&self, one: IpAddr, other: IpAddr) -> bool {
+        let names = &self.document.names;
+        let separates = |net: &IpNet| net.contains(&one) != net.contains(&other);
+        let is_range = |it: &Selector| matches!(it, Selector::Prefix(net) if separates(net));
+        let mut ipsets = names.ipsets.values();
+        names.hosts.values().any(separates)
+            || ipsets.any(|set| set.contains(one) != set.contains(other))
+            || self.document.selectors().any(is_range)
+    }
+
     /// Returns the tags that list this owner, the tags that list one of those tags as owner, and so
     /// on. Tags own themselves. Users who manage the network own all tags.
-    fn owned_tags(&self, owner: Owner<'_>) -> BTreeSet<&str> {
+    pub fn owned_tags(&self, owner: Owner<'_>) -> BTreeSet<&str> {
         let tag_owners = &self.document.names.tag_owners;
         let is_direct = |tag: &String, selectors: &[LocatedSelector]| match owner {
             Owner::User(user) if manages_network(user.role) => true,

@@ -53,7 +53,7 @@ impl PolicyUsers {
 }
 
 /// Strips a trailing `@`: headscale writes local users as `name@`.
-fn local_name(token: &str) -> &str {
+pub(super) fn local_name(token: &str) -> &str {
     token.strip_suffix('@').unwrap_or(token)
 }
 

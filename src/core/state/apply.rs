@@ -11,6 +11,7 @@
 mod acme;
 mod addresses;
 mod admit;
+mod admitted;
 mod alarms;
 mod audit;
 mod authorization;
@@ -25,6 +26,7 @@ mod identity;
 mod import;
 mod keys;
 mod labels;
+mod limited;
 mod lock;
 mod login;
 mod map_streams;
@@ -64,6 +66,7 @@ use self::result::{OpResult, refuse};
 pub use self::txn::ApplyContext;
 use self::txn::Txn;
 use super::{Change, State};
+use crate::rights::OwnerLimit;
 use crate::types::Timestamp;
 
 /// Result of applying a command.
@@ -185,6 +188,9 @@ impl Txn<'_> {
         };
         let before = self.state.clone();
         let done = self.dispatch(op, position)?;
+        if let Some(owners) = &audited.limit {
+            self.enforce_limit(&OwnerLimit::new(owners.names.clone()), op, &before)?;
+        }
         self.audit(entry, &before, done)
     }
 

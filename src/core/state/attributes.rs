@@ -53,6 +53,12 @@ impl NodeAttributes {
         Self(self.0.iter().filter(is_kept).cloned().collect())
     }
 
+    /// Returns the attributes that the node has reported itself.
+    pub(super) fn reported(&self) -> Self {
+        let is_reported = |stored: &&Attribute| stored.kind() == AttributeKind::Reported;
+        Self(self.0.iter().filter(is_reported).cloned().collect())
+    }
+
     /// Returns the attributes after these updates; an update without a value deletes.
     ///
     /// # Errors

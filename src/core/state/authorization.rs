@@ -20,6 +20,12 @@ impl State {
         self.tailnet().is_some_and(|it| it.device_approval)
     }
 
+    /// Returns true if a login can be refused because its user or its key has too many nodes.
+    pub fn limits_nodes(&self) -> bool {
+        let settings = self.settings();
+        settings.is_some_and(|it| it.nodes_per_user_max != 0 || it.nodes_per_key_max != 0)
+    }
+
     /// Returns the nodes that wait for device approval, in ID order.
     pub fn waiting_nodes(&self) -> impl Iterator<Item = &Arc<Node>> {
         self.nodes().filter(|node| node.awaits_approval)
@@ -49,6 +55,18 @@ impl Node {
     /// (`tailcfg.Node.MachineAuthorized`). Only authorized nodes have peers and routes.
     pub const fn is_authorized(&self) -> bool {
         self.unauthorized_because().is_none()
+    }
+
+    /// Returns true if the node still is what `old` was: a node of the same user, or one with at
+    /// least the same tags.
+    pub(super) fn has_owner_of(&self, old: &Self) -> bool {
+        self.user_id == old.user_id && old.tags.iter().all(|tag| self.tags.contains(tag))
+    }
+
+    /// Removes the routes and attributes that were granted to the node under a former owner.
+    pub(super) fn end_grants(&mut self) {
+        self.approved_routes.clear();
+        self.attributes = self.attributes.reported();
     }
 
     /// Returns true if the node is authorized and its key has not expired.

@@ -64,6 +64,8 @@ pub(super) fn settings_from_proto(settings: &v1::Settings) -> Result<Settings, F
         login_ttl: positive("login_ttl_ms", settings.login_ttl_ms)?,
         stream_grace: Duration::from_millis(settings.stream_grace_ms),
         replica_grace: Duration::from_millis(settings.replica_grace_ms),
+        nodes_per_user_max: settings.nodes_per_user_max,
+        nodes_per_key_max: settings.nodes_per_key_max,
     })
 }
 
@@ -83,6 +85,8 @@ pub(super) fn settings_to_proto(settings: &Settings) -> v1::Settings {
         login_ttl_ms: millis(settings.login_ttl),
         stream_grace_ms: millis(settings.stream_grace),
         replica_grace_ms: millis(settings.replica_grace),
+        nodes_per_user_max: settings.nodes_per_user_max,
+        nodes_per_key_max: settings.nodes_per_key_max,
     }
 }
 

@@ -88,6 +88,9 @@ pub struct Node {
     pub attributes: NodeAttributes,
     /// True while the node waits for device approval.
     pub awaits_approval: bool,
+    /// True while the node waits because an administrator took its approval away. Only an
+    /// administrator can approve it again.
+    pub approval_revoked: bool,
     /// True while the owner is suspended. Apply copies it from the user whenever it stores a node.
     pub owner_suspended: bool,
     /// Pre-auth key with which the node registered.
@@ -98,6 +101,8 @@ pub struct Node {
     pub expires_at: Option<Timestamp>,
     /// True if an administrator or a logout ended the node key: it is expired at any time.
     pub expired_on_request: bool,
+    /// True if the node key has expired only because the node logged out.
+    pub logged_out: bool,
     /// Time of the first registration.
     pub created_at: Timestamp,
     /// Time at which the last map stream ended; `None` before the first one ended.
@@ -136,6 +141,8 @@ pub struct PreAuthKey {
     pub preapproved: bool,
     /// True if a node registered with the key; always false for reusable keys.
     pub used: bool,
+    /// Time of that registration, or of the import of a key that was already used or expired.
+    pub ended_at: Option<Timestamp>,
     /// True if an administrator revoked the key.
     pub revoked: bool,
     /// Time of the revocation; `None` for one below feature level 3.
@@ -400,4 +407,8 @@ pub struct Settings {
     pub stream_grace: Duration,
     /// Time for which a node stays online after its replica died.
     pub replica_grace: Duration,
+    /// Number of nodes above which a login adds no node to a user; 0 means unlimited.
+    pub nodes_per_user_max: u32,
+    /// The same for the nodes that registered with one pre-auth key.
+    pub nodes_per_key_max: u32,
 }

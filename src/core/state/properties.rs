@@ -1,5 +1,6 @@
 //! Property tests of the invariants that hold after any sequence of commands.
 
+mod access;
 mod acme;
 mod admin;
 mod dns;

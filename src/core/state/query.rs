@@ -393,6 +393,12 @@ impl Node {
 }
 
 impl PreAuthKey {
+    /// Returns the time from which the retention of a key that was not revoked counts.
+    pub fn ends_at(&self) -> Timestamp {
+        let at = self.ended_at.or(self.expires_at);
+        at.unwrap_or(self.created_at).max(self.created_at)
+    }
+
     /// Returns true if nodes that register with the key are owned by its tags.
     pub fn is_tagged(&self) -> bool {
         !self.tags.is_empty()

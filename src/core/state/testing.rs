@@ -28,6 +28,7 @@ pub(super) fn settings() -> v1::Settings {
         login_ttl_ms: 900_000,
         stream_grace_ms: 10_000,
         replica_grace_ms: 25_000,
+        ..Default::default()
     }
 }
 
@@ -55,6 +56,8 @@ pub(super) fn node() -> Node {
         awaits_approval: false,
         owner_suspended: false,
         expired_on_request: false,
+        approval_revoked: false,
+        logged_out: false,
         attributes: Default::default(),
         pre_auth_key_id: None,
         ephemeral: false,

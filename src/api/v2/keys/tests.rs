@@ -1,4 +1,5 @@
 mod imported;
+mod own_nodes;
 
 use std::time::Duration;
 
@@ -94,7 +95,7 @@ fn path_of(key: &Value) -> String {
 #[tokio::test]
 async fn a_token_uses_only_its_tags_and_those_that_they_own() {
     let mut world = World::new(&["auth_keys", "oauth_keys", "devices:core"]).await;
-    world.tailnet.node("ann", "laptop", &[]).await;
+    world.tailnet.node("ann", "runner", &["tag:own"]).await;
     for (tag, status) in [
         ("tag:own", 200),
         ("tag:owned", 200),

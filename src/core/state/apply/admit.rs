@@ -1,13 +1,15 @@
-//! Admission of clients, for all registration methods: creates a new node, or updates the existing
-//! node with its new node key.
+//! Admission of clients, for all registration methods: finds the cell of a login in the table of
+//! `login_rules.rs`, and refuses it or has `admitted.rs` carry it out.
 
 use std::sync::Arc;
 
 use hydrascale_proto::state::v1::{Refusal, RefusalCode, RegisterMethod, TagGrant};
 
+use super::admitted::Admission;
 use super::result::{invalid, refuse};
 use super::txn::Txn;
-use crate::state::{Node, hostinfo, names};
+use crate::state::login_rules::{self, CredentialKind, NodeState, Outcome, Owner, RequestedTags};
+use crate::state::{Node, PreAuthKey, USER_SUSPENDED, hostinfo, names};
 use crate::types::{MachineKey, NodeId, NodeKey, Timestamp, UserId};
 
 /// Registration data of a client, equal for all registration methods.
@@ -24,24 +26,36 @@ pub(super) struct Registration<'a> {
     pub(super) tag_grant: Option<&'a TagGrant>,
 }
 
-/// Conditions under which a client is admitted.
-#[derive(Clone, Debug)]
-pub(super) struct Admission {
-    pub(super) owner: Owner,
+/// Proof with which a client logs in: a pre-auth key, or the approval of its interactive login.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Credential<'a> {
+    /// User who logs in, or who created a tagged key.
+    pub(super) user: Option<UserId>,
+    pub(super) key: Option<&'a PreAuthKey>,
     pub(super) method: RegisterMethod,
-    pub(super) pre_auth_key_id: Option<u64>,
-    /// True if the node needs no device approval.
-    pub(super) preapproved: bool,
-    pub(super) ephemeral: bool,
     /// Expiry set by the approver. If absent, the client's request and the settings determine it.
     pub(super) expires_at: Option<Timestamp>,
 }
 
-/// Owner of a node.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Owner {
-    User(UserId),
-    Tags(Vec<String>),
+impl Credential<'_> {
+    fn tags(&self) -> &[String] {
+        self.key.map_or(&[], |key| &key.tags)
+    }
+
+    /// Returns true if an administrator has registered this very device.
+    fn is_of_administrator(&self) -> bool {
+        self.method == RegisterMethod::Cli
+    }
+
+    /// Returns true if the node needs no device approval.
+    pub(super) fn is_preapproved(&self) -> bool {
+        self.is_of_administrator() || self.key.is_some_and(|key| key.preapproved)
+    }
+
+    /// Returns true if this credential ends the wait of the node for its approval.
+    pub(super) fn approves(&self, node: &Node) -> bool {
+        self.is_of_administrator() || self.is_preapproved() && !node.approval_revoked
+    }
 }
 
 /// Validates the keys and the capability version of a registration.
@@ -60,10 +74,131 @@ pub(super) fn read_keys(
 }
 
 impl Txn<'_> {
+    /// Decides a login and carries it out; returns the node of the client.
+    pub(super) fn admit(
+        &mut self,
+        registration: &Registration<'_>,
+        credential: &Credential<'_>,
+    ) -> Result<NodeId, Refusal> {
+        let wanted = hostinfo::parse(registration.hostinfo_json)?
+            .decoded
+            .request_tags;
+        let (state, node) = self.find_node(registration, credential, &wanted)?;
+        let validity = self.check_credential(credential);
+        let kind = match validity {
+            Err(_) => CredentialKind::Invalid,
+            Ok(()) if credential.tags().is_empty() => CredentialKind::User,
+            Ok(()) => CredentialKind::TaggedKey,
+        };
+        let permitted = self.permitted_tags(registration, credential, &wanted);
+        let requested = match permitted {
+            Err(_) => RequestedTags::Forbidden,
+            Ok(_) if wanted.is_empty() => RequestedTags::NoTags,
+            Ok(_) => RequestedTags::Permitted,
+        };
+        let outcome = login_rules::outcome(state, kind, requested);
+        let node = node.filter(|_| !matches!(outcome, Outcome::Add(_)));
+        self.check_node_key(registration, node.as_deref())?;
+        match (outcome, node) {
+            (Outcome::Unchanged, Some(node)) => self.restart_node(
+                &node,
+                registration,
+                credential.key.filter(|_| validity.is_ok()),
+            ),
+            (Outcome::Add(owner) | Outcome::Renew(owner), node) => {
+                let admission = Admission {
+                    registration,
+                    credential,
+                    user_id: credential.user.filter(|_| owner == Owner::User),
+                    tags: permitted?,
+                };
+                self.store_login(node.as_deref(), &admission)
+            }
+            // The checks have the reasons of the other refusals.
+            (
+                Outcome::Unchanged
+                | Outcome::RefuseCredential
+                | Outcome::RefuseTags
+                | Outcome::RefuseSuspended,
+                _,
+            ) => validity
+                .and(permitted)
+                .and_then(|_| Err(refuse(RefusalCode::Precondition, USER_SUSPENDED))),
+        }
+    }
+
+    /// Returns the node of the device that the login concerns. A user continues the own node, or the
+    /// tagged node of a device without users. A tagged key continues the tagged node, or the only one.
+    fn find_node(
+        &self,
+        registration: &Registration<'_>,
+        credential: &Credential<'_>,
+        wanted: &[String],
+    ) -> Result<(NodeState, Option<Arc<Node>>), Refusal> {
+        let nodes = || self.state.nodes_by_machine(registration.machine_key);
+        let current = nodes().find(|node| node.node_key == registration.node_key);
+        if current.is_some_and(|node| self.is_restart(node, credential, wanted)) {
+            return Ok((NodeState::Restarting, current.cloned()));
+        }
+        let tagged = current.into_iter().chain(nodes()).find(|it| it.is_tagged());
+        let of_user = nodes().find(|node| !node.is_tagged());
+        let is_own = |node: &&Arc<Node>| !node.is_tagged() && node.user_id == credential.user;
+        let node = if credential.tags().is_empty() {
+            nodes().find(is_own).or(of_user).or(tagged)
+        } else if tagged.is_none() && nodes().count() > 1 {
+            return Err(refuse(
+                RefusalCode::Precondition,
+                "machine key maps to ambiguous node ownership: delete the nodes of this device \
+                 that are not in use",
+            ));
+        } else {
+            tagged.or(of_user)
+        };
+        let state = match &node {
+            None => NodeState::Absent,
+            Some(node) if node.is_tagged() => NodeState::Tagged,
+            Some(node) if is_own(node) => NodeState::OfSameUser,
+            Some(node) if node.owner_suspended => NodeState::OfSuspendedUser,
+            Some(_) => NodeState::OfOtherUser,
+        };
+        Ok((state, node.cloned()))
+    }
+
+    /// Returns true if a node that is logged in sends the pre-auth key that admitted it, or one that
+    /// would give it nothing new. Containers send a key at every start.
+    fn is_restart(&self, node: &Node, credential: &Credential<'_>, wanted: &[String]) -> bool {
+        let Some(key) = credential.key.filter(|_| !node.is_expired(self.now())) else {
+            return false;
+        };
+        let has_owner = if key.tags.is_empty() && wanted.is_empty() {
+            node.user_id == key.user_id
+        } else {
+            key.tags
+                .iter()
+                .chain(wanted)
+                .all(|it| node.tags.contains(it))
+        };
+        let gains_approval = node.awaits_approval && credential.approves(node);
+        node.pre_auth_key_id == Some(key.id) || has_owner && !gains_approval
+    }
+
+    fn check_credential(&self, credential: &Credential<'_>) -> Result<(), Refusal> {
+        match credential.key {
+            Some(key) if key.revoked => Err(refuse(RefusalCode::AuthKeyRevoked, "authkey revoked")),
+            Some(key) if key.is_expired(self.now()) => {
+                Err(refuse(RefusalCode::AuthKeyExpired, "authkey expired"))
+            }
+            Some(key) if key.used && !key.reusable => {
+                Err(refuse(RefusalCode::AuthKeyUsed, "authkey already used"))
+            }
+            Some(_) | None => self.check_not_suspended(credential.user),
+        }
+    }
+
     /// Checks that the node key belongs to no other node. A key in use by another machine is
     /// refused. A key that the same machine uses under another owner is treated as expired, so that
     /// the client generates a new one.
-    pub(super) fn check_node_key(
+    fn check_node_key(
         &self,
         registration: &Registration<'_>,
         existing: Option<&Node>,
@@ -83,23 +218,17 @@ impl Txn<'_> {
         }
     }
 
-    /// Returns the tags that the client requests, sorted and without duplicates. Each must be in
-    /// `allowed` (the tags of the existing node and of the pre-auth key) or allowed by the policy.
-    pub(super) fn requested_tags(
+    /// Returns the tags of the credential together with the wanted ones, sorted. The credential must
+    /// have each wanted tag, or own it in the policy.
+    fn permitted_tags(
         &self,
         registration: &Registration<'_>,
-        allowed: &[String],
+        credential: &Credential<'_>,
+        wanted: &[String],
     ) -> Result<Vec<String>, Refusal> {
-        let parsed = hostinfo::parse(registration.hostinfo_json)?;
-        let wanted = &parsed.decoded.request_tags;
-        let granted = registration.tag_grant.map_or(&[][..], |grant| &grant.tags);
-        let beyond: Vec<&str> = wanted
-            .iter()
-            .filter(|tag| !allowed.contains(tag))
-            .map(String::as_str)
-            .collect();
+        let beyond = || wanted.iter().filter(|tag| !credential.tags().contains(tag));
         if let Some(grant) = registration.tag_grant
-            && !beyond.is_empty()
+            && beyond().next().is_some()
             && grant.policy_version != self.state.current_policy_version()
         {
             return Err(refuse(
@@ -107,153 +236,22 @@ impl Txn<'_> {
                 "the policy was changed in the meantime: try again",
             ));
         }
-        let refused: Vec<&str> = beyond
-            .into_iter()
-            .filter(|tag| !granted.iter().any(|granted| granted == tag))
-            .collect();
+        let granted = registration.tag_grant.map_or(&[][..], |grant| &grant.tags);
+        let refused = beyond().filter(|tag| !granted.contains(tag));
+        let refused: Vec<&str> = refused.map(String::as_str).collect();
         if !refused.is_empty() {
-            let message = names::tags_not_permitted(&refused);
+            let owner = match credential.tags() {
+                [] => "the user",
+                _ => "a tag of the auth key",
+            };
+            let refused = names::tags_not_permitted(&refused);
+            let message = format!("{refused}: tagOwners in the policy must list {owner} for each");
             return Err(refuse(RefusalCode::Precondition, message));
         }
-        Ok(names::checked_tags(wanted)?)
-    }
-
-    /// Updates an existing node in place: it keeps its ID and addresses, and gets the new node key.
-    /// `untags` is true if the admission can replace the owner or the tags of a tagged node.
-    pub(super) fn renew_node(
-        &mut self,
-        node: Node,
-        registration: &Registration<'_>,
-        admission: &Admission,
-        untags: bool,
-    ) -> Result<NodeId, Refusal> {
-        let mut node = Node {
-            node_key: registration.node_key,
-            capver: registration.capver,
-            register_method: admission.method,
-            pre_auth_key_id: admission.pre_auth_key_id.or(node.pre_auth_key_id),
-            awaits_approval: node.awaits_approval && !admission.preapproved,
-            ephemeral: admission.ephemeral,
-            ..node
-        };
-        let was_tagged = node.is_tagged();
-        match &admission.owner {
-            Owner::Tags(tags) if !was_tagged || untags => {
-                node.tags.clone_from(tags);
-                node.user_id = None;
-                node.expires_at = None;
-            }
-            Owner::User(user) if !was_tagged || untags => {
-                node.tags.clear();
-                node.user_id = Some(*user);
-                node.expires_at = self.expiry(registration, admission);
-            }
-            Owner::Tags(_) | Owner::User(_) => {}
-        }
-        if was_tagged && node.is_tagged() && node.is_expired(self.now()) {
-            node.expires_at = None;
-        }
-        self.replace_hostinfo(&mut node, registration.hostinfo_json)?;
-        self.replace_localhost(&mut node);
-        Ok(self.put_registered(node))
-    }
-
-    pub(super) fn add_node(
-        &mut self,
-        registration: &Registration<'_>,
-        admission: &Admission,
-    ) -> Result<NodeId, Refusal> {
-        let sibling = self
-            .state
-            .nodes_by_machine(registration.machine_key)
-            .next()
-            .cloned();
-        let parsed = match &sibling {
-            Some(sibling) => hostinfo::parse_replacement(registration.hostinfo_json, sibling)?,
-            None => hostinfo::parse(registration.hostinfo_json)?,
-        };
-        let home_derp = parsed
-            .decoded
-            .net_info
-            .as_ref()
-            .and_then(|net| net.home_derp());
-        let (user_id, tags) = match &admission.owner {
-            Owner::User(user) => (Some(*user), Vec::new()),
-            Owner::Tags(tags) => (None, tags.clone()),
-        };
-        let hostname = names::stored_hostname(&parsed.decoded.hostname);
-        let node = Node {
-            id: self.next_node_id()?,
-            machine_key: registration.machine_key,
-            node_key: registration.node_key,
-            disco_key: None,
-            user_id,
-            register_method: admission.method,
-            given_name: self.free_label(&hostname, &parsed.decoded.device_model, None),
-            hostname,
-            ipv4: self.next_ipv4(registration.entropy)?,
-            ipv6: self.next_ipv6(registration.entropy)?,
-            hostinfo_json: parsed.json,
-            hostinfo: Arc::new(parsed.decoded.into()),
-            endpoints: Arc::new([]),
-            home_derp,
-            capver: registration.capver,
-            tags,
-            approved_routes: Vec::new(),
-            routes_set_under: 0,
-            awaits_approval: self.state.requires_device_approval() && !admission.preapproved,
-            owner_suspended: false,
-            expired_on_request: false,
-            attributes: Default::default(),
-            pre_auth_key_id: admission.pre_auth_key_id,
-            ephemeral: admission.ephemeral,
-            expires_at: self.expiry(registration, admission),
-            created_at: self.now(),
-            last_seen: None,
-        };
-        let id = node.id;
-        self.put_node(node);
-        Ok(id)
-    }
-
-    /// Stores a node that just registered. The inactivity period of an ephemeral node starts again,
-    /// so that the node is not deleted between its registration and its first map stream.
-    pub(super) fn put_registered(&mut self, mut node: Node) -> NodeId {
-        let id = node.id;
-        if node.ephemeral && !self.state.is_online(id) {
-            node.last_seen = node.last_seen.max(Some(self.now()));
-        }
-        self.put_node(node);
-        id
-    }
-
-    /// Returns the expiry of a login: the one set by the approver, else the default of the settings
-    /// or an earlier time requested by the client. Tagged nodes do not expire.
-    fn expiry(&self, registration: &Registration<'_>, admission: &Admission) -> Option<Timestamp> {
-        if matches!(admission.owner, Owner::Tags(_)) || admission.expires_at.is_some() {
-            return admission.expires_at;
-        }
-        let now = self.now();
-        let latest = self
-            .state
-            .node_expiry()
-            .map(|life| now.saturating_add(life));
-        let wanted = registration.requested_expiry.filter(|at| *at > now);
-        match (wanted, latest) {
-            (Some(wanted), Some(latest)) => Some(wanted.min(latest)),
-            (wanted, latest) => wanted.or(latest),
-        }
-    }
-
-    fn next_node_id(&mut self) -> Result<NodeId, Refusal> {
-        let id = self.with_tailnet(|tailnet| {
-            tailnet.last_node_id += 1;
-            NodeId(tailnet.last_node_id)
-        })?;
-        if id > NodeId::MAX {
-            return Err(refuse(RefusalCode::Precondition, "node ids are used up"));
-        }
-        Ok(id)
+        let mut tags = [credential.tags(), &names::checked_tags(wanted)?].concat();
+        tags.sort();
+        tags.dedup();
+        Ok(tags)
     }
 }
 

@@ -50,6 +50,7 @@ impl Txn<'_> {
     pub(super) fn revoke_node_approval(&mut self, op: &RevokeNodeApproval) -> OpResult {
         let mut node = self.existing_node(NodeId(op.node_id))?;
         node.awaits_approval = true;
+        node.approval_revoked = true;
         self.put_node(node);
         Ok(done(op.node_id))
     }

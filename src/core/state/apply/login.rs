@@ -2,10 +2,10 @@
 //! visible on all. Also the logout of a node.
 
 use hydrascale_proto::state::v1::{
-    ApproveLogin, LogoutNode, Refusal, RefusalCode, RegisterMethod, RejectLogin, StartLogin,
+    ApproveLogin, LogoutNode, Refusal, RefusalCode, RejectLogin, StartLogin,
 };
 
-use super::admit::{Admission, Owner, Registration, machine_mismatch, read_keys};
+use super::admit::{Credential, Registration, machine_mismatch, read_keys};
 use super::result::{OpResult, done, invalid, login_not_found, refuse};
 use super::txn::Txn;
 use crate::state::convert::timestamp;
@@ -106,7 +106,6 @@ impl Txn<'_> {
         user: UserId,
         op: &ApproveLogin,
     ) -> Result<NodeId, Refusal> {
-        self.check_not_suspended(Some(user))?;
         let registration = Registration {
             machine_key: login.machine_key,
             node_key: login.node_key,
@@ -117,49 +116,13 @@ impl Txn<'_> {
             entropy: op.entropy,
             tag_grant: op.tag_grant.as_ref(),
         };
-        let existing = self.node_for_login(&registration, user);
-        self.check_node_key(&registration, existing.as_ref())?;
-        let tags = existing
-            .as_ref()
-            .map(|node| node.tags.as_slice())
-            .unwrap_or_default();
-        let requested = self.requested_tags(&registration, tags)?;
-        let is_tagged = !requested.is_empty();
-        let admission = Admission {
-            owner: if is_tagged {
-                Owner::Tags(requested)
-            } else {
-                Owner::User(user)
-            },
+        let credential = Credential {
+            user: Some(user),
+            key: None,
             method: op.method(),
-            pre_auth_key_id: None,
-            // An administrator has registered this very device.
-            preapproved: op.method() == RegisterMethod::Cli,
-            ephemeral: login.ephemeral || existing.as_ref().is_some_and(|node| node.ephemeral),
-            expires_at: timestamp(op.expires_at_ms).filter(|_| !is_tagged),
+            expires_at: timestamp(op.expires_at_ms),
         };
-        match existing {
-            Some(node) => self.renew_node(node, &registration, &admission, true),
-            None => self.add_node(&registration, &admission),
-        }
-    }
-
-    /// Returns the node that a login of this user renews: the user's own node with this machine
-    /// key, else the tagged node if no user owns a node with this machine key. Nodes of other users
-    /// are not changed.
-    fn node_for_login(&self, registration: &Registration<'_>, user: UserId) -> Option<Node> {
-        let machine = registration.machine_key;
-        if let Some(node) = self.state.node_by_machine_and_user(machine, Some(user)) {
-            return Some((**node).clone());
-        }
-        if self
-            .state
-            .nodes_by_machine(machine)
-            .any(|node| !node.is_tagged())
-        {
-            return None;
-        }
-        self.tagged_node(registration).map(|node| (*node).clone())
+        self.admit(&registration, &credential)
     }
 
     pub(super) fn reject_login(&mut self, op: &RejectLogin) -> OpResult {
@@ -204,6 +167,7 @@ impl Txn<'_> {
             self.put_node(Node {
                 expires_at: Some(node.expires_at.map_or(now, |at| at.min(now))),
                 expired_on_request: true,
+                logged_out: node.logged_out || !node.is_expired(now),
                 ..(*node).clone()
             });
         }

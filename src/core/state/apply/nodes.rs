@@ -73,6 +73,7 @@ impl Txn<'_> {
         self.put_node(Node {
             expires_at,
             expired_on_request: expires_at.is_some_and(|at| at <= now),
+            logged_out: false,
             ..node
         });
         Ok(done(op.node_id))

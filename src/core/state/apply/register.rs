@@ -6,13 +6,13 @@ use hydrascale_proto::state::v1::{
     PreAuthKeyProof, Refusal, RefusalCode, RegisterMethod, RegisterNode,
 };
 
-use super::admit::{Admission, Owner, Registration, machine_mismatch, read_keys};
+use super::admit::{Credential, Registration, machine_mismatch, read_keys};
 use super::result::{OpResult, done, invalid, refuse};
 use super::txn::Txn;
 use crate::state::convert::timestamp;
 use crate::state::secret::same_hash;
 use crate::state::{Node, PreAuthKey};
-use crate::types::{NodeId, Timestamp};
+use crate::types::NodeId;
 
 impl Txn<'_> {
     pub(super) fn register_node(&mut self, op: &RegisterNode) -> OpResult {
@@ -62,90 +62,13 @@ impl Txn<'_> {
     }
 
     fn register_with_key(&mut self, registration: &Registration<'_>, key: &PreAuthKey) -> OpResult {
-        let existing = self.node_for_key(registration, key)?;
-        self.check_node_key(registration, existing.as_ref())?;
-        let now = self.now();
-        let id = match existing {
-            Some(node)
-                if node.node_key == registration.node_key
-                    && !node.is_expired(now)
-                    && !(node.awaits_approval && key.preapproved)
-                    && (node.is_tagged() || !key.is_tagged()) =>
-            {
-                self.update_known(node, registration)?
-            }
-            Some(node) => {
-                check_key_valid(key, now)?;
-                self.check_not_suspended(key.user_id)?;
-                // A tag would end the suspension, and keep the node's approval and routes.
-                self.check_not_suspended(node.user_id)?;
-                let allowed = [key.tags.as_slice(), &node.tags].concat();
-                let requested = self.requested_tags(registration, &allowed)?;
-                let retags = requested.iter().any(|tag| !node.tags.contains(tag));
-                let admission = admission_of(key, registration, &requested);
-                self.renew_node(node, registration, &admission, retags)?
-            }
-            None => {
-                check_key_valid(key, now)?;
-                self.check_not_suspended(key.user_id)?;
-                let requested = self.requested_tags(registration, &key.tags)?;
-                self.add_node(registration, &admission_of(key, registration, &requested))?
-            }
+        let credential = Credential {
+            user: key.user_id,
+            key: Some(key),
+            method: RegisterMethod::AuthKey,
+            expires_at: None,
         };
-        if !key.reusable && !key.used {
-            self.put_pre_auth_key(PreAuthKey {
-                used: true,
-                ..key.clone()
-            });
-        }
-        Ok(done(id.0))
-    }
-
-    /// Returns the existing node for a registration with this key: the node of the key's owner with
-    /// the same machine key. A node that an administrator tagged later still counts as its former
-    /// owner's. A tagged key takes over the node if it is the only one with this machine key.
-    fn node_for_key(
-        &self,
-        registration: &Registration<'_>,
-        key: &PreAuthKey,
-    ) -> Result<Option<Node>, Refusal> {
-        let machine = registration.machine_key;
-        let owned = |user| {
-            self.state
-                .node_by_machine_and_user(machine, Some(user))
-                .cloned()
-        };
-        if let (false, Some(user)) = (key.is_tagged(), key.user_id) {
-            let node = owned(user).or_else(|| self.tagged_node(registration));
-            return Ok(node.map(|node| (*node).clone()));
-        }
-        if let Some(node) = self.tagged_node(registration) {
-            return Ok(Some((*node).clone()));
-        }
-        let mut nodes = self.state.nodes_by_machine(machine);
-        let only = nodes.next();
-        if nodes.next().is_some() {
-            return Err(refuse(
-                RefusalCode::Precondition,
-                "machine key maps to ambiguous node ownership: delete the nodes of this device \
-                 that are not in use",
-            ));
-        }
-        Ok(only.map(|node| (**node).clone()))
-    }
-
-    /// Returns the tagged node with this machine key. If there are several, the one with the same
-    /// node key is preferred.
-    pub(super) fn tagged_node(&self, registration: &Registration<'_>) -> Option<Arc<Node>> {
-        let tagged = || {
-            self.state
-                .nodes_by_machine(registration.machine_key)
-                .filter(|n| n.is_tagged())
-        };
-        tagged()
-            .find(|node| node.node_key == registration.node_key)
-            .or_else(|| tagged().next())
-            .cloned()
+        Ok(done(self.admit(registration, &credential)?.0))
     }
 
     /// Updates a known node with the same, valid node key. The client proves nothing new, so it can
@@ -178,7 +101,7 @@ impl Txn<'_> {
         Ok(done(self.update_known((*node).clone(), registration)?.0))
     }
 
-    fn update_known(
+    pub(super) fn update_known(
         &mut self,
         node: Node,
         registration: &Registration<'_>,
@@ -198,45 +121,6 @@ impl Txn<'_> {
         }
         Ok(self.put_registered(node))
     }
-}
-
-/// Returns the conditions for a registration with this key. The key's user owns the node, unless
-/// the key has tags or the client requests some; then the tags own it.
-fn admission_of(
-    key: &PreAuthKey,
-    registration: &Registration<'_>,
-    requested: &[String],
-) -> Admission {
-    let owner = match (key.is_tagged(), key.user_id) {
-        (false, Some(user)) if requested.is_empty() => Owner::User(user),
-        (_, _) => {
-            let mut tags = [key.tags.as_slice(), requested].concat();
-            tags.sort();
-            tags.dedup();
-            Owner::Tags(tags)
-        }
-    };
-    Admission {
-        owner,
-        method: RegisterMethod::AuthKey,
-        pre_auth_key_id: Some(key.id),
-        preapproved: key.preapproved,
-        ephemeral: key.ephemeral || registration.ephemeral,
-        expires_at: None,
-    }
-}
-
-fn check_key_valid(key: &PreAuthKey, now: Timestamp) -> Result<(), Refusal> {
-    if key.revoked {
-        return Err(refuse(RefusalCode::AuthKeyRevoked, "authkey revoked"));
-    }
-    if key.is_expired(now) {
-        return Err(refuse(RefusalCode::AuthKeyExpired, "authkey expired"));
-    }
-    if key.used && !key.reusable {
-        return Err(refuse(RefusalCode::AuthKeyUsed, "authkey already used"));
-    }
-    Ok(())
 }
 
 #[cfg(test)]

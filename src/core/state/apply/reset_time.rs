@@ -195,6 +195,7 @@ impl Txn<'_> {
             self.put_pre_auth_key(PreAuthKey {
                 created_at,
                 expires_at,
+                ended_at: key.ended_at.map(|at| step.past(at)),
                 revoked_at: key.revoked_at.map(|at| step.past(at)),
                 ..(**key).clone()
             });

@@ -165,6 +165,8 @@ impl<'a> Txn<'a> {
         node.owner_suspended = self.state.is_suspended(node.user_id);
         // A login or an administrator has given the node a new expiry.
         node.expired_on_request &= node.expires_at.is_some_and(|at| at <= self.now());
+        node.logged_out &= node.expired_on_request;
+        node.approval_revoked &= node.awaits_approval;
         let old = self.state.nodes.get(&node.id).cloned();
         if let Some(old) = &old {
             let is_owned_otherwise = (old.user_id, &old.tags) != (node.user_id, &node.tags);

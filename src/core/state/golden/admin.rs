@@ -25,6 +25,7 @@ pub(super) fn scenario() -> World {
         user_id: Some(user_id),
     }));
     world.ok(Op::Audited(Box::new(v1::Audited {
+        limit: None,
         command: Some(Box::new(v1::Command { op })),
         entry: Some(entry.clone()),
     })));
@@ -63,6 +64,7 @@ fn audited(world: &mut World, op: Op) {
         ..Default::default()
     };
     world.ok(Op::Audited(Box::new(v1::Audited {
+        limit: None,
         command: Some(Box::new(v1::Command { op: Some(op) })),
         entry: Some(entry),
     })));

@@ -56,6 +56,7 @@ fn audited_op() -> impl Strategy<Value = Op> {
             }
         };
         Op::Audited(Box::new(v1::Audited {
+            limit: None,
             command: Some(Box::new(v1::Command { op: Some(op) })),
             entry: Some(entry),
         }))

@@ -168,7 +168,14 @@ fn a_login_without_tags_takes_a_tagged_node_over() {
         hostinfo_json: json.into(),
         ..login(1000, 1, 2)
     });
-    assert_eq!(approve(&mut world, &login(1000, 1, 2).auth_id, user), id);
+    let mut approval = world.approve(&login(1000, 1, 2).auth_id, user);
+    assert!(
+        refusal(&world.apply(approval.clone()))
+            .1
+            .contains("tagOwners")
+    );
+    approval.tag_grant.get_or_insert_default().tags = vec!["tag:b".into()];
+    assert_eq!(done_id(&world.ok(approval)), id.0);
     assert_eq!(
         (node(&world, id).tags, node(&world, id).user_id),
         (vec!["tag:b".into()], None)

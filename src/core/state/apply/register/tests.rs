@@ -1,6 +1,8 @@
-//! Tests of registrations; keys and tags have files of their own.
+//! Tests of registrations; keys, limits, owners and tags have files of their own.
 
 mod keys;
+mod limits;
+mod owners;
 mod tags;
 
 use hydrascale_proto::state::v1::{

@@ -85,7 +85,8 @@ fn requested_tags_must_be_the_keys() {
     assert_eq!(code, RefusalCode::Precondition);
     assert_eq!(
         message,
-        "requested tags [tag:db] are invalid or not permitted"
+        "requested tags [tag:db] are invalid or not permitted: tagOwners in the policy must list a \
+         tag of the auth key for each"
     );
     world.ok(with("tag:web"));
 }
@@ -133,7 +134,8 @@ fn a_node_that_logs_in_again_with_its_users_key_takes_the_tags_it_asks_for() {
     let message = refused(&mut world, asking.clone()).1;
     assert_eq!(
         message,
-        "requested tags [tag:db] are invalid or not permitted"
+        "requested tags [tag:db] are invalid or not permitted: tagOwners in the policy must list \
+         the user for each"
     );
     let granted = RegisterNode {
         tag_grant: Some(TagGrant {
@@ -145,10 +147,10 @@ fn a_node_that_logs_in_again_with_its_users_key_takes_the_tags_it_asks_for() {
     let node = arrive(&mut world, granted);
     assert_eq!((node.id, node.user_id), (id, None));
     assert_eq!(node.tags, ["tag:db"]);
-    // Tags that the node already has need no policy.
+    // Tags that the node already has need the same permission.
     let again = RegisterNode {
         node_key: vec![3; 32].into(),
         ..asking
     };
-    assert_eq!(arrive(&mut world, again).tags, ["tag:db"]);
+    assert_eq!(refused(&mut world, again).1, message);
 }

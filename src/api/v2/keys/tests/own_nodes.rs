@@ -1,0 +1,112 @@
+//! An OAuth client with tags changes only the nodes and keys of those tags.
+
+use super::*;
+use crate::api::v2::route_table::ROUTES;
+
+const SCOPES: &[&str] = &[
+    "devices:core",
+    "devices:routes",
+    "devices:posture_attributes",
+    "auth_keys",
+    "oauth_keys",
+];
+
+/// Returns a client with the nodes 1 and 2 of others, and its own node 3.
+async fn world() -> World {
+    let mut world = World::new(SCOPES).await;
+    world.tailnet.node("ann", "laptop", &[]).await;
+    world
+        .tailnet
+        .node("bob", "database", &["tag:own", "tag:other"])
+        .await;
+    world.tailnet.node("eve", "runner", &["tag:owned"]).await;
+    world
+}
+
+#[tokio::test]
+async fn no_route_changes_a_foreign_node() {
+    let world = world().await;
+    let body = json!({
+        "authorized": true, "name": "taken", "tags": ["tag:own"], "keyExpiryDisabled": false,
+        "ipv4": "100.64.0.99", "routes": ["10.0.0.0/8"], "value": true,
+    });
+    let routes = ROUTES
+        .iter()
+        .filter(|it| it.1.starts_with("/device/") && it.3.has_effect());
+    let mut routes: Vec<_> = routes.collect();
+    routes.sort_by_key(|it| (it.2 == "node.delete", it.1.ends_with("expire")));
+    for (method, path, ..) in routes {
+        for (id, status) in [("1", 403), ("2", 403), ("3", 200)] {
+            let path = path.replace("{id}", id).replace("{attribute}", "custom:a");
+            world
+                .expect(status, method, &format!("/api/v2{path}"), body.clone())
+                .await;
+        }
+    }
+}
+
+#[tokio::test]
+async fn an_own_node_does_not_get_a_free_address_that_the_policy_names() {
+    let world = world().await;
+    let policy = json!({
+        "tagOwners": {"tag:own": [], "tag:owned": ["tag:own"]},
+        "hosts": {"vault": "100.64.1.1"},
+        "ipsets": {"ipset:office": ["100.64.2.0/24"]},
+        "grants": [{"src": ["100.64.3.0/24", "100.64.0.0/10"], "dst": ["vault"], "ip": ["*"]}],
+    });
+    let policy = json!({"policy": policy.to_string()});
+    world.tailnet.ok("PUT", "/policy", policy).await;
+    for (network, status) in [(1, 403), (2, 403), (3, 403), (4, 200)] {
+        let body = json!({"ipv4": format!("100.64.{network}.1")});
+        world
+            .expect(status, "POST", "/api/v2/device/3/ip", body)
+            .await;
+    }
+}
+
+#[tokio::test]
+async fn a_client_does_not_undo_an_expiry_or_a_revoked_approval() {
+    let world = world().await;
+    let (path, [yes, no]) = (
+        "/api/v2/device/3/authorized",
+        [true, false].map(|it| json!({"authorized": it})),
+    );
+    world.expect(200, "POST", path, no.clone()).await;
+    world.expect(200, "POST", path, yes.clone()).await;
+    world.tailnet.ok("POST", path, no.clone()).await;
+    world.expect(200, "POST", path, no).await;
+    world.expect(403, "POST", path, yes).await;
+    world.tailnet.ok("POST", "/node/3/expire", json!({})).await;
+    let body = json!({"keyExpiryDisabled": true});
+    world
+        .expect(403, "POST", "/api/v2/device/3/key", body)
+        .await;
+}
+
+#[tokio::test]
+async fn a_client_revokes_no_foreign_key_and_creates_no_client_without_a_limit() {
+    let world = world().await;
+    world
+        .expect(403, "DELETE", &format!("{KEYS}/1"), json!({}))
+        .await;
+    let own = world
+        .expect(200, "POST", KEYS, auth_key(&["tag:owned"]))
+        .await;
+    world.expect(200, "DELETE", &path_of(&own), json!({})).await;
+    for scope in ["devices:routes", "oauth_keys"] {
+        let body = json!({"keyType": "client", "scopes": [scope]});
+        world.expect(403, "POST", KEYS, body.clone()).await;
+        world.expect(403, "PUT", &world.path, body).await;
+    }
+}
+
+#[tokio::test]
+async fn a_client_without_tags_sets_the_posture_of_every_node() {
+    let mut world = world().await;
+    let body = json!({"keyType": "client", "scopes": ["devices:posture_attributes"]});
+    world.tailnet.ok("PUT", &world.path, body).await;
+    let path = "/api/v2/device/1/attributes/custom:a";
+    world.expect(403, "POST", path, json!({"value": 1})).await;
+    world.request_token("").await;
+    world.expect(200, "POST", path, json!({"value": 1})).await;
+}

@@ -1,0 +1,45 @@
+//! Audit records of registrations: those that are refused, and those that change a node's owner.
+
+use hydrascale_core::state::State;
+use hydrascale_core::state::secret::{SecretKind, SecretText};
+
+use super::{Registration, step};
+use crate::cluster::AuditEvent;
+
+impl Registration {
+    /// Describes this registration. Only a key that is still valid counts as the actor, so that
+    /// the refusals of all other callers are aggregated.
+    pub(super) fn audit_event(&self, state: &State) -> AuditEvent {
+        let text = self.request.auth_key().map(|text| text.expose());
+        let secret = text.and_then(|text| SecretText::parse(SecretKind::PreAuthKey, text).ok());
+        let key = secret.and_then(|secret| step::verified_key(state, &secret));
+        let now = self.session.control.now();
+        let valid = key.filter(|key| step::key_refusal(key, now).is_none());
+        let valid = valid.filter(|key| !state.is_suspended(key.user_id));
+        let node = state.nodes_by_machine(self.session.peer.machine_key).next();
+        let mut target = vec![node.map_or_else(
+            || "new device".to_owned(),
+            |node| format!("node {} ({})", node.id, node.given_name),
+        )];
+        target.extend(key.map(|key| format!("pre-auth key {}", key.id)));
+        AuditEvent {
+            actor: valid.map_or_else(String::new, |key| format!("pre-auth key {}", key.id)),
+            source: Some(self.session.peer.address),
+            action: "node.login".to_owned(),
+            target: target.join(", "),
+        }
+    }
+
+    /// Returns true if the device has a node with another owner than the key and the request name.
+    pub(super) fn may_change_owner(&self, state: &State, key: &SecretText) -> bool {
+        let Some(key) = step::verified_key(state, key) else {
+            return false;
+        };
+        let tags = || key.tags.iter().chain(&self.requested_tags);
+        let mut nodes = state.nodes_by_machine(self.session.peer.machine_key);
+        nodes.any(|node| {
+            !tags().all(|tag| node.tags.contains(tag))
+                || !node.tags.iter().all(|tag| tags().any(|it| it == tag))
+        })
+    }
+}

@@ -1,0 +1,251 @@
+//! Effects of an accepted login: a new node, or an existing one with a new node key and owner.
+
+use std::sync::Arc;
+
+use hydrascale_proto::state::v1::{Refusal, RefusalCode};
+
+use super::admit::{Credential, Registration};
+use super::result::refuse;
+use super::txn::Txn;
+use crate::state::{Node, PreAuthKey, hostinfo, names};
+use crate::types::{NodeId, Timestamp, UserId};
+
+/// Login that the rules accept.
+pub(super) struct Admission<'a> {
+    pub(super) registration: &'a Registration<'a>,
+    pub(super) credential: &'a Credential<'a>,
+    /// Owner of the node: a user, or else the tags.
+    pub(super) user_id: Option<UserId>,
+    pub(super) tags: Vec<String>,
+}
+
+impl Admission<'_> {
+    fn is_ephemeral(&self) -> bool {
+        self.registration.ephemeral || self.credential.key.is_some_and(|key| key.ephemeral)
+    }
+}
+
+impl Txn<'_> {
+    /// Renews the node, or adds one if there is none.
+    pub(super) fn store_login(
+        &mut self,
+        node: Option<&Node>,
+        admission: &Admission<'_>,
+    ) -> Result<NodeId, Refusal> {
+        self.check_node_limits(node, admission.user_id, admission.credential.key)?;
+        self.use_key(admission.credential.key);
+        match node {
+            Some(node) => self.renew_node(node, admission),
+            None => self.add_node(admission),
+        }
+    }
+
+    /// Refuses to count a node towards a user or a key that has reached its limit.
+    fn check_node_limits(
+        &self,
+        node: Option<&Node>,
+        user: Option<UserId>,
+        key: Option<&PreAuthKey>,
+    ) -> Result<(), Refusal> {
+        let Some(settings) = self.state.settings() else {
+            return Ok(());
+        };
+        let is_full = |max: u32, count: &dyn Fn() -> usize| max != 0 && count() >= max as usize;
+        let full = |what: &str, max: u32, setting: &str| {
+            let text = format!(
+                "{what} has reached its limit of {max} nodes: ask an administrator \
+                                to delete one or to raise {setting}"
+            );
+            Err(refuse(RefusalCode::NodeLimit, text))
+        };
+        let max = settings.nodes_per_user_max;
+        if let Some(user) = user.filter(|id| node.is_none_or(|node| node.user_id != Some(*id)))
+            && is_full(max, &|| self.state.nodes_by_user(user).count())
+        {
+            return full("the user", max, "node.max_per_user");
+        }
+        let max = settings.nodes_per_key_max;
+        let has_key = |node: &Node| node.pre_auth_key_id == key.map(|key| key.id);
+        if key.is_some()
+            && !node.is_some_and(has_key)
+            && is_full(max, &|| self.state.nodes().filter(|it| has_key(it)).count())
+        {
+            return full("the auth key", max, "preauth_keys.max_nodes");
+        }
+        Ok(())
+    }
+
+    fn use_key(&mut self, key: Option<&PreAuthKey>) {
+        if let Some(key) = key.filter(|key| !key.reusable) {
+            self.put_pre_auth_key(PreAuthKey {
+                used: true,
+                ended_at: Some(self.now()),
+                ..key.clone()
+            });
+        }
+    }
+
+    /// Handles a restart. A valid key that the node has not sent before counts as its key from now on,
+    /// so that it is still a restart after the key has ended or the node got other tags.
+    pub(super) fn restart_node(
+        &mut self,
+        node: &Node,
+        registration: &Registration<'_>,
+        valid_key: Option<&PreAuthKey>,
+    ) -> Result<NodeId, Refusal> {
+        let key =
+            valid_key.filter(|key| self.check_node_limits(Some(node), None, Some(key)).is_ok());
+        self.use_key(key);
+        let node = Node {
+            pre_auth_key_id: key.map(|key| key.id).or(node.pre_auth_key_id),
+            ..node.clone()
+        };
+        self.update_known(node, registration)
+    }
+
+    /// Updates an existing node in place: it keeps its ID, and gets the new node key and the owner of
+    /// the admission.
+    fn renew_node(&mut self, old: &Node, admission: &Admission<'_>) -> Result<NodeId, Refusal> {
+        let (registration, credential) = (admission.registration, admission.credential);
+        let stays_tagged = old.is_tagged() && admission.user_id.is_none();
+        let mut node = Node {
+            node_key: registration.node_key,
+            capver: registration.capver,
+            register_method: credential.method,
+            pre_auth_key_id: credential.key.map(|key| key.id).or(old.pre_auth_key_id),
+            user_id: admission.user_id,
+            tags: admission.tags.clone(),
+            ephemeral: admission.is_ephemeral() || old.ephemeral && credential.key.is_none(),
+            expires_at: match stays_tagged && !old.is_expired(self.now()) {
+                true => old.expires_at,
+                false => self.expiry(admission),
+            },
+            ..old.clone()
+        };
+        self.replace_hostinfo(&mut node, registration.hostinfo_json)?;
+        self.replace_localhost(&mut node);
+        if !node.has_owner_of(old) {
+            self.leave_owner(old, &mut node, admission)?;
+        }
+        node.awaits_approval &= !credential.approves(old);
+        Ok(self.put_registered(node))
+    }
+
+    /// Ends what the node had under its former owner. If it has lost its access, it cannot hand its
+    /// addresses and its name to somebody else either: policies and certificates refer to them.
+    fn leave_owner(
+        &mut self,
+        old: &Node,
+        node: &mut Node,
+        admission: &Admission<'_>,
+    ) -> Result<(), Refusal> {
+        node.end_grants();
+        node.awaits_approval |= self.state.requires_device_approval();
+        let was_cut_off = old.approval_revoked || old.is_expired(self.now()) && !old.logged_out;
+        let is_same_user = !old.is_tagged() && old.user_id == admission.credential.user;
+        if was_cut_off && !is_same_user {
+            node.ipv4 = self.next_ipv4(admission.registration.entropy)?;
+            node.ipv6 = self.next_ipv6(admission.registration.entropy)?;
+            let model = &node.hostinfo.device_model;
+            node.given_name = self.free_label(&node.hostname, model, Some(old));
+        }
+        Ok(())
+    }
+
+    fn add_node(&mut self, admission: &Admission<'_>) -> Result<NodeId, Refusal> {
+        let (registration, credential) = (admission.registration, admission.credential);
+        let sibling = self
+            .state
+            .nodes_by_machine(registration.machine_key)
+            .next()
+            .cloned();
+        let parsed = match &sibling {
+            Some(sibling) => hostinfo::parse_replacement(registration.hostinfo_json, sibling)?,
+            None => hostinfo::parse(registration.hostinfo_json)?,
+        };
+        let home_derp = parsed
+            .decoded
+            .net_info
+            .as_ref()
+            .and_then(|net| net.home_derp());
+        let hostname = names::stored_hostname(&parsed.decoded.hostname);
+        let node = Node {
+            id: self.next_node_id()?,
+            machine_key: registration.machine_key,
+            node_key: registration.node_key,
+            disco_key: None,
+            user_id: admission.user_id,
+            register_method: credential.method,
+            given_name: self.free_label(&hostname, &parsed.decoded.device_model, None),
+            hostname,
+            ipv4: self.next_ipv4(registration.entropy)?,
+            ipv6: self.next_ipv6(registration.entropy)?,
+            hostinfo_json: parsed.json,
+            hostinfo: Arc::new(parsed.decoded.into()),
+            endpoints: Arc::new([]),
+            home_derp,
+            capver: registration.capver,
+            tags: admission.tags.clone(),
+            approved_routes: Vec::new(),
+            routes_set_under: 0,
+            awaits_approval: self.state.requires_device_approval() && !credential.is_preapproved(),
+            approval_revoked: false,
+            logged_out: false,
+            owner_suspended: false,
+            expired_on_request: false,
+            attributes: Default::default(),
+            pre_auth_key_id: credential.key.map(|key| key.id),
+            ephemeral: admission.is_ephemeral(),
+            expires_at: self.expiry(admission),
+            created_at: self.now(),
+            last_seen: None,
+        };
+        let id = node.id;
+        self.put_node(node);
+        Ok(id)
+    }
+
+    /// Stores a node that just registered. The inactivity period of an ephemeral node starts again,
+    /// so that the node is not deleted between its registration and its first map stream.
+    pub(super) fn put_registered(&mut self, mut node: Node) -> NodeId {
+        let id = node.id;
+        if node.ephemeral && !self.state.is_online(id) {
+            node.last_seen = node.last_seen.max(Some(self.now()));
+        }
+        self.put_node(node);
+        id
+    }
+
+    /// Returns the expiry of a login: the one set by the approver, else the default of the settings
+    /// or an earlier time requested by the client. Tagged nodes do not expire.
+    fn expiry(&self, admission: &Admission<'_>) -> Option<Timestamp> {
+        admission.user_id?;
+        if let Some(at) = admission.credential.expires_at {
+            return Some(at);
+        }
+        let now = self.now();
+        let latest = self
+            .state
+            .node_expiry()
+            .map(|life| now.saturating_add(life));
+        let wanted = admission
+            .registration
+            .requested_expiry
+            .filter(|at| *at > now);
+        match (wanted, latest) {
+            (Some(wanted), Some(latest)) => Some(wanted.min(latest)),
+            (wanted, latest) => wanted.or(latest),
+        }
+    }
+
+    fn next_node_id(&mut self) -> Result<NodeId, Refusal> {
+        let id = self.with_tailnet(|tailnet| {
+            tailnet.last_node_id += 1;
+            NodeId(tailnet.last_node_id)
+        })?;
+        if id > NodeId::MAX {
+            return Err(refuse(RefusalCode::Precondition, "node ids are used up"));
+        }
+        Ok(id)
+    }
+}

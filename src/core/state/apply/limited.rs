@@ -1,0 +1,107 @@
+//! Commands of credentials that are limited to users or tags. Such a credential changes only the
+//! nodes and keys within its limit, and undoes no decision of an administrator.
+//!
+//! The check is part of apply, because the node can change between a request and its command.
+
+use hydrascale_proto::state::v1::command::Op;
+use hydrascale_proto::state::v1::{Refusal, RefusalCode};
+
+use super::result::refuse;
+use super::txn::Txn;
+use crate::rights::OwnerLimit;
+use crate::state::{Node, State};
+use crate::types::NodeId;
+
+impl Txn<'_> {
+    /// Checks and completes an operation that has just run on the state `before`.
+    pub(super) fn enforce_limit(
+        &mut self,
+        limit: &OwnerLimit,
+        op: &Op,
+        before: &State,
+    ) -> Result<(), Refusal> {
+        if let Op::ExpirePreAuthKey(op) = op
+            && let Some(key) = before.pre_auth_key(op.key_id)
+            && !limit.includes(key.user_id, &key.tags)
+        {
+            return Err(outside(limit, &format!("auth key {}", key.id)));
+        }
+        let Some(old) = changed_node(op).and_then(|id| before.node(id)) else {
+            return Ok(());
+        };
+        if !limit.includes(old.user_id, &old.tags) {
+            return Err(outside(limit, &format!("node {}", old.id)));
+        }
+        let Some(mut node) = self.state.node(old.id).map(|node| (**node).clone()) else {
+            return Ok(());
+        };
+        if !limit.includes(node.user_id, &node.tags) {
+            return Err(outside(limit, "one of these tags"));
+        }
+        if let Op::SetNodeTags(_) = op {
+            node.expires_at = old.expires_at;
+        }
+        if !node.has_owner_of(old) {
+            node.end_grants();
+        }
+        // The credential can take back a revocation of its own.
+        node.approval_revoked &= old.approval_revoked;
+        if let Some(decision) = undone_decision(old, &node) {
+            let text = format!(
+                "node {} {decision}, which a credential that is limited to users or tags cannot \
+                 undo: ask an administrator",
+                old.id
+            );
+            return Err(refuse(RefusalCode::Forbidden, text));
+        }
+        self.put_node(node);
+        Ok(())
+    }
+}
+
+/// Returns the decision of an administrator that the change of a node would undo. The lifetime of
+/// keys in the settings is such a decision, too.
+fn undone_decision(old: &Node, new: &Node) -> Option<&'static str> {
+    let expires_later = old
+        .expires_at
+        .is_some_and(|at| new.expires_at.is_none_or(|new| new > at));
+    if old.owner_suspended && !new.has_owner_of(old) {
+        Some("belongs to a suspended user")
+    } else if expires_later {
+        Some("has a key expiry")
+    } else if old.approval_revoked && !new.awaits_approval {
+        Some("has lost its approval")
+    } else {
+        None
+    }
+}
+
+/// Returns the node that an operation of the API changes.
+#[expect(
+    clippy::wildcard_enum_match_arm,
+    reason = "a test sends every route of a node"
+)]
+fn changed_node(op: &Op) -> Option<NodeId> {
+    Some(NodeId(match op {
+        Op::DeleteNode(op) => op.node_id,
+        Op::RenameNode(op) => op.node_id,
+        Op::MoveNode(op) => op.node_id,
+        Op::SetNodeExpiry(op) => op.node_id,
+        Op::SetNodeTags(op) => op.node_id,
+        Op::SetNodeIpv4(op) => op.node_id,
+        Op::SetNodeAttributes(op) => op.node_id,
+        Op::SetApprovedRoutes(op) => op.node_id,
+        Op::ApproveNode(op) => op.node_id,
+        Op::RevokeNodeApproval(op) => op.node_id,
+        _ => return None,
+    }))
+}
+
+fn outside(limit: &OwnerLimit, object: &str) -> Refusal {
+    let text = format!(
+        "{object} is outside the limit of this credential, which is [{:.256}]: use a credential \
+         without such a limit",
+        limit.to_string()
+    );
+    refuse(RefusalCode::Forbidden, text)
+}
