@@ -2,6 +2,7 @@
 
 mod bad_input;
 mod console;
+mod decisions;
 mod headplane;
 mod limits;
 mod permissions;

@@ -2,7 +2,7 @@
 
 use axum::extract::{Path, State as AxumState};
 use axum::{Extension, Json, Router, routing};
-use hydrascale_core::rights::Rights;
+use hydrascale_core::rights::{Area, Rights};
 use hydrascale_core::state::{State, UserRole, profile_text_problem};
 use hydrascale_core::types::UserId;
 use hydrascale_proto::state::v1::command::Op;
@@ -16,6 +16,7 @@ use super::body::{JsonBody, Params, parse_id};
 use super::caller::Caller;
 use super::error::{ApiError, ErrorKind};
 use super::json::{UserJson, parse_role};
+use super::nodes::permissions;
 use super::policy::new_policy_warnings;
 use super::state::{ApiState, ReadState};
 
@@ -84,6 +85,7 @@ async fn list(
 
 async fn create(
     AxumState(api): AxumState<ApiState>,
+    Extension(caller): Extension<Caller>,
     JsonBody(body): JsonBody<CreateRequest>,
 ) -> Result<Json<UserResponse>, ApiError> {
     let missing = || ApiError::bad_request("the user has no name").at("body.name");
@@ -96,6 +98,8 @@ async fn create(
             return Err(ApiError::bad_request(problem).at(field));
         }
     }
+    let names = [&body.name, &body.email].map(|it| it.as_deref().unwrap_or_default());
+    require_policy_right(&api, &caller, names).await?;
     let op = Op::CreateUser(CreateUser {
         name: body
             .name
@@ -113,15 +117,38 @@ async fn create(
 async fn rename(
     AxumState(api): AxumState<ApiState>,
     ReadState(before): ReadState,
+    Extension(caller): Extension<Caller>,
     Path((id, name)): Path<(String, String)>,
 ) -> Result<Json<UserResponse>, ApiError> {
     let user_id = parse_id(&id, "path.oldId")?;
+    if let Some(user) = before.user(UserId(user_id)).filter(|it| it.name != name) {
+        require_policy_right(&api, &caller, [&user.name, &name]).await?;
+    }
     api.cluster
         .propose(Op::RenameUser(RenameUser { user_id, name }))
         .await?;
     let after = api.cluster.state();
     let warnings = new_policy_warnings(&api.cluster, &before, &after).await?;
     user_response(&after, UserId(user_id), warnings)
+}
+
+/// Refuses to give or take a name that the policy uses, unless the caller may change the policy: the
+/// rules and tags go with the name.
+async fn require_policy_right(
+    api: &ApiState,
+    caller: &Caller,
+    names: [&str; 2],
+) -> Result<(), ApiError> {
+    let needed = Rights::write(Area::Policy);
+    if caller.rights.covers(needed) {
+        return Ok(());
+    }
+    let permissions = permissions(api, &api.cluster.state()).await?;
+    let named = names.into_iter().find(|it| permissions.names_user(it));
+    named.map_or(Ok(()), |name| {
+        let subject = format!("giving or taking the name {name:?}, which the policy uses,");
+        caller.require(needed, &subject)
+    })
 }
 
 /// Sets the role of a user, which policies refer to as `autogroup:admin` and so on.
