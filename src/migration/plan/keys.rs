@@ -80,8 +80,6 @@ impl Planner<'_> {
                 description: key.description.clone(),
                 reusable: key.reusable,
                 ephemeral: key.ephemeral,
-                // headscale's API reports all keys as preauthorized.
-                preapproved: true,
                 created_at: key.created_at,
                 expires_at: Some(NEVER),
                 ..Default::default()
@@ -91,6 +89,9 @@ impl Planner<'_> {
         new.expires_at = new.expires_at.min(key.expires_at.or(new.expires_at));
         new.revoked_at = new.revoked_at.or(key.revoked_at);
         new.revoked |= key.revoked_at.is_some();
+        if old.is_none() && (new.used || new.is_expired(self.now)) {
+            new.ended_at = Some(self.now);
+        }
         if let Some(text) = &key.plaintext {
             self.store_plaintext(text, &mut new)?;
         }

@@ -192,6 +192,14 @@ fn a_node_of_0_26_keeps_the_tags_of_its_key() {
 }
 
 #[test]
+fn imported_keys_do_not_bypass_device_approval() {
+    let mut world = World::new(V30);
+    world.import();
+    assert!(world.state.pre_auth_keys().count() > 0);
+    assert!(world.state.pre_auth_keys().all(|key| !key.preapproved));
+}
+
+#[test]
 fn a_used_ephemeral_key_of_0_22_still_works() {
     let mut world = World::new(V22);
     world.sql("UPDATE pre_auth_keys SET ephemeral = true, used = true WHERE id = 6");
