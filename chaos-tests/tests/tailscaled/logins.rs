@@ -5,6 +5,7 @@ use hydrascale_chaos_tests::Context;
 use hydrascale_chaos_tests::clients::Tailscaled;
 use hydrascale_chaos_tests::cluster::Options;
 use hydrascale_chaos_tests::program::Program;
+use serde_json::json;
 
 use crate::tailnet::Tailnet;
 
@@ -46,6 +47,65 @@ pub(crate) async fn another_user(context: Context) -> Result<()> {
     let address = laptop.run("ip -4").await?;
     server.expect(&format!("whois {address}"), "bob").await?;
     laptop.reach("server").await
+}
+
+pub(crate) async fn another_owner(context: Context) -> Result<()> {
+    let mut tailnet = Tailnet::start(&context).await?;
+    let policy = json!({"tagOwners": {"tag:blue": [], "tag:green": []}});
+    tailnet.set_policy(&policy).await?;
+    let mut options = tailnet.client("router");
+    options.auth_key = tailnet.create_key("--tags tag:blue").await?;
+    let router = tailnet.join_with(Program::Tailscale, &options, "").await?;
+    let id = router.id().await?;
+    let approve = format!("nodes approve-routes -i {id} --routes 10.7.0.0/16");
+    let log_in = |key: &str, flags: &str| format!("--reset --auth-key={key} {flags}");
+
+    tailnet.administer(&approve).await?;
+    router.up(&log_in(&options.auth_key, "")).await?;
+    expect_node(&mut tailnet, &["tag:blue"], &["10.7.0.0/16"]).await?;
+    let green = tailnet.create_key("--tags tag:green").await?;
+    router.up(&log_in(&green, "--force-reauth")).await?;
+    expect_node(&mut tailnet, &["tag:green"], &[]).await?;
+
+    tailnet.administer(&approve).await?;
+    let address = router.run("ip -4").await?;
+    tailnet.administer(&format!("nodes expire -i {id}")).await?;
+    let member = tailnet.create_key("--user alice").await?;
+    let flags = log_in(&member, "--force-reauth --advertise-tags=tag:green");
+    let refusal = router
+        .up(&flags)
+        .await
+        .err()
+        .context("a member kept the tag")?;
+    ensure!(refusal.to_string().contains("tagOwners"), "{refusal}");
+    router.up(&log_in(&member, "--force-reauth")).await?;
+    let new_address = expect_node(&mut tailnet, &[], &[]).await?;
+    ensure!(new_address != address.trim(), "a member kept the address");
+    router.expect("ip -4", &new_address).await?;
+
+    let blue = tailnet.create_key("--tags tag:blue").await?;
+    router.up(&log_in(&blue, "--force-reauth")).await?;
+    tailnet.administer(&approve).await?;
+    router.run("logout").await?;
+    router
+        .up(&log_in(&tailnet.client("router").auth_key, ""))
+        .await?;
+    let last_address = expect_node(&mut tailnet, &[], &[]).await?;
+    ensure!(last_address == new_address, "a logout cost the address");
+    Ok(())
+}
+
+/// Checks the tags and the approved routes of the only node, and returns its IPv4 address.
+async fn expect_node(tailnet: &mut Tailnet, tags: &[&str], routes: &[&str]) -> Result<String> {
+    let nodes = tailnet.administer("nodes list").await?;
+    let list = |name: &str| nodes[0][name].as_array().cloned().unwrap_or_default();
+    ensure!(nodes[1].is_null(), "{nodes}");
+    ensure!(
+        list("tags") == tags && list("approved_routes") == routes,
+        "{nodes}"
+    );
+    let address = nodes[0]["ip_addresses"][0].as_str();
+    Ok(address.context("the node has no address")?.to_owned())
 }
 
 pub(crate) async fn upgrade(context: Context) -> Result<()> {

@@ -53,6 +53,7 @@ fn short_table() -> Vec<Scenario> {
         LIMIT, NEEDS;
         "clients join by key, by web login and by tag" => logins::join,
         "a client logs out and in as another user" => logins::another_user,
+        "a new login decides tags and routes, and a restart changes nothing" => logins::another_owner,
         "the oldest client fails over and is upgraded in place" => logins::upgrade,
         "a node key expires, is extended, and is renewed by a login" => lifecycle::expiry,
         "a node is renamed and moved to another user" => lifecycle::rename_and_move,
