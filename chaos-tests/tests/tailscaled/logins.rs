@@ -101,10 +101,10 @@ async fn expect_node(tailnet: &mut Tailnet, tags: &[&str], routes: &[&str]) -> R
     let list = |name: &str| nodes[0][name].as_array().cloned().unwrap_or_default();
     ensure!(nodes[1].is_null(), "{nodes}");
     ensure!(
-        list("tags") == tags && list("approved_routes") == routes,
+        list("tags") == tags && list("approvedRoutes") == routes,
         "{nodes}"
     );
-    let address = nodes[0]["ip_addresses"][0].as_str();
+    let address = nodes[0]["ipAddresses"][0].as_str();
     Ok(address.context("the node has no address")?.to_owned())
 }
 
