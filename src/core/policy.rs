@@ -40,6 +40,7 @@ mod resolver;
 mod routing;
 mod run_tests;
 mod selector;
+mod size;
 mod sources;
 mod term;
 mod translate;

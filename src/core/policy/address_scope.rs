@@ -13,13 +13,15 @@ use super::ranges::tailnet_addresses;
 pub(super) struct AddressScope {
     pub(super) nodes: NodeSet,
     pub(super) addresses: AddressSet,
+    /// True if exit nodes lead to the addresses (`term::is_internet`).
+    pub(super) is_internet: bool,
 }
 
 impl AddressScope {
     pub(super) fn nodes(nodes: NodeSet) -> Self {
         Self {
             nodes,
-            addresses: AddressSet::default(),
+            ..Self::default()
         }
     }
 
@@ -30,8 +32,11 @@ impl AddressScope {
     pub(super) fn union_of<'a>(all: impl Iterator<Item = &'a Self> + Clone) -> Self {
         let mut nodes = NodeSet::default();
         all.clone().for_each(|scope| nodes.add(&scope.nodes));
-        let addresses = AddressSet::union_of(all.map(|scope| &scope.addresses));
-        Self { nodes, addresses }
+        Self {
+            nodes,
+            is_internet: all.clone().any(|scope| scope.is_internet),
+            addresses: AddressSet::union_of(all.map(|scope| &scope.addresses)),
+        }
     }
 
     /// Returns the nodes that are named, or have an address that is.
@@ -76,6 +81,7 @@ impl AddressScope {
         Self {
             nodes,
             addresses: others.union(&AddressSet::of(single)),
+            is_internet: self.is_internet,
         }
     }
 
@@ -123,6 +129,8 @@ impl ApprovedRoutes {
         let overlapping = routes.filter(|(_, approved)| {
             scope.addresses.overlaps(&approved.route)
                 || approved.inside.intersects(&scope.nodes)
+                // Clients use an exit node only if it has the default routes of both families.
+                || (approved.is_exit() && scope.is_internet)
                 || (approved.is_exit() && has_family(scope, table, &approved.route))
         });
         NodeSet::of(overlapping.map(|(number, _)| number))

@@ -72,9 +72,15 @@ impl Range {
 
     /// Formats the range as an address, a CIDR or `a-b`.
     pub(super) fn text(&self) -> String {
-        match self.prefixes().as_slice() {
-            [prefix] => prefix_text(prefix),
-            _ => format!("{}-{}", self.address(self.first), self.address(self.last)),
+        let (first, last) = self.ends();
+        let host_bits = (self.first ^ self.last).count_ones();
+        let len = u32::from(IpNet::from(first).max_prefix_len()) - host_bits;
+        let prefix = u8::try_from(len)
+            .ok()
+            .and_then(|len| IpNet::new(first, len).ok());
+        match prefix.filter(|prefix| Self::of(prefix) == *self) {
+            Some(prefix) => prefix_text(&prefix),
+            None => format!("{first}-{last}"),
         }
     }
 }
@@ -152,7 +158,7 @@ impl AddressSet {
         Self(left)
     }
 
-    pub(super) fn ranges(&self) -> impl Iterator<Item = &Range> {
+    pub(super) fn ranges(&self) -> impl ExactSizeIterator<Item = &Range> {
         self.0.iter()
     }
 
@@ -161,19 +167,28 @@ impl AddressSet {
     }
 
     pub(super) fn contains(&self, address: IpAddr) -> bool {
+        self.range_with(address).is_some()
+    }
+
+    /// Returns the range that contains the address.
+    pub(super) fn range_with(&self, address: IpAddr) -> Option<&Range> {
         let (is_v6, bits) = key(address);
         let next = self
             .0
             .partition_point(|range| (range.is_v6, range.first) <= (is_v6, bits));
         let found = next.checked_sub(1).and_then(|index| self.0.get(index));
-        found.is_some_and(|range| range.is_v6 == is_v6 && bits <= range.last)
+        found.filter(|range| range.is_v6 == is_v6 && bits <= range.last)
     }
 
     /// Returns true if the set has an address inside the prefix.
     pub(super) fn overlaps(&self, prefix: &IpNet) -> bool {
-        let wanted = Range::of(prefix);
-        let found = self.not_before(&wanted);
-        found.is_some_and(|range| range.overlaps(&wanted))
+        self.overlaps_range(&Range::of(prefix))
+    }
+
+    /// Returns true if the set has an address inside the range.
+    pub(super) fn overlaps_range(&self, wanted: &Range) -> bool {
+        let found = self.not_before(wanted);
+        found.is_some_and(|range| range.overlaps(wanted))
     }
 
     /// Returns the first range that does not end before `wanted` begins.

@@ -3,7 +3,7 @@
 use hydrascale_proto::state::v1::Attribute;
 use serde_json::{Map, Value};
 
-use super::attributes::DISABLE_HYBRID_HANDSHAKES;
+use super::attributes::{DISABLE_HYBRID_HANDSHAKES, harm};
 use super::posture::{Setter, is_name_char};
 use crate::state::AttributeKind;
 
@@ -26,6 +26,10 @@ pub fn attribute_updates(
         };
         check_form(kind, name, value).map_err(|reason| invalid(false, reason))?;
         check_setter(kind, name).map_err(|reason| invalid(true, reason))?;
+        let is_sent = kind == AttributeKind::Capability && !value.is_null();
+        if let Some(reason) = harm(name).filter(|_| is_sent) {
+            return Err(invalid(true, reason));
+        }
         let json = (!value.is_null()).then(|| value.to_string());
         Ok(Attribute {
             kind: kind.into(),
@@ -108,6 +112,7 @@ mod tests {
 
     use super::AttributeKind::{Assigned, Capability, Reported};
     use super::*;
+    use crate::policy::attributes::AUDIT_LOGS;
 
     #[test]
     fn each_kind_has_its_names_and_values() {
@@ -123,6 +128,8 @@ mod tests {
             (Assigned, json!({"custom:a": "x", "self:a": 1}), valid),
             (Assigned, json!({"ip:country": "CA"}), forbidden),
             (Capability, json!({"a.example/b?c=1": [{"d": 1}]}), valid),
+            (Capability, json!({AUDIT_LOGS: []}), forbidden),
+            (Capability, json!({AUDIT_LOGS: null}), valid),
             (Capability, json!({"": []}), malformed),
             (Capability, json!({"a": true}), malformed),
             (Capability, json!({"a": ["\""]}), malformed),

@@ -24,6 +24,39 @@ pub(super) const DISABLE_IPV4: &str = "disable-ipv4";
 pub(super) const DISABLE_HYBRID_HANDSHAKES: &str =
     "https://tailscale.com/cap/disable-hybrid-handshakes";
 
+/// Attribute with which a client must upload flow logs.
+pub(super) const AUDIT_LOGS: &str = "https://tailscale.com/cap/data-plane-audit-logs";
+
+/// Returns the reason why no client may get an attribute.
+pub(super) fn harm(name: &str) -> Option<&'static str> {
+    if name == AUDIT_LOGS {
+        return Some(
+            "a client that does not upload logs turns itself off when it gets this attribute, and \
+             stays off until someone runs `tailscale up` on it; this server collects no flow logs",
+        );
+    }
+    let needs_escape = name.contains(|c: char| matches!(c, '"' | '\\') || c.is_control());
+    needs_escape.then_some(
+        "tailscale-rs closes its map stream at a name with a quote, a backslash or a control \
+         character",
+    )
+}
+
+/// Returns the effect of an attribute that a later policy may not undo.
+pub(super) fn risk(name: &str) -> Option<&'static str> {
+    match name {
+        "default-auto-update" => {
+            Some("clients store the first value that they get and ignore later ones")
+        }
+        "https://tailscale.com/cap/debug-disable-bind-conn-to-interface"
+        | "https://tailscale.com/cap/debug-disable-bind-conn-to-interface-apple-ext" => Some(
+            "an Apple client with an exit node can send its own connections into the tunnel, and \
+             then gets no later policy",
+        ),
+        _ => None,
+    }
+}
+
 /// Attributes and the nodes that get them.
 #[derive(Debug, PartialEq)]
 pub(super) struct AttributeGrant {
@@ -61,6 +94,8 @@ pub(super) fn of_node(
         let values = serde_json::from_value(values).unwrap_or_default();
         attributes.insert(name.to_owned(), values);
     }
+    // A backup or an import can contain attributes that were never checked.
+    attributes.retain(|name, _| harm(name).is_none());
     attributes
 }
 

@@ -2,15 +2,16 @@
 
 use std::collections::BTreeSet;
 use std::fmt;
-use std::sync::Arc;
 
-use super::attributes::{disables_hybrid_handshakes, names_hybrid_handshakes};
+use super::attributes::{disables_hybrid_handshakes, harm, names_hybrid_handshakes, risk};
 use super::document::Document;
-use super::engine::Engine;
 use super::error::{PolicyError, PolicyErrors, Position};
 use super::node_table::NodeTable;
+use super::plan::Plan;
 use super::policy_users::{Directory, PolicyUsers};
+use super::run_tests;
 use super::selector::{LocatedSelector, Selector};
+use super::size::Size;
 use crate::state::{POLICY_BYTES_MAX, State};
 
 /// Number of warnings that are displayed; further ones are only counted.
@@ -75,10 +76,8 @@ pub fn check(text: &str, state: &State) -> Result<Warnings, PolicyErrors> {
         let message = format!("the policy is longer than {POLICY_BYTES_MAX} bytes");
         return Err(general_error(message).into());
     }
-    let (engine, mut warnings) = check_for(text, NodeTable::for_tests(state))?;
-    warnings
-        .0
-        .extend(replaced_regions(engine.document(), state));
+    let (document, mut warnings) = validate(text, &NodeTable::for_tests(state))?;
+    warnings.0.extend(replaced_regions(&document, state));
     Ok(warnings)
 }
 
@@ -130,13 +129,43 @@ fn general_error(message: impl Into<String>) -> PolicyError {
 }
 
 /// Validates a policy for these nodes and users, and runs its tests.
-pub(super) fn check_for(text: &str, table: NodeTable) -> Result<(Engine, Warnings), PolicyErrors> {
+fn validate(text: &str, table: &NodeTable) -> Result<(Document, Warnings), PolicyErrors> {
     let document = Document::parse(text, &table.users)?;
-    let warnings = warnings(&document, &table.users);
-    let engine = Engine::compile(Arc::new(document), table);
+    let term_entries = Size::of(&document)?.term_entries();
     let mut errors = PolicyErrors::default();
-    engine.run_tests(&mut errors);
-    errors.or((engine, warnings))
+    for (at, name) in attribute_names(&document) {
+        if let Some(reason) = harm(name) {
+            errors.push(at, format!("nodeAttrs: remove {name:?}: {reason}"));
+        }
+    }
+    run_tests::run(
+        &document,
+        &Plan::of(&document),
+        term_entries,
+        table,
+        &mut errors,
+    );
+    let warnings = warnings(&document, &table.users);
+    errors.or((document, warnings))
+}
+
+/// Validates a policy for these nodes and users, and compiles it.
+#[cfg(test)]
+pub(super) fn check_for(
+    text: &str,
+    table: NodeTable,
+) -> Result<(super::Engine, Warnings), PolicyErrors> {
+    let (document, warnings) = validate(text, &table)?;
+    Ok((super::Engine::compile(document.into(), table), warnings))
+}
+
+/// Returns the names in `nodeAttrs`, each with the position of the first target of its entry.
+fn attribute_names(document: &Document) -> impl Iterator<Item = (Position, &str)> {
+    document.node_attrs.iter().flat_map(|entry| {
+        let at = entry.target.first().map(|it| it.at).unwrap_or_default();
+        let names = entry.attr.iter().chain(entry.app.keys());
+        names.map(move |name| (at, name.as_str()))
+    })
 }
 
 /// Returns all warnings about a valid policy, in file order.
@@ -218,6 +247,14 @@ fn effect_warnings(document: &Document) -> Vec<PolicyError> {
             let message = "ipPool has no effect: addresses are allocated from the configured \
                            prefixes";
             warn(located.at, message);
+        }
+    }
+    for (at, name) in attribute_names(document) {
+        // Only a policy that was stored without this check can have a harmful attribute.
+        if let Some(reason) = harm(name) {
+            warn(at, &format!("{name:?} is not sent to clients: {reason}"));
+        } else if let Some(reason) = risk(name) {
+            warn(at, &format!("{name:?}: {reason}"));
         }
     }
     let conditions = document.names.postures.values();

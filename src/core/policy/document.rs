@@ -15,7 +15,8 @@ mod rules;
 mod selectors;
 mod ssh;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::time::Duration;
 
 use ipnet::IpNet;
@@ -67,7 +68,7 @@ pub struct Document {
     /// DERP regions that the policy adds or removes.
     pub derp_map: Option<DerpRegions>,
     /// Postures for rules that name none; every source must meet one of them.
-    pub default_src_posture: Vec<String>,
+    pub default_src_posture: Arc<[String]>,
     /// True for a policy of headscale 0.22 or earlier (YAML), in which tags need no owners.
     pub(super) is_legacy: bool,
     /// True if any rule uses device postures.
@@ -103,6 +104,8 @@ pub struct Names {
     pub tag_owners: BTreeMap<String, Vec<LocatedSelector>>,
     /// Addresses by ipset name (`ipset:…`).
     pub(super) ipsets: BTreeMap<String, AddressSet>,
+    /// Names of the ipsets that contain the internet, or what remains of it after removals.
+    pub(super) internet_ipsets: BTreeSet<String>,
     /// Conditions by posture name (`posture:…`).
     pub postures: BTreeMap<String, Posture>,
 }
@@ -118,6 +121,7 @@ impl Names {
         };
         self.hosts == other.hosts
             && self.ipsets == other.ipsets
+            && self.internet_ipsets == other.internet_ipsets
             && self.postures == other.postures
             && users(self) == users(other)
     }
@@ -133,7 +137,7 @@ pub struct Acl {
     /// Sources.
     pub src: Vec<LocatedSelector>,
     /// Postures of which a source must meet one; empty: no condition.
-    pub src_posture: Vec<String>,
+    pub src_posture: Arc<[String]>,
     /// Destinations with their ports.
     pub dst: Vec<(LocatedSelector, Vec<PortRange>)>,
 }
@@ -146,7 +150,7 @@ pub struct Grant {
     /// Sources.
     pub src: Vec<LocatedSelector>,
     /// Postures of which a source must meet one; empty: no condition.
-    pub src_posture: Vec<String>,
+    pub src_posture: Arc<[String]>,
     /// Destinations.
     pub dst: Vec<LocatedSelector>,
     /// Protocols and ports that the rule opens.
@@ -176,7 +180,7 @@ pub struct SshRule {
     /// Sources.
     pub src: Vec<LocatedSelector>,
     /// Postures of which a source must meet one; empty: no condition.
-    pub src_posture: Vec<String>,
+    pub src_posture: Arc<[String]>,
     /// Destinations.
     pub dst: Vec<LocatedSelector>,
     /// Login users, as written.

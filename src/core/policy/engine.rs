@@ -18,7 +18,7 @@ use super::policy_users::PolicyUsers;
 use super::resolved_terms::ResolvedTerms;
 use super::sources::Sources;
 use super::visibility::{Class, ClassInput, Classes};
-use super::{attributes, filter, login, routing, run_tests};
+use super::{attributes, filter, login, routing};
 use crate::state::State;
 use crate::tailcfg::{CapMap, FilterRule, SshPolicy};
 use crate::types::NodeId;
@@ -137,11 +137,6 @@ impl Engine {
     /// Returns the number of visibility classes that contain nodes.
     pub fn class_count(&self) -> usize {
         self.classes.count()
-    }
-
-    /// Runs the policy's own tests.
-    pub(super) fn run_tests(&self, errors: &mut PolicyErrors) {
-        run_tests::run(&self.document, &self.plan, &self.terms, &self.table, errors);
     }
 
     fn class_input(&self) -> ClassInput<'_> {

@@ -27,7 +27,7 @@ pub use self::access::{
 pub use self::context::ExplainContext;
 use self::context::Explainer;
 use self::endpoint::{Endpoint, EndpointResolver};
-use self::finding::Finding;
+use self::finding::{Finding, ROUTERS_MAX};
 pub use self::question::{Connection, ExplainError, ExplainErrorReason, Part, Question};
 pub use self::report::{
     Answer, EndReport, Explanation, OverallResult, PairReport, RouterReport, RuleKind, RuleReport,
@@ -38,6 +38,9 @@ use super::resolver::Resolver;
 
 /// Maximum number of pairs that are evaluated: each is tried against every rule.
 const PAIRS_MAX: usize = 256;
+/// Maximum number of comparisons with the entries of rules, about a second: fewer pairs are evaluated
+/// for a very large policy.
+const COMPARISONS_MAX: usize = 32_000_000;
 /// Maximum number of different answers in an explanation.
 const ANSWERS_MAX: usize = 8;
 
@@ -62,21 +65,36 @@ impl ExplainContext<'_> {
         let pairs = sources
             .iter()
             .flat_map(|src| destinations.iter().map(move |dst| (src, dst)));
+        let rules = rules::rules(document, &mut endpoints.resolver);
+        let pairs_max = pairs_max(&rules, &destinations, table);
         let evaluated: Vec<(&Endpoint, &Endpoint)> =
-            pairs.filter(is_other).take(PAIRS_MAX).collect();
+            pairs.filter(is_other).take(pairs_max).collect();
         if evaluated.is_empty() {
             return Err(at(Part::Dst)(ExplainErrorReason::Same));
         }
         let explainer = Explainer {
             context: self,
             table,
-            rules: rules::rules(document, &mut endpoints.resolver),
+            rules,
             logins: rules::logins(document, &mut endpoints.resolver),
             question,
         };
         let all = count_pairs(&sources, &destinations, table);
         Ok(explainer.explanation(&evaluated, all.saturating_sub(evaluated.len())))
     }
+}
+
+/// Returns the number of pairs that can be tried against these rules.
+fn pairs_max(rules: &[rules::Rule<'_>], destinations: &[Endpoint], table: &NodeTable) -> usize {
+    let is_routed = destinations.iter().any(|dst| dst.index.is_none());
+    let routers = table.approved_routes.nodes_with_routes.len();
+    let receivers = if is_routed {
+        routers.min(ROUTERS_MAX)
+    } else {
+        1
+    };
+    let comparisons = rules.iter().map(rules::Rule::comparisons).sum::<usize>() * receivers;
+    (COMPARISONS_MAX / comparisons.max(1)).clamp(1, PAIRS_MAX)
 }
 
 /// Returns the number of pairs of a source and another destination, without listing them.

@@ -12,7 +12,7 @@ use super::node_set::NodeSet;
 use super::node_table::NodeTable;
 use super::plan::{Caps, Connections, Plan, Rule, SourceNo, Target};
 use super::policy_node::PolicyNode;
-use super::ranges::{covers_internet, internet};
+use super::ranges::internet;
 use super::resolved_terms::{ResolvedTerm, ResolvedTerms};
 use super::sources::{Sources, is_empty, texts};
 use crate::tailcfg::{CapGrant, FilterRule, NetPortRange, PortRange};
@@ -233,12 +233,15 @@ fn port_ranges<'a>(
     })
 }
 
-/// Returns true if the addresses of a rule concern a node: the node has one of them, a subnet route
-/// leads to them, or it is an exit node and they are on the internet.
-pub(super) fn concerns(node: &PolicyNode, range: &Range) -> bool {
-    node.is_in(range)
-        || routes_to(node, range)
-        || (!node.exits.is_empty() && internet().covers_range(range))
+/// Returns true if a range of a destination concerns a node: the node has one of the addresses, a
+/// subnet route leads to them, or it is an exit node and they are on the internet.
+pub(super) fn concerns(node: &PolicyNode, scope: &AddressScope, range: &Range) -> bool {
+    // A range of the internet can be joined with private addresses next to it.
+    let is_public = || match scope.is_internet {
+        true => internet().overlaps_range(range),
+        false => internet().covers_range(range),
+    };
+    node.is_in(range) || routes_to(node, range) || (!node.exits.is_empty() && is_public())
 }
 
 /// Returns true if a subnet route of the node overlaps the range.
@@ -278,7 +281,7 @@ impl Subject<'_> {
     /// subnet routes overlap, and the internet on an exit node.
     fn relevant_entries(&self, scope: &AddressScope) -> Vec<String> {
         let ranges = scope.addresses.ranges();
-        let ranges = ranges.filter(|range| concerns(self.node, range));
+        let ranges = ranges.filter(|range| concerns(self.node, scope, range));
         let ranges = ranges.map(Range::text);
         let own = self.named_addresses(scope);
         ranges.chain(own.iter().map(prefix_text)).collect()
@@ -313,7 +316,7 @@ impl Subject<'_> {
 
     fn via_ports(&self, target: &ResolvedTerm, connections: &Connections) -> Vec<NetPortRange> {
         let scope = &target.scope;
-        let exits = !self.node.exits.is_empty() && covers_internet(&scope.addresses);
+        let exits = !self.node.exits.is_empty() && scope.is_internet;
         let ranges = scope.addresses.ranges();
         let ranges = ranges.filter(|range| routes_to(self.node, range) || exits);
         let texts = ranges.map(Range::text);

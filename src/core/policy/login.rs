@@ -65,6 +65,27 @@ pub(super) fn policy(
     }
 }
 
+/// Returns the number of nodes, terms and users that [`policy`] processes for the node at this
+/// index.
+pub(super) fn policy_size(
+    rules: &[LoginRule],
+    terms: &ResolvedTerms,
+    table: &NodeTable,
+    index: usize,
+) -> usize {
+    let size = |rule: &LoginRule| {
+        let node = table.node(index);
+        if !node.is_some_and(|node| rule.concerns(terms, index, node)) {
+            return 1;
+        }
+        let texts = rule.users.len() + rule.accept_env.len();
+        // With local parts, each user gets rules of their own.
+        let each = if rule.has_localparts() { 1 + texts } else { 1 };
+        rule.src.len() + texts + terms.matched_nodes(&rule.src).len() * each
+    };
+    rules.iter().map(size).sum()
+}
+
 /// Returns a key that determines the SSH policy of a node: nodes with equal keys have equal
 /// policies. `None` if the policy depends on more than the rules for the node and its owner.
 pub(super) fn policy_key(

@@ -14,7 +14,7 @@ use super::normalized_rule::{NormalizedRule, normalized_rules};
 use super::plan::{Caps, Plan, Rule, Source, SourceFormat, SourceNo, Target, ViaLink, ViaRouting};
 use super::ranges::covers_internet;
 use super::selector::{Autogroup, LocatedSelector, Selector};
-use super::term::{Term, TermNo, fixed_addresses};
+use super::term::{Term, TermNo, fixed_addresses, is_internet};
 use crate::tailcfg::CapMap;
 
 /// Pairs of capabilities: if a rule grants the first one, its destinations get the second one on
@@ -202,13 +202,21 @@ impl Planner<'_> {
     /// Adds the exit nodes if the terms cover the internet: sources that may reach the internet may
     /// reach exit nodes.
     fn with_exits(&mut self, mut terms: Vec<TermNo>) -> Vec<TermNo> {
-        let named = terms.iter().filter_map(|term| self.plan.terms.get(*term));
-        let addresses = named.filter_map(|term| fixed_addresses(term, self.names));
-        let addresses: Vec<AddressSet> = addresses.collect();
-        if covers_internet(&AddressSet::union_of(&addresses)) {
+        let cover_together = || {
+            let named = terms.iter().filter_map(|term| self.plan.terms.get(*term));
+            let addresses = named.filter_map(|term| fixed_addresses(term, self.names));
+            let addresses: Vec<AddressSet> = addresses.collect();
+            covers_internet(&AddressSet::union_of(&addresses))
+        };
+        if self.has_internet(&terms) || (terms.len() > 1 && cover_together()) {
             terms.push(self.term(Term::ExitNodes));
         }
         terms
+    }
+
+    fn has_internet(&self, terms: &[TermNo]) -> bool {
+        let mut named = terms.iter().filter_map(|term| self.plan.terms.get(*term));
+        named.any(|term| is_internet(term, self.names))
     }
 
     fn link(&mut self, source: SourceNo, reached: Vec<TermNo>) {
@@ -306,10 +314,11 @@ impl Planner<'_> {
             .filter(|dst| **dst != net)
             .collect();
         let dst = self.selector_terms(&others);
+        let is_internet = others.len() < rule.dst.len() || self.has_internet(&dst);
         self.plan.via_routing.push(ViaRouting {
             from: source,
             dst,
-            is_internet: others.len() < rule.dst.len(),
+            is_internet,
             via: rule.via.into(),
         });
     }

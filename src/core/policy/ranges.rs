@@ -49,6 +49,6 @@ fn fixed(prefixes: &[&str]) -> AddressSet {
 
 /// Returns true if the addresses cover the internet, in one address family or in both.
 pub(super) fn covers_internet(addresses: &AddressSet) -> bool {
-    let prefixes = addresses.prefixes();
-    prefixes.iter().any(|prefix| prefix.prefix_len() == 0) || addresses.covers(internet())
+    let mut families = everything().ranges();
+    families.any(|family| addresses.covers_range(family)) || addresses.covers(internet())
 }

@@ -12,7 +12,7 @@ use super::document::Names;
 use super::node_set::NodeSet;
 use super::node_table::NodeTable;
 use super::policy_node::{ChangedNode, PolicyNode};
-use super::term::{Term, TermNo};
+use super::term::{Term, TermNo, is_internet};
 use crate::types::UserId;
 
 /// Nodes, addresses and routes that a term resolves to.
@@ -120,7 +120,14 @@ impl ResolvedTerms {
             .zip(known);
         let resolved_terms = all.map(|(((term, addresses), nodes), known)| {
             let allowed = conforming.get(named_postures(term));
-            known.unwrap_or_else(|| Arc::new(resolve_term(term, addresses, nodes, allowed, table)))
+            known.unwrap_or_else(|| {
+                let named = AddressScope {
+                    nodes,
+                    addresses: addresses.clone(),
+                    is_internet: is_internet(term, names),
+                };
+                Arc::new(resolve_term(term, named, allowed, table))
+            })
         });
         Self {
             resolved_terms: resolved_terms.collect(),
@@ -293,12 +300,11 @@ fn contains_node(addresses: &AddressSet, node: &PolicyNode) -> bool {
     own.any(|address| addresses.contains(*address))
 }
 
-/// Resolves a term. `nodes` are the nodes that it names; if `allowed` is given, only nodes in it
-/// match.
+/// Resolves a term. `named` are the nodes and addresses that it names; if `allowed` is given, only
+/// nodes in it match.
 fn resolve_term(
     term: &Term,
-    addresses: &AddressSet,
-    nodes: NodeSet,
+    named: AddressScope,
     allowed: Option<&NodeSet>,
     table: &NodeTable,
 ) -> ResolvedTerm {
@@ -311,13 +317,9 @@ fn resolve_term(
                 ..ResolvedTerm::default()
             };
         }
-        Term::Named(..) => {
-            let addresses = addresses.clone();
-            let scope = AddressScope { nodes, addresses };
-            allowed
-                .map(|allowed| scope.restricted_to(table, allowed))
-                .unwrap_or(scope)
-        }
+        Term::Named(..) => allowed
+            .map(|allowed| named.restricted_to(table, allowed))
+            .unwrap_or(named),
         Term::Subnets(_) => {
             let routes = approved_routes
                 .subnet_routes()
@@ -332,8 +334,8 @@ fn resolve_term(
             shown = routes.iter().flat_map(AddressSet::texts).collect();
             let prefixes = routes.iter().flat_map(AddressSet::prefixes);
             AddressScope {
-                nodes: NodeSet::default(),
                 addresses: AddressSet::of(prefixes),
+                ..AddressScope::default()
             }
         }
     };

@@ -72,7 +72,9 @@ impl ViaRoutes {
                 continue;
             }
             for route in routes {
-                if selected_router(grant, table, &route) == Some(peer) {
+                // Clients choose among exit nodes themselves. One whose choice loses its default
+                // routes sends its traffic directly.
+                if route.prefix_len() == 0 || selected_router(grant, table, &route) == Some(peer) {
                     via_routes.include.insert(route);
                 } else {
                     via_routes.exclude.insert(route);
@@ -82,7 +84,7 @@ impl ViaRoutes {
         for grant in grants.iter().filter(|grant| grant.via.is_empty()) {
             for route in matching_routes(grant, terms, table, other) {
                 via_routes.exclude.remove(&route);
-                if via_routes.include.contains(&route) {
+                if route.prefix_len() > 0 && via_routes.include.contains(&route) {
                     via_routes.use_primary.insert(route);
                 }
             }
@@ -108,7 +110,7 @@ fn matching_routes(
     subnets.chain(exits).copied().collect()
 }
 
-/// Returns the router that is used for a route. Of the routers with a tag of the grant, it is the
+/// Returns the router that is used for a subnet route. Of the routers with a tag of the grant, it is the
 /// first with the best rank.
 fn selected_router(grant: &ViaRouting, table: &NodeTable, route: &IpNet) -> Option<usize> {
     let nodes = table.approved_routes.nodes_with(route).iter();

@@ -1,17 +1,21 @@
 //! `tests` and `sshTests`: the policy's own tests, run with the tailnet's users and nodes.
 
+mod effort;
 mod logins;
 mod selectors;
 
 use std::sync::Arc;
 
+use ipnet::IpNet;
+
+use self::effort::{Effort, RANGE_STEPS};
 use self::selectors::TestSelectors;
-use super::address_scope::AddressScope;
+use super::address_set::Range;
 use super::document::{Document, Test};
 use super::error::{PolicyErrors, Position};
 use super::node_set::NodeSet;
 use super::node_table::NodeTable;
-use super::plan::{Plan, Rule, Target};
+use super::plan::{Plan, Rule, SourceNo, Target};
 use super::ports::{DEFAULT_PROTOCOLS, SCTP, TCP, UDP, parse_ports, parse_protocol, split_ports};
 use super::posture::Attributes;
 use super::resolved_terms::{ResolvedTerm, ResolvedTerms};
@@ -27,14 +31,17 @@ const TEST_ATTRIBUTES_MAX: usize = 64;
 /// rule.
 const CHECKS_MAX: usize = 10_000;
 
-/// Runs all tests and adds the failures to `errors`.
+/// Runs all tests and adds the failures to `errors`. `term_entries` is the size of the plan's terms.
 pub(super) fn run(
     document: &Document,
     plan: &Plan,
-    terms: &ResolvedTerms,
+    term_entries: usize,
     table: &NodeTable,
     errors: &mut PolicyErrors,
 ) {
+    if document.tests.is_empty() && document.ssh_tests.is_empty() {
+        return;
+    }
     if count_checks(document) > CHECKS_MAX {
         let message = format!(
             "{FAILED}: tests and sshTests name more than {CHECKS_MAX} connections and logins; \
@@ -46,25 +53,32 @@ pub(super) fn run(
     let mut runner = TestRunner {
         document,
         plan,
-        terms,
+        terms: &ResolvedTerms::of(&plan.terms, &document.names, table),
         table,
         selectors: &selectors,
+        effort: &Effort::default(),
         errors,
     };
     if document.needs_hostinfo() {
-        return run_with_attributes(&mut runner);
+        run_with_attributes(&mut runner, term_entries);
+    } else {
+        for test in &document.tests {
+            runner.test(test);
+        }
+        for test in &document.ssh_tests {
+            runner.ssh_test(test);
+        }
     }
-    for test in &document.tests {
-        runner.test(test);
-    }
-    for test in &document.ssh_tests {
-        runner.ssh_test(test);
+    if runner.effort.is_exhausted() {
+        let message = "the tests take too long with these rules and nodes; remove some, or give \
+                       them single nodes or addresses as sources and destinations";
+        runner.fail(Position::default(), message);
     }
 }
 
 /// Runs the tests of a policy with postures. A test defines the posture attributes of its source,
 /// and those of the tailnet's nodes are ignored: the result must not depend on them.
-fn run_with_attributes(runner: &mut TestRunner<'_>) {
+fn run_with_attributes(runner: &mut TestRunner<'_>, term_entries: usize) {
     let document = runner.document;
     let tests = document
         .tests
@@ -84,6 +98,9 @@ fn run_with_attributes(runner: &mut TestRunner<'_>) {
         distinct.push(attributes);
     }
     for attributes in distinct {
+        if runner.effort.spend(term_entries, RANGE_STEPS).is_none() {
+            return;
+        }
         let mut table = runner.table.clone();
         table.test_attributes = Some(Arc::new(attributes.clone()));
         let terms = ResolvedTerms::of(&runner.plan.terms, &document.names, &table);
@@ -93,6 +110,7 @@ fn run_with_attributes(runner: &mut TestRunner<'_>) {
             terms: &terms,
             table: &table,
             selectors: runner.selectors,
+            effort: runner.effort,
             errors: runner.errors,
         };
         let tests = document.tests.iter();
@@ -124,6 +142,7 @@ struct TestRunner<'a> {
     terms: &'a ResolvedTerms,
     table: &'a NodeTable,
     selectors: &'a TestSelectors,
+    effort: &'a Effort,
     errors: &'a mut PolicyErrors,
 }
 
@@ -159,7 +178,8 @@ impl TestRunner<'_> {
                 .map(|dst| self.allows(&source, &protocols, &dst));
             match allowed {
                 Err(message) => self.fail(test.at, &format!("{dst:?}: {message}")),
-                Ok(allowed) if allowed != wanted => {
+                Ok(None) => return,
+                Ok(Some(allowed)) if allowed != wanted => {
                     let proto = if test.proto.is_empty() {
                         String::new()
                     } else {
@@ -176,7 +196,7 @@ impl TestRunner<'_> {
                     );
                     self.fail(test.at, &message);
                 }
-                Ok(_) => {}
+                Ok(Some(_)) => {}
             }
         }
     }
@@ -224,20 +244,60 @@ impl TestRunner<'_> {
         prefix.is_none_or(|prefix| prefix.prefix_len() == prefix.max_prefix_len())
     }
 
-    /// Returns true if every source may reach one of the destination's addresses.
-    fn allows(&self, source: &ResolvedTerm, protocols: &[i32], dst: &Destination) -> bool {
-        let rules = self.plan.rules.iter();
-        let open: Vec<AddressScope> = rules
-            .filter_map(|rule| self.opens(rule, protocols, dst))
-            .collect();
-        let open = AddressScope::union_of(open.iter());
-        let prefixes = source.scope.prefixes(self.table);
-        let mut prefixes = prefixes.iter();
-        prefixes.all(|prefix| open.overlaps(self.table, prefix))
+    /// Returns true if every source may reach one of the destination's addresses; `None` if the
+    /// effort is exhausted.
+    fn allows(&self, source: &ResolvedTerm, protocols: &[i32], dst: &Destination) -> Option<bool> {
+        let dst_prefixes = self.prefixes(&dst.resolved)?;
+        let mut lists = NodeSet::default();
+        for rule in &self.plan.rules {
+            if let Rule::Ports {
+                connections,
+                targets,
+                ..
+            } = rule
+            {
+                self.effort.spend(connections.ports.len(), 1)?;
+                self.effort.spend(targets.len(), 1 + dst_prefixes.len())?;
+            }
+            self.effort.spend(1, 1)?;
+            if let Some(list) = self.opens(rule, protocols, dst, &dst_prefixes) {
+                lists.insert(list);
+            }
+        }
+        let lists = lists.iter().filter_map(|list| self.plan.sources.get(list));
+        let terms: Vec<_> = lists.flat_map(|list| list.terms.iter().copied()).collect();
+        self.effort.spend(terms.len(), 1)?;
+        let terms: Vec<_> = NodeSet::of(terms).iter().collect();
+        let ranges = self
+            .terms
+            .each(&terms)
+            .map(|it| 1 + it.scope.addresses.ranges().len());
+        self.effort.spend(ranges.sum(), RANGE_STEPS)?;
+        let open = self.terms.union(&terms);
+        let unnamed = source.scope.nodes.without(&open.nodes);
+        self.effort.spend(unnamed.len(), 1)?;
+        let mut addresses = self.table.nodes_at(&unnamed).flat_map(|it| &it.addresses);
+        let is_open = |prefix: &IpNet| open.overlaps(self.table, prefix);
+        let nodes_are_open =
+            addresses.all(|ip| source.scope.addresses.contains(*ip) || is_open(&IpNet::from(*ip)));
+        Some(nodes_are_open && self.prefixes(source)?.iter().all(is_open))
     }
 
-    /// Returns the sources of a rule if it opens the destination's port.
-    fn opens(&self, rule: &Rule, protocols: &[i32], dst: &Destination) -> Option<AddressScope> {
+    /// Returns the addresses that a term names directly; `None` if the effort is exhausted.
+    fn prefixes(&self, term: &ResolvedTerm) -> Option<Vec<IpNet>> {
+        let prefixes = term.scope.addresses.ranges().flat_map(Range::prefixes);
+        let counted = prefixes.map(|prefix| self.effort.spend(1, RANGE_STEPS).map(|()| prefix));
+        counted.collect()
+    }
+
+    /// Returns the source list of a rule if it opens the destination's port.
+    fn opens(
+        &self,
+        rule: &Rule,
+        protocols: &[i32],
+        dst: &Destination,
+        dst_prefixes: &[IpNet],
+    ) -> Option<SourceNo> {
         let Rule::Ports {
             source,
             connections,
@@ -259,17 +319,16 @@ impl TestRunner<'_> {
             Target::Any => true,
             Target::Term(term) => {
                 let resolved = self.terms.resolved(*term);
-                resolved.is_some_and(|resolved| self.overlaps(resolved, &dst.resolved))
+                resolved
+                    .is_some_and(|resolved| self.overlaps(resolved, &dst.resolved, dst_prefixes))
             }
         };
-        let opens = has_port && has_protocol && targets.iter().any(reaches);
-        let source = self.plan.sources.get(*source).filter(|_| opens)?;
-        Some(self.terms.union(&source.terms))
+        (has_port && has_protocol && targets.iter().any(reaches)).then_some(*source)
     }
 
-    /// Returns true if two terms have a node or an address in common.
-    fn overlaps(&self, one: &ResolvedTerm, other: &ResolvedTerm) -> bool {
-        let prefixes = other.scope.addresses.prefixes();
+    /// Returns true if two terms have a node or an address in common; `prefixes` are the addresses
+    /// of `other`.
+    fn overlaps(&self, one: &ResolvedTerm, other: &ResolvedTerm, prefixes: &[IpNet]) -> bool {
         let mut matched = one.matched_nodes();
         matched.any(|nodes| nodes.intersects(&other.scope.nodes))
             || prefixes

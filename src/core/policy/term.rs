@@ -1,5 +1,7 @@
 //! Terms: selectors with their postures, and implicit sources and destinations of rules.
 
+use ipnet::IpNet;
+
 use super::address_set::AddressSet;
 use super::document::Names;
 use super::ranges::{everything, internet, tailnet_addresses};
@@ -45,5 +47,18 @@ pub(super) fn fixed_addresses(term: &Term, names: &Names) -> Option<AddressSet> 
             | Autogroup::Nonroot
             | Autogroup::Shared,
         ) => None,
+    }
+}
+
+/// Returns true if exit nodes lead to a term: it names the internet or a default route, or an ipset
+/// that adds one of them, whatever ranges the ipset removes.
+pub(super) fn is_internet(term: &Term, names: &Names) -> bool {
+    let is_default_route = |prefix: &IpNet| prefix.prefix_len() == 0;
+    match term {
+        Term::Named(Selector::Auto(Autogroup::Internet | Autogroup::DangerAll), _) => true,
+        Term::Named(Selector::IpSet(name), _) => names.internet_ipsets.contains(name),
+        Term::Named(Selector::Host(name), _) => names.hosts.get(name).is_some_and(is_default_route),
+        Term::Named(Selector::Prefix(prefix), _) => is_default_route(prefix),
+        Term::Named(..) | Term::Subnets(_) | Term::ExitNodes => false,
     }
 }

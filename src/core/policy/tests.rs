@@ -1,7 +1,9 @@
 //! Tests with complete policies on small tailnets.
 
+mod attributes;
 mod bounds;
 mod checks;
+mod exit_nodes;
 mod fuzz;
 mod legacy_names;
 mod legacy_tailnet;

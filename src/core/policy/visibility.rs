@@ -7,7 +7,6 @@ use super::node_set::NodeSet;
 use super::node_table::NodeTable;
 use super::plan::{Plan, ViaLink};
 use super::policy_node::{ChangedNode, PolicyNode};
-use super::ranges::covers_internet;
 use super::resolved_terms::{ResolvedTerm, ResolvedTerms};
 use super::term::Term;
 
@@ -338,5 +337,5 @@ fn leads_to(table: &NodeTable, node: &PolicyNode, target: &ResolvedTerm) -> bool
     let subnets = node.subnets.iter();
     let mut numbers = subnets.filter_map(|route| table.approved_routes.number(route));
     numbers.any(|number| target.routes.contains(number))
-        || (!node.exits.is_empty() && covers_internet(&target.scope.addresses))
+        || (!node.exits.is_empty() && target.scope.is_internet)
 }

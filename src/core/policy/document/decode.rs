@@ -1,6 +1,7 @@
 //! Conversion of parsed values to typed parts: shared functions, and the top level.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use super::{Document, Names, Text};
 use crate::policy::error::{PolicyErrors, Position};
@@ -13,7 +14,7 @@ pub(super) struct Decoder<'a> {
     pub(super) directory: Directory<'a>,
     pub(super) names: Names,
     /// `defaultSrcPosture`
-    pub(super) default_posture: Vec<String>,
+    pub(super) default_posture: Arc<[String]>,
     /// Members of groups that are written without `@`.
     pub(super) bare_users: BTreeSet<String>,
     /// True if the file is in YAML, as in headscale 0.22 and earlier.
@@ -62,7 +63,7 @@ impl<'a> Decoder<'a> {
         Self {
             directory: Directory::of(users),
             names: Names::default(),
-            default_posture: Vec::new(),
+            default_posture: Arc::default(),
             bare_users: BTreeSet::new(),
             is_legacy: false,
             is_derp_source: false,

@@ -8,7 +8,7 @@ use super::selectors::{SelectorContext, unambiguous};
 use crate::policy::address_set::AddressSet;
 use crate::policy::error::Position;
 use crate::policy::hujson::{Kind, Member, Value};
-use crate::policy::ranges::internet;
+use crate::policy::ranges::{covers_internet, internet};
 use crate::policy::selector::{LocatedSelector, Selector, parse_prefix};
 
 /// Maximum number of address ranges in all ipsets together, about 5 MB. An ipset that names another
@@ -189,6 +189,7 @@ impl Decoder<'_> {
             self.error(member.value.at, message);
         }
         let mut edits = Vec::with_capacity(lines.len());
+        let mut adds_internet = false;
         for line in lines {
             let (removes, target) = match line.text.split_once(' ') {
                 Some(("remove", target)) => (true, target.trim()),
@@ -204,9 +205,14 @@ impl Decoder<'_> {
             if self.ipset_ranges_named > IPSET_RANGES_NAMED_MAX {
                 break;
             }
+            adds_internet |= !removes && self.names.internet_ipsets.contains(target);
             edits.push(Edit::of(removes, addresses));
         }
+        adds_internet |= covers_internet(&AddressSet::union_of(edits.iter().map(|it| &it.adds)));
         let set = Edit::all(edits);
+        if adds_internet && internet().ranges().any(|range| set.overlaps_range(range)) {
+            self.names.internet_ipsets.insert(member.key.clone());
+        }
         self.ipset_ranges = self.ipset_ranges.saturating_add(set.ranges().count());
         if self.ipset_ranges > IPSET_RANGES_MAX || self.ipset_ranges_named > IPSET_RANGES_NAMED_MAX
         {

@@ -1,5 +1,7 @@
 //! `postures`, `defaultSrcPosture`, `srcPosture` and `srcPostureAttrs`.
 
+use std::sync::Arc;
+
 use super::decode::{Decoder, Fields};
 use crate::policy::hujson::{Kind, Value};
 use crate::policy::posture::{Attributes, Condition, Literal, Posture};
@@ -39,16 +41,16 @@ impl Decoder<'_> {
 
     /// Returns the postures of which a rule's sources must meet one; empty: no condition. Rules
     /// that name none get the tailnet's default.
-    pub(super) fn src_posture(&mut self, fields: &Fields<'_>) -> Vec<String> {
+    pub(super) fn src_posture(&mut self, fields: &Fields<'_>) -> Arc<[String]> {
         let own = self.posture_names(fields, "srcPosture");
         if own.is_empty() {
-            self.default_posture.clone()
+            Arc::clone(&self.default_posture)
         } else {
             own
         }
     }
 
-    fn posture_names(&mut self, fields: &Fields<'_>, field: &str) -> Vec<String> {
+    fn posture_names(&mut self, fields: &Fields<'_>, field: &str) -> Arc<[String]> {
         let texts = self.trimmed(fields, field);
         for text in &texts {
             if !self.names.postures.contains_key(&text.text) {

@@ -14,7 +14,6 @@ use crate::policy::filter::{concerns, routes_to};
 use crate::policy::node_table::NodeTable;
 use crate::policy::policy_node::PolicyNode;
 use crate::policy::ports::{DEFAULT_PROTOCOLS, SCTP, TCP, UDP};
-use crate::policy::ranges::covers_internet;
 use crate::policy::selector::{Autogroup, Selector};
 use crate::tailcfg::PortRange;
 
@@ -283,14 +282,14 @@ impl RuleEvaluator<'_> {
     fn has_route_to(&self, receiver: &PolicyNode, scope: &AddressScope) -> bool {
         let mut subnets = receiver.subnets.iter();
         subnets.any(|route| scope.overlaps(self.table, route))
-            || (!receiver.exits.is_empty() && covers_internet(&scope.addresses))
+            || (!receiver.exits.is_empty() && scope.is_internet)
     }
 
     /// Returns true if the filter of a node includes an address because of this destination.
     /// Addresses of other nodes are not considered: their packets go to those nodes.
     fn is_in_filter(receiver: &PolicyNode, index: usize, scope: &AddressScope, ip: IpAddr) -> bool {
-        let mut ranges = scope.addresses.ranges();
-        ranges.any(|range| range.contains(ip) && concerns(receiver, range))
+        let range = scope.addresses.range_with(ip);
+        range.is_some_and(|range| concerns(receiver, scope, range))
             || (scope.nodes.contains(index) && receiver.addresses.contains(&ip))
     }
 
@@ -301,10 +300,10 @@ impl RuleEvaluator<'_> {
         scope: &AddressScope,
         ip: IpAddr,
     ) -> bool {
-        let exits = !receiver.exits.is_empty() && covers_internet(&scope.addresses);
+        let exits = !receiver.exits.is_empty() && scope.is_internet;
         let is_routed = || receiver.subnets.iter().any(|route| route.contains(&ip));
-        let mut ranges = scope.addresses.ranges();
-        ranges.any(|range| range.contains(ip) && (routes_to(receiver, range) || exits))
+        let range = scope.addresses.range_with(ip);
+        range.is_some_and(|range| routes_to(receiver, range) || exits)
             || (scope.nodes.contains(index) && receiver.addresses.contains(&ip) && is_routed())
     }
 }

@@ -11,7 +11,7 @@ use super::question::Connection;
 use super::rules::{ResolvedSshRule, Rule};
 
 /// Maximum number of routers for one address that are evaluated: each is tried against every rule.
-const ROUTERS_MAX: usize = 16;
+pub(super) const ROUTERS_MAX: usize = 16;
 /// Maximum number of pairs, of rules and of routers that one answer lists.
 const SHOWN_MAX: usize = 5;
 

@@ -40,6 +40,20 @@ pub(super) struct Rule<'a> {
     pub(super) ssh: Option<&'a SshRule>,
 }
 
+impl Rule<'_> {
+    /// Returns the number of comparisons that it takes to try the rule for one pair.
+    pub(super) fn comparisons(&self) -> usize {
+        let routed = if self.via.is_empty() {
+            0
+        } else {
+            self.via.len() + self.dst.len()
+        };
+        let ports = self.dst.iter().flat_map(|dst| &dst.open_ports);
+        let ports: usize = ports.map(|open| open.ports.len()).sum();
+        self.dst.len() * (1 + self.src.len() + routed) + ports
+    }
+}
+
 /// A selector and what it resolves to.
 pub(super) struct RuleSelector<'a> {
     pub(super) text: &'a str,

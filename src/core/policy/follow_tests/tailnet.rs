@@ -335,6 +335,7 @@ fn open(node_id: u64) -> Op {
         replica_id: 1,
         incarnation: 1,
         known: None,
+        process: 0,
     })
 }
 

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use super::effort::RANGE_STEPS;
 use super::{TestRunner, matched_nodes};
 use crate::policy::document::{SshTest, Text};
 use crate::policy::login;
@@ -28,21 +29,38 @@ impl TestRunner<'_> {
             Err(message) => return self.fail(test.at, &message),
         };
         for dst in &test.dst {
-            if let Err(message) = self.ssh_dst(&source, dst, test) {
+            if self.effort.is_exhausted() {
+                return;
+            }
+            let failure = match self.ssh_nodes(&source, &dst.text) {
+                Ok(nodes) => self.ssh_failure(&source, &nodes, dst, test),
+                Err(message) => Some(message),
+            };
+            if let Some(message) = failure {
                 self.fail(dst.at, &message);
             }
         }
     }
 
-    fn ssh_dst(&self, source: &ResolvedTerm, dst: &Text, test: &SshTest) -> Result<(), String> {
-        let nodes = self.ssh_nodes(source, &dst.text)?;
+    /// Returns the first login at these nodes that does not have the expected result; `None` if
+    /// there is none, or if the effort is exhausted.
+    fn ssh_failure(
+        &self,
+        source: &ResolvedTerm,
+        nodes: &NodeSet,
+        dst: &Text,
+        test: &SshTest,
+    ) -> Option<String> {
         let expected = test.accept.iter().map(|user| (user, Expected::Accept));
         let expected = expected.chain(test.check.iter().map(|user| (user, Expected::Check)));
         let expected = expected.chain(test.deny.iter().map(|user| (user, Expected::Deny)));
         let expected: Vec<_> = expected.collect();
         let sources = source.scope.prefixes(self.table);
+        self.effort.spend(sources.len(), RANGE_STEPS)?;
         let sources: Vec<String> = sources.iter().map(|p| p.addr().to_string()).collect();
         let rules = &self.plan.login_rules;
+        let terms = rules.iter().map(|rule| 1 + rule.dst.len());
+        self.effort.spend(nodes.len(), terms.sum())?;
         let mut tried = BTreeSet::new();
         for index in nodes.iter() {
             // Many nodes have equal SSH policies, and each policy lists all sources.
@@ -50,10 +68,13 @@ impl TestRunner<'_> {
             if key.is_some_and(|key| !tried.insert(key)) {
                 continue;
             }
+            let size = login::policy_size(rules, self.terms, self.table, index);
+            self.effort.spend(size, RANGE_STEPS)?;
+            self.effort.spend(size + sources.len(), expected.len())?;
             let policy = login::policy(rules, self.terms, self.table, index);
             for (user, expected) in &expected {
                 if !expected.holds(&policy.rules, &sources, user) {
-                    return Err(format!(
+                    return Some(format!(
                         "{} -> {} as {user:?}: expected {}",
                         test.src,
                         dst.text,
@@ -62,7 +83,7 @@ impl TestRunner<'_> {
                 }
             }
         }
-        Ok(())
+        None
     }
 
     fn ssh_nodes(&self, source: &ResolvedTerm, text: &str) -> Result<NodeSet, String> {
@@ -95,14 +116,14 @@ impl TestRunner<'_> {
 
     /// Returns the nodes of the sources' owners.
     fn owned_with(&self, source: &ResolvedTerm) -> NodeSet {
-        let mut nodes = NodeSet::default();
-        for node in self.table.nodes_at(&matched_nodes(source)) {
-            let owned = node.owner.map(|owner| self.table.owned(owner));
-            for index in owned.into_iter().flatten() {
-                nodes.insert(*index);
-            }
-        }
-        nodes
+        let matched = matched_nodes(source);
+        let owners: BTreeSet<_> = self
+            .table
+            .nodes_at(&matched)
+            .filter_map(|it| it.owner)
+            .collect();
+        let owned = owners.into_iter().flat_map(|owner| self.table.owned(owner));
+        NodeSet::of(owned.copied())
     }
 }
 

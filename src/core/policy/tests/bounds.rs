@@ -1,5 +1,7 @@
 //! Limits on the resources that a text can use.
 
+use serde_json::{Value, json};
+
 use super::tailnet::Tailnet;
 use crate::policy::{Document, PolicyUsers};
 
@@ -126,4 +128,81 @@ fn warnings_beyond_the_limit_are_counted() {
     let warnings = Tailnet::of(&["u1"]).warnings(&text);
     assert_eq!(warnings.lines().count(), 101);
     assert!(warnings.ends_with("\nand 3 more warnings"), "{warnings}");
+}
+
+/// Returns a policy with an ipset of 2,000 ranges and this number of rules.
+fn over_large_ipset(list: &str, count: u32, rule: impl Fn(u32) -> Value) -> Value {
+    let ranges = (0..2_000_u32).map(|n| format!("10.{}.{}.1", n / 250, n % 250));
+    json!({
+        "ipsets": {"ipset:large": Vec::from_iter(ranges)},
+        list: Vec::from_iter((1..=count).map(rule)),
+    })
+}
+
+fn check_error(policy: &Value) -> String {
+    let checked = Tailnet::of(&["u1"]).try_engine(&policy.to_string());
+    checked.map(drop).unwrap_err()
+}
+
+fn address(n: u32) -> String {
+    format!("172.16.{}.{}", n / 250, n % 250)
+}
+
+#[test]
+fn many_rules_over_a_large_ipset_are_refused_before_they_are_compiled() {
+    let acl = |src: Value, dst: String| json!({"action": "accept", "src": src, "dst": [dst]});
+    let ports = Vec::from_iter((1..700).map(|port| port.to_string()));
+    for policy in [
+        over_large_ipset("acls", 700, |n| {
+            acl(json!(["*"]), format!("ipset:large:{n}"))
+        }),
+        over_large_ipset("acls", 700, |n| {
+            acl(json!(["ipset:large", address(n)]), "*:1".into())
+        }),
+        over_large_ipset("acls", 1, |_| {
+            acl(json!(["*"]), format!("ipset:large:{}", ports.join(",")))
+        }),
+        over_large_ipset(
+            "grants",
+            1,
+            |_| json!({"src": ["*"], "dst": ["ipset:large"], "ip": ports}),
+        ),
+        over_large_ipset(
+            "grants",
+            700,
+            |_| json!({"src": ["ipset:large"], "dst": ["*"], "app": {"a.test/b": [{}]}}),
+        ),
+    ] {
+        let why = check_error(&policy);
+        assert!(why.contains("more than 1000000 entries"), "{why}");
+        // A policy that is in force must not be closed by this limit.
+        assert!(Document::parse(&policy.to_string(), &PolicyUsers::default()).is_ok());
+    }
+}
+
+#[test]
+fn rules_with_equal_sources_count_their_ipset_once() {
+    let rule = |n| json!({"src": ["ipset:large"], "dst": [address(n)], "ip": ["22"]});
+    Tailnet::of(&["u1"]).engine(&over_large_ipset("grants", 2_000, rule).to_string());
+}
+
+#[test]
+fn many_rules_with_many_default_postures_are_refused() {
+    let rule = |n| json!({"src": [address(n)], "dst": ["*"], "ip": ["22"]});
+    let why = check_error(&json!({
+        "postures": {"posture:a": ["node:os == 'linux'"]},
+        "defaultSrcPosture": vec!["posture:a"; 2_000],
+        "grants": Vec::from_iter((1..2_000).map(rule)),
+    }));
+    assert!(why.contains("more than 1000000 entries"), "{why}");
+}
+
+#[test]
+fn tests_that_take_too_long_over_a_large_ipset_are_refused() {
+    let rule = |n| json!({"src": ["ipset:large", address(n)], "dst": ["*"], "ip": ["22"]});
+    let mut policy = over_large_ipset("grants", 400, rule);
+    policy["tests"] = json!([{"src": "10.0.0.1", "accept": vec!["10.9.9.9:22"; 5_000]}]);
+    let why = check_error(&policy);
+    assert!(why.contains("the tests take too long"), "{why}");
+    assert_eq!(why.lines().count(), 1);
 }

@@ -108,8 +108,17 @@ impl Tailnet {
             let mut nodes = self.nodes.iter();
             nodes.find(|node| node.id.0 == id).unwrap().addresses[0]
         };
-        let (src, dst) = (address(from), address(to));
-        let filter = engine.filter(NodeId(to));
+        Self::accepts(engine, to, (address(from), address(to)), port)
+    }
+
+    /// Returns true if the filter of a node accepts connections between two addresses at a port.
+    pub(super) fn accepts(
+        engine: &Engine,
+        node: u64,
+        (src, dst): (IpAddr, IpAddr),
+        port: u16,
+    ) -> bool {
+        let filter = engine.filter(NodeId(node));
         filter.iter().any(|rule| {
             let mut ports = rule.dst_ports.iter().flatten();
             rule.src_ips.iter().any(|text| holds(text, src))
