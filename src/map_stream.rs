@@ -12,6 +12,7 @@
 
 mod compute_limit;
 mod driver;
+mod duplicates;
 mod feed;
 mod full_maps;
 mod headscale_metrics;
@@ -32,6 +33,7 @@ use hydrascale_core::netmap::{Basis, KeepAlive, NetmapConfig};
 use hydrascale_core::state::State;
 use hydrascale_core::types::Timestamp;
 use tokio::task::JoinSet;
+use tokio::time::sleep;
 
 use self::compute_limit::ComputeLimit;
 use self::driver::{Driver, StreamContext};
@@ -84,10 +86,16 @@ impl MapStreams {
             &mut tasks,
         );
         let registry = Arc::new(Registry::default());
-        let recorder = Recorder::new(cluster.clone(), Arc::clone(&registry), metrics.clone());
+        let c2n = Arc::new(C2n::new(cluster.clone()));
+        let recorder = Recorder::new(
+            cluster.clone(),
+            Arc::clone(&registry),
+            Arc::clone(&c2n),
+            metrics.clone(),
+        );
         tasks.spawn(recorder.run());
         let context = StreamContext {
-            c2n: Arc::new(C2n::new(cluster.clone())),
+            c2n,
             cluster,
             config,
             clock,
@@ -121,7 +129,7 @@ impl MapStreams {
         sink: &mut impl FrameSink,
     ) -> StreamEnd {
         let context = &self.inner.context;
-        let (node, kind) = (request.node_id, request.kind);
+        let (node, kind, process) = (request.node_id, request.kind, request.process);
         let mut driver = Driver::new(context, request, found);
         // If the connection is lost, this future is dropped; every other end sets its reason.
         let mut counted = CountedEnd {
@@ -139,7 +147,7 @@ impl MapStreams {
             }
             MapKind::Stream => {
                 let known = context.cluster.newest_stream(node);
-                let registration = self.inner.registry.enter(node, known);
+                let registration = self.inner.registry.enter(node, known, process);
                 let _guard = context.cluster.begin_stream(node);
                 tokio::select! {
                     biased;
@@ -151,6 +159,10 @@ impl MapStreams {
         };
         counted.reason = reason;
         log_end(reason);
+        if reason == StreamEnd::Replaced && context.cluster.state().is_duplicated(node) {
+            // The client reconnects at once, and replaces the stream of the other one.
+            sleep(duplicates::TURN).await;
+        }
         reason
     }
 

@@ -273,7 +273,11 @@ pub(super) struct NodeJson {
     online: bool,
     approved_routes: Vec<String>,
     available_routes: Vec<String>,
+    /// Routes that the node serves; none while it is offline or expired.
     subnet_routes: Vec<String>,
+    /// True if several clients run with the keys of this node, as after a copy of its state folder.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    multiple_connections: bool,
     tags: Vec<String>,
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     awaits_approval: bool,
@@ -284,8 +288,12 @@ impl NodeJson {
     /// stream ended: scripts expire nodes by this time. The list of nodes is cached, so
     /// [`State::differing_nodes`] must compare all that this function reads from the state.
     pub(super) fn new(state: &State, node: &Node, view: NodeView<'_>, now: Timestamp) -> Self {
-        let online = state.is_online(node.id);
-        let last_seen = if online { Some(now) } else { node.last_seen };
+        let online = state.is_connected(node);
+        let last_seen = if online {
+            now
+        } else {
+            state.last_connected(node)
+        };
         let ipv4 = node.ipv4.map(|ip| ip.to_string());
         let ipv6 = node.ipv6.map(|ip| ip.to_string());
         let key = node.pre_auth_key_id.and_then(|id| state.pre_auth_key(id));
@@ -297,7 +305,7 @@ impl NodeJson {
             ip_addresses: ipv4.into_iter().chain(ipv6).collect(),
             name: node.hostname.clone(),
             user: owner(state, node, view),
-            last_seen: Some(last_seen.unwrap_or(node.created_at)),
+            last_seen: Some(last_seen),
             expiry: node.expires_at,
             pre_auth_key: key.map(|key| PreAuthKeyJson::of_node(state, key)),
             created_at: node.created_at,
@@ -306,7 +314,12 @@ impl NodeJson {
             online,
             approved_routes: to_strings(&node.approved_routes),
             available_routes: to_strings(&node.hostinfo.routable_ips),
-            subnet_routes: served_routes(node, view),
+            subnet_routes: if online {
+                served_routes(node, view)
+            } else {
+                Vec::new()
+            },
+            multiple_connections: state.is_duplicated(node.id),
             tags: node.tags.clone(),
             awaits_approval: node.awaits_approval,
         }

@@ -119,7 +119,9 @@ impl Encoded {
                     let json = NodeJson::new(&self.state, node, NodeView::List(&self.routes), now);
                     let text = format!(",{}", serde_json::to_string(&json)?);
                     bytes.extend_from_slice(text.as_bytes());
-                    let name = text.find(LAST_SEEN).filter(|_| self.state.is_online(id));
+                    let name = text
+                        .find(LAST_SEEN)
+                        .filter(|_| self.state.is_connected(node));
                     name.map(|at| at + LAST_SEEN.len())
                 } else {
                     continue;

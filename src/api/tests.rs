@@ -6,6 +6,7 @@ mod decisions;
 mod headplane;
 mod limits;
 mod permissions;
+mod presence;
 mod scopes;
 mod stale;
 mod tags;
@@ -13,7 +14,7 @@ mod warnings;
 
 use std::time::Duration;
 
-use hydrascale_core::types::{ReplicaId, Timestamp};
+use hydrascale_core::types::{NodeId, ReplicaId, Timestamp};
 use hydrascale_proto::state::v1::StartSshCheck;
 use hydrascale_proto::state::v1::command::Op;
 use serde_json::{Value, json};
@@ -348,6 +349,10 @@ async fn a_made_up_login_is_registered_and_a_rejected_one_is_not() {
         )
         .await;
     assert_eq!(node["node"]["availableRoutes"], json!(["10.0.0.0/8"]));
+    let stream = tailnet
+        .cluster
+        .record_stream(NodeId(1), Default::default(), 0);
+    stream.await.unwrap();
     let routes = json!({"routes": ["10.0.0.0/8", "10.1.0.0/16"]});
     let node = tailnet.ok("POST", "/node/1/approve_routes", routes).await;
     assert_eq!(node["node"]["subnetRoutes"], json!(["10.0.0.0/8"]));

@@ -97,6 +97,29 @@ impl C2n {
     /// # Errors
     /// See [`AskError`]. The client may have executed the request in any case.
     pub async fn ask(&self, node: &Node, line: &str, wait: Duration) -> Result<Bytes, AskError> {
+        self.ask_at(self.replica_of(node.id), node, line, wait)
+            .await
+    }
+
+    /// Like [`Self::ask`], through the node's map stream on this replica, even if another one is
+    /// recorded.
+    pub(crate) async fn ask_here(
+        &self,
+        node: &Node,
+        line: &str,
+        wait: Duration,
+    ) -> Result<Bytes, AskError> {
+        self.ask_at(self.cluster.replica_id(), node, line, wait)
+            .await
+    }
+
+    async fn ask_at(
+        &self,
+        replica: ReplicaId,
+        node: &Node,
+        line: &str,
+        wait: Duration,
+    ) -> Result<Bytes, AskError> {
         let request = Request {
             node_id: node.id.0,
             token: rand::random(),
@@ -106,7 +129,7 @@ impl C2n {
         let result = tokio::select! {
             biased;
             Ok(answer) = &mut answer.value => Ok(answer),
-            sent = self.send_and_wait(request, wait) => sent.and(Err(AskError::Silent(wait))),
+            sent = self.send_and_wait(replica, request, wait) => sent.and(Err(AskError::Silent(wait))),
         };
         self.metrics.request(match result {
             Ok(_) => "Answered",
@@ -118,9 +141,13 @@ impl C2n {
     }
 
     /// Sends a request, waits, and confirms that the same map stream is still open.
-    async fn send_and_wait(&self, request: Request, wait: Duration) -> Result<(), AskError> {
+    async fn send_and_wait(
+        &self,
+        replica: ReplicaId,
+        request: Request,
+        wait: Duration,
+    ) -> Result<(), AskError> {
         let node_id = request.node_id;
-        let replica = self.replica_of(NodeId(node_id));
         let unreachable = AskError::Replica(replica);
         let stream = self.call(replica, Kind::Request(request)).await;
         if stream.ok_or(unreachable)? == 0 {

@@ -270,7 +270,7 @@ impl Cluster {
     }
 
     /// Records that the node's map stream runs on this replica. Refused if a map stream newer than
-    /// `known` runs on another replica.
+    /// `known` runs on another replica. `process` identifies the running client; 0 if unknown.
     ///
     /// # Errors
     /// As [`Self::propose`].
@@ -278,12 +278,14 @@ impl Cluster {
         &self,
         node: NodeId,
         known: MapStreamNo,
+        process: u64,
     ) -> Result<MapStreamNo, ProposeError> {
         let op = Op::OpenMapStream(pb::OpenMapStream {
             node_id: node.0,
             replica_id: self.inner.replica.0,
             incarnation: self.inner.incarnation,
             known: Some(known.into()),
+            process,
         });
         let done = self.propose(op).await?;
         Ok(done.stream_no.unwrap_or_default().into())

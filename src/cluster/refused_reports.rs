@@ -132,6 +132,7 @@ mod tests {
             replica_id,
             incarnation: replica_id,
             known: None,
+            process: 0,
         };
         let done = world.run(Op::OpenMapStream(open)).unwrap();
         done.stream_no.unwrap_or_default().into()
@@ -236,7 +237,7 @@ mod tests {
         let done = cluster.propose(Op::RegisterNode(register)).await.unwrap();
         let node = NodeId(done.id);
         let behind = control.join_lagging(HERE).await.unwrap();
-        let missed = cluster.record_stream(node, MapStreamNo::default()).await;
+        let missed = cluster.record_stream(node, MapStreamNo::default(), 0).await;
 
         let stream = behind.begin_stream(node);
         behind.update_node(report(node, 901));
@@ -246,7 +247,7 @@ mod tests {
         cluster.record_stream_end(node, missed.unwrap());
         tokio::time::sleep(CHECKED).await;
         let known = cluster.newest_stream(node);
-        behind.record_stream(node, known).await.unwrap();
+        behind.record_stream(node, known, 0).await.unwrap();
         tokio::time::sleep(CHECKED).await;
         assert_eq!(home(), Some(RegionId(901)));
         drop(stream);

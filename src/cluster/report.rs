@@ -49,6 +49,7 @@ fn report(status: Status, state: &State) -> ClusterReport {
     let warnings = health.into_iter().chain(settings).chain(versions);
     let warnings = warnings.chain(dead);
     let warnings = warnings.chain(failing_routers(state));
+    let warnings = warnings.chain(duplicated_nodes(state));
     let warnings = warnings.chain(moved_regions(state));
     let warnings = warnings.chain(overridden_keys(state));
     let warnings = warnings.chain(users_outside_scim(state));
@@ -100,6 +101,18 @@ fn failing_routers(state: &State) -> Option<String> {
             state.failing_routers().count()
         )
     })
+}
+
+/// Returns warnings for nodes with whose keys several clients run.
+fn duplicated_nodes(state: &State) -> impl Iterator<Item = String> {
+    let warnings = state.duplicated_nodes().map(|node| {
+        format!(
+            "node {} ({}) runs on several devices, which peers cannot reach reliably: on each \
+             copy, stop the client, delete its state folder and log in again",
+            node.id, node.given_name
+        )
+    });
+    warnings.take(NAME_WARNINGS_MAX)
 }
 
 /// Returns a warning if SCIM is in use and has no link to some users. Imported users count until

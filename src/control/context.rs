@@ -17,7 +17,7 @@ use super::login_watch::LoginWatch;
 use super::metrics::{ControlMetrics, Limit};
 use super::options::{ControlOptions, NoiseKeyError};
 use super::pacer::Pacer;
-use super::rate_limits::{IdentityLimiter, LoginLimiter, SourceLimiter};
+use super::rate_limits::{LoginLimiter, NodeLimiter, SourceLimiter};
 use crate::cluster::{Cluster, ReadError};
 use crate::map_stream::MapStreams;
 
@@ -34,7 +34,8 @@ struct Inner {
     metrics: ControlMetrics,
     logins: LoginWatch,
     lock_limiter: LockLimiter,
-    identity_limiter: IdentityLimiter,
+    identity_limiter: NodeLimiter,
+    change_limiter: NodeLimiter,
     token_key_creation: Arc<Mutex<()>>,
     login_limiter: LoginLimiter,
     ssh_check_limiter: LoginLimiter,
@@ -62,7 +63,8 @@ impl Control {
         let inner = Inner {
             logins: LoginWatch::spawn(&cluster),
             lock_limiter: LockLimiter::new(metrics.clone()),
-            identity_limiter: IdentityLimiter::new(),
+            identity_limiter: NodeLimiter::of_identity(),
+            change_limiter: NodeLimiter::of_changes(),
             token_key_creation: Arc::default(),
             login_limiter: LoginLimiter::new(),
             ssh_check_limiter: LoginLimiter::new(),
@@ -144,8 +146,12 @@ impl Control {
         &self.inner.lock_limiter
     }
 
-    pub(super) fn identity_limiter(&self) -> &IdentityLimiter {
+    pub(super) fn identity_limiter(&self) -> &NodeLimiter {
         &self.inner.identity_limiter
+    }
+
+    pub(super) fn change_limiter(&self) -> &NodeLimiter {
+        &self.inner.change_limiter
     }
 
     /// Returns the lock that is held while this replica creates the key of identity tokens.

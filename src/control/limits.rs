@@ -85,6 +85,11 @@ pub const SSH_ASKS_BURST: u32 = 100;
 pub const IDENTITY_REQUESTS_PER_SECOND: u32 = 2;
 /// Burst of these requests, such as parallel jobs on one build host.
 pub const IDENTITY_REQUESTS_BURST: u32 = 60;
+/// Changes of the Hostinfo, the disco key or the capability version per second and node: each costs
+/// all its peers a message and a rebuild.
+pub const NODE_CHANGES_PER_SECOND: u32 = 1;
+/// Burst of these changes, such as the routes that an app connector learns after its start.
+pub const NODE_CHANGES_BURST: u32 = 100;
 /// Maximum length of the audience of an identity token in bytes; real ones are short URLs.
 pub const AUDIENCE_BYTES_MAX: usize = 1024;
 /// Interval at which a request that waits for a login checks the state, even without a

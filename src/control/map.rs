@@ -19,7 +19,7 @@ use h2::RecvStream;
 use h2::server::SendResponse;
 use hydrascale_core::lock::UpdateHash;
 use hydrascale_core::netmap::{Encoding, encode, unknown_node_message};
-use hydrascale_core::state::{Lock, MAX_HOSTINFO_BYTES, Node, State};
+use hydrascale_core::state::{Lock, MAX_HOSTINFO_BYTES, Node, Processes, State};
 use hydrascale_core::tailcfg::MapRequest;
 use hydrascale_core::types::NodeId;
 use hydrascale_proto::state::v1 as pb;
@@ -113,6 +113,10 @@ pub(super) async fn handle(
         let stored = Some(&**node).filter(|_| !stale);
         let update = build_update(&found, node.id, stored, &request, hostinfo_json, is_report);
         if let Some(update) = update {
+            // Without the stored node it is not known which values differ.
+            if stored.is_some() {
+                limit_changes(session, &update)?;
+            }
             session.control.cluster().update_node(update);
         }
     }
@@ -126,6 +130,7 @@ pub(super) async fn handle(
         zstd: request.compress == "zstd",
         capver: session.peer.capver,
         stale,
+        process: Processes::number(request.disco_key),
     };
     Ok(Some(Stream {
         session: Arc::clone(session),
@@ -184,6 +189,24 @@ fn map_kind(
         }
         Some(_) | None => Ok(requested),
     }
+}
+
+/// Limits the rate of updates for which peers get the full node or rebuild their netmap.
+///
+/// # Errors
+/// Returns the response to send instead. The client repeats its request with its newest values.
+fn limit_changes(session: &Session, update: &pb::UpdateNode) -> Result<(), Reply> {
+    if update.disco_key.is_empty() && update.hostinfo_json.is_empty() && update.capver.is_none() {
+        return Ok(());
+    }
+    let control = &session.control;
+    control
+        .change_limiter()
+        .check(NodeId(update.node_id))
+        .map_err(|wait| {
+            control.metrics().limit_hit(Limit::NodeChanges);
+            Reply::too_many("this node changes its description too often", wait)
+        })
 }
 
 /// Returns the request's Hostinfo; empty if it exceeds the size that the state stores, because the

@@ -50,6 +50,8 @@ pub enum Limit {
     SourceLogins,
     /// `IDENTITY_REQUESTS_PER_SECOND`
     IdentityRequests,
+    /// `NODE_CHANGES_PER_SECOND`
+    NodeChanges,
     /// `AUDIENCE_BYTES_MAX`
     AudienceBytes,
     /// Limits of `NodeAttributes::updated`

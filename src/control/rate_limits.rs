@@ -10,8 +10,9 @@ use hydrascale_core::types::NodeId;
 
 use super::limits::{
     IDENTITY_REQUESTS_BURST, IDENTITY_REQUESTS_PER_SECOND, LOGIN_SOURCES_MAX, LOGINS_BURST,
-    LOGINS_PER_SECOND, SOURCE_LOGINS_BURST, SOURCE_LOGINS_PER_SECOND, SSH_ASKS_BURST,
-    SSH_ASKS_PER_SECOND, STRANGER_LOGIN_INTERVAL, STRANGER_LOGINS_BURST,
+    LOGINS_PER_SECOND, NODE_CHANGES_BURST, NODE_CHANGES_PER_SECOND, SOURCE_LOGINS_BURST,
+    SOURCE_LOGINS_PER_SECOND, SSH_ASKS_BURST, SSH_ASKS_PER_SECOND, STRANGER_LOGIN_INTERVAL,
+    STRANGER_LOGINS_BURST,
 };
 use super::metrics::{ControlMetrics, Limit};
 
@@ -52,18 +53,32 @@ impl LoginLimiter {
     }
 }
 
-/// Rate limiter for the requests of each node about its identity. A node can open many sessions.
+/// Rate limiter for one kind of requests of each node. A node can open many sessions.
 #[derive(Debug)]
-pub(super) struct IdentityLimiter(DefaultKeyedRateLimiter<NodeId>);
+pub(super) struct NodeLimiter(DefaultKeyedRateLimiter<NodeId>);
 
-impl IdentityLimiter {
-    pub(super) fn new() -> Self {
+impl NodeLimiter {
+    /// Creates the limiter for the requests of nodes about their identity.
+    pub(super) fn of_identity() -> Self {
         const RATE: NonZeroU32 =
             NonZeroU32::new(IDENTITY_REQUESTS_PER_SECOND).expect("the rate is not zero");
         const BURST: NonZeroU32 =
             NonZeroU32::new(IDENTITY_REQUESTS_BURST).expect("the burst is not zero");
+        Self::with(RATE, BURST)
+    }
+
+    /// Creates the limiter for changes of the descriptions that nodes report.
+    pub(super) fn of_changes() -> Self {
+        const RATE: NonZeroU32 =
+            NonZeroU32::new(NODE_CHANGES_PER_SECOND).expect("the rate is not zero");
+        const BURST: NonZeroU32 =
+            NonZeroU32::new(NODE_CHANGES_BURST).expect("the burst is not zero");
+        Self::with(RATE, BURST)
+    }
+
+    fn with(rate: NonZeroU32, burst: NonZeroU32) -> Self {
         Self(RateLimiter::keyed(
-            Quota::per_second(RATE).allow_burst(BURST),
+            Quota::per_second(rate).allow_burst(burst),
         ))
     }
 

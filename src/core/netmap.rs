@@ -13,10 +13,12 @@ mod dial_plan;
 mod frame;
 mod full_map;
 mod message_builder;
+mod narrowing;
 mod node;
 mod outline;
 mod profile;
 mod routes;
+mod self_description;
 
 mod text;
 mod visible_peers_diff;

@@ -60,7 +60,7 @@ fn describe(state: &State, node: &Node) -> Value {
         "LastSeen": node.last_seen,
         "ApprovedRoutes": node.approved_routes,
         "CreatedAt": node.created_at,
-        "IsOnline": state.is_online(node.id),
+        "IsOnline": state.is_connected(node),
     })
 }
 

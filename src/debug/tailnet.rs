@@ -12,7 +12,7 @@ use super::view::{Rendered, View, pretty};
 pub(super) fn overview(view: &View) -> Rendered {
     let state = &view.basis.state;
     let total = state.node_count();
-    let online = state.nodes().filter(|it| state.is_online(it.id)).count();
+    let online = state.nodes().filter(|it| state.is_connected(it)).count();
     let expired = state.nodes().filter(|it| it.is_expired(view.now)).count();
     let ephemeral = state.nodes().filter(|it| it.ephemeral).count();
     let mut users = BTreeMap::<&str, usize>::new();
@@ -86,7 +86,7 @@ pub(super) fn derp(view: &View) -> Rendered {
 pub(super) fn routes(view: &View) -> Rendered {
     let state = &view.basis.state;
     let mut available = BTreeMap::<_, Vec<_>>::new();
-    for node in state.nodes().filter(|it| state.is_online(it.id)) {
+    for node in state.nodes().filter(|it| state.is_connected(it)) {
         for route in &node.approved_routes {
             if node.hostinfo.routable_ips.contains(route) {
                 available.entry(node.id).or_default().push(route);
@@ -118,7 +118,7 @@ pub(super) fn logins(view: &View) -> Rendered {
 
 fn primary_routes(state: &State) -> BTreeMap<String, NodeId> {
     let (table, mut routes) = (RouteTable::of(state), BTreeMap::new());
-    for node in state.nodes() {
+    for node in state.nodes().filter(|it| state.is_connected(it)) {
         routes.extend(
             table
                 .primary(node.id)

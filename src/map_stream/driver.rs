@@ -139,6 +139,9 @@ impl<'a> Driver<'a> {
         if self.config.has_changed().unwrap_or(false) {
             return Event::Config;
         }
+        if self.stream.has_new_warnings() {
+            return Event::Warnings;
+        }
         let due = self
             .keep_alive_at
             .min(self.leave_at.unwrap_or(self.keep_alive_at));
@@ -156,9 +159,11 @@ impl<'a> Driver<'a> {
 
     async fn handle(&mut self, event: Event, sink: &mut impl FrameSink) -> Result<(), StreamEnd> {
         let kind = match event {
-            Event::Item(_) | Event::ServiceState | Event::Config | Event::Closed => {
-                MessageKind::Delta
-            }
+            Event::Item(_)
+            | Event::ServiceState
+            | Event::Warnings
+            | Event::Config
+            | Event::Closed => MessageKind::Delta,
             Event::Request(_) => MessageKind::Request,
             Event::Timer => MessageKind::KeepAlive,
         };
@@ -188,6 +193,7 @@ impl<'a> Driver<'a> {
                 self.schedule_leave(service.should_move_clients());
                 self.stream.service(service)
             }
+            Event::Warnings => self.stream.warnings(),
             Event::Config => Step::SendFullMap(None),
             Event::Request(request) => Step::Send(self.stream.request_frame(*request)),
             Event::Timer => self.timer_step()?,
@@ -390,6 +396,7 @@ enum Event {
     Item(Result<Item, RecvError>),
     Request(Box<PingRequest>),
     ServiceState,
+    Warnings,
     Config,
     /// A keep-alive or the end of the stream may be due.
     Timer,

@@ -12,10 +12,10 @@ use tokio::sync::{broadcast, watch};
 use tokio::task::{JoinSet, spawn_blocking};
 use tokio::time::{Instant, sleep_until, timeout_at};
 
-use super::Clock;
 use super::headscale_metrics::HeadscaleMetrics;
 use super::service_state::ServiceState;
 use super::shared_delta::SharedDelta;
+use super::{Clock, duplicates};
 use crate::cluster::{Applied, AppliedChange, Cluster};
 use crate::reloadable::Reloadable;
 use crate::tasks::joined;
@@ -247,6 +247,9 @@ impl Batcher {
         let compute = move || compute_delta(before, committed, &reports, change, reset, now);
         let delta = joined(spawn_blocking(compute).await)?;
         self.metrics.batch(nodes, start.elapsed());
+        if reset || delta.changes_duplicates() {
+            duplicates::log_changes(&self.basis.state, &delta.basis().state);
+        }
         self.basis = Arc::clone(delta.basis());
         log_policy_error(&self.basis);
         self.published.send_replace(Arc::clone(&self.basis));

@@ -13,8 +13,10 @@ use hydrascale_core::types::{NodeId, ReplicaId};
 use tokio::task::JoinSet;
 use tokio::time::{MissedTickBehavior, interval};
 
+use super::duplicates::is_client_running;
 use super::metrics::{Bound, MapMetrics};
 use super::registry::{OpenStream, Registry};
+use crate::c2n::C2n;
 use crate::cluster::{Cluster, ProposeError};
 use crate::tasks::joined;
 
@@ -23,6 +25,8 @@ const COMPARE_EVERY: Duration = Duration::from_secs(1);
 /// Maximum number of records being proposed: part of the proposal queue, so that a burst of clients
 /// leaves room for its registrations. The rest follows as these complete.
 const OPENINGS_MAX: usize = 1024;
+/// Maximum number of clients that are checked at once. The rest follows at the next comparison.
+const CHECKS_MAX: usize = 256;
 
 /// Action required for the stream record of one node.
 #[derive(Debug, PartialEq, Eq)]
@@ -31,6 +35,8 @@ enum Step {
     Nothing,
     /// Record the stream; the argument is the newest recorded stream known.
     Open(MapStreamNo),
+    /// Another client process has a later stream elsewhere: record this one if its client runs.
+    Check,
     /// Record that this stream has ended.
     Close(MapStreamNo),
 }
@@ -67,7 +73,12 @@ impl ThisReplica {
         }
         match recorded {
             // The record of this stream, or of a later one on another replica.
-            Some(newer) if newer.no > stream.known && state.is_stream_open(newer) => Step::Nothing,
+            Some(newer) if newer.no > stream.known && state.is_stream_open(newer) => {
+                match !self.owns(newer) && newer.processes.is_other(stream.process) {
+                    true => Step::Check,
+                    false => Step::Nothing,
+                }
+            }
             Some(older) => Step::Open(stream.known.max(older.no)),
             None => Step::Open(stream.known),
         }
@@ -81,20 +92,36 @@ struct OpenResult {
     result: Result<MapStreamNo, ProposeError>,
 }
 
+/// Result of [`Step::Check`].
+struct CheckResult {
+    node: NodeId,
+    stream: u64,
+    is_running: bool,
+}
+
 pub(super) struct Recorder {
     cluster: Cluster,
     registry: Arc<Registry>,
+    c2n: Arc<C2n>,
     metrics: MapMetrics,
     this_replica: ThisReplica,
     /// Nodes to check.
     due: BTreeSet<NodeId>,
     openings: JoinSet<OpenResult>,
+    checks: JoinSet<CheckResult>,
+    /// Nodes in `checks`.
+    checked: BTreeSet<NodeId>,
     /// State of the last complete comparison; `None` if that must be repeated.
     compared: Option<Arc<State>>,
 }
 
 impl Recorder {
-    pub(super) fn new(cluster: Cluster, registry: Arc<Registry>, metrics: MapMetrics) -> Self {
+    pub(super) fn new(
+        cluster: Cluster,
+        registry: Arc<Registry>,
+        c2n: Arc<C2n>,
+        metrics: MapMetrics,
+    ) -> Self {
         let this_replica = ThisReplica {
             replica: cluster.replica_id(),
             incarnation: cluster.incarnation(),
@@ -102,10 +129,13 @@ impl Recorder {
         Self {
             cluster,
             registry,
+            c2n,
             metrics,
             this_replica,
             due: BTreeSet::new(),
             openings: JoinSet::new(),
+            checks: JoinSet::new(),
+            checked: BTreeSet::new(),
             compared: None,
         }
     }
@@ -119,6 +149,11 @@ impl Recorder {
                 Some(opened) = self.openings.join_next() => {
                     if let Some(opened) = joined(opened) {
                         self.handle_result(opened);
+                    }
+                }
+                Some(checked) = self.checks.join_next() => {
+                    if let Some(checked) = joined(checked) {
+                        self.handle_check(&checked);
                     }
                 }
                 _ = ticks.tick() => self.compare_all(),
@@ -169,7 +204,12 @@ impl Recorder {
                 Step::Nothing => {}
                 Step::Open(known) => {
                     if let Some(stream) = stream {
-                        self.open(node, stream.number, known);
+                        self.open(node, &stream, known);
+                    }
+                }
+                Step::Check => {
+                    if let Some(stream) = stream {
+                        self.check(&state, node, stream.number);
                     }
                 }
                 Step::Close(no) => self.cluster.record_stream_end(node, no),
@@ -180,11 +220,45 @@ impl Recorder {
         }
     }
 
-    fn open(&mut self, node: NodeId, stream: u64, known: MapStreamNo) {
+    fn check(&mut self, state: &State, node: NodeId, stream: u64) {
+        let row = state.node(node).filter(|_| self.checks.len() < CHECKS_MAX);
+        let Some(row) = row.cloned().filter(|_| self.checked.insert(node)) else {
+            return;
+        };
+        let c2n = Arc::clone(&self.c2n);
+        self.checks.spawn(async move {
+            let is_running = is_client_running(&c2n, &row).await;
+            CheckResult {
+                node,
+                stream,
+                is_running,
+            }
+        });
+    }
+
+    /// Takes the record back for a client that runs. If the other one runs too, its replica does the
+    /// same, and the state shows two processes that take turns.
+    fn handle_check(&mut self, result: &CheckResult) {
+        self.checked.remove(&result.node);
+        self.compared = None;
+        let stream = self.registry.stream(result.node);
+        let stream =
+            stream.filter(|it| result.is_running && it.number == result.stream && !it.opening);
+        if let Some(stream) = stream {
+            self.open(
+                result.node,
+                &stream,
+                self.cluster.newest_stream(result.node),
+            );
+        }
+    }
+
+    fn open(&mut self, node: NodeId, stream: &OpenStream, known: MapStreamNo) {
+        let (stream, process) = (stream.number, stream.process);
         self.registry.set_opening(node, stream, true);
         let cluster = self.cluster.clone();
         self.openings.spawn(async move {
-            let result = cluster.record_stream(node, known).await;
+            let result = cluster.record_stream(node, known, process).await;
             OpenResult {
                 node,
                 stream,

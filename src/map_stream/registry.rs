@@ -30,6 +30,8 @@ pub(super) struct OpenStream {
     pub(super) number: u64,
     /// Newest recorded stream of the node when this stream started.
     pub(super) known: MapStreamNo,
+    /// Number of the client's process.
+    pub(super) process: u64,
     /// True while its record is proposed and the outcome is not known yet.
     pub(super) opening: bool,
     replaced: CancellationToken,
@@ -46,7 +48,7 @@ pub(super) struct Registration<'a> {
 impl Registry {
     /// Takes the node's slot and ends the stream that occupied it. `known` is the newest recorded
     /// stream of the node.
-    pub(super) fn enter(&self, node: NodeId, known: MapStreamNo) -> Registration<'_> {
+    pub(super) fn enter(&self, node: NodeId, known: MapStreamNo, process: u64) -> Registration<'_> {
         let replaced = CancellationToken::new();
         let mut streams = self.streams.lock();
         streams.last_number += 1;
@@ -54,6 +56,7 @@ impl Registry {
         let stream = OpenStream {
             number,
             known,
+            process,
             opening: false,
             replaced: replaced.clone(),
         };
@@ -137,8 +140,8 @@ mod tests {
     #[tokio::test]
     async fn a_newer_stream_replaces_the_older_and_keeps_its_place() {
         let registry = Registry::default();
-        let older = registry.enter(NodeId(1), MapStreamNo::default());
-        let newer = registry.enter(NodeId(1), MapStreamNo::default());
+        let older = registry.enter(NodeId(1), MapStreamNo::default(), 0);
+        let newer = registry.enter(NodeId(1), MapStreamNo::default(), 0);
         older.replaced().await;
         assert!(!newer.replaced.is_cancelled());
         drop(older);
@@ -150,8 +153,8 @@ mod tests {
     #[tokio::test]
     async fn beginnings_and_ends_are_told_once() {
         let registry = Registry::default();
-        let registration = registry.enter(NodeId(1), MapStreamNo::default());
-        registry.enter(NodeId(2), MapStreamNo::default());
+        let registration = registry.enter(NodeId(1), MapStreamNo::default(), 0);
+        registry.enter(NodeId(2), MapStreamNo::default(), 0);
         assert_eq!(
             registry.changed().await,
             BTreeSet::from([NodeId(1), NodeId(2)])

@@ -15,7 +15,7 @@ pub const STALE_SERVICE_MAX: Duration = Duration::from_secs(15 * 60);
 /// may be a minority. Clients that find no better replica are back before [`STALE_SERVICE_MAX`].
 const LAST_HAND_OFF_AFTER: Duration = Duration::from_secs(13 * 60);
 /// First capability version with display messages (`tailcfg.DisplayMessages`).
-const DISPLAY_MESSAGES_CAPVER: u16 = 117;
+pub(super) const DISPLAY_MESSAGES_CAPVER: u16 = 117;
 /// Id of the warning in `tailcfg.MapResponse.DisplayMessages`.
 const WARNING_ID: &str = "hydrascale-control-degraded";
 const WARNING_TITLE: &str = "Control plane degraded";

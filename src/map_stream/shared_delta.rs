@@ -45,6 +45,11 @@ impl SharedDelta {
         self.delta.concerns_clients()
     }
 
+    /// Returns true if several clients have started or stopped using one node.
+    pub(super) const fn changes_duplicates(&self) -> bool {
+        self.delta.changes_duplicates()
+    }
+
     /// Returns true if computing the viewer's message takes so long that it would delay other
     /// tasks.
     pub(super) fn is_heavy_for(&self, viewer: NodeId, encoding: Encoding) -> bool {

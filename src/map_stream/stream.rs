@@ -8,6 +8,7 @@ use hydrascale_core::state::{Node, State};
 use hydrascale_core::tailcfg::{MapResponse, PingRequest, TkaInfo};
 use hydrascale_core::types::{NodeId, NodeKey, Timestamp};
 
+use super::duplicates;
 use super::full_maps::SharedFullMap;
 use super::service_state::ServiceState;
 use super::shared_delta::SharedDelta;
@@ -25,6 +26,8 @@ pub struct StreamRequest {
     pub capver: u16,
     /// True if the replica could not confirm that it was up to date when the request arrived.
     pub stale: bool,
+    /// Number of the client's process (`state::Processes::number`).
+    pub process: u64,
 }
 
 /// Number of messages that a client requests.
@@ -55,6 +58,10 @@ pub(super) struct MapStream {
     service: ServiceState,
     /// True if the last full map was that of an expired node, which gets no deltas.
     is_expired: bool,
+    /// True if several clients run with the keys of the node.
+    is_duplicated: bool,
+    /// True if the client shows the warning about that.
+    shows_duplicate: bool,
 }
 
 /// Next action of the driver.
@@ -98,6 +105,8 @@ impl MapStream {
             basis: None,
             service: ServiceState::Normal,
             is_expired: false,
+            is_duplicated: false,
+            shows_duplicate: false,
         }
     }
 
@@ -130,8 +139,9 @@ impl MapStream {
             // An empty peer list removes no peers: removed peers must be listed.
             message.peers_removed = self.sent_peers();
         }
-        if service.warns() || self.service.warns() {
-            service.announce(&mut message, self.request.capver);
+        self.is_duplicated = basis.state.is_duplicated(viewer.id);
+        if service.warns() || self.service.warns() || self.is_duplicated || self.shows_duplicate {
+            self.announce(service, &mut message);
         }
         (self.service, self.is_expired) = (service, is_expired);
         self.sent_version = basis.version();
@@ -173,6 +183,9 @@ impl MapStream {
         };
         self.sent_version = basis.version();
         self.basis = Some(Arc::clone(basis));
+        if delta.changes_duplicates() {
+            self.is_duplicated = basis.state.is_duplicated(self.request.node_id);
+        }
         step
     }
 
@@ -206,9 +219,28 @@ impl MapStream {
         if service.warns() == warned {
             return Step::Idle;
         }
+        self.warnings()
+    }
+
+    /// Returns true if the client needs [`Self::warnings`] after a delta.
+    pub(super) const fn has_new_warnings(&self) -> bool {
+        self.is_duplicated != self.shows_duplicate
+    }
+
+    /// Returns the message with the current warnings.
+    pub(super) fn warnings(&mut self) -> Step {
         let mut message = MapResponse::default();
-        service.announce(&mut message, self.request.capver);
+        self.announce(self.service, &mut message);
         Step::Send(encode(&message, self.encoding()))
+    }
+
+    /// Adds all warnings to a message: old clients replace the whole list.
+    fn announce(&mut self, service: ServiceState, message: &mut MapResponse) {
+        service.announce(message, self.request.capver);
+        let showed = std::mem::replace(&mut self.shows_duplicate, self.is_duplicated);
+        if showed || self.is_duplicated {
+            duplicates::announce(self.is_duplicated, message, self.request.capver);
+        }
     }
 
     /// Returns the message with a request to the client. It is a keep-alive, so that the client does

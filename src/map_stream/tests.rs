@@ -1,6 +1,7 @@
 //! Tests of map streams on an in-memory cluster, from the client's side, with a paused clock that
 //! only advances while all tasks wait.
 
+mod duplicates;
 mod lifetime;
 mod messages;
 mod pace;
@@ -199,6 +200,7 @@ fn request(node_id: NodeId) -> StreamRequest {
         zstd: false,
         capver: 130,
         stale: false,
+        process: 0,
     }
 }
 

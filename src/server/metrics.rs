@@ -256,8 +256,8 @@ fn budget_samples(budget: &Budget) -> Vec<Sample> {
 fn cluster_samples(cluster: &Cluster, streams: &MapStreams) -> Vec<Sample> {
     let state = cluster.state();
     let online = state
-        .map_streams()
-        .filter(|stream| state.is_online(stream.node_id))
+        .nodes()
+        .filter(|node| state.is_connected(node))
         .count();
     vec![
         gauge(
@@ -274,7 +274,7 @@ fn cluster_samples(cluster: &Cluster, streams: &MapStreams) -> Vec<Sample> {
         ),
         gauge(
             "nodes_online",
-            "Nodes with a map stream on a live replica",
+            "Nodes with a map stream on a live replica and a key that has not expired",
             count(online),
         ),
     ]

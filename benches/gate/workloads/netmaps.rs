@@ -150,6 +150,7 @@ impl Replica {
             replica_id: OTHER_REPLICA.0,
             incarnation: INCARNATION,
             known: None,
+            process: 0,
         });
         let (section, frames) = self.command("online", peers.len(), open).await?;
         let patch = PeerChange {

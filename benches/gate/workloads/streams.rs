@@ -117,6 +117,7 @@ impl Streams {
             zstd: true,
             capver: CAPVER,
             stale: false,
+            process: 0,
         };
         let (server, state) = (self.server.clone(), self.cluster.state());
         let frames = self.sender.clone();

@@ -88,8 +88,8 @@ fn is_one_of_each(addresses: &[IpAddr]) -> bool {
     }
 }
 
-/// Checks that exactly one of the nodes approved for a route is primary, and that this node is
-/// online if any of them is.
+/// Checks that exactly one of the nodes approved for a route is primary if any of them is online,
+/// and that no offline node is.
 pub fn primaries(history: &History) -> Verdict {
     check_lists(history, |_, nodes| {
         let mut owners: BTreeMap<&str, &str> = BTreeMap::new();
@@ -104,15 +104,14 @@ pub fn primaries(history: &History) -> Verdict {
                 }
             }
         }
+        if let Some(node) = nodes.iter().find(|it| !it.online && !it.routes.is_empty()) {
+            return Err(format!("node {} serves routes but is offline", node.id));
+        }
         for (route, may) in candidates(nodes) {
-            let Some(owner) = owners.get(route) else {
+            let mut online = may.iter().filter(|node| node.online).peekable();
+            let is_owner = |node: &&ListedNode| owners.get(route) == Some(&node.id.as_str());
+            if online.peek().is_some() && !online.any(is_owner) {
                 return Err(format!("no node is primary for {route}"));
-            };
-            let serves = may.iter().any(|node| node.id == *owner && node.online);
-            if !serves && may.iter().any(|node| node.online) {
-                return Err(format!(
-                    "node {owner} is primary for {route} but offline; another candidate is online"
-                ));
             }
         }
         Ok(owners.len())

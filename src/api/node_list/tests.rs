@@ -23,7 +23,7 @@ async fn connect(tailnet: &TestTailnet, id: u64) {
     let known = tailnet.cluster.newest_stream(NodeId(id));
     tailnet
         .cluster
-        .record_stream(NodeId(id), known)
+        .record_stream(NodeId(id), known, 0)
         .await
         .unwrap();
 }

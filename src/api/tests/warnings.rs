@@ -31,6 +31,7 @@ async fn a_client_that_is_too_old_for_pinned_relays_is_named() {
             replica_id,
             incarnation,
             known: None,
+            process: 0,
         }))
         .await;
     assert!(tailnet.cluster.report().warnings.is_empty());

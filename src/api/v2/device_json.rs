@@ -122,7 +122,7 @@ impl<'a> DeviceView<'a> {
             "created": node.created_at,
             "expires": node.expires_at.map_or_else(|| ZERO_TIME.to_owned(), |at| at.to_string()),
             "keyExpiryDisabled": node.expires_at.is_none(),
-            "connectedToControl": state.is_online(node.id),
+            "connectedToControl": state.is_connected(node),
             "isEphemeral": node.ephemeral,
             "isExternal": false,
             "machineKey": node.machine_key,
@@ -134,8 +134,11 @@ impl<'a> DeviceView<'a> {
             "tailnetLockKey": lock_key.unwrap_or_default(),
             "tailnetLockError": lock_error.unwrap_or_default(),
         });
-        if !state.is_online(node.id) {
-            device["lastSeen"] = json!(node.last_seen.unwrap_or(node.created_at));
+        if !state.is_connected(node) {
+            device["lastSeen"] = json!(state.last_connected(node));
+        }
+        if state.is_duplicated(node.id) {
+            device["multipleConnections"] = json!(true);
         }
         device
     }

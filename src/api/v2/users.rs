@@ -108,7 +108,7 @@ fn find<'a>(state: &'a State, id: &str) -> Result<&'a Arc<User>, ApiError> {
 fn user_json(state: &State, user: &User, now: Timestamp) -> Value {
     let profile = user_profile(state, user.id).unwrap_or_default();
     let nodes = || state.nodes_by_user(user.id);
-    let is_connected = nodes().any(|node| state.is_online(node.id));
+    let is_connected = nodes().any(|node| state.is_connected(node));
     let last_seen = nodes().filter_map(|node| node.last_seen).max();
     json!({
         "id": user.id.to_string(),

@@ -164,6 +164,7 @@ fn a_script_that_expires_unseen_nodes_expires_no_others() {
             replica_id: 1,
             incarnation: 1,
             known: None,
+            process: 0,
         };
         world.propose(Op::OpenMapStream(stream)).await;
         world.control.advance(365 * day);

@@ -100,6 +100,7 @@ impl Three {
             replica_id,
             incarnation: 1,
             known: None,
+            process: 0,
         };
         let opened = self.cluster.propose(Op::OpenMapStream(open));
         self.server.block_on(opened).unwrap().stream_no

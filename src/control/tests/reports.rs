@@ -8,6 +8,7 @@ use hydrascale_proto::state::v1::{CreateWebhook, EventKind};
 use serde_json::json;
 
 use super::super::Limit;
+use super::super::limits::NODE_CHANGES_BURST;
 use super::super::testing::within;
 use super::map::{join, registered, report, server_with_key, stored};
 
@@ -131,5 +132,21 @@ async fn a_streaming_request_alone_reports_what_it_knows() {
             .unwrap()
             .disco_key,
         None
+    );
+}
+
+#[tokio::test]
+async fn a_node_that_changes_its_description_without_end_is_told_to_wait() {
+    let (server, client, session) = registered().await;
+    for number in 0..4 * NODE_CHANGES_BURST {
+        let hostinfo = json!({ "Hostinfo": { "OS": number.to_string() } });
+        session
+            .post("/machine/map", &report(&client, hostinfo))
+            .await;
+    }
+    let refused = server.control.metrics().limit_hits(Limit::NodeChanges);
+    assert!(
+        (1..=u64::from(3 * NODE_CHANGES_BURST)).contains(&refused),
+        "{refused}"
     );
 }

@@ -11,7 +11,8 @@ use bytes::Bytes;
 use super::dial_plan::dial_plan;
 use super::frame::encode_in_steps;
 use super::message_builder::{MessageBuilder, concerns_itself};
-use super::node::NodeContext;
+use super::narrowing::may_narrow;
+use super::node::{NodeContext, stores_netmap};
 use super::outline::Outline;
 use super::profile::owner;
 use super::{BASE_FILTER, Basis, Encoding, NetmapConfig};
@@ -114,7 +115,13 @@ impl Delta {
             ..
         } = &self.change;
         let in_all_maps = *derp_map || *extra_records || self.change.dns_overrides;
+        let in_all_maps = in_all_maps || self.changes_duplicates();
         !nodes.is_empty() || !users.is_empty() || in_all_maps || self.difference.is_some()
+    }
+
+    /// Returns true if several clients have started or stopped using one node.
+    pub const fn changes_duplicates(&self) -> bool {
+        self.change.duplicates
     }
 
     /// Returns true if computing and encoding an outline takes considerable time.
@@ -337,8 +344,12 @@ impl Delta {
         let changes_role =
             self.before.connectors.contains(id) != self.after.connectors.contains(id);
         if changes_role || difference.is_some_and(|it| it.may_change_filter(new, id)) {
-            let filter = self.after.filter(id);
-            if self.before.filter(id) != filter {
+            let (earlier, filter) = (self.before.filter(id), self.after.filter(id));
+            if earlier != filter {
+                if may_narrow(&earlier, &filter) && stores_netmap(&new.attributes(id)) {
+                    // After a restart without a replica, the client enforces the stored filter.
+                    builder.force_rebuild();
+                }
                 let filters = [(BASE_FILTER.to_owned(), Some(filter))];
                 builder.message.packet_filters = filters.into();
             }

@@ -2,9 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use super::node::{NodeContext, endpoints};
+use super::node::NodeContext;
 use super::outline::Outline;
 use super::profile::{owner, user_profile};
+use super::self_description::endpoints;
 use crate::state::{Change, Node, NodeChange, State};
 use crate::tailcfg::{MapResponse, PeerChange};
 use crate::types::{RegionId, UserId};
@@ -73,13 +74,17 @@ impl MessageBuilder {
         self.message.dns_config = Some(dns);
     }
 
+    /// Adds an unchanged field that makes the client rebuild its netmap. Client 1.102 stores its
+    /// packet filter and shows new profiles only after a rebuild.
+    pub(super) fn force_rebuild(&mut self) {
+        self.message.collect_services = Some(false);
+    }
+
     /// Returns the message; `None` if it is empty.
     pub(super) fn finish(mut self, before: &State, after: &State) -> Option<MapResponse> {
-        // Client 1.102 shows a profile in its status only after a rebuild of its netmap, which this
-        // unchanged field causes.
         let differs = |id: &UserId| user_profile(before, *id) != user_profile(after, *id);
         if self.owners.iter().any(differs) {
-            self.message.collect_services = Some(false);
+            self.force_rebuild();
         }
         let profiles = self
             .owners

@@ -1,7 +1,7 @@
 //! Nodes in netmaps (`tailcfg.Node`), as sent to their peers and to themselves.
 
 use std::collections::BTreeSet;
-use std::net::{IpAddr, SocketAddr};
+use std::net::IpAddr;
 
 use ipnet::IpNet;
 use serde_json::{Value, json};
@@ -9,12 +9,12 @@ use serde_json::{Value, json};
 use super::connectors::{APP_CONNECTORS, STORE_ROUTES};
 use super::profile::owner;
 use super::routes::exit_routes;
-use super::text::plain;
+use super::self_description::{endpoints, hostinfo};
 use super::{Basis, NetmapConfig};
 use crate::dns::node_name;
 use crate::lock::LOCK_ATTRIBUTE;
-use crate::state::{HostinfoSummary, Node, State};
-use crate::tailcfg::{self, CapMap, Hostinfo, Location, MapResponse};
+use crate::state::{Node, State};
+use crate::tailcfg::{self, CapMap, MapResponse};
 use crate::types::{MachineKey, NodeKey, RegionId, Timestamp};
 
 /// Attribute of a node whose client stores its netmap, and starts from it while no replica can be
@@ -46,7 +46,7 @@ impl NodeContext<'_> {
         let routes = primary.chain(exit_routes(node)).collect();
         let mut cap_map = capabilities(self.config, &self.basis.state);
         cap_map.extend(self.basis.engine.attributes(node.id));
-        if cap_map.contains_key(STORE_NO_NETMAP) {
+        if !stores_netmap(&cap_map) {
             cap_map.remove(STORE_NETMAP);
         }
         if self.basis.state.lock().enabled().is_some() {
@@ -115,7 +115,7 @@ fn describe(
         addresses,
         endpoints: Some(if expired { vec![] } else { endpoints(node) }),
         home_derp: node.home_derp.filter(|_| !expired).unwrap_or(RegionId(0)),
-        hostinfo: Some(reduced(&node.hostinfo)),
+        hostinfo: Some(hostinfo(node)),
         created: Some(node.created_at),
         cap: node.capver,
         tags: node.tags.clone(),
@@ -194,38 +194,7 @@ fn addresses(node: &Node) -> Vec<IpNet> {
     v4.into_iter().chain(v6).map(IpNet::from).collect()
 }
 
-pub(super) fn endpoints(node: &Node) -> Vec<SocketAddr> {
-    node.endpoints
-        .iter()
-        .map(|endpoint| endpoint.addr)
-        .collect()
-}
-
-/// Returns the fields of a Hostinfo that peers need; the others stay private.
-fn reduced(hostinfo: &HostinfoSummary) -> Hostinfo {
-    Hostinfo {
-        os: plain(&hostinfo.os),
-        hostname: plain(&hostinfo.hostname),
-        services: hostinfo.peer_api.clone(),
-        sharee_node: hostinfo.sharee_node,
-        location: hostinfo.location.as_deref().map(plain_location),
-        routable_ips: hostinfo.routable_ips.clone(),
-        ssh_host_keys: hostinfo
-            .ssh_host_keys
-            .iter()
-            .map(|key| plain(key))
-            .collect(),
-        app_connector: hostinfo.app_connector,
-        ..Default::default()
-    }
-}
-
-fn plain_location(location: &Location) -> Location {
-    Location {
-        country: plain(&location.country),
-        country_code: plain(&location.country_code),
-        city: plain(&location.city),
-        city_code: plain(&location.city_code),
-        ..location.clone()
-    }
+/// Returns true if the client of a node with these attributes stores its netmap.
+pub(super) fn stores_netmap(attributes: &CapMap) -> bool {
+    !attributes.contains_key(STORE_NO_NETMAP)
 }

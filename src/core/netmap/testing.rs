@@ -240,6 +240,7 @@ impl World {
             replica_id: replica,
             incarnation: self.incarnation,
             known: None,
+            process: 0,
         }));
     }
 

@@ -9,3 +9,5 @@ mod overrides;
 mod policy;
 mod routers;
 mod scenarios;
+mod self_description;
+mod stored_filter;

@@ -53,6 +53,8 @@ pub struct Change {
     pub dns_challenges: bool,
     /// True if [`super::State::alarms`] changed.
     pub alarms: bool,
+    /// True if [`super::State::is_duplicated`] changed for a node that still exists.
+    pub duplicates: bool,
 }
 
 impl Change {
@@ -85,6 +87,7 @@ impl Change {
         self.dns_overrides |= later.dns_overrides;
         self.dns_challenges |= later.dns_challenges;
         self.alarms |= later.alarms;
+        self.duplicates |= later.duplicates;
     }
 
     /// Adds the changes of one node.

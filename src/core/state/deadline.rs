@@ -13,6 +13,8 @@ pub(super) enum Deadline {
     Login(String),
     /// The grace period after the node's map stream ended is over: the node goes offline.
     MapStream(NodeId),
+    /// The clients of the node have stopped taking turns: it is no longer duplicated.
+    Duplicate(NodeId),
     /// The ephemeral node was offline for too long: it is deleted.
     Ephemeral(NodeId),
     /// An attribute of the node expires.
@@ -67,6 +69,7 @@ impl Deadlines {
             Deadline::Expiry(id) => Some(*id),
             Deadline::Login(_)
             | Deadline::MapStream(_)
+            | Deadline::Duplicate(_)
             | Deadline::ExpiryWarning(_)
             | Deadline::Ephemeral(_)
             | Deadline::Attribute(_)

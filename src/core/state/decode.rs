@@ -10,8 +10,8 @@ use super::attributes::NodeAttributes;
 use super::convert::{endpoints_from_proto, relay_from_proto, settings_from_proto, timestamp};
 use super::load_error::RowError;
 use super::{
-    ApiKey, ExtraRecords, MapStream, Node, PendingLogin, PolicyVersion, PreAuthKey, Replica,
-    SshApproval, SshCheck, SshLogin, Tailnet, User, UserRole, hostinfo,
+    ApiKey, ExtraRecords, MapStream, Node, PendingLogin, PolicyVersion, PreAuthKey, Processes,
+    Replica, SshApproval, SshCheck, SshLogin, Tailnet, User, UserRole, hostinfo,
 };
 use crate::tailcfg::DnsRecord;
 use crate::types::{DiscoKey, MachineKey, NodeId, NodeKey, RegionId, ReplicaId, Timestamp, UserId};
@@ -162,6 +162,11 @@ pub(super) fn map_stream(row: v1::MapStreamRow) -> Result<MapStream, RowError> {
         incarnation: row.incarnation,
         opened_at: Timestamp::from_unix_ms(row.opened_at_ms),
         closed_at: timestamp(row.closed_at_ms),
+        processes: Processes {
+            recent: Processes::padded(row.processes.into_iter()),
+            has_returned: row.has_returned,
+            duplicated_until: timestamp(row.duplicated_until_ms),
+        },
     })
 }
 

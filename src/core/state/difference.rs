@@ -10,12 +10,24 @@ use crate::types::NodeId;
 
 impl State {
     /// Returns the nodes that may differ in their row, owner or pre-auth key (with its owner), or
-    /// that exist or are online in only one of the states.
+    /// that exist, are online, connected or duplicated in only one of the states.
     pub fn differing_nodes(&self, other: &Self) -> BTreeSet<NodeId> {
         let mut ids = differing(&self.nodes, &other.nodes, Arc::ptr_eq);
-        ids.extend(differing(&self.map_streams, &other.map_streams, |_, _| {
-            true
-        }));
+        ids.extend(differing(
+            &self.map_streams,
+            &other.map_streams,
+            |one, other| {
+                one.processes.duplicated_until.is_some()
+                    == other.processes.duplicated_until.is_some()
+            },
+        ));
+        let announced = |state: &Self| state.tailnet().map(|tailnet| tailnet.announced_until);
+        if announced(self) != announced(other) {
+            let expired = self
+                .nodes()
+                .filter(|it| self.is_connected(it) != other.is_connected(it));
+            ids.extend(expired.map(|node| node.id));
+        }
         let users = differing(&self.users, &other.users, Arc::eq);
         let mut keys = differing(&self.pre_auth_keys, &other.pre_auth_keys, Arc::eq);
         if !users.is_empty() {

@@ -324,6 +324,7 @@ fn presence(world: &mut World) {
         replica_id: 2,
         incarnation: 1,
         known: None,
+        process: 0,
     };
     let open = Command {
         op: Some(v1::command::Op::OpenMapStream(open)),

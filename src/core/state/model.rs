@@ -10,6 +10,7 @@ pub use hydrascale_proto::state::v1::{RegisterMethod, SuspendedBy, UserRole};
 use ipnet::{IpNet, Ipv4Net, Ipv6Net};
 
 use super::attributes::NodeAttributes;
+use super::duplicates::Processes;
 use super::hostinfo::HostinfoSummary;
 use crate::tailcfg::DnsRecord;
 use crate::types::{DiscoKey, MachineKey, NodeId, NodeKey, RegionId, ReplicaId, Timestamp, UserId};
@@ -294,6 +295,8 @@ pub struct MapStream {
     pub opened_at: Timestamp,
     /// Time at which the stream closed; the node stays online for a grace period after it.
     pub closed_at: Option<Timestamp>,
+    /// Client processes of this stream and of those before it.
+    pub processes: Processes,
 }
 
 /// Version of the policy.

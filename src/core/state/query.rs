@@ -297,6 +297,19 @@ impl State {
         self.map_streams.contains_key(&id)
     }
 
+    /// Returns true if the node is online and the expiry of its key has not been announced. This is
+    /// what administrators see: an expired node keeps its map stream, but has no peers.
+    pub fn is_connected(&self, node: &Node) -> bool {
+        self.is_online(node.id) && !node.is_expired(self.effective_now(Timestamp::default()))
+    }
+
+    /// Returns the time since which a node is not connected, if it is not.
+    pub fn last_connected(&self, node: &Node) -> Timestamp {
+        let expired = node.expires_at.filter(|_| self.is_online(node.id));
+        let last_seen = node.last_seen.unwrap_or(node.created_at);
+        expired.map_or(last_seen, |expired| expired.max(last_seen))
+    }
+
     /// Returns the current policy; `None` until one is set.
     pub fn policy(&self) -> Option<&Arc<PolicyVersion>> {
         self.policies.get_max().map(|(_, policy)| policy)

@@ -251,6 +251,7 @@ pub(super) fn pending_login(login: &PendingLogin) -> Row {
 }
 
 pub(super) fn map_stream(stream: &MapStream) -> Row {
+    let processes = stream.processes;
     let message = v1::MapStreamRow {
         node_id: stream.node_id.0,
         stream_no: Some(stream.no.into()),
@@ -258,6 +259,9 @@ pub(super) fn map_stream(stream: &MapStream) -> Row {
         incarnation: stream.incarnation,
         opened_at_ms: stream.opened_at.unix_ms(),
         closed_at_ms: stream.closed_at.map(|at| at.unix_ms()),
+        processes: processes.recent.into_iter().filter(|it| *it != 0).collect(),
+        has_returned: processes.has_returned,
+        duplicated_until_ms: processes.duplicated_until.map(|at| at.unix_ms()),
     };
     row(Table::MapStreams.id_key(stream.node_id.0), &message)
 }

@@ -35,7 +35,11 @@ impl State {
         let at = stream
             .and_then(|stream| self.map_stream_end(stream))
             .map(|end| end.offline_at);
+        let duplicated_until = stream.and_then(|stream| stream.processes.duplicated_until);
         self.index.deadlines.set(Deadline::MapStream(id), at);
+        self.index
+            .deadlines
+            .set(Deadline::Duplicate(id), duplicated_until);
     }
 
     pub(super) fn refresh_node_deadlines(&mut self, id: NodeId) {

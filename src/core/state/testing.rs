@@ -363,6 +363,7 @@ impl World {
             replica_id: replica,
             incarnation,
             known: None,
+            process: 0,
         });
         let stream = self.state.map_stream(node).unwrap();
         assert_eq!(stream.replica, ReplicaId(replica));

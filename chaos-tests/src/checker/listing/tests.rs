@@ -148,6 +148,7 @@ fn addresses_are_of_each_family_and_belong_to_one_node_for_ever() {
 fn a_route_has_one_primary() {
     let routes = |node: ListedNode, routes: &[&str]| ListedNode {
         routes: routes.iter().map(|route| (*route).to_owned()).collect(),
+        online: true,
         ..node
     };
     let exits = list(
@@ -178,6 +179,8 @@ fn a_route_has_one_primary() {
     let listed = |one, two| vec![list(0, &[one, two])];
     let fine = listed(candidate(1, false, false), candidate(2, true, true));
     assert_eq!(primaries(&history(fine)), Verdict::Holds(1));
+    let all_offline = listed(candidate(1, false, false), candidate(2, false, false));
+    assert_eq!(primaries(&history(all_offline)), Verdict::NothingSeen);
     let no_primary = listed(candidate(1, false, false), candidate(2, true, false));
     assert!(complaint(primaries, no_primary).contains("no node is primary"));
     let gone = listed(candidate(1, false, true), candidate(2, true, false));

@@ -79,3 +79,34 @@ fn route_moves_once(set_working: fn(&mut World, NodeId, bool)) {
         }
     }
 }
+
+#[test]
+fn no_outage_takes_the_default_routes_from_an_exit_node_of_a_via_grant() {
+    let mut world = World::new();
+    world.replica_up(1);
+    world.set_policy(&VIA.replace(SUBNET, "autogroup:internet"));
+    let [viewer, first, second] = [1, 2, 3].map(|n| world.register(n, n + 10, "alice").unwrap());
+    for id in [first, second] {
+        let update = pb::UpdateNode {
+            hostinfo_json: r#"{"RoutableIPs":["0.0.0.0/0","::/0"]}"#.into(),
+            ..Default::default()
+        };
+        world.update(id, update);
+        world.open(id, 1);
+        world.tag(id, &["tag:router"]);
+        world.approve(id, &["0.0.0.0/0", "::/0"]);
+    }
+    let outages: [&dyn Fn(&mut World); 4] = [
+        &|world| world.close(first),
+        &|world| world.open(first, 1),
+        &|world| world.expire(second, Some(0)),
+        &|world| world.replica_down(1),
+    ];
+    for outage in outages {
+        outage(&mut world);
+        world.pass(60_000);
+        world.take_delta();
+        let routes = [first, second].map(|id| world.basis().routes(viewer, id).len());
+        assert_eq!(routes, [2, 2]);
+    }
+}

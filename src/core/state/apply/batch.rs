@@ -104,6 +104,7 @@ mod tests {
                 replica_id: 1,
                 incarnation: 1,
                 known: None,
+                process: 0,
             });
             Command { op: Some(op) }
         });

@@ -22,6 +22,7 @@ impl Txn<'_> {
             match deadline {
                 Deadline::Login(auth_id) => self.delete_login(&auth_id),
                 Deadline::MapStream(id) => self.go_offline(id),
+                Deadline::Duplicate(id) => self.end_duplicate(id),
                 Deadline::Ephemeral(id) => self.delete_inactive(id),
                 Deadline::Attribute(id) => self.expire_attributes(id),
                 Deadline::ExpiryWarning(id) => self.warn_of_expiry(id),
@@ -45,6 +46,13 @@ impl Txn<'_> {
                 last_seen,
                 ..(*node).clone()
             });
+        }
+    }
+
+    fn end_duplicate(&mut self, id: NodeId) {
+        if let Some(mut stream) = self.state.map_stream(id).copied() {
+            stream.processes.duplicated_until = None;
+            self.put_map_stream(stream);
         }
     }
 

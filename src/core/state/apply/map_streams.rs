@@ -38,6 +38,9 @@ impl Txn<'_> {
             index: self.ctx.index,
             position,
         };
+        let previous = self.state.map_stream(node_id);
+        let replaces_open = previous.is_some_and(|stream| self.state.is_stream_open(stream));
+        let processes = previous.map(|stream| stream.processes).unwrap_or_default();
         self.put_map_stream(MapStream {
             node_id,
             no,
@@ -45,6 +48,7 @@ impl Txn<'_> {
             incarnation: op.incarnation,
             opened_at: self.now(),
             closed_at: None,
+            processes: processes.after(op.process, replaces_open, self.now()),
         });
         Ok(Done {
             id: node_id.0,
@@ -110,6 +114,7 @@ mod tests {
             replica_id: 1,
             incarnation: 1,
             known: None,
+            process: 0,
         };
         assert!(world.ok(command).change.nodes[&node].online);
         let no = world.state.map_stream(node).unwrap().no;
@@ -136,6 +141,7 @@ mod tests {
             replica_id: 1,
             incarnation: 1,
             known: None,
+            process: 0,
         });
         refusal(&refused);
         assert!(refused.change.nodes[&node].online);
@@ -154,6 +160,7 @@ mod tests {
             replica_id: 2,
             incarnation: 1,
             known: None,
+            process: 0,
         };
         assert!(world.ok(command).change.is_empty());
         assert!(world.close(node, first).writes.is_empty());
@@ -170,6 +177,7 @@ mod tests {
             replica_id: 1,
             incarnation: 1,
             known: Some(known.into()),
+            process: 0,
         }
     }
 
@@ -213,6 +221,7 @@ mod tests {
                 replica_id,
                 incarnation: 1,
                 known: None,
+                process: 0,
             })),
         };
         world.ok(Batch {
@@ -249,6 +258,7 @@ mod tests {
             replica_id,
             incarnation,
             known: None,
+            process: 0,
         };
         assert_eq!(
             refusal(&world.apply(open(9, 1, 1))).0,

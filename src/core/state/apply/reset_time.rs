@@ -13,8 +13,8 @@ use super::result::{OpResult, done};
 use super::txn::{ApplyContext, Txn};
 use crate::state::rows::Table;
 use crate::state::{
-    ApiKey, CLI_LOGIN_LIFETIME, MapStream, Node, OAUTH_TOKEN_LIFETIME, PreAuthKey, Replica,
-    SIGN_IN_LIFE, State,
+    ApiKey, CLI_LOGIN_LIFETIME, MapStream, Node, OAUTH_TOKEN_LIFETIME, PreAuthKey, Processes,
+    Replica, SIGN_IN_LIFE, State,
 };
 use crate::types::Timestamp;
 
@@ -231,6 +231,8 @@ impl Txn<'_> {
             self.put_map_stream(MapStream {
                 opened_at: step.past(stream.opened_at),
                 closed_at: stream.closed_at.map(|at| step.past(at)),
+                // Clients that still take turns are found again.
+                processes: Processes::default(),
                 ..*stream
             });
         }

@@ -334,11 +334,14 @@ impl<'a> Txn<'a> {
         if !self.state.is_online(id) {
             self.change.node(id, NodeChange::ONLINE);
         }
+        let is_duplicated = stream.processes.duplicated_until.is_some();
+        self.change.duplicates |= is_duplicated != self.state.is_duplicated(id);
         self.put(rows::map_stream(&stream));
         self.state.set_map_stream(id, Some(stream));
     }
 
     pub(super) fn delete_map_stream(&mut self, id: NodeId) {
+        self.change.duplicates |= self.state.is_duplicated(id);
         self.delete(Table::MapStreams.id_key(id.0));
         self.change.node(id, NodeChange::ONLINE);
         self.state.set_map_stream(id, None);

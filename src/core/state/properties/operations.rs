@@ -254,10 +254,10 @@ fn node_op() -> impl Strategy<Value = Op> {
 fn presence_op() -> impl Strategy<Value = Op> {
     let (node, id, incarnation) = (1..10_u64, 1..4_u64, 1..4_u64);
     prop_oneof![
-        4 => (node.clone(), id.clone(), incarnation.clone(), prop::option::of(1..60_u64)).prop_map(
-            |(node_id, replica_id, incarnation, known)| {
+        4 => (node.clone(), id.clone(), incarnation.clone(), prop::option::of(1..60_u64), 0..3_u64).prop_map(
+            |(node_id, replica_id, incarnation, known, process)| {
                 let known = known.map(|index| v1::MapStreamNo { index, position: 0 });
-                Op::OpenMapStream(v1::OpenMapStream { node_id, replica_id, incarnation, known })
+                Op::OpenMapStream(v1::OpenMapStream { node_id, replica_id, incarnation, known, process })
             }
         ),
         1 => (node.clone(), node.clone()).prop_map(|(failing, healthy)| {

@@ -1,0 +1,55 @@
+//! Comparison of two packet filters: does the new one still allow everything that the old one did?
+
+use std::collections::BTreeSet;
+
+use crate::tailcfg::{FilterRule, NetPortRange};
+
+/// Maximum number of pairs of an old and a new rule that are compared.
+const RULE_PAIRS_MAX: usize = 100_000;
+/// Entry of a filter that matches all addresses.
+const ANY: &str = "*";
+
+/// Returns false only if `new` allows everything that `old` allows. Addresses are compared as text,
+/// so an address that is replaced by a range around it counts as removed.
+pub(super) fn may_narrow(old: &[FilterRule], new: &[FilterRule]) -> bool {
+    let start = old.iter().zip(new).take_while(|(a, b)| a == b).count();
+    let rest = old.iter().skip(start);
+    let end = rest.clone().rev().zip(new.iter().rev());
+    let changed = rest.len() - end.take_while(|(a, b)| a == b).count();
+    changed * new.len() > RULE_PAIRS_MAX || !rest.take(changed).all(|rule| is_kept(rule, new))
+}
+
+/// Returns true if the rules of a filter together allow everything that `old` allows.
+fn is_kept(old: &FilterRule, filter: &[FilterRule]) -> bool {
+    let is_wider = |new: &&FilterRule| new.ip_proto == old.ip_proto && has_sources(new, old);
+    let wider: Vec<&FilterRule> = filter.iter().filter(is_wider).collect();
+    let open = wider
+        .iter()
+        .flat_map(|rule| rule.dst_ports.iter().flatten());
+    let open: BTreeSet<_> = open
+        .map(|it| (it.ip.as_str(), it.ports.first, it.ports.last))
+        .collect();
+    let is_open = |NetPortRange { ip, ports }: &NetPortRange| {
+        [ip.as_str(), ANY].into_iter().any(|ip| {
+            let starting_before = open.range((ip, 0, 0)..=(ip, ports.first, u16::MAX));
+            starting_before
+                .rev()
+                .any(|(_, _, last)| *last >= ports.last)
+        })
+    };
+    let granted = || {
+        wider
+            .iter()
+            .flat_map(|rule| rule.cap_grant.iter().flatten())
+    };
+    let mut grants = old.cap_grant.iter().flatten();
+    old.dst_ports.iter().flatten().all(is_open)
+        && grants.all(|grant| granted().any(|kept| kept == grant))
+}
+
+/// Returns true if `new` has all sources of `old`. Both lists are sorted.
+fn has_sources(new: &FilterRule, old: &FilterRule) -> bool {
+    let mut sources = new.src_ips.iter();
+    let mut wanted = old.src_ips.iter();
+    new.src_ips == [ANY] || wanted.all(|wanted| sources.find(|it| *it >= wanted) == Some(wanted))
+}
