@@ -3,12 +3,14 @@
 
 #![allow(missing_docs, reason = "a test")]
 
+mod access;
 mod acme;
 mod attributes;
 mod authorization;
 mod capver;
 mod diagnostics;
 mod dns;
+mod duplicates;
 mod identity;
 mod knot;
 mod lifecycle;
@@ -73,6 +75,8 @@ fn short_table() -> Vec<Scenario> {
         "a client without direct paths uses a peer relay" => relays::peer_relay,
         "a restarted client needs only the relay of one replica" => relays::restart_with_own_relays,
         "an exit node forwards connections" => routes::exit_node,
+        "every exit node of a via grant stays usable, without a removed range" => access::exit_nodes,
+        "a closed port stays closed over a restart without the control server" => access::stored_filter,
         "names from a changed file of DNS records resolve" => services::extra_records,
         "added DNS records and split DNS resolve" => dns::records,
         "serve gets a certificate through the replicas as name servers" => dns::own_name_servers,
@@ -93,6 +97,9 @@ fn further_scenarios() -> Vec<Scenario> {
     scenarios! {
         LIMIT, NEEDS;
         "ephemeral nodes are deleted after a logout and after a crash" => lifecycle::ephemeral,
+        "a copied state folder on the same replica is named until it stops" => duplicates::same_replica,
+        "a copied state folder on another replica is named until it stops" => duplicates::other_replica,
+        "a restart beside a stream that stays open is not taken for a copy" => duplicates::restart,
         "a client switches between two profiles" => lifecycle::profiles,
         "a locked tailnet recovers from lost keys" => lock::recovery,
         "a client that was offline joins a new lock" => lock::new_lock,

@@ -22,7 +22,7 @@ use tokio::time::{sleep, timeout};
 use crate::tailnet::Tailnet;
 
 const SUBNET: &str = "10.77.0.0/24";
-const GREETING: &str = "hello";
+pub(crate) const GREETING: &str = "hello";
 /// Maximum time from the failure of a router until its peers know the next one.
 const FAILOVER_MAX: Duration = Duration::from_secs(15);
 /// Maximum delay on a connection that a failover must not affect.
@@ -300,7 +300,11 @@ impl Site {
 }
 
 /// Logs a client in and returns it with its user id.
-async fn join(tailnet: &mut Tailnet, hostname: &str, flags: &str) -> Result<(Tailscaled, u32)> {
+pub(crate) async fn join(
+    tailnet: &mut Tailnet,
+    hostname: &str,
+    flags: &str,
+) -> Result<(Tailscaled, u32)> {
     let options = tailnet.client(hostname);
     let client = tailnet
         .join_with(Program::Tailscale, &options, flags)
@@ -308,7 +312,7 @@ async fn join(tailnet: &mut Tailnet, hostname: &str, flags: &str) -> Result<(Tai
     Ok((client, options.user))
 }
 
-async fn approve(tailnet: &mut Tailnet, router: &Tailscaled, route: &str) -> Result<()> {
+pub(crate) async fn approve(tailnet: &mut Tailnet, router: &Tailscaled, route: &str) -> Result<()> {
     let line = format!("nodes approve-routes -i {} -r {route}", router.id().await?);
     tailnet.administer(&line).await.map(drop)
 }
@@ -366,15 +370,15 @@ async fn name_server(address: [u8; 4]) -> Result<JoinSet<Result<()>>> {
 }
 
 /// Server inside the namespace that sends [`GREETING`] on each connection.
-struct Host {
+pub(crate) struct Host {
     /// Command of `tailscale` that connects to it.
-    connect: String,
+    pub(crate) connect: String,
     _task: JoinSet<()>,
 }
 
 impl Host {
     /// Starts a host at `address`, to which the client of `user` has no route of its own.
-    async fn start(address: &str, user: u32) -> Result<Self> {
+    pub(crate) async fn start(address: &str, user: u32) -> Result<Self> {
         ip(&format!("route add local {address} dev lo"))?;
         ip(&format!(
             "rule add pref 10 uidrange {user}-{user} to {address} unreachable"
@@ -394,7 +398,7 @@ impl Host {
         })
     }
 
-    async fn is_hidden_from(&self, client: &Tailscaled) -> Result<()> {
+    pub(crate) async fn is_hidden_from(&self, client: &Tailscaled) -> Result<()> {
         let result = timeout(DELAY_MAX, client.run(&self.connect)).await;
         ensure!(!matches!(result, Ok(Ok(_))), "`{}` succeeded", self.connect);
         Ok(())
