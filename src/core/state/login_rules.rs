@@ -12,7 +12,7 @@ use self::RequestedTags::{Forbidden, NoTags, Permitted};
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum NodeState {
     Absent,
-    /// It is logged in, and repeats its pre-auth key or sends one that would give it nothing new.
+    /// It is logged in, and sends its pre-auth key, a successor of it, or one that gives it nothing new.
     Restarting,
     /// It belongs to the user of the credential.
     OfSameUser,

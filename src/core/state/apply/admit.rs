@@ -9,8 +9,11 @@ use super::admitted::Admission;
 use super::result::{invalid, refuse};
 use super::txn::Txn;
 use crate::state::login_rules::{self, CredentialKind, NodeState, Outcome, Owner, RequestedTags};
-use crate::state::{Node, PreAuthKey, USER_SUSPENDED, hostinfo, names};
+use crate::state::{Node, PreAuthKey, hostinfo, names};
 use crate::types::{MachineKey, NodeId, NodeKey, Timestamp, UserId};
+
+/// Refusal of a tagged key that would take over the node of a suspended user.
+const OWNER_SUSPENDED: &str = "this device belongs to a suspended user: ask an administrator";
 
 /// Registration data of a client, equal for all registration methods.
 #[derive(Clone, Copy, Debug)]
@@ -123,7 +126,7 @@ impl Txn<'_> {
                 _,
             ) => validity
                 .and(permitted)
-                .and_then(|_| Err(refuse(RefusalCode::Precondition, USER_SUSPENDED))),
+                .and_then(|_| Err(refuse(RefusalCode::Precondition, OWNER_SUSPENDED))),
         }
     }
 
@@ -164,8 +167,8 @@ impl Txn<'_> {
         Ok((state, node.cloned()))
     }
 
-    /// Returns true if a node that is logged in sends the pre-auth key that admitted it, or one that
-    /// would give it nothing new. Containers send a key at every start.
+    /// Returns true if a node that is logged in sends the pre-auth key that admitted it, a successor
+    /// of that key, or one that would give it nothing new. Containers send a key at every start.
     fn is_restart(&self, node: &Node, credential: &Credential<'_>, wanted: &[String]) -> bool {
         let Some(key) = credential.key.filter(|_| !node.is_expired(self.now())) else {
             return false;
@@ -179,7 +182,15 @@ impl Txn<'_> {
                 .all(|it| node.tags.contains(it))
         };
         let gains_approval = node.awaits_approval && credential.approves(node);
-        node.pre_auth_key_id == Some(key.id) || has_owner && !gains_approval
+        let previous = node
+            .pre_auth_key_id
+            .and_then(|id| self.state.pre_auth_key(id));
+        let previous = previous.filter(|_| node.register_method == RegisterMethod::AuthKey);
+        let is_successor = previous.is_some_and(|old| {
+            let has_same_user = key.is_tagged() || old.user_id == key.user_id;
+            old.tags == key.tags && has_same_user && wanted.iter().all(|it| key.tags.contains(it))
+        });
+        node.pre_auth_key_id == Some(key.id) || (has_owner || is_successor) && !gains_approval
     }
 
     fn check_credential(&self, credential: &Credential<'_>) -> Result<(), Refusal> {

@@ -140,7 +140,7 @@ mod tests {
         });
         world.ok(suspension(SuspendedBy::Admin, true));
         let applied = world.apply(registration(1, 1, &key));
-        assert_eq!(refusal(&applied).1, USER_SUSPENDED);
+        assert!(refusal(&applied).1.contains("belongs to a suspended user"));
     }
 
     #[test]

@@ -12,6 +12,8 @@ use crate::rights::OwnerLimit;
 use crate::state::{Node, State};
 use crate::types::NodeId;
 
+const REVOKED: &str = "has lost its approval";
+
 impl Txn<'_> {
     /// Checks and completes an operation that has just run on the state `before`.
     pub(super) fn enforce_limit(
@@ -33,7 +35,11 @@ impl Txn<'_> {
             return Err(outside(limit, &format!("node {}", old.id)));
         }
         let Some(mut node) = self.state.node(old.id).map(|node| (**node).clone()) else {
-            return Ok(());
+            // The device could return as a new node, which has no revocation.
+            return match old.approval_revoked {
+                true => Err(undoes(old, REVOKED)),
+                false => Ok(()),
+            };
         };
         if !limit.includes(node.user_id, &node.tags) {
             return Err(outside(limit, "one of these tags"));
@@ -47,12 +53,7 @@ impl Txn<'_> {
         // The credential can take back a revocation of its own.
         node.approval_revoked &= old.approval_revoked;
         if let Some(decision) = undone_decision(old, &node) {
-            let text = format!(
-                "node {} {decision}, which a credential that is limited to users or tags cannot \
-                 undo: ask an administrator",
-                old.id
-            );
-            return Err(refuse(RefusalCode::Forbidden, text));
+            return Err(undoes(old, decision));
         }
         self.put_node(node);
         Ok(())
@@ -70,7 +71,7 @@ fn undone_decision(old: &Node, new: &Node) -> Option<&'static str> {
     } else if expires_later {
         Some("has a key expiry")
     } else if old.approval_revoked && !new.awaits_approval {
-        Some("has lost its approval")
+        Some(REVOKED)
     } else {
         None
     }
@@ -95,6 +96,15 @@ fn changed_node(op: &Op) -> Option<NodeId> {
         Op::RevokeNodeApproval(op) => op.node_id,
         _ => return None,
     }))
+}
+
+fn undoes(node: &Node, decision: &str) -> Refusal {
+    let text = format!(
+        "node {} {decision}, which a credential that is limited to users or tags cannot undo: ask \
+         an administrator",
+        node.id
+    );
+    refuse(RefusalCode::Forbidden, text)
 }
 
 fn outside(limit: &OwnerLimit, object: &str) -> Refusal {

@@ -106,12 +106,13 @@ fn a_login_that_is_entitled_to_the_tags_keeps_everything() {
 }
 
 #[test]
-fn a_container_that_restarts_with_its_newest_key_keeps_the_tags_of_an_administrator() {
+fn a_container_that_restarts_with_a_rotated_key_keeps_the_tags_of_an_administrator() {
     let (mut world, _, _) = blue_router();
-    let rotated = tagged_key(&mut world, "tag:blue");
-    world.ok(registration(1, 1, &rotated));
     let tags = vec!["tag:red".to_owned()];
     world.ok(SetNodeTags { node_id: 1, tags });
+    let rotated = tagged_key(&mut world, "tag:blue");
+    let restarted = arrive(&mut world, registration(1, 1, &rotated));
+    assert!(restarted.tags == ["tag:red"] && !restarted.approved_routes.is_empty());
     assert!(world.ok(registration(1, 1, &rotated)).writes.is_empty());
     world.pass(2 * 86_400_000);
     assert!(world.ok(registration(1, 1, &rotated)).writes.is_empty());
