@@ -67,6 +67,12 @@ pub(super) async fn run(
         Some(error) if status == StatusCode::FORBIDDEN => {
             cluster.audit_refusal(event, &error.to_string());
         }
+        _ if need.has_effect() && status == StatusCode::NOT_FOUND && caller.owners.is_some() => {
+            cluster.audit_refusal(
+                event,
+                "not among the nodes and keys to which the key is limited",
+            );
+        }
         // The text of another error repeats the input, which may be a secret.
         _ if need.has_effect() && status.is_client_error() => {
             cluster.audit_refusal(event, &status.to_string());

@@ -153,9 +153,8 @@ impl From<Refusal> for ApiError {
             RefusalCode::NotFound | RefusalCode::LoginNotFound => ErrorKind::NotFound,
             RefusalCode::AlreadyExists
             | RefusalCode::MachineMismatch
-            | RefusalCode::NodeLimit
             | RefusalCode::AddressesExhausted => ErrorKind::Conflict,
-            RefusalCode::Forbidden => ErrorKind::Forbidden,
+            RefusalCode::Forbidden | RefusalCode::NodeLimit => ErrorKind::Forbidden,
             RefusalCode::Invalid
             | RefusalCode::Precondition
             | RefusalCode::AuthKeyInvalid

@@ -7,6 +7,7 @@ use std::time::Duration;
 use axum::extract::{Path, Query, State as AxumState};
 use axum::response::{IntoResponse, Response};
 use axum::{Extension, Json, Router, routing};
+use hydrascale_core::dns::extra_records;
 use hydrascale_core::rights::{Area, Rights};
 use hydrascale_core::state::{Node, State, label_of};
 use hydrascale_core::types::NodeId;
@@ -213,7 +214,7 @@ struct AddressRequest {
 }
 
 /// Sets the address of a device. A caller that is limited to tags cannot choose one with which the
-/// device would match other rules.
+/// device would match other rules, or get the traffic for a DNS record.
 async fn set_ipv4(
     AxumState(api): AxumState<ApiState>,
     Extension(caller): Extension<Caller>,
@@ -230,6 +231,11 @@ async fn set_ipv4(
         if permissions.distinguishes(old.into(), body.ipv4.into()) {
             let subject = "choosing an address for which the policy has other rules";
             caller.require(Rights::write(Area::Policy), subject)?;
+        }
+        let records = extra_records(&api.streams.config().dns, &state);
+        if old != body.ipv4 && records.iter().any(|it| it.value.parse() == Ok(body.ipv4)) {
+            let subject = "choosing an address to which a DNS record points";
+            caller.require(Rights::write(Area::Dns), subject)?;
         }
     }
     AuditEvent::extend_target(&format!("address {}", body.ipv4));

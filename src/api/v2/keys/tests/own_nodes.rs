@@ -46,7 +46,7 @@ async fn no_route_changes_a_foreign_node() {
 }
 
 #[tokio::test]
-async fn an_own_node_does_not_get_a_free_address_that_the_policy_names() {
+async fn an_own_node_does_not_get_a_free_address_that_the_policy_or_a_dns_record_names() {
     let world = world().await;
     let policy = json!({
         "tagOwners": {"tag:own": [], "tag:owned": ["tag:own"]},
@@ -56,7 +56,9 @@ async fn an_own_node_does_not_get_a_free_address_that_the_policy_names() {
     });
     let policy = json!({"policy": policy.to_string()});
     world.tailnet.ok("PUT", "/policy", policy).await;
-    for (network, status) in [(1, 403), (2, 403), (3, 403), (4, 200)] {
+    let record = json!({"name": "wiki.example.com", "type": "A", "value": "100.64.4.1"});
+    world.tailnet.ok("POST", "/dns/record", record).await;
+    for (network, status) in [(1, 403), (2, 403), (3, 403), (4, 403), (5, 200)] {
         let body = json!({"ipv4": format!("100.64.{network}.1")});
         world
             .expect(status, "POST", "/api/v2/device/3/ip", body)
@@ -76,6 +78,9 @@ async fn a_client_does_not_undo_an_expiry_or_a_revoked_approval() {
     world.tailnet.ok("POST", path, no.clone()).await;
     world.expect(200, "POST", path, no).await;
     world.expect(403, "POST", path, yes).await;
+    world
+        .expect(403, "DELETE", "/api/v2/device/3", json!({}))
+        .await;
     world.tailnet.ok("POST", "/node/3/expire", json!({})).await;
     let body = json!({"keyExpiryDisabled": true});
     world
