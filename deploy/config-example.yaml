@@ -231,7 +231,10 @@ backup:
 #   # matches counts; other users become members. Without this key, logins change no role.
 #   roles: {admin: [it], auditor: [security]}
 #   # Interval at which each user is checked at the provider; 0 = only at logins.
-#   refresh_interval: 0
+#   # With 0, and without scim or node.expiry, people who have left keep their access.
+#   refresh_interval: 15m
+#   # Time that users have to log in after the provider has refused many tokens at once; can be 0.
+#   refresh_grace_period: 1h
 #   # Provisioning at /scim/v2. The file contains this provider's bearer token, at least 32
 #   # characters. required: false also admits users who are not provisioned, and whom SCIM therefore
 #   # cannot deactivate; use it only until the provider has sent the existing users.

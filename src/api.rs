@@ -33,6 +33,7 @@ mod logins;
 mod migration;
 mod node_list;
 mod nodes;
+mod oidc;
 mod openapi;
 mod pending_logins;
 mod policy;
@@ -113,6 +114,7 @@ pub fn router(api: ApiState) -> Router {
         .merge(certificate::routes())
         .merge(nodes::routes())
         .merge(device_approval::routes())
+        .merge(oidc::routes())
         .merge(attributes::routes())
         .merge(logins::routes())
         .merge(pending_logins::routes())

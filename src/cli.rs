@@ -32,6 +32,7 @@ mod migration;
 mod mockoidc;
 mod nodes;
 mod oauth_clients;
+mod oidc;
 mod output;
 mod policy;
 mod preauthkeys;
@@ -188,6 +189,7 @@ fn execute(
         | Command::Policy(_)
         | Command::Apikeys(_)
         | Command::OauthClients(_)
+        | Command::Oidc(_)
         | Command::Login(_)
         | Command::Logout
         | Command::Whoami
@@ -259,6 +261,7 @@ async fn run_async(command: Command, context: &mut Context<'_, '_>) -> anyhow::R
         Command::Export(args) => migration::export(args, context).await,
         Command::Debug(command) => debug::run(command, context).await,
         Command::Login(args) => login::login(args, context).await,
+        Command::Oidc(command) => oidc::run(command, context).await,
         Command::Logout => login::logout(context).await,
         Command::Whoami => login::whoami(context).await,
         Command::Health => local::health(context).await,

@@ -10,6 +10,7 @@
 //! and then reads its state, so that it misses none. A stream that lags too far gets a new full
 //! map.
 
+mod account_notice;
 mod compute_limit;
 mod driver;
 mod duplicates;

@@ -15,17 +15,21 @@ mod context;
 mod discovery;
 mod failure;
 mod grant;
+mod group_names;
 mod http;
 mod id_token;
 mod limits;
 mod metrics;
 mod mock;
 mod monitor;
+mod offline;
 mod provider;
 mod purpose;
 mod refresh;
+mod round;
 mod routes;
 mod sign_in;
+mod test_sign_in;
 mod visit;
 
 #[cfg(test)]
@@ -35,3 +39,4 @@ pub use self::context::Sso;
 pub use self::metrics::OidcMetrics;
 pub(crate) use self::mock::MockProvider;
 pub(crate) use self::provider::{check_available, check_client_secret};
+pub(crate) use self::test_sign_in::{TestId, TestReport};

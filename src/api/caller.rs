@@ -180,6 +180,13 @@ impl Caller {
             return Ok(());
         }
         let cause = match &self.user {
+            Some(user)
+                if user.is_signed_out()
+                    || !user.is_suspended() && user.must_log_in_by().is_some() =>
+            {
+                "your session at the identity provider has ended; log in again (`hydrascale login`)"
+                    .to_owned()
+            }
             Some(user) if user.is_suspended() => {
                 "your user is suspended; ask an administrator".to_owned()
             }

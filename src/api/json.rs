@@ -49,6 +49,12 @@ pub(super) struct UserJson {
     groups: Vec<String>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     suspended_by: Vec<&'static str>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    suspension_reason: Option<&'static str>,
+    /// End of the grace period in which the user must log in again.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<Time>)]
+    must_log_in_by: Option<Timestamp>,
 }
 
 /// Roles by their names in policies, without the prefix `autogroup:`.
@@ -108,6 +114,8 @@ impl UserJson {
             role: shown_role(user.role),
             groups: Vec::new(),
             suspended_by: user.suspended_by.iter().copied().map(source_name).collect(),
+            suspension_reason: user.suspension_reason(),
+            must_log_in_by: user.must_log_in_by(),
         }
     }
 
@@ -132,6 +140,8 @@ impl UserJson {
             role: None,
             groups: Vec::new(),
             suspended_by: Vec::new(),
+            suspension_reason: None,
+            must_log_in_by: None,
         }
     }
 }

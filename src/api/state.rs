@@ -12,7 +12,7 @@ use super::error::{ApiError, ErrorKind};
 use super::limits::ApiLimits;
 use super::node_list::NodeList;
 use crate::cluster::{AuditEvent, Cluster};
-use crate::config::PolicyMode;
+use crate::config::{OidcConfig, PolicyMode};
 use crate::control::{ClientAddress, report_refusal};
 use crate::map_stream::MapStreams;
 use crate::reloadable::Reloadable;
@@ -42,6 +42,10 @@ pub struct ApiState {
     pub policy_mode: Reloadable<PolicyMode>,
     /// Settings for webhooks.
     pub webhooks: WebhookOptions,
+    /// Identity providers.
+    pub oidc: Reloadable<OidcConfig>,
+    /// Public URL of the cluster, for links.
+    pub server_url: Arc<str>,
     /// Limits of the callers.
     pub limits: Arc<ApiLimits>,
     pub(super) node_list: NodeList,
@@ -62,8 +66,19 @@ impl ApiState {
             clock: Clock::new(cluster.clock()),
             policy_mode,
             webhooks: webhooks.clone(),
+            oidc: Reloadable::default(),
+            server_url: Arc::default(),
             limits: Arc::default(),
             node_list: NodeList::default(),
+        }
+    }
+
+    /// Adds the settings of single sign-on.
+    pub fn with_oidc(self, oidc: Reloadable<OidcConfig>, server_url: &str) -> Self {
+        Self {
+            oidc,
+            server_url: server_url.into(),
+            ..self
         }
     }
 

@@ -19,7 +19,7 @@ use super::clock::Clock;
 use super::router;
 use super::state::{Access, ApiState};
 use crate::cluster::{Cluster, LocalControl};
-use crate::config::PolicyMode;
+use crate::config::{OidcConfig, PolicyMode};
 use crate::map_stream::MapStreams;
 use crate::webhooks::WebhookOptions;
 
@@ -33,6 +33,7 @@ pub(crate) struct TestTailnet {
     streams: MapStreams,
     pub(crate) control: LocalControl,
     pub(crate) policy_mode: PolicyMode,
+    pub(crate) oidc: OidcConfig,
     devices: u8,
 }
 
@@ -59,6 +60,7 @@ impl TestTailnet {
             streams,
             control,
             policy_mode: PolicyMode::Database,
+            oidc: OidcConfig::default(),
             devices: 0,
         }
     }
@@ -69,6 +71,7 @@ impl TestTailnet {
         router(ApiState {
             access,
             clock,
+            oidc: self.oidc.clone().into(),
             ..ApiState::remote(
                 &self.cluster,
                 &self.streams,

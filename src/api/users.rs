@@ -170,6 +170,18 @@ pub(super) async fn propose_role(
     role: UserRole,
 ) -> Result<(), ApiError> {
     caller.require_authority(Rights::of_role(role), "granting this role")?;
+    let (state, oidc) = (api.cluster.state(), api.oidc.get());
+    let mut managing = oidc.providers.iter().filter(|it| !it.roles.is_empty());
+    if let Some(user) = state.user(UserId(user_id))
+        && let Some(provider) = managing.find(|it| it.has_user(user))
+    {
+        let detail = format!(
+            "the role of this user follows {}.roles, and the next login or token refresh would \
+             undo the change: change the user's groups at the identity provider",
+            provider.block()
+        );
+        return Err(ApiError::new(ErrorKind::Forbidden, detail));
+    }
     let role = role.into();
     api.cluster
         .propose(Op::SetUserRole(SetUserRole { user_id, role }))

@@ -18,6 +18,7 @@ use super::login::LoginArgs;
 use super::migration::{ExportArgs, ImportCommand};
 use super::nodes::NodesCommand;
 use super::oauth_clients::OauthClientsCommand;
+use super::oidc::OidcCommand;
 use super::policy::PolicyCommand;
 use super::preauthkeys::PreauthkeysCommand;
 use super::routes::RoutesCommand;
@@ -88,6 +89,9 @@ pub(super) enum Command {
     /// Manage OAuth clients, with which programs use API v2
     #[command(subcommand, visible_aliases = ["oauth-client", "oauthclients", "oauthclient", "oauth"])]
     OauthClients(OauthClientsCommand),
+    /// Test single sign-on, and manage its grace period
+    #[command(subcommand)]
+    Oidc(OidcCommand),
     /// Read the audit log
     #[command(subcommand)]
     Audit(AuditCommand),

@@ -204,6 +204,9 @@ async fn list(
     for (name, member) in [("Groups", "groups"), ("Suspended by", "suspendedBy")] {
         table.optional_column(name, users.items(), |user| user.texts(member).join("\n"));
     }
+    table.optional_column("Reason", users.items(), |user| {
+        user.text("suspensionReason")
+    });
     context.out.list(&table, users)
 }
 

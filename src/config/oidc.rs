@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use hydrascale_core::state::{UserRole, provider_group};
+use hydrascale_core::state::{User, UserRole, provider_group};
 use hydrascale_proto::state::v1::{ScimProvider, ScimRole};
 
 use super::address::ServerUrl;
@@ -19,6 +19,8 @@ use super::tree::Value;
 const DEFAULT_NAME: &str = "default";
 /// Maximum length of the name of a provider, which is part of URLs and alarms.
 const NAME_BYTES_MAX: usize = 32;
+/// Default of `refresh_grace_period`.
+const GRACE_PERIOD: Duration = Duration::from_secs(3600);
 /// Keys under `roles`. A member of several groups gets the first of their roles.
 const ROLES: [(&str, UserRole); 6] = [
     ("owner", UserRole::Owner),
@@ -82,6 +84,8 @@ pub struct ProviderConfig {
     pub roles: Vec<(UserRole, Vec<String>)>,
     /// Interval at which each user is checked at the provider; absent = only at logins.
     pub refresh_interval: Option<Duration>,
+    /// Time that users have to log in after the provider has refused many tokens at once.
+    pub refresh_grace_period: Duration,
     /// Provisioning by the provider (`scim`).
     pub scim: Option<ScimConfig>,
 }
@@ -136,6 +140,12 @@ impl ProviderConfig {
         }
     }
 
+    /// Returns true if the user has an account at this provider.
+    pub fn has_user(&self, user: &User) -> bool {
+        let parts = user.provider_id.rsplit_once('/');
+        parts.is_some_and(|(issuer, _)| issuer == self.issuer)
+    }
+
     /// Returns the settings from which commands derive the groups, role and suspension of a user.
     pub fn scim_provider(&self) -> ScimProvider {
         let qualify = |name: &String| provider_group(name, &self.name);
@@ -182,6 +192,9 @@ impl ProviderConfig {
         }
         let must_answer = reader.bool(&key("only_start_if_oidc_is_available"));
         let refresh_interval = reader.parse(&key("refresh_interval"), parse_refresh_interval);
+        let grace_period = reader.parse(&key("refresh_grace_period"), |text| {
+            parse_go_duration(text).map_err(|_| "must be 0 or a duration, such as 1h")
+        });
         Self {
             name: name.to_owned(),
             display_name: display_name.unwrap_or_else(|| host.unwrap_or(name).to_owned()),
@@ -199,6 +212,7 @@ impl ProviderConfig {
             use_expiry_from_token: reader.bool(&key("use_expiry_from_token")).unwrap_or(false),
             roles: read_roles(reader, &key("roles")),
             refresh_interval: refresh_interval.flatten(),
+            refresh_grace_period: grace_period.unwrap_or(GRACE_PERIOD),
             scim: ScimConfig::read(reader, &key("scim")),
         }
     }

@@ -37,11 +37,27 @@ impl Config {
             format!("the last reload failed; correct the file and send SIGHUP again: {error}")
         });
         let unsupported = self.unsupported.iter().map(ToString::to_string);
+        let unsupported = unsupported.chain(self.lasting_access_warnings());
         ConfigSummary {
             shared_keys: shared_keys.take(SHARED_KEYS_MAX).collect(),
             notices: lines(self.notices.iter().map(ToString::to_string)),
             warnings: lines(failure.into_iter().chain(restart).chain(unsupported)),
         }
+    }
+
+    /// Returns a warning for each provider whose former users would keep their access.
+    pub fn lasting_access_warnings(&self) -> impl Iterator<Item = String> {
+        let ends = |it: &ProviderConfig| {
+            let expires = it.use_expiry_from_token || self.tailnet.node_expiry.is_some();
+            it.refresh_interval.is_some() || it.scim.is_some() || expires
+        };
+        let lasting = self.oidc.providers.iter().filter(move |it| !ends(it));
+        lasting.map(ProviderConfig::block).map(|block| {
+            format!(
+                "{block}: a person who is removed at the provider keeps access for ever; set \
+                 {block}.refresh_interval (such as 15m), {block}.scim or node.expiry"
+            )
+        })
     }
 
     /// Returns one digest (32 hex digits) of the shared settings of feature levels 1 and 2, at
@@ -132,6 +148,7 @@ fn provider_values(provider: &ProviderConfig) -> impl Iterator<Item = (String, V
         ("use_expiry_from_token", json!(provider.use_expiry_from_token)),
         ("roles", json!(roles.collect::<Vec<_>>())),
         ("refresh_interval", json!(provider.refresh_interval)),
+        ("refresh_grace_period", json!(provider.refresh_grace_period)),
         ("scim", json!(provider.scim.as_ref().map(|scim| scim.required))),
     ];
     let block = provider.block();

@@ -98,9 +98,9 @@ impl Rights {
         writes.fold(Self::ALL.read_only(), Self::with)
     }
 
-    /// Returns the rights of a user; a suspended one has none.
+    /// Returns the rights of a user; one who is suspended or in a grace period has none.
     pub fn of_user(user: &User) -> Self {
-        if user.is_suspended() {
+        if user.is_suspended() || user.must_log_in_by().is_some() {
             return Self::NONE;
         }
         Self::of_role(user.role)

@@ -81,8 +81,8 @@ pub use self::load_error::LoadError;
 pub use self::lock::Lock;
 pub use self::model::{
     ApiKey, Endpoint, ExtraRecords, MapStream, MapStreamNo, Node, PendingLogin, PolicyVersion,
-    PreAuthKey, RegisterMethod, Relay, Replica, Settings, SshApproval, SshCheck, SshLogin,
-    SuspendedBy, User, UserRole,
+    PreAuthKey, RefreshDenial, RegisterMethod, Relay, Replica, Settings, SshApproval, SshCheck,
+    SshLogin, SuspendedBy, User, UserRole,
 };
 pub use self::names::{label_of, profile_text_problem, tags_not_permitted};
 pub use self::oauth::OAUTH_TOKEN_LIFETIME;

@@ -50,6 +50,11 @@ impl SharedDelta {
         self.delta.changes_duplicates()
     }
 
+    /// Returns true if the viewer may have another user, or a changed one.
+    pub(super) fn may_change_user_of(&self, viewer: NodeId) -> bool {
+        self.delta.may_change_user_of(viewer)
+    }
+
     /// Returns true if computing the viewer's message takes so long that it would delay other
     /// tasks.
     pub(super) fn is_heavy_for(&self, viewer: NodeId, encoding: Encoding) -> bool {

@@ -8,6 +8,7 @@ use hydrascale_core::state::{Node, State};
 use hydrascale_core::tailcfg::{MapResponse, PingRequest, TkaInfo};
 use hydrascale_core::types::{NodeId, NodeKey, Timestamp};
 
+use super::account_notice::AccountNotice;
 use super::duplicates;
 use super::full_maps::SharedFullMap;
 use super::service_state::ServiceState;
@@ -62,6 +63,9 @@ pub(super) struct MapStream {
     is_duplicated: bool,
     /// True if the client shows the warning about that.
     shows_duplicate: bool,
+    /// Message about the account that is due, and the one that the client shows.
+    notice: Option<AccountNotice>,
+    shown_notice: Option<AccountNotice>,
 }
 
 /// Next action of the driver.
@@ -107,6 +111,8 @@ impl MapStream {
             is_expired: false,
             is_duplicated: false,
             shows_duplicate: false,
+            notice: None,
+            shown_notice: None,
         }
     }
 
@@ -140,7 +146,9 @@ impl MapStream {
             message.peers_removed = self.sent_peers();
         }
         self.is_duplicated = basis.state.is_duplicated(viewer.id);
-        if service.warns() || self.service.warns() || self.is_duplicated || self.shows_duplicate {
+        self.notice = AccountNotice::of(&basis.state, viewer.id);
+        let has_own = self.is_duplicated || self.notice.is_some() || self.has_new_warnings();
+        if service.warns() || self.service.warns() || has_own {
             self.announce(service, &mut message);
         }
         (self.service, self.is_expired) = (service, is_expired);
@@ -183,6 +191,9 @@ impl MapStream {
         };
         self.sent_version = basis.version();
         self.basis = Some(Arc::clone(basis));
+        if delta.may_change_user_of(self.request.node_id) {
+            self.notice = AccountNotice::of(&basis.state, self.request.node_id);
+        }
         if delta.changes_duplicates() {
             self.is_duplicated = basis.state.is_duplicated(self.request.node_id);
         }
@@ -223,8 +234,8 @@ impl MapStream {
     }
 
     /// Returns true if the client needs [`Self::warnings`] after a delta.
-    pub(super) const fn has_new_warnings(&self) -> bool {
-        self.is_duplicated != self.shows_duplicate
+    pub(super) fn has_new_warnings(&self) -> bool {
+        self.is_duplicated != self.shows_duplicate || self.notice != self.shown_notice
     }
 
     /// Returns the message with the current warnings.
@@ -240,6 +251,10 @@ impl MapStream {
         let showed = std::mem::replace(&mut self.shows_duplicate, self.is_duplicated);
         if showed || self.is_duplicated {
             duplicates::announce(self.is_duplicated, message, self.request.capver);
+        }
+        let shown = std::mem::replace(&mut self.shown_notice, self.notice);
+        if shown.or(self.notice).is_some() {
+            AccountNotice::announce(self.notice, message, self.request.capver);
         }
     }
 

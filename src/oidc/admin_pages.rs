@@ -67,6 +67,7 @@ impl Visit {
             }
             AdminTask::DeviceCode => self.code_page("Enter the code", &session).into_response(),
             AdminTask::ApproveDevices => self.devices_page(None, &session).into_response(),
+            AdminTask::Test(_) => return Err(Reason::Malformed.because("a test gives no access")),
         })
     }
 
@@ -87,8 +88,12 @@ impl Visit {
         if user.is_suspended() {
             return Err(Reason::Suspended.because("the user is suspended"));
         }
+        if user.must_log_in_by().is_some() {
+            return Err(Reason::Expired.because("the session at the provider has ended"));
+        }
         session.task.authorize(user)?;
         match session.task {
+            AdminTask::Test(_) => Err(Reason::Malformed.because("a test gives no access")),
             AdminTask::ApproveDevices => self.decide_device(&state, form).await,
             AdminTask::DeviceCode | AdminTask::Loopback(_) | AdminTask::Console(_) => {
                 self.decide_code(&state, user.id, form).await
@@ -230,6 +235,7 @@ pub(super) fn without_provider(task: AdminTask) -> Page {
             .status(StatusCode::NOT_FOUND)
             .text("Sign in to the console with an API key that is created on a replica:")
             .command("hydrascale apikeys create"),
+        AdminTask::Test(_) => Page::new("Single sign-on is off").status(StatusCode::NOT_FOUND),
         AdminTask::Loopback(_) | AdminTask::DeviceCode => Page::new("Single sign-on is off")
             .status(StatusCode::NOT_FOUND)
             .text("Stop the command, and set cli.api_key to a key that is created on a replica:")

@@ -9,6 +9,7 @@ use openidconnect::url::form_urlencoded::byte_serialize;
 use serde::{Deserialize, Serialize};
 
 use super::failure::{Failure, Reason};
+use super::test_sign_in::TestId;
 use crate::page::Page;
 
 pub(super) const CLI_WARNING: &str = "Continue only if you have just run hydrascale login \
@@ -24,6 +25,8 @@ pub(super) enum AdminTask {
     ApproveDevices,
     /// Login of the web console, with the SHA-256 of its PKCE verifier.
     Console([u8; 32]),
+    /// Sign-in that ends with a report, before any confirmation.
+    Test(TestId),
 }
 
 impl AdminTask {
@@ -31,6 +34,9 @@ impl AdminTask {
     pub(super) fn of_link(kind: &str, id: &str) -> Option<Self> {
         match (kind, id) {
             ("admin", "devices") => Some(Self::ApproveDevices),
+            ("admin", _) if id.starts_with("test.") => {
+                TestId::parse(id.strip_prefix("test.")?).map(Self::Test)
+            }
             ("admin", _) => parse_challenge(id.strip_prefix("console.")?).map(Self::Console),
             ("cli", "device") => Some(Self::DeviceCode),
             ("cli", _) => Loopback::parse(id).map(Self::Loopback),
@@ -41,6 +47,7 @@ impl AdminTask {
     pub(super) fn link(self) -> String {
         match self {
             Self::Loopback(it) => format!("/cli/{}.{}", it.port, it.state()),
+            Self::Test(id) => id.link(),
             Self::DeviceCode => "/cli/device".to_owned(),
             Self::ApproveDevices => "/admin/devices".to_owned(),
             Self::Console(it) => format!("/admin/console.{}", BASE64URL_NOPAD.encode(&it)),
@@ -52,11 +59,15 @@ impl AdminTask {
             Self::Loopback(_) | Self::DeviceCode => "command line",
             Self::ApproveDevices => "device approval",
             Self::Console(_) => "console",
+            Self::Test(_) => "test",
         }
     }
 
     /// Checks that the user's role allows this task.
     pub(super) fn authorize(self, user: &User) -> Result<(), Failure> {
+        if matches!(self, Self::Test(_)) {
+            return Ok(());
+        }
         let (rights, needed) = (Rights::of_role(user.role), Rights::write(Area::Devices));
         if rights == Rights::NONE {
             let detail = "the account has no administrator role: ask an administrator for one";
@@ -73,6 +84,7 @@ impl AdminTask {
             Self::Loopback(_) | Self::DeviceCode => "Sign in to use the command line.",
             Self::ApproveDevices => "Sign in to approve the devices that are waiting.",
             Self::Console(_) => "Sign in to use the console.",
+            Self::Test(_) => "Sign in with any account to test single sign-on. Nothing changes.",
         })
     }
 
@@ -82,7 +94,7 @@ impl AdminTask {
                 let page = Page::new("Log in the command line on this computer?");
                 (page.warning(CLI_WARNING), "Approve")
             }
-            Self::DeviceCode | Self::ApproveDevices | Self::Console(_) => {
+            Self::DeviceCode | Self::ApproveDevices | Self::Console(_) | Self::Test(_) => {
                 (Page::new("Continue with this account?"), "Continue")
             }
         }

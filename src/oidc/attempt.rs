@@ -14,6 +14,9 @@ pub(super) struct Attempt {
     pub(super) provider: String,
     pub(super) purpose: Purpose,
     pub(super) started_at: Timestamp,
+    /// True in the second visit to the provider, which requests an offline token.
+    #[serde(default)]
+    pub(super) offline: bool,
     /// Random secret from which the others are derived.
     pub(super) seed: String,
 }

@@ -16,6 +16,7 @@ use crate::config::ProviderConfig;
 pub(super) struct ExtraClaims {
     groups: Value,
     oid: Value,
+    pub(super) sid: Value,
 }
 
 impl AdditionalClaims for ExtraClaims {}
@@ -180,7 +181,7 @@ impl Claims {
         self.email.as_deref().filter(|_| is_trusted)
     }
 
-    fn groups(&self) -> &[String] {
+    pub(super) fn groups(&self) -> &[String] {
         self.groups.as_deref().unwrap_or_default()
     }
 }

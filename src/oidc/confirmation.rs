@@ -9,6 +9,8 @@ use super::admin_task::AdminTask;
 use super::attempt::{Verified, row_id};
 use super::context::Preview;
 use super::failure::{Failure, Reason, shorten};
+use super::grant::Grant;
+use super::offline::Account;
 use super::purpose::Purpose;
 use super::visit::Visit;
 use crate::page::{Form, Page};
@@ -71,13 +73,21 @@ impl Visit {
 
     pub(super) async fn cancel(&mut self, ticket: &str) -> Result<Response, Failure> {
         let state = self.sso.cluster.linearizable().await?;
-        let (verified, _) = self.open_ticket(&state, ticket)?;
+        let (verified, preview) = self.open_ticket(&state, ticket)?;
         let op = Op::FinishSignIn(FinishSignIn {
             id: row_id(ticket),
             user: None,
             decision: verified.purpose.pending(&state)?.rejection(),
         });
         self.sso.cluster.propose(op).await?;
+        let provider = self.sso.provider(&verified.provider)?;
+        let row = state.sign_in(&row_id(ticket));
+        if let Some(unused) =
+            row.and_then(|row| Grant::of_sign_in(&self.sso, &provider.config, row))
+        {
+            let account = Account::new(&self.sso, &provider, &state, &preview.user);
+            account.discard(&unused).await;
+        }
         self.sso
             .cluster
             .audit_refusal(self.event.clone(), "cancelled by the user");

@@ -5,6 +5,8 @@ use std::time::Duration;
 
 use governor::{Quota, RateLimiter};
 use openidconnect::core::CoreProviderMetadata;
+use serde::Deserialize;
+use serde_json::Value;
 use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, timeout};
 
@@ -22,14 +24,24 @@ const RETRY_INTERVAL: Duration = Duration::from_secs(5);
 /// Endpoints and keys of a provider, with the client for them.
 pub(super) struct Discovered {
     pub(super) metadata: CoreProviderMetadata,
+    pub(super) endpoints: TokenEndpoints,
     pub(super) http: Http,
+}
+
+/// Optional endpoints that the library does not read (RFC 8414).
+#[derive(Default, Deserialize)]
+pub(super) struct TokenEndpoints {
+    pub(super) introspection_endpoint: Option<String>,
+    pub(super) revocation_endpoint: Option<String>,
 }
 
 impl Discovered {
     /// The library's own discovery would refuse an issuer that differs by a trailing slash.
     pub(super) async fn fetch(issuer: &str, http: Http) -> Result<Self, Failure> {
         let url = format!("{issuer}/.well-known/openid-configuration");
-        let metadata: CoreProviderMetadata = http.get_json(&url).await?;
+        let document: Value = http.get_json(&url).await?;
+        let metadata = CoreProviderMetadata::deserialize(&document)
+            .map_err(|error| Reason::ProviderError.because(format!("{url}: {error}")))?;
         let named = metadata.issuer().as_str();
         if named.trim_end_matches('/') != issuer {
             let detail = format!("{url} names the issuer {named}; correct `issuer`");
@@ -38,8 +50,15 @@ impl Discovered {
         let keys = http.get_json(metadata.jwks_uri()).await?;
         Ok(Self {
             metadata: metadata.set_jwks(keys),
+            endpoints: TokenEndpoints::deserialize(&document).unwrap_or_default(),
             http,
         })
+    }
+
+    /// Returns true unless the provider lists its scopes without this one.
+    pub(super) fn may_have_scope(&self, scope: &str) -> bool {
+        let supported = self.metadata.scopes_supported();
+        supported.is_none_or(|all| all.iter().any(|it| **it == scope))
     }
 }
 

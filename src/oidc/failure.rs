@@ -16,6 +16,7 @@ pub(super) enum Reason {
     Expired,
     Declined,
     InvalidGrant,
+    Disabled,
     InvalidToken,
     Clock,
     NotFresh,
@@ -24,6 +25,7 @@ pub(super) enum Reason {
     NoRole,
     Suspended,
     NoRefreshToken,
+    OfflineRefused,
     Refused,
     ProviderDown,
     ProviderError,
@@ -52,7 +54,11 @@ impl Reason {
     pub(super) const fn is_of_provider(self) -> bool {
         matches!(
             self,
-            Self::ProviderDown | Self::ProviderError | Self::InvalidToken | Self::Clock
+            Self::ProviderDown
+                | Self::ProviderError
+                | Self::InvalidToken
+                | Self::Clock
+                | Self::OfflineRefused
         )
     }
 
@@ -71,6 +77,8 @@ impl Reason {
             | Self::NoRole
             | Self::Suspended
             | Self::NoRefreshToken
+            | Self::OfflineRefused
+            | Self::Disabled
             | Self::Refused => StatusCode::FORBIDDEN,
             Self::Busy => StatusCode::TOO_MANY_REQUESTS,
             Self::ProviderDown | Self::ProviderError | Self::Unavailable => {
@@ -112,6 +120,11 @@ impl Reason {
             Self::NoRole => ("This account lacks the necessary role", ASK),
             Self::Suspended => ("This account is suspended", ASK),
             Self::NoRefreshToken => ("This network needs offline access to your account", AGAIN),
+            Self::OfflineRefused => (
+                "The identity provider refuses offline access for this account",
+                "Ask your administrator to allow it; in Keycloak it is the role offline_access.",
+            ),
+            Self::Disabled => ("This account is disabled", ASK),
             Self::Refused => ("The request was refused", AGAIN),
             Self::ProviderDown => ("The identity provider does not answer", LATER),
             Self::ProviderError => ("The identity provider reports an error", AGAIN),
@@ -128,7 +141,11 @@ impl Failure {
         let page = Page::new(title).status(self.reason.status()).text(advice);
         if matches!(
             self.reason,
-            Reason::Malformed | Reason::NotAllowed | Reason::NoRole | Reason::Refused
+            Reason::Malformed
+                | Reason::NotAllowed
+                | Reason::NoRole
+                | Reason::Refused
+                | Reason::Suspended
         ) {
             return page.fact("Reason", shorten(&self.detail));
         }

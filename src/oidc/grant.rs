@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use hydrascale_core::state::{State, User, provider_id};
+use hydrascale_proto::state::v1::SignInRow;
 use openidconnect::RefreshToken;
 use serde::{Deserialize, Serialize};
 
@@ -15,6 +16,9 @@ use crate::config::ProviderConfig;
 pub(super) struct Grant {
     pub(super) token: RefreshToken,
     pub(super) subject: String,
+    /// Session at the provider to which the token belongs, if the ID token names it.
+    #[serde(default)]
+    pub(super) session: Option<String>,
     pub(super) needs_id_token: bool,
     pub(super) needs_user_info: bool,
 }
@@ -23,6 +27,12 @@ impl Grant {
     pub(super) fn encrypt(&self, sso: &Sso, config: &ProviderConfig) -> Result<Bytes, Failure> {
         let label = label(config, &provider_id(&config.issuer, &self.subject));
         sso.encrypt(&label, self).map(Bytes::from)
+    }
+
+    /// Returns the token that waits for the confirmation of a sign-in.
+    pub(super) fn of_sign_in(sso: &Sso, config: &ProviderConfig, row: &SignInRow) -> Option<Self> {
+        sso.decrypt(&label(config, &row.provider_id), &row.refresh_token)
+            .ok()?
     }
 
     pub(super) fn of(

@@ -4,7 +4,9 @@ use std::time::Duration;
 
 use futures::future::BoxFuture;
 use hydrascale_raft::chain;
+use openidconnect::url::form_urlencoded::{Serializer, byte_serialize};
 use openidconnect::{AsyncHttpClient, HttpRequest, HttpResponse};
+use reqwest::header::{CONTENT_TYPE, LOCATION};
 use reqwest::redirect::Policy;
 use reqwest::{Client, Request, StatusCode, Url};
 use serde::de::DeserializeOwned;
@@ -61,6 +63,35 @@ impl Http {
         }
         serde_json::from_slice(response.body())
             .map_err(|error| Reason::ProviderError.because(format!("{url}: {error}")))
+    }
+
+    /// Sends a form, with HTTP Basic authentication if there is a user and a password.
+    pub(super) async fn post_form(
+        &self,
+        url: &str,
+        form: &[(&str, &str)],
+        basic: Option<[&str; 2]>,
+    ) -> Result<HttpResponse, Failure> {
+        let body = Serializer::new(String::new()).extend_pairs(form).finish();
+        let request = self.client.post(url).body(body);
+        let mut request = request.header(CONTENT_TYPE, "application/x-www-form-urlencoded");
+        if let Some(basic) = basic {
+            let [user, password] = basic.map(|it| String::from_iter(byte_serialize(it.as_bytes())));
+            request = request.basic_auth(user, Some(password));
+        }
+        self.send(request.build().map_err(no_answer)?).await
+    }
+
+    /// Returns the absolute URL to which `url` redirects, if it does.
+    pub(super) async fn redirect_of(&self, url: &str) -> Option<Url> {
+        let response = self
+            .client
+            .get(url)
+            .timeout(self.timeout)
+            .send()
+            .await
+            .ok()?;
+        Url::parse(response.headers().get(LOCATION)?.to_str().ok()?).ok()
     }
 
     /// The body of a server error is not returned, so that it cannot count as a refusal of a user.

@@ -39,6 +39,11 @@ impl Signed {
         Ok(Self(Box::new(claims)))
     }
 
+    /// Returns the ID of the session at the provider.
+    pub(super) fn session(&self) -> Option<String> {
+        self.0.additional_claims().sid.as_str().map(str::to_owned)
+    }
+
     /// Returns the claims if the token is current and was issued to this client.
     pub(super) fn claims(&self, client_id: &str, now: Timestamp) -> Result<Claims, Failure> {
         let is_ours = match self.0.authorized_party() {

@@ -46,3 +46,7 @@ pub(super) const WAITING_DEVICES_SHOWN: usize = 12;
 /// Failed refreshes in a row that suspend a user while the provider confirms other users. Fewer can
 /// be a short fault of the provider.
 pub(super) const FAILED_REFRESHES_MAX: u32 = 3;
+/// Refusals in one round that are many if they are more than half of the answers.
+pub(super) const MANY_REFUSALS_OF_MOST: usize = 2;
+/// Refusals in one round that are many if they are at least a tenth of the answers.
+pub(super) const MANY_REFUSALS_OF_SOME: usize = 10;

@@ -86,6 +86,7 @@ impl MockProvider {
             "token_endpoint": url("token"),
             "userinfo_endpoint": url("userinfo"),
             "jwks_uri": url(".well-known/jwks.json"),
+            "scopes_supported": ["openid", "profile", "email", "groups"],
             "response_types_supported": ["code"],
             "subject_types_supported": ["public"],
             "id_token_signing_alg_values_supported": ["ES256"],

@@ -8,6 +8,7 @@ use tokio::time::{Instant, sleep};
 
 use super::context::Sso;
 use super::failure::{Failure, Reason};
+use super::group_names::problem_of_users;
 use super::provider::{Provider, client_secret};
 
 /// Interval at which leadership is checked and alarms are updated; it limits their writes.
@@ -24,6 +25,8 @@ const LOGIN: &str = ", last login";
 const REFRESH: &str = ", token refresh";
 const UNCHECKED: &str = ", unchecked users";
 const NAMES: &str = ", user names";
+const GROUPS: &str = ", group names";
+const GRACE: &str = ", many refused tokens";
 
 impl Sso {
     /// Runs the background work, and follows changes of the configuration; never returns.
@@ -98,7 +101,15 @@ impl Sso {
                 self.report(provider, NAMES, self.check_names(provider))
                     .await;
             }
-            subjects.extend([DISCOVERY, LOGIN, NAMES].map(|part| subject(provider, part)));
+            if self.is_leader() && self.is_on() {
+                let groups = problem_of_users(&provider.config, &self.cluster.state());
+                self.set_alarm(provider, GROUPS, groups).await;
+                self.set_alarm(provider, GRACE, self.grace_alarm(provider))
+                    .await;
+            }
+            subjects.extend(
+                [DISCOVERY, LOGIN, NAMES, GROUPS, GRACE].map(|part| subject(provider, part)),
+            );
             if provider.config.refresh_interval.is_some() {
                 subjects.extend([REFRESH, UNCHECKED].map(|part| subject(provider, part)));
             }
@@ -141,11 +152,39 @@ impl Sso {
         })
     }
 
+    /// A user whom another source has suspended needs no decision.
+    fn grace_alarm(&self, provider: &Provider) -> Option<String> {
+        let state = self.cluster.state();
+        let users = state.users().filter(|user| {
+            let is_open = !user.is_suspended() || user.is_signed_out();
+            user.grace_until.is_some() && is_open && provider.has_user(user)
+        });
+        let ends: Vec<_> = users.map(|user| user.must_log_in_by()).collect();
+        let waiting = ends.iter().flatten().count();
+        Some(match ends.iter().max()? {
+            Some(end) => format!(
+                "{waiting} users must log in again before {end}, or are suspended, and have no \
+                 administrator's rights until then; run `oidc grace end` to suspend them now, or \
+                 `oidc grace lift` to keep their access"
+            ),
+            None => format!(
+                "{} users are suspended until they log in again (`oidc grace list`); run `oidc \
+                 grace lift` to restore all, and `users suspend` for those who have left",
+                ends.len()
+            ),
+        })
+    }
+
     async fn report(&self, provider: &Provider, part: &str, result: Result<(), Failure>) {
+        self.set_alarm(provider, part, result.err().map(|it| it.detail))
+            .await;
+    }
+
+    async fn set_alarm(&self, provider: &Provider, part: &str, text: Option<String>) {
         let subject = subject(provider, part);
-        match result {
-            Ok(()) => self.cluster.clear_alarm(&subject).await,
-            Err(failure) => self.cluster.raise_alarm(&subject, &failure.detail).await,
+        match text {
+            None => self.cluster.clear_alarm(&subject).await,
+            Some(text) => self.cluster.raise_alarm(&subject, &text).await,
         }
     }
 }

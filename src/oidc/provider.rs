@@ -16,10 +16,11 @@ use openidconnect::{
     TokenResponse, UserInfoError,
 };
 use parking_lot::Mutex;
+use serde_json::Value;
 use tokio::sync::Semaphore;
 
 use super::claims::{Claims, ExtraClaims};
-use super::discovery::{Discovered, Discovery};
+use super::discovery::{Discovered, Discovery, TokenEndpoints};
 use super::failure::{Failure, Reason};
 use super::http::Http;
 use super::id_token::Signed;
@@ -91,8 +92,29 @@ impl Provider {
     }
 
     pub(super) fn has_user(&self, user: &User) -> bool {
-        let parts = user.provider_id.rsplit_once('/');
-        parts.is_some_and(|(issuer, _)| issuer == self.config.issuer)
+        self.config.has_user(user)
+    }
+
+    /// Sets the result that the alarm about the last login will show.
+    pub(super) fn report_login(&self, result: Result<(), Failure>) {
+        *self.last_login.lock() = Some(result);
+    }
+
+    /// Returns the scopes of a request. The token refresh decides about `offline_access` if it is on.
+    fn scopes(&self, found: &Discovered, offline: bool) -> Vec<String> {
+        let mut scopes = self.config.scope.clone();
+        if self.config.refresh_interval.is_some() {
+            scopes.retain(|it| it != OFFLINE_ACCESS);
+            if offline && self.has_offline_scope(found) {
+                scopes.push(OFFLINE_ACCESS.to_owned());
+            }
+        }
+        scopes
+    }
+
+    pub(super) fn has_offline_scope(&self, found: &Discovered) -> bool {
+        found.may_have_scope(OFFLINE_ACCESS)
+            || self.config.scope.iter().any(|it| it == OFFLINE_ACCESS)
     }
 
     /// Returns the URL of the provider's login page, unless the provider is known to be down.
@@ -101,13 +123,8 @@ impl Provider {
             Some(Ok(found)) => found,
             _ => self.discovery.fresh().await?,
         };
-        let (mut scopes, mut prompts) = (self.config.scope.clone(), Vec::new());
+        let (scopes, mut prompts) = (self.scopes(&found, values.offline), Vec::new());
         let mut params = self.config.extra_params.clone();
-        let supported = found.metadata.scopes_supported();
-        let has_offline = supported.is_none_or(|all| all.iter().any(|it| **it == OFFLINE_ACCESS));
-        if values.offline && has_offline && !scopes.iter().any(|it| it == OFFLINE_ACCESS) {
-            scopes.push(OFFLINE_ACCESS.to_owned());
-        }
         if values.fresh {
             params.insert("max_age".to_owned(), "0".to_owned());
         }
@@ -138,6 +155,49 @@ impl Provider {
         Ok(request.url().0.into())
     }
 
+    /// Returns cause and remedy if the error in a callback points to the configuration.
+    pub(super) async fn advice(&self, error: &str, offline: bool) -> Option<String> {
+        let block = self.config.block();
+        Some(match error {
+            "invalid_scope" => {
+                let found = self.discovery.cached().await.ok()?;
+                let mut scopes = self.scopes(&found, offline);
+                if !scopes.iter().all(|it| found.may_have_scope(it)) {
+                    scopes.retain(|it| !found.may_have_scope(it));
+                }
+                format!(
+                    "invalid_scope: the provider refuses a scope of [{}]; remove it from \
+                     {block}.scope, or define it at the provider and assign it to the client",
+                    scopes.join(", ")
+                )
+            }
+            "unauthorized_client" | "unsupported_response_type" => {
+                format!("{error}: allow the authorization code flow for the client at the provider")
+            }
+            "invalid_request" => format!(
+                "{error}: compare {block}.pkce and {block}.extra_params with the settings of the \
+                 client at the provider"
+            ),
+            _ => return None,
+        })
+    }
+
+    /// Returns true if the provider refuses this server's own request with `error`. Any browser can
+    /// report an error that the provider did not send.
+    pub(super) async fn confirms_error(&self, values: Authorization, error: &str) -> bool {
+        let (Ok(url), Ok(found)) = (
+            self.authorization_url(values).await,
+            self.discovery.cached().await,
+        ) else {
+            return false;
+        };
+        let target = found.http.redirect_of(&url).await;
+        target.is_some_and(|it| {
+            it.query_pairs()
+                .any(|(name, value)| name == "error" && value == error)
+        })
+    }
+
     fn challenge(&self, verifier: String) -> Vec<(String, String)> {
         let (method, challenge) = match self.config.pkce {
             None => return Vec::new(),
@@ -165,11 +225,9 @@ impl Provider {
         let mut result = self.request_tokens(&found, credential, swaps).await;
         if let (Credential::Refresh(_), Err(TokenError::ServerResponse(answer))) =
             (credential, &result)
-            && REFRESH_REFUSALS.contains(&answer.error().as_ref())
+            && let Some(failure) = refresh_refusal(answer)
         {
-            return Err(
-                Reason::Declined.because(format!("the provider answers {}", answer.error()))
-            );
+            return Err(failure);
         }
         if result.as_ref().is_err_and(refuses_client) {
             result = self.request_tokens(&found, credential, !swaps).await;
@@ -186,13 +244,7 @@ impl Provider {
         credential: &Credential,
         swaps: bool,
     ) -> Result<Box<CoreTokenResponse>, TokenError> {
-        let methods = found.metadata.token_endpoint_auth_methods_supported();
-        let basic = methods.is_none_or(|it| it.contains(&CoreClientAuthMethod::ClientSecretBasic));
-        let method = if basic == swaps {
-            AuthType::RequestBody
-        } else {
-            AuthType::BasicAuth
-        };
+        let method = auth_type(found, swaps);
         let client = self.client(found).await.map_err(TokenError::Request)?;
         let client = Box::new(client.set_auth_type(method));
         let missing = |_| TokenError::Other("the provider has no token endpoint".to_owned());
@@ -211,6 +263,51 @@ impl Provider {
                 request.request_async(&http).await.map(Box::new)
             }
         }
+    }
+
+    /// Returns true if the provider says that a refresh token is not valid (RFC 7662). Unlike a
+    /// refresh, this does not rotate the token, so every replica can ask.
+    pub(super) async fn calls_inactive(&self, token: &RefreshToken) -> bool {
+        let answer = self
+            .send_token(token, |it| &it.introspection_endpoint)
+            .await;
+        let answer = answer.and_then(|body| serde_json::from_slice::<Value>(&body).ok());
+        answer.is_some_and(|it| it["active"] == false)
+    }
+
+    /// Revokes a refresh token, if the provider can (RFC 7009).
+    pub(super) async fn revoke(&self, token: &RefreshToken) {
+        self.send_token(token, |it| &it.revocation_endpoint).await;
+    }
+
+    /// Returns the body of a successful answer.
+    async fn send_token(
+        &self,
+        token: &RefreshToken,
+        endpoint: fn(&TokenEndpoints) -> &Option<String>,
+    ) -> Option<Vec<u8>> {
+        let found = self.discovery.cached().await.ok()?;
+        let url = endpoint(&found.endpoints).as_ref()?;
+        let (id, secret) = (
+            self.config.client_id.as_str(),
+            client_secret(&self.config).await.ok()?,
+        );
+        let mut form = vec![
+            ("token", token.secret().as_str()),
+            ("token_type_hint", "refresh_token"),
+        ];
+        let method = auth_type(&found, self.swaps_auth_method.load(Ordering::Relaxed));
+        let basic = matches!(method, AuthType::BasicAuth).then_some([id, &secret]);
+        if basic.is_none() {
+            form.extend([("client_id", id), ("client_secret", &secret)]);
+        }
+        let problem = match found.http.post_form(url, &form, basic).await {
+            Ok(answer) if answer.status().is_success() => return Some(answer.into_body()),
+            Ok(answer) => answer.status().to_string(),
+            Err(failure) => failure.detail,
+        };
+        tracing::info!(url, error = problem, "request about a refresh token failed");
+        None
     }
 
     /// Verifies the ID token, if there is one. The keys are read again if none of them fits.
@@ -303,6 +400,42 @@ pub(super) async fn client_secret(config: &ProviderConfig) -> Result<String, Fai
     Err(Reason::ProviderError.because(detail))
 }
 
+fn auth_type(found: &Discovered, swaps: bool) -> AuthType {
+    let methods = found.metadata.token_endpoint_auth_methods_supported();
+    let basic = methods.is_none_or(|it| it.contains(&CoreClientAuthMethod::ClientSecretBasic));
+    if basic == swaps {
+        AuthType::RequestBody
+    } else {
+        AuthType::BasicAuth
+    }
+}
+
+/// Returns the failure of a refresh if it is other than that of a login with the same answer.
+fn refresh_refusal(answer: &StandardErrorResponse<CoreErrorResponseType>) -> Option<Failure> {
+    let code = answer.error().as_ref();
+    let is_declined = REFRESH_REFUSALS.contains(&code);
+    let is_disabled = answer
+        .error_description()
+        .is_some_and(|it| calls_disabled(it));
+    if is_disabled && (is_declined || code == "invalid_grant") {
+        return Some(Reason::Disabled.because("the provider calls the account disabled"));
+    }
+    is_declined.then(|| Reason::Declined.because(format!("the provider answers {code}")))
+}
+
+/// No error code means a disabled account, so this reads the description: "User disabled" from
+/// Keycloak, for example. A text that also names a client may be about all accounts.
+fn calls_disabled(description: &str) -> bool {
+    let text = description.to_ascii_lowercase();
+    let has = |words: &[&str]| {
+        text.split(|c: char| !c.is_ascii_alphabetic())
+            .any(|it| words.contains(&it))
+    };
+    has(&["user", "account"])
+        && has(&["disabled", "deactivated", "blocked", "suspended", "deleted"])
+        && !has(&["client", "application"])
+}
+
 fn refuses_client(error: &TokenError) -> bool {
     let codes = ["invalid_client", "unauthorized_client", "access_denied"];
     matches!(error, TokenError::ServerResponse(answer) if codes.contains(&answer.error().as_ref()))
@@ -310,14 +443,25 @@ fn refuses_client(error: &TokenError) -> bool {
 
 /// The provider's description of an error is dropped, because it may quote the code or the token.
 fn token_failure(error: TokenError) -> Failure {
+    let is_about_client = refuses_client(&error);
     let problem = match error {
         TokenError::Request(failure) => return failure,
         TokenError::ServerResponse(it) if *it.error() == CoreErrorResponseType::InvalidGrant => {
             return Reason::InvalidGrant.because("the provider answers invalid_grant");
         }
-        TokenError::ServerResponse(it) => {
-            format!("{}; check client_id and client_secret", it.error())
-        }
+        TokenError::ServerResponse(it) => match it.error().as_ref() {
+            "not_allowed" => {
+                return Reason::OfflineRefused.because(
+                    "token endpoint: not_allowed: the account may not have the offline token that \
+                     refresh_interval needs; in Keycloak, give it the role offline_access",
+                );
+            }
+            code if is_about_client => format!(
+                "{code}; check client_id and client_secret, and the grant types of the client"
+            ),
+            "invalid_scope" => "invalid_scope; assign all of `scope` to the client".to_owned(),
+            code => format!("{code:.64}; the provider's log has the cause"),
+        },
         TokenError::Parse(error, _) => error.to_string(),
         TokenError::Other(text) => text,
     };

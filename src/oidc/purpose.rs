@@ -14,6 +14,7 @@ use super::admin_task::AdminTask;
 use super::context::Preview;
 use super::failure::{Failure, Reason, shorten};
 use super::provider::Provider;
+use super::test_sign_in::TestId;
 use crate::cluster::Cluster;
 use crate::page::Page;
 
@@ -66,10 +67,21 @@ impl Purpose {
         !matches!(self, Self::Check(_))
     }
 
+    /// Returns the ID if the sign-in is a test.
+    pub(super) const fn test(&self) -> Option<TestId> {
+        match self {
+            Self::Admin(AdminTask::Test(id)) => Some(*id),
+            Self::Admin(_) | Self::Node(_) | Self::Check(_) => None,
+        }
+    }
+
     /// Returns the request if it still waits for a decision.
     pub(super) fn pending<'a>(&self, state: &'a State) -> Result<Pending<'a>, Failure> {
         let pending = match self {
-            Self::Admin(task) => Some(Pending::Admin(*task)),
+            Self::Admin(task) => self
+                .test()
+                .is_none_or(|id| id.is_open(state))
+                .then_some(Pending::Admin(*task)),
             Self::Node(id) => state
                 .pending_login(id)
                 .filter(|login| !login.rejected && login.approved_node.is_none())

@@ -1,27 +1,25 @@
 //! Token refresh: the leader asks the provider about each user.
 
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::Arc;
 use std::time::Duration;
 
-use futures::{StreamExt, stream};
-use hydrascale_core::state::SuspendedBy;
+use hydrascale_core::state::User;
 use hydrascale_core::types::UserId;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::refresh_user::Answer;
 use hydrascale_proto::state::v1::{RefreshDenial, RefreshTokenRow, RefreshUser};
 use openidconnect::OAuth2TokenResponse;
 use openidconnect::core::CoreTokenResponse;
-use rand::seq::SliceRandom;
 use tokio::time::sleep;
 
 use super::claims::Claims;
 use super::context::{Preview, Sso};
 use super::failure::{Failure, Reason};
 use super::grant::Grant;
-use super::limits::{FAILED_REFRESHES_MAX, REFRESHES_MAX};
+use super::limits::FAILED_REFRESHES_MAX;
 use super::metrics::Limit;
 use super::provider::{Credential, Provider};
-use crate::cluster::{AuditEvent, ProposeError};
+use crate::cluster::{AuditEvent, ProposeError, audit_name};
 
 /// Pause between the attempts to store an answer.
 const STORE_PAUSE: Duration = Duration::from_millis(250);
@@ -30,59 +28,6 @@ impl Sso {
     /// Starts no further token refresh, and waits until the answers to the others are stored.
     pub async fn stop_refreshing(&self) {
         *self.stopped.write().await = true;
-    }
-
-    /// Refreshes all users of a provider once, and returns its first failure. The round ends early
-    /// if the provider is down, so the order is random.
-    pub(super) async fn refresh_all(&self, provider: &Provider) -> Result<(), Failure> {
-        let (mut users, _) = self.users_to_refresh(provider);
-        users.shuffle(&mut rand::rng());
-        let is_down = &AtomicBool::new(false);
-        let refresh = |user| async move {
-            let stopped = self.stopped.read().await;
-            if *stopped || is_down.load(Ordering::Relaxed) || !self.is_leader() {
-                return None;
-            }
-            let mut refresh = self.prepare_refresh(provider, user).await?;
-            let result = Box::pin(refresh.run()).await;
-            Some((refresh, result))
-        };
-        let mut results = stream::iter(users)
-            .map(refresh)
-            .buffer_unordered(REFRESHES_MAX);
-        let (mut first, mut failed, mut works) = (Ok(()), Vec::new(), false);
-        while let Some(finished) = results.next().await {
-            let failure = match finished {
-                Some((refresh, Ok(Outcome::Checked))) => {
-                    provider
-                        .failed_refreshes
-                        .lock()
-                        .remove(&refresh.read.user_id);
-                    works = true;
-                    continue;
-                }
-                Some((_, Ok(Outcome::NoIdToken))) => Reason::ProviderError
-                    .because("a refresh returns no ID token, so groups change only at logins"),
-                Some((_, Err(failure))) if failure.reason == Reason::ProviderDown => {
-                    is_down.store(true, Ordering::Relaxed);
-                    failure
-                }
-                Some((refresh, Err(failure))) if refresh.needs_report(&failure) => {
-                    failed.push((refresh, failure.clone()));
-                    failure
-                }
-                _ => continue,
-            };
-            self.metrics.provider_failed(&provider.config.name);
-            first = first.and(Err(failure));
-        }
-        // A failure for all users is a fault of the provider or of the configuration.
-        if works {
-            for (refresh, failure) in failed {
-                refresh.count_failure(&failure).await;
-            }
-        }
-        first
     }
 
     /// Returns the users with a refresh token, and the owners of nodes who have access without one.
@@ -102,7 +47,7 @@ impl Sso {
         (users, unchecked)
     }
 
-    async fn prepare_refresh<'a>(
+    pub(super) async fn prepare_refresh<'a>(
         &'a self,
         provider: &'a Provider,
         id: UserId,
@@ -115,38 +60,39 @@ impl Sso {
             provider,
             grant: Grant::of(self, &provider.config, &state, user)?,
             read: state.refresh_token(id)?.clone(),
-            is_suspended: user.suspended_by.contains(&SuspendedBy::Provider),
+            user: Arc::clone(user),
         })
     }
 }
 
 /// Usable answer of the provider to a refresh.
-enum Outcome {
+pub(super) enum Outcome {
     /// The current claims of the account were applied.
     Checked,
     /// The token is valid, but the claims are incomplete.
     NoIdToken,
-    Revoked,
+    /// The token of a user with access is refused; the round decides about a grace period.
+    Refused(Failure),
+    /// The user is already suspended, or in a grace period.
+    Denied,
 }
 
 /// Refresh of one user.
-struct Refresh<'a> {
+pub(super) struct Refresh<'a> {
     sso: &'a Sso,
     provider: &'a Provider,
     grant: Grant,
     read: RefreshTokenRow,
-    /// True if an earlier refresh has suspended the user.
-    is_suspended: bool,
+    user: Arc<User>,
 }
 
 impl Refresh<'_> {
-    async fn run(&mut self) -> Result<Outcome, Failure> {
+    pub(super) async fn run(&mut self) -> Result<Outcome, Failure> {
         let (sso, config) = (self.sso, &self.provider.config);
         let credential = Credential::Refresh(self.grant.token.clone());
         let tokens = match self.provider.tokens(&credential).await {
-            Err(failure) if failure.reason == Reason::InvalidGrant => {
-                self.deny(RefreshDenial::Token, &failure).await?;
-                return Ok(Outcome::Revoked);
+            Err(failure) if matches!(failure.reason, Reason::InvalidGrant | Reason::Disabled) => {
+                return self.refuse(failure).await;
             }
             result => result?,
         };
@@ -166,43 +112,46 @@ impl Refresh<'_> {
             sso.metrics.limit_hit(Limit::Claims);
         }
         if let Err(failure) = claims.check_allowed(config) {
-            if !self.is_suspended {
-                self.deny(RefreshDenial::Account, &failure).await?;
-            }
+            self.deny(&failure).await?;
             return Ok(Outcome::Checked);
         }
         let profile = claims.sync_user(config);
-        if self.is_suspended || Preview::of(&sso.cluster.state(), &profile)?.changes_state {
-            let action = if self.is_suspended {
+        let is_refused = self.user.is_refused_by_provider();
+        if is_refused || Preview::of(&sso.cluster.state(), &profile)?.changes_state {
+            let action = if is_refused {
                 "user.restore"
             } else {
                 "user.refresh"
             };
-            let event = self.event(action, &claims.account(config));
+            let event = self.event(action, &format!("account {}", claims.account(config)));
             self.store(Answer::Profile(profile), Some(event)).await?;
         }
         Ok(Outcome::Checked)
     }
 
+    async fn refuse(&self, failure: Failure) -> Result<Outcome, Failure> {
+        let is_disabled = failure.reason == Reason::Disabled;
+        if !is_disabled && !self.user.is_refused_by_provider() {
+            return Ok(Outcome::Refused(failure));
+        }
+        if is_disabled || self.user.grace_until.is_none() {
+            self.deny(&failure).await?;
+        }
+        Ok(Outcome::Denied)
+    }
+
     /// Returns true if the provider's answer leaves a user with access unchecked.
-    fn needs_report(&self, failure: &Failure) -> bool {
-        !self.is_suspended
+    pub(super) fn needs_report(&self, failure: &Failure) -> bool {
+        !self.user.is_refused_by_provider()
             && (failure.reason.is_of_provider() || failure.reason == Reason::Declined)
     }
 
-    /// Suspends the user after a refusal or too many failures.
-    async fn count_failure(&self, failure: &Failure) {
-        let counts = &self.provider.failed_refreshes;
-        let count = *counts
-            .lock()
-            .entry(self.read.user_id)
-            .and_modify(|count| *count += 1)
-            .or_insert(1);
-        let is_due = failure.reason == Reason::Declined || count >= FAILED_REFRESHES_MAX;
-        if is_due && self.sso.is_leader() {
-            // The next round repeats a denial that was not stored.
-            let _ = self.deny(RefreshDenial::Account, failure).await;
-        }
+    /// Returns true if the failure counts as a refusal: it is one, or there were too many.
+    pub(super) fn count_failure(&self, failure: &Failure) -> bool {
+        let mut counts = self.provider.failed_refreshes.lock();
+        let count = counts.entry(self.read.user_id).or_default();
+        *count += 1;
+        failure.reason == Reason::Declined || *count >= FAILED_REFRESHES_MAX
     }
 
     /// Returns `None` if the claims need an ID token, which a refresh does not have to return.
@@ -227,7 +176,27 @@ impl Refresh<'_> {
         }
     }
 
-    async fn deny(&self, denial: RefreshDenial, failure: &Failure) -> Result<(), Failure> {
+    pub(super) async fn give_grace(&self, failure: &Failure) -> Result<(), Failure> {
+        let length = self.provider.config.refresh_grace_period;
+        let answer = Answer::GraceMs(u64::try_from(length.as_millis()).unwrap_or(u64::MAX));
+        let event = self.event("user.grace", &failure.detail);
+        Ok(self.store(answer, Some(event)).await?)
+    }
+
+    /// Suspends the user, unless the same answer has done so before.
+    pub(super) async fn deny(&self, failure: &Failure) -> Result<(), Failure> {
+        let denial = if failure.reason == Reason::Disabled {
+            RefreshDenial::Disabled
+        } else if failure.reason == Reason::NotAllowed {
+            RefreshDenial::Account
+        } else if failure.reason.is_of_provider() {
+            RefreshDenial::Unchecked
+        } else {
+            RefreshDenial::Token
+        };
+        if self.user.is_suspended_by_provider() && self.user.denial == denial {
+            return Ok(());
+        }
         let event = self.event("user.suspend", &failure.detail);
         self.store(Answer::Denial(denial.into()), Some(event))
             .await?;
@@ -245,7 +214,11 @@ impl Refresh<'_> {
             actor: format!("identity provider {}", self.provider.config.name),
             source: None,
             action: action.to_owned(),
-            target: format!("user {} ({note})", self.read.user_id),
+            target: format!(
+                "{}, name {}: {note}",
+                audit_name(&self.user),
+                self.user.name
+            ),
         }
     }
 

@@ -4,8 +4,9 @@ use std::sync::Arc;
 
 use axum::http::header;
 use axum::response::{IntoResponse, Redirect, Response};
+use bytes::Bytes;
 use data_encoding::BASE64URL_NOPAD;
-use hydrascale_core::state::SIGN_IN_LIFE;
+use hydrascale_core::state::{SIGN_IN_LIFE, User};
 use hydrascale_proto::state::v1::StartSignIn;
 use hydrascale_proto::state::v1::command::Op;
 use openidconnect::OAuth2TokenResponse;
@@ -15,7 +16,9 @@ use super::attempt::{Attempt, Verified, row_id};
 use super::context::Sso;
 use super::failure::{Failure, Reason};
 use super::grant::Grant;
+use super::group_names::problem_of_account;
 use super::metrics::Limit;
+use super::offline::{Account, Offline};
 use super::provider::{Authorization, Credential, Provider};
 use super::purpose::Purpose;
 use super::visit::{OTHER_ACCOUNT, Visit};
@@ -29,23 +32,6 @@ pub(super) struct Callback {
     code: Option<String>,
     error: Option<String>,
     iss: Option<String>,
-}
-
-impl Callback {
-    fn into_code(self, issuer: &str) -> Result<String, Failure> {
-        // The code of one provider must not be sent to another (RFC 9207).
-        if self
-            .iss
-            .is_some_and(|iss| iss.trim_end_matches('/') != issuer)
-        {
-            return Err(Reason::InvalidGrant.because("the callback names another issuer"));
-        }
-        if let Some(error) = self.error {
-            return Err(Reason::Declined.because(format!("the callback reports {error:.64}")));
-        }
-        let code = self.code.filter(|code| !code.is_empty());
-        code.ok_or_else(|| Reason::Malformed.because("the parameter `code` is missing"))
-    }
 }
 
 impl Visit {
@@ -97,39 +83,137 @@ impl Visit {
             provider,
             purpose,
             started_at: self.sso.now(),
-            seed: BASE64URL_NOPAD.encode(&rand::random::<[u8; 32]>()),
+            offline: false,
+            seed: new_seed(),
         };
-        let provider = &*self.sso.provider(&attempt.provider)?;
-        let values = Authorization {
-            state: BASE64URL_NOPAD.encode(&self.sso.encrypt(&self.label("state"), &attempt)?),
-            nonce: attempt.nonce(),
-            verifier: attempt.verifier(),
-            fresh: attempt.purpose.needs_fresh_login(),
-            other_account,
-            offline: needs_grant(provider, &attempt.purpose),
+        match self.send_to_provider(&attempt, other_account).await {
+            Err(failure) => self.fail_attempt(&attempt, failure).await,
+            sent => sent,
+        }
+    }
+
+    /// Sends the browser back to the provider, whose session usually spares the user a second login.
+    pub(super) async fn request_offline(&self, first: &Attempt) -> Result<Response, Failure> {
+        let attempt = Attempt {
+            provider: first.provider.clone(),
+            purpose: first.purpose.clone(),
+            started_at: self.sso.now(),
+            offline: true,
+            seed: new_seed(),
         };
+        self.send_to_provider(&attempt, false).await
+    }
+
+    async fn send_to_provider(
+        &self,
+        attempt: &Attempt,
+        other_account: bool,
+    ) -> Result<Response, Failure> {
+        let provider = self.sso.provider(&attempt.provider)?;
+        let values = self.authorization(attempt, other_account)?;
         let url = provider.authorization_url(values).await?;
         Ok(([(header::SET_COOKIE, self.cookie())], redirect(&url)).into_response())
     }
 
+    fn authorization(
+        &self,
+        attempt: &Attempt,
+        other_account: bool,
+    ) -> Result<Authorization, Failure> {
+        Ok(Authorization {
+            state: BASE64URL_NOPAD.encode(&self.sso.encrypt(&self.label("state"), attempt)?),
+            nonce: attempt.nonce(),
+            verifier: attempt.verifier(),
+            fresh: attempt.purpose.needs_fresh_login(),
+            other_account,
+            offline: attempt.offline,
+        })
+    }
+
     /// Verifies the answer of the provider, stores it, and sends the browser to the confirmation.
     pub(super) async fn callback(&mut self, query: Callback) -> Result<Response, Failure> {
-        let sso = Arc::clone(&self.sso);
         let attempt = self.open_attempt(&query.state).await?;
+        match Box::pin(self.accept(&attempt, query)).await {
+            Err(failure) => self.fail_attempt(&attempt, failure).await,
+            accepted => accepted,
+        }
+    }
+
+    async fn accept(&mut self, attempt: &Attempt, query: Callback) -> Result<Response, Failure> {
+        let sso = Arc::clone(&self.sso);
         let provider = &*sso.provider(&attempt.provider)?;
-        let code = query.into_code(&provider.config.issuer)?;
-        let (mut verified, grant) = redeem_within_limits(self, provider, &attempt, code).await?;
+        let code = self.code(provider, attempt, query).await?;
+        let (verified, issued) = redeem_within_limits(self, provider, attempt, code).await?;
+        if let Some(id) = attempt.purpose.test() {
+            return self.test(id, (provider, attempt), &verified, issued).await;
+        }
         let state = sso.cluster.state();
-        let user = self.authorize(&state, &verified)?.user;
-        let refresh_token = match grant {
-            _ if !needs_grant(provider, &attempt.purpose) => None,
-            Some(grant) => Some(grant.encrypt(&sso, &provider.config)?),
-            None if Grant::of(&sso, &provider.config, &state, &user).is_some() => None,
-            None => {
-                let detail = "the provider issued no refresh token, which refresh_interval needs";
-                return Err(Reason::NoRefreshToken.because(detail));
+        let preview = self.authorize(&state, &verified);
+        let user = preview
+            .map_err(|failure| with_group_advice(provider, &verified, failure))?
+            .user;
+        let account = Account::new(&sso, provider, &state, &user);
+        let offline = account.offline(attempt, issued).await;
+        match offline.inspect_err(|failure| provider.report_login(Err(failure.clone())))? {
+            Offline::Needless | Offline::Stored => {
+                self.store(attempt, verified, user, Bytes::new()).await
             }
+            Offline::Missing => {
+                account.revoke_refused().await;
+                self.request_offline(attempt).await
+            }
+            Offline::Issued(grant) => {
+                let token = grant.encrypt(&sso, &provider.config)?;
+                let response = self.store(attempt, verified, user, token).await?;
+                account.revoke_replaced(&grant).await;
+                Ok(response)
+            }
+        }
+    }
+
+    async fn code(
+        &self,
+        provider: &Provider,
+        attempt: &Attempt,
+        query: Callback,
+    ) -> Result<String, Failure> {
+        // The code of one provider must not be sent to another (RFC 9207).
+        if query
+            .iss
+            .is_some_and(|iss| iss.trim_end_matches('/') != provider.config.issuer)
+        {
+            return Err(Reason::InvalidGrant.because("the callback names another issuer"));
+        }
+        let Some(error) = query.error else {
+            let code = query.code.filter(|code| !code.is_empty());
+            return code
+                .ok_or_else(|| Reason::Malformed.because("the parameter `code` is missing"));
         };
+        let Some(advice) = provider.advice(&error, attempt.offline).await else {
+            return Err(Reason::Declined.because(format!("the callback reports {error:.64}")));
+        };
+        let key = format!("errors of provider {}", provider.config.name);
+        let is_confirmed = self.sso.callbacks_by_link.check_key(&key).is_ok()
+            && provider
+                .confirms_error(self.authorization(attempt, false)?, &error)
+                .await;
+        if !is_confirmed {
+            return Err(Reason::Declined.because(format!("the callback reports {advice}")));
+        }
+        let failure = Reason::ProviderError.because(advice);
+        self.sso.metrics.provider_failed(&provider.config.name);
+        provider.report_login(Err(failure.clone()));
+        Err(failure)
+    }
+
+    async fn store(
+        &self,
+        attempt: &Attempt,
+        mut verified: Verified,
+        user: User,
+        refresh_token: Bytes,
+    ) -> Result<Response, Failure> {
+        let (sso, state) = (&self.sso, self.sso.cluster.state());
         let stored = state.user(user.id).map(|user| user.groups.clone());
         verified.stored_groups = stored.unwrap_or_default();
         if state.has_max_sign_ins() {
@@ -140,7 +224,7 @@ impl Visit {
             id: row_id(&ticket),
             provider_id: user.provider_id,
             details: sso.encrypt(&self.label(&ticket), &verified)?.into(),
-            refresh_token: refresh_token.unwrap_or_default(),
+            refresh_token,
         });
         sso.cluster.propose(op).await?;
         Ok(redirect(&format!(
@@ -173,8 +257,21 @@ fn redirect(url: &str) -> Response {
     ([(header::CACHE_CONTROL, "no-store")], Redirect::to(url)).into_response()
 }
 
-fn needs_grant(provider: &Provider, purpose: &Purpose) -> bool {
-    provider.config.refresh_interval.is_some() && purpose.gives_lasting_access()
+fn new_seed() -> String {
+    BASE64URL_NOPAD.encode(&rand::random::<[u8; 32]>())
+}
+
+/// Adds the likely cause to a refusal, and raises the alarm: a refused account becomes no user, so
+/// the check of all users does not see its groups.
+fn with_group_advice(provider: &Provider, verified: &Verified, failure: Failure) -> Failure {
+    let is_about_groups = matches!(failure.reason, Reason::NotAllowed | Reason::NoRole);
+    let advice = problem_of_account(&provider.config, verified.claims.groups());
+    let Some(advice) = advice.filter(|_| is_about_groups) else {
+        return failure;
+    };
+    let failure = failure.reason.because(format!("{failure}; {advice}"));
+    provider.report_login(Err(failure.clone()));
+    failure
 }
 
 async fn redeem_within_limits(
@@ -205,10 +302,10 @@ async fn redeem_within_limits(
     let _running = provider.exchanges.acquire().await;
     let result = Box::pin(redeem(sso, provider, attempt, code)).await;
     match &result {
-        Ok(_) => *provider.last_login.lock() = Some(Ok(())),
+        Ok(_) => provider.report_login(Ok(())),
         Err(failure) if failure.reason.is_of_provider() => {
             sso.metrics.provider_failed(&provider.config.name);
-            *provider.last_login.lock() = Some(Err(failure.clone()));
+            provider.report_login(Err(failure.clone()));
         }
         Err(_) => {}
     }
@@ -241,6 +338,7 @@ async fn redeem(
     let grant = tokens.refresh_token().map(|token| Grant {
         token: token.clone(),
         subject: claims.sub.clone(),
+        session: signed.session(),
         needs_id_token: info.as_ref() != Some(&claims),
         needs_user_info: info.is_some(),
     });

@@ -2,7 +2,10 @@
 
 mod administrators;
 mod bad_input;
+mod diagnosis;
 mod logins;
+mod offline;
 mod provider;
 mod refresh;
+mod refusals;
 mod world;

@@ -109,7 +109,7 @@ impl Visit {
             *by == SuspendedBy::Provider && verified.purpose.gives_lasting_access()
         };
         if !user.suspended_by.iter().all(is_lifted) {
-            return Err(Reason::Suspended.because("the user is suspended"));
+            return Err(Reason::Suspended.because(user.suspension_reason().unwrap_or_default()));
         }
         pending.authorize(state, user)?;
         Ok(preview)

@@ -34,6 +34,7 @@ pub(crate) async fn check_files(config: &Config) -> FileProblems {
     ];
     let mut warnings = Vec::from_iter(extra_records::check(config).await.err());
     warnings.extend(derp_sources::check(config).await);
+    warnings.extend(config.lasting_access_warnings());
     for provider in &config.oidc.providers {
         if let Err(reason) = oidc::check_client_secret(provider).await {
             warnings.push(format!("{}: {reason}", provider.block()));

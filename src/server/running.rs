@@ -294,12 +294,13 @@ fn serve_clients(
         ..ControlOptions::new(config.server_url.as_str(), version())
     };
     let oidc = reloader.select(|config| config.oidc.clone());
-    let sso = Arc::new(Sso::new(cluster.clone(), oidc, &options));
+    let sso = Arc::new(Sso::new(cluster.clone(), oidc.clone(), &options));
     tasks.spawn(Arc::clone(&sso).run());
     let (webhooks, webhook_metrics) = webhooks::spawn(reloader, cluster, &options, tasks);
     let control = Control::new(cluster.clone(), streams.clone(), options, metrics.clone());
     let policy_mode = reloader.select(|config| config.policy.mode);
-    let api_state = ApiState::remote(cluster, &streams, policy_mode, &webhooks);
+    let api_state = ApiState::remote(cluster, &streams, policy_mode, &webhooks)
+        .with_oidc(oidc, config.server_url.as_str());
     let remote = api::router(api_state.clone());
     let router = sso
         .extend(control::router(control.clone()))

@@ -49,7 +49,7 @@ pub(crate) async fn browser_login(context: Context) -> Result<()> {
     sso.provider.set_groups("carol", &["audit"])?;
     expect(&context, "audit list --result refused", "user.list").await?;
     sso.provider.set_disabled("carol", true)?;
-    expect(&context, "users list", "your user is suspended").await
+    expect(&context, "users list", "log in again").await
 }
 
 pub(crate) async fn device_code_login(context: Context) -> Result<()> {

@@ -43,6 +43,7 @@ fn short_table() -> Vec<Scenario> {
         "an administrator approves a device on the page" => administrators::approval_page,
         "an SSH check needs a fresh login of the owner" => ssh::check,
         "the token refresh follows the provider across leaders" => refresh::follows,
+        "signing out all users starts a grace period that an administrator ends or lifts" => refresh::grace,
         "SIGHUP applies a changed configuration" => reload::changes,
         "SCIM ends open connections on every replica within a second" => scim::cuts,
         "a login outlasts the replica that started it, and works once" => logins::killed_replica,

@@ -76,6 +76,8 @@ pub(crate) async fn two_providers(context: Context) -> Result<()> {
     sso.browser.click("Sign in with zitadel").await?;
     sso.tailnet.kill_leader().await?;
     sso.tailnet.route_to_next().await?;
+    // This provider keeps no session, so the request for an offline token needs a second login.
+    sso.browser.submit_login("test-user2").await?;
     sso.browser
         .submit_login("test-user2")
         .await?
@@ -101,11 +103,12 @@ pub(crate) async fn two_providers(context: Context) -> Result<()> {
     // After a restart this provider has a new signing key and knows no refresh token.
     zitadel.kill().await?;
     let _zitadel = start_zitadel(&context).await?;
-    laptop.expect_state("NeedsMachineAuth").await?;
+    laptop.expect_state("NeedsLogin").await?;
     sso.browser
         .open(&laptop.begin_login("--force-reauth").await?)
         .await?;
     sso.browser.click("Sign in with zitadel").await?;
+    sso.browser.submit_login("test-user2").await?;
     sso.browser.submit_login("test-user2").await?;
     sso.browser.click("Connect this device").await?;
     online(&mut sso.tailnet, &laptop, "test-user2@zitadel.ch", LIFETIME)

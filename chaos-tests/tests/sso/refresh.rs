@@ -26,12 +26,29 @@ pub(crate) async fn follows(context: Context) -> Result<()> {
     change_group(&mut sso, "third").await?;
 
     sso.provider.set_disabled("carol", true)?;
-    laptop.expect_state("NeedsMachineAuth").await?;
+    laptop.expect_state("NeedsLogin").await?;
     sso.provider.set_disabled("carol", false)?;
-    let url = laptop.begin_login("--force-reauth").await?;
-    sso.confirm(&url, "carol").await?.expect(200, "connected")?;
     laptop.expect_state("Running").await?;
     change_group(&mut sso, "fourth").await
+}
+
+/// This provider refuses the token of a disabled account like that of an ended session.
+pub(crate) async fn grace(context: Context) -> Result<()> {
+    let mut sso = Sso::start(&context, "\n  refresh_interval: 2s").await?;
+    let laptop = sso.join("laptop", "carol", "").await?;
+    let phone = sso.join("phone", "dave", "").await?;
+    sso.provider.set_disabled("carol", true)?;
+    sso.provider.set_disabled("dave", true)?;
+    expect(&mut sso, "cluster status", "2 users must log in again").await?;
+    laptop
+        .expect("status", "To keep your access, log in before")
+        .await?;
+    laptop.reach("phone").await?;
+    sso.tailnet.administer("oidc grace end").await?;
+    phone.expect_state("NeedsLogin").await?;
+    sso.tailnet.administer("oidc grace lift").await?;
+    phone.expect_state("Running").await?;
+    laptop.reach("phone").await
 }
 
 async fn change_group(sso: &mut Sso, group: &str) -> Result<()> {

@@ -78,7 +78,7 @@ pub(crate) async fn partition(context: Context) -> Result<()> {
 
 async fn expect_suspended(pairs: &[Pair]) -> Result<()> {
     for (laptop, _) in pairs {
-        laptop.expect_state("NeedsMachineAuth").await?;
+        laptop.expect("status", "has deactivated").await?;
     }
     Ok(())
 }

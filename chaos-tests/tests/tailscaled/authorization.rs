@@ -17,6 +17,7 @@ pub(crate) async fn approval(context: Context) -> Result<()> {
     let options = tailnet.client("laptop");
     let laptop = Tailscaled::start(Program::Tailscale, &options).await?;
     let approve = async {
+        laptop.expect_state("NeedsMachineAuth").await?;
         expect_cut_off(&laptop, &server).await?;
         tailnet.kill_leader().await?;
         let waiting = tailnet.administer("nodes list --waiting").await?;
@@ -36,6 +37,9 @@ pub(crate) async fn suspension(context: Context) -> Result<()> {
     let laptop = tailnet.join("laptop", "").await?;
     laptop.reach("server").await?;
     tailnet.administer("users suspend alice").await?;
+    laptop
+        .expect("status", "an administrator has suspended the account")
+        .await?;
     expect_cut_off(&laptop, &server).await?;
     let refusal = tailnet.join("phone", "").await.err();
     let refusal = refusal.context("the key of a suspended user was accepted")?;
@@ -49,7 +53,6 @@ pub(crate) async fn suspension(context: Context) -> Result<()> {
 }
 
 async fn expect_cut_off(client: &Tailscaled, peer: &Tailscaled) -> Result<()> {
-    client.expect("status --json", "NeedsMachineAuth").await?;
     for viewer in [client, peer] {
         viewer.expect("status --json", "\"Peer\": null").await?;
     }

@@ -6,7 +6,7 @@ use super::super::json::Empty;
 use super::super::nodes::NodeResponse;
 use super::super::{
     apikeys, attributes, audit, c2n, certificate, cluster, device_approval, dns, health, logins,
-    nodes, pending_logins, policy, preauthkeys, session, users,
+    nodes, oidc, pending_logins, policy, preauthkeys, session, users,
 };
 use super::foreign;
 use super::operation::Kind::{Count, Flag, Id, OneOf, Text, Time};
@@ -81,6 +81,17 @@ fn users() -> Vec<Op> {
             .returns::<users::UserResponse>(),
         Op::new("POST /user/{id}/restore", "restoreUser", "Lift an administrator's suspension")
             .returns::<users::UserResponse>(),
+        Op::new("GET /oidc/grace", "getGracePeriod", "List the users who got a grace period")
+            .returns::<oidc::GraceUsers>(),
+        Op::new("POST /oidc/grace/end", "endGracePeriod", "Suspend the users in a grace period now")
+            .returns::<oidc::GraceDecision>(),
+        Op::new("POST /oidc/grace/lift", "liftGracePeriod", "Restore the users of a grace period")
+            .returns::<oidc::GraceDecision>(),
+        Op::new("POST /oidc/test", "startOidcTest", "Create the link of a test sign-in")
+            .returns::<oidc::TestLink>(),
+        Op::new("GET /oidc/test/{id}", "getOidcTest", "Get the result of a test sign-in")
+            .path("id", Text, "")
+            .returns::<oidc::TestResult>(),
     ]
 }
 

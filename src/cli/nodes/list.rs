@@ -174,8 +174,9 @@ fn online(node: &Value) -> Cell {
 }
 
 fn no_access_reason(node: &Value) -> String {
-    if !node.get("user").texts("suspendedBy").is_empty() {
-        "user suspended".to_owned()
+    let reason = node.get("user").text("suspensionReason");
+    if !reason.is_empty() {
+        format!("user suspended: {reason}")
     } else if node.flag("awaitsApproval") {
         "waits for approval".to_owned()
     } else {

@@ -19,7 +19,7 @@ use crate::cli::command::Cli;
 use crate::config::Environment;
 
 /// Groups of commands that have one form.
-const ONE_FORM: [&str; 14] = [
+const ONE_FORM: [&str; 15] = [
     "import",
     "export",
     "serve",
@@ -28,6 +28,7 @@ const ONE_FORM: [&str; 14] = [
     "config",
     "dumpConfig",
     "mockoidc",
+    "oidc",
     "version",
     "policy",
     "cluster",

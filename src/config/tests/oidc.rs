@@ -47,6 +47,7 @@ fn an_invalid_option_turns_its_provider_off_and_the_replica_starts() {
         "pkce: {method: md5}",
         "extra_params: {nonce: x}",
         "refresh_interval: 5ms",
+        "refresh_grace_period: soon",
     ] {
         let config = check(&with(keys)).unwrap();
         assert!(config.oidc.providers.is_empty(), "{keys}");
@@ -96,4 +97,22 @@ fn a_misspelled_list_does_not_admit_every_account() {
             .to_string()
             .contains("allowed_domains")
     );
+}
+
+#[test]
+fn a_leaver_does_not_keep_access_silently() {
+    let warnings = |text: String| check(&text).unwrap().summary().warnings.concat();
+    assert!(warnings(with("")).contains("keeps access for ever"));
+    for keys in [
+        "refresh_interval: 15m",
+        "scim: {token_path: t}",
+        "use_expiry_from_token: true",
+    ] {
+        assert!(!warnings(with(keys)).contains("for ever"), "{keys}");
+    }
+    assert_eq!(warnings(with("") + "\nnode: {expiry: 30d}"), "");
+    let guide = include_str!("../../../deploy/LOGINS.md");
+    let first_block = guide.split("\n\n").find(|it| it.starts_with("    oidc:"));
+    let first_block = format!("\n{}", first_block.unwrap()).replace("\n    ", "\n");
+    assert_eq!(warnings(format!("{MINIMAL}{first_block}")), "");
 }

@@ -16,6 +16,9 @@ export interface User {
   role?: string;
   groups?: string[];
   suspendedBy?: string[];
+  suspensionReason?: string;
+  /** End of the grace period. */
+  mustLogInBy?: string;
 }
 
 export interface Machine {

@@ -22,6 +22,12 @@ const MACHINES = [
   machine('3', 'old', { expiry: '2020-01-01T00:00:00Z', ipAddresses: ['fd7a:115c:a1e0::3'] }),
 ];
 
+test('a machine of a suspended user is not connected', () => {
+  const suspended = machine('4', 'phone', { online: true, user: { name: 'bob', suspensionReason: 'a reason' } });
+  const matches = (query) => parseFilter(query)(suspended);
+  assert.deepEqual(['is:connected', 'is:suspended', 'disabled:any'].map(matches), [false, true, true]);
+});
+
 test('all words of a query must match', () => {
   const queries = {
     '': 'laptop db old',

@@ -26,7 +26,7 @@ pub(super) fn authorized(state: &State, node: &Node) -> RegisterResponse {
             display_name: profile.display_name,
             profile_pic_url: profile.profile_pic_url,
         },
-        machine_authorized: node.is_authorized(),
+        machine_authorized: !node.awaits_approval,
         ..RegisterResponse::default()
     }
 }

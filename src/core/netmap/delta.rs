@@ -124,6 +124,11 @@ impl Delta {
         self.change.duplicates
     }
 
+    /// Returns true if the viewer may have another user, or a changed one.
+    pub fn may_change_user_of(&self, viewer: NodeId) -> bool {
+        !self.change.users.is_empty() || self.change.nodes.contains_key(&viewer)
+    }
+
     /// Returns true if computing and encoding an outline takes considerable time.
     pub fn is_heavy(&self) -> bool {
         self.difference.is_some() || self.change.nodes.len() > LIGHT_NODES_MAX

@@ -121,7 +121,9 @@ fn describe(
         tags: node.tags.clone(),
         last_seen: node.last_seen.filter(|_| !online),
         online: Some(online),
-        machine_authorized: node.is_authorized(),
+        // A client that is not authorized says that it waits for approval, and hides the message
+        // with the reason of a suspension.
+        machine_authorized: !node.awaits_approval,
         expired,
         ..Default::default()
     }

@@ -37,6 +37,7 @@ mod overrides;
 mod paths;
 mod policy;
 mod provider_users;
+mod refresh_denials;
 mod register;
 mod replicas;
 mod reset_time;
@@ -269,6 +270,7 @@ impl Txn<'_> {
             Op::StartSignIn(op) => self.start_sign_in(op),
             Op::FinishSignIn(op) => self.finish_sign_in(op),
             Op::RefreshUser(op) => self.refresh_user(op),
+            Op::DecideGrace(op) => self.decide_grace(op),
             Op::LogoutNode(op) => self.logout_node(op),
             Op::BeginLock(op) => self.begin_lock(op),
             Op::SignNodes(op) => self.sign_nodes(op),

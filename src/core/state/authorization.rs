@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use super::{Node, State, User};
+use super::{Node, RefreshDenial, State, SuspendedBy, User};
 use crate::types::{Timestamp, UserId};
 
 /// Message for a suspended user. It is the text of a stored refusal and never changes.
@@ -37,6 +37,51 @@ impl User {
     pub fn is_suspended(&self) -> bool {
         !self.suspended_by.is_empty()
     }
+
+    /// Returns true if a token refresh has suspended the user.
+    pub fn is_suspended_by_provider(&self) -> bool {
+        self.suspended_by.contains(&SuspendedBy::Provider)
+    }
+
+    /// Returns true if the provider's last answer about the user was a refusal.
+    pub fn is_refused_by_provider(&self) -> bool {
+        self.is_suspended_by_provider() || self.grace_until.is_some()
+    }
+
+    /// Returns true if the user is suspended, and needs only a login to end that.
+    pub fn is_signed_out(&self) -> bool {
+        self.denial == RefreshDenial::Token && self.suspended_by.iter().eq([&SuspendedBy::Provider])
+    }
+
+    /// Returns the end of the user's grace period while it runs.
+    pub fn must_log_in_by(&self) -> Option<Timestamp> {
+        self.grace_until
+            .filter(|_| !self.is_suspended_by_provider())
+    }
+
+    /// Returns the reason of the suspension. Of several, it is the one that a login does not end.
+    pub fn suspension_reason(&self) -> Option<&'static str> {
+        Some(match (self.suspended_by.last()?, self.denial) {
+            (SuspendedBy::Admin | SuspendedBy::Unspecified, _) => {
+                "an administrator has suspended the account"
+            }
+            (SuspendedBy::Scim, _) => {
+                "the identity provider has deactivated or not provisioned the account"
+            }
+            (SuspendedBy::Provider, RefreshDenial::Token) => {
+                "the session at the identity provider has ended"
+            }
+            (SuspendedBy::Provider, RefreshDenial::Disabled) => {
+                "the account is disabled at the identity provider"
+            }
+            (SuspendedBy::Provider, RefreshDenial::Account) => {
+                "the account is not among the allowed users, domains or groups"
+            }
+            (SuspendedBy::Provider, RefreshDenial::Unchecked | RefreshDenial::Unspecified) => {
+                "the identity provider does not confirm the account"
+            }
+        })
+    }
 }
 
 impl Node {
@@ -51,8 +96,8 @@ impl Node {
         }
     }
 
-    /// Returns true unless the node waits for approval or its user is suspended
-    /// (`tailcfg.Node.MachineAuthorized`). Only authorized nodes have peers and routes.
+    /// Returns true unless the node waits for approval or its user is suspended.
+    /// Only authorized nodes have peers and routes.
     pub const fn is_authorized(&self) -> bool {
         self.unauthorized_because().is_none()
     }

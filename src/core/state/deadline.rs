@@ -4,7 +4,7 @@
 use imbl::{OrdMap, OrdSet};
 
 use super::SshLogin;
-use crate::types::{NodeId, Timestamp};
+use crate::types::{NodeId, Timestamp, UserId};
 
 /// Change that happens at a deadline. Of several changes at the same time, key expiries come last.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -27,6 +27,8 @@ pub(super) enum Deadline {
     SshApproval(SshLogin),
     /// The sign-in at an identity provider with this ID expires.
     SignIn(String),
+    /// The user has not logged in during the grace period, and is suspended.
+    Grace(UserId),
     /// The node's key expires: its peers get a delta.
     Expiry(NodeId),
 }
@@ -74,6 +76,7 @@ impl Deadlines {
             | Deadline::Ephemeral(_)
             | Deadline::Attribute(_)
             | Deadline::SignIn(_)
+            | Deadline::Grace(_)
             | Deadline::SshCheck(_)
             | Deadline::SshApproval(_) => None,
         })

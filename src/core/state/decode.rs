@@ -45,6 +45,8 @@ pub(super) fn user(row: v1::UserRow) -> Result<User, RowError> {
         role,
         suspended_by: suspended_by.map_err(|_| RowError::Field("suspended_by"))?,
         imported: row.imported,
+        denial: v1::RefreshDenial::try_from(row.denial).map_err(|_| RowError::Field("denial"))?,
+        grace_until: row.grace_until_ms.map(Timestamp::from_unix_ms),
         groups: row.groups.into_iter().collect(),
         id: UserId(row.id),
         name: row.name,

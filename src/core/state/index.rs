@@ -6,7 +6,7 @@ use std::net::IpAddr;
 use imbl::{OrdMap, OrdSet};
 use ipnet::IpNet;
 
-use super::deadline::Deadlines;
+use super::deadline::{Deadline, Deadlines};
 use super::names::split_number;
 use super::{ApiKey, MapStream, Node, PendingLogin, PreAuthKey, Replica, User};
 use crate::types::{MachineKey, NodeId, NodeKey, RegionId, ReplicaId, Timestamp, UserId};
@@ -97,6 +97,8 @@ pub(super) struct Index {
 impl Index {
     pub(super) fn add_user(&mut self, user: &User) {
         self.users_by_name.insert(user.name.clone(), user.id);
+        self.deadlines
+            .set(Deadline::Grace(user.id), user.must_log_in_by());
         if !user.provider_id.is_empty() {
             self.user_by_provider
                 .insert(user.provider_id.clone(), user.id);
@@ -106,6 +108,7 @@ impl Index {
     pub(super) fn remove_user(&mut self, user: &User) {
         self.users_by_name.remove(user.name.clone(), user.id);
         self.user_by_provider.remove(&user.provider_id);
+        self.deadlines.set(Deadline::Grace(user.id), None);
     }
 
     /// Updates the indexes for a changed row of a node; unchanged fields are skipped.

@@ -75,6 +75,7 @@ pub fn required_level(op: &Op) -> u32 {
         | Op::StartSignIn(_)
         | Op::FinishSignIn(_)
         | Op::RefreshUser(_)
+        | Op::DecideGrace(_)
         | Op::InitTokenKey(_)
         | Op::RetireTokenKey(_) => 3,
         Op::ResealNoiseKey(_) => 2,

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use hydrascale_proto::state::v1::ConfigSummary;
-pub use hydrascale_proto::state::v1::{RegisterMethod, SuspendedBy, UserRole};
+pub use hydrascale_proto::state::v1::{RefreshDenial, RegisterMethod, SuspendedBy, UserRole};
 use ipnet::{IpNet, Ipv4Net, Ipv6Net};
 
 use super::attributes::NodeAttributes;
@@ -40,6 +40,10 @@ pub struct User {
     pub groups: BTreeSet<String>,
     /// Sources that have suspended the user.
     pub suspended_by: BTreeSet<SuspendedBy>,
+    /// Cause of the suspension by the provider.
+    pub denial: RefreshDenial,
+    /// End of the grace period that the user got. It stays while the user is suspended by that end.
+    pub grace_until: Option<Timestamp>,
     /// True from the import of a provider's user until the first login: `provider_id` is headscale's.
     pub imported: bool,
 }

@@ -107,6 +107,8 @@ pub(super) fn user(user: &User) -> Row {
         created_at_ms: user.created_at.unix_ms(),
         role: user.role.into(),
         imported: user.imported,
+        denial: user.denial.into(),
+        grace_until_ms: user.grace_until.map(|at| at.unix_ms()),
         groups: user.groups.iter().cloned().collect(),
         suspended_by: user.suspended_by.iter().map(|by| (*by).into()).collect(),
     };

@@ -481,7 +481,7 @@ operations! {
     ApproveRoutes StartSshCheck DecideSshCheck
     BeginLock SignNodes EnableLock UpdateLock DisableLock SetNodeLock
     AddDnsRecord DeleteDnsRecords AddDnsChallenge DeleteDnsChallenge
-    StartSignIn FinishSignIn RefreshUser
+    StartSignIn FinishSignIn RefreshUser DecideGrace
     CreateWebhook UpdateWebhook DeleteWebhook TestWebhook DequeueEvents
     OpenMapStream CloseMapStream
     SetNodeAttributes StartWebClientCheck InitTokenKey RetireTokenKey

@@ -363,3 +363,44 @@ async fn an_expired_node_learns_nothing_about_its_peers_until_its_key_is_extende
     let again = next_frame(&mut frames).await;
     assert!(String::from_utf8_lossy(&again).contains("host3"));
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_suspension_shows_its_reason_on_old_and_new_clients_until_it_ends() {
+    use hydrascale_proto::state::v1::{SetUserSuspended, SuspendedBy, command::Op};
+
+    let mut tailnet = Tailnet::with_nodes(2).await;
+    let mut streams = [(1, 116), (2, 117)].map(|(id, capver)| {
+        tailnet.stream_with(
+            StreamRequest {
+                capver,
+                ..request(NodeId(id))
+            },
+            64,
+        )
+    });
+    for stream in &mut streams {
+        settled(stream).await;
+    }
+    for suspended in [true, false] {
+        for user in tailnet.cluster.state().users() {
+            let op = SetUserSuspended {
+                user_id: user.id.0,
+                by: SuspendedBy::Admin.into(),
+                suspended,
+            };
+            tailnet
+                .cluster
+                .propose(Op::SetUserSuspended(op))
+                .await
+                .unwrap();
+        }
+        for stream in &mut streams {
+            let told = settled(stream).await;
+            let last = told
+                .iter()
+                .rfind(|it| it.health.is_some() || !it.display_messages.is_empty());
+            let text = serde_json::to_string(last.unwrap()).unwrap();
+            assert_eq!(text.contains("an administrator has suspended"), suspended);
+        }
+    }
+}

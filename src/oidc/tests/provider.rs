@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use axum::extract::{Form, State};
-use axum::http::{StatusCode, Uri};
+use axum::http::{HeaderMap, StatusCode, Uri};
+use axum::response::{IntoResponse, Redirect, Response};
 use axum::{Json, Router};
 use jsonwebtoken::jwk::Jwk;
 use jsonwebtoken::{Algorithm, EncodingKey, Header};
@@ -19,10 +20,19 @@ pub(super) struct Answers {
     pub(super) issuer: String,
     pub(super) id_token: Value,
     pub(super) user_info: (u16, Value),
+    /// Answers that replace `user_info`, by subject.
+    pub(super) accounts: BTreeMap<String, Value>,
     pub(super) refresh_token: Option<&'static str>,
     pub(super) token_error: Option<(u16, &'static str)>,
     /// Answer to the refresh token `other`.
     pub(super) other_error: (u16, &'static str),
+    /// Descriptions of `invalid_grant`, by refresh token. Introspection calls these tokens inactive.
+    pub(super) refused: BTreeMap<String, &'static str>,
+    /// Number of refreshes after which all tokens are refused.
+    pub(super) refreshes_left: usize,
+    pub(super) revoked: Vec<String>,
+    /// Error with which each authorization request is refused.
+    pub(super) login_error: Option<&'static str>,
     pub(super) hangs: bool,
     pub(super) signing_key: EncodingKey,
     pub(super) published_key: EncodingKey,
@@ -46,9 +56,14 @@ pub(super) async fn start() -> Arc<Mutex<Answers>> {
         id_token: json!({"iss": issuer, "sub": "1", "aud": "us", "iat": NOW, "exp": NOW + 600}),
         issuer,
         user_info: (200, info),
+        accounts: BTreeMap::new(),
         refresh_token: Some("first"),
         token_error: None,
         other_error: (400, "invalid_grant"),
+        refused: BTreeMap::new(),
+        refreshes_left: usize::MAX,
+        revoked: Vec::new(),
+        login_error: None,
         hangs: false,
         signing_key: key.clone(),
         published_key: key,
@@ -63,15 +78,39 @@ pub(super) async fn start() -> Arc<Mutex<Answers>> {
 async fn answer(
     State(answers): State<Arc<Mutex<Answers>>>,
     uri: Uri,
+    headers: HeaderMap,
     Form(form): Form<BTreeMap<String, String>>,
-) -> (StatusCode, Json<Value>) {
+) -> Response {
     if answers.lock().hangs {
         std::future::pending::<()>().await;
     }
     let mut answers = answers.lock();
     let (status, body) = match uri.path() {
         "/token" => answers.tokens(form),
-        "/userinfo" => answers.user_info.clone(),
+        "/userinfo" => {
+            let subject = headers["authorization"]
+                .to_str()
+                .unwrap()
+                .trim_start_matches("Bearer ");
+            let own = answers
+                .accounts
+                .get(subject)
+                .map(|info| (200, info.clone()));
+            own.unwrap_or_else(|| answers.user_info.clone())
+        }
+        "/login" if answers.login_error.is_some() => {
+            let error = answers.login_error.unwrap();
+            return Redirect::to(&format!("{}?error={error}", form["redirect_uri"]))
+                .into_response();
+        }
+        "/introspect" => (
+            200,
+            json!({"active": !answers.refused.contains_key(&form["token"])}),
+        ),
+        "/revoke" => {
+            answers.revoked.push(form["token"].clone());
+            (200, json!({}))
+        }
         "/keys" => {
             answers.key_reads += 1;
             let key = Jwk::from_encoding_key(&answers.published_key, Algorithm::ES256);
@@ -79,7 +118,7 @@ async fn answer(
         }
         _ => (200, answers.discovery()),
     };
-    (StatusCode::from_u16(status).unwrap(), Json(body))
+    (StatusCode::from_u16(status).unwrap(), Json(body)).into_response()
 }
 
 impl Answers {
@@ -88,6 +127,7 @@ impl Answers {
         json!({
             "issuer": self.issuer, "authorization_endpoint": url("login"), "jwks_uri": url("keys"),
             "token_endpoint": url("token"), "userinfo_endpoint": url("userinfo"),
+            "introspection_endpoint": url("introspect"), "revocation_endpoint": url("revoke"),
             "response_types_supported": ["code"], "subject_types_supported": ["public"],
             "id_token_signing_alg_values_supported": ["ES256"],
         })
@@ -104,6 +144,22 @@ impl Answers {
             return (status, json!({"error": error}));
         }
         let mut claims = self.id_token.clone();
+        let mut refresh_token = self.refresh_token.map(str::to_owned);
+        if let Some(token) = form.get("refresh_token") {
+            let all = (self.refreshes_left == 0).then_some(&"Stale token");
+            if let Some(text) = self.refused.get(token).or(all) {
+                return (
+                    400,
+                    json!({"error": "invalid_grant", "error_description": text}),
+                );
+            }
+            self.refreshes_left -= 1;
+            // A token of the form `SUBJECT:TEXT` belongs to that account.
+            if let Some((subject, _)) = token.split_once(':') {
+                (claims["sub"], refresh_token) = (json!(subject), None);
+            }
+        }
+        let access_token = claims["sub"].clone();
         if claims.get("nonce").is_none() {
             claims["nonce"] = json!(form.get("code"));
         }
@@ -111,8 +167,8 @@ impl Answers {
         let token =
             jsonwebtoken::encode(&Header::new(Algorithm::ES256), &claims, &self.signing_key);
         let tokens = json!({
-            "access_token": "access", "token_type": "Bearer", "id_token": token.unwrap(),
-            "refresh_token": self.refresh_token,
+            "access_token": access_token, "token_type": "Bearer", "id_token": token.unwrap(),
+            "refresh_token": refresh_token,
         });
         (200, tokens)
     }

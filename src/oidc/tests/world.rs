@@ -117,6 +117,11 @@ impl World {
     /// Starts a sign-in, and returns the URL of its callback.
     pub(super) async fn start(&mut self, link: &str) -> String {
         let reply = self.get(&format!("/oidc/start/default{link}")).await;
+        self.callback_after(reply)
+    }
+
+    /// Returns the callback of the authorization request to which a reply redirects.
+    pub(super) fn callback_after(&mut self, reply: Reply) -> String {
         let url = Url::parse(&reply.expect(303, "/login?")).unwrap();
         self.asked = url.query_pairs().into_owned().collect();
         format!(
@@ -127,7 +132,32 @@ impl World {
 
     pub(super) async fn sign_in(&mut self, link: &str) -> Reply {
         let callback = self.start(link).await;
+        let reply = self.get(&callback).await;
+        if !reply.1.contains("/login?") {
+            return reply;
+        }
+        let callback = self.callback_after(reply);
         self.get(&callback).await
+    }
+
+    /// Selects the account that signs in next, by a refresh token of the form `SUBJECT:TEXT`.
+    pub(super) fn select(&self, token: &'static str) {
+        let (name, _) = token.split_once(':').unwrap();
+        let mut provider = self.provider.lock();
+        let info = json!({
+            "sub": name, "preferred_username": name, "email": format!("{name}@example.org"),
+            "email_verified": true, "groups": ["eng"],
+        });
+        provider.accounts.insert(name.to_owned(), info);
+        (provider.id_token["sub"], provider.id_token["sid"]) = (json!(name), json!(token));
+        provider.refresh_token = Some(token);
+    }
+
+    pub(super) async fn refresh(&self) {
+        self.sso
+            .refresh_all(&self.sso.providers()[0])
+            .await
+            .unwrap();
     }
 
     /// Sends the form of the confirmation page at `url`.

@@ -6,23 +6,32 @@ import { hasPassed } from '../text';
 import type { Machine } from '../types';
 import { Badge, Facts, Notice, Section, Time } from '../ui';
 import { MachineActions } from './actions';
-import { isExitRoute, ownerOf, waitingRoutes } from './filter';
+import { isExitRoute, ownerOf, suspensionOf, waitingRoutes } from './filter';
 
 export const managedBy = (machine: Machine) => ownerOf(machine)?.name ?? machine.tags.join(', ');
 
 export const LastSeen = ({ machine }: { machine: Machine }) =>
-  machine.online ? <span class="connected">Connected</span> : <Time at={machine.lastSeen} />;
+  suspensionOf(machine) ? (
+    <span>No access</span>
+  ) : machine.online ? (
+    <span class="connected">Connected</span>
+  ) : (
+    <Time at={machine.lastSeen} />
+  );
 
 export function Labels({ machine }: { machine: Machine }) {
   const active = machine.availableRoutes.filter((route) => machine.approvedRoutes.includes(route));
   return (
     <>
+      {suspensionOf(machine) && <Badge tone="bad">User suspended</Badge>}
+      {ownerOf(machine)?.mustLogInBy && <Badge tone="warn">User must log in</Badge>}
       {machine.awaitsApproval && <Badge tone="warn">Needs approval</Badge>}
       {hasPassed(machine.expiry) && <Badge tone="bad">Expired</Badge>}
       {waitingRoutes(machine).length > 0 && <Badge tone="warn">Routes to approve</Badge>}
       {active.some((route) => !isExitRoute(route)) && <Badge>Subnet router</Badge>}
       {active.some(isExitRoute) && <Badge>Exit node</Badge>}
       {machine.device?.isEphemeral && <Badge>Ephemeral</Badge>}
+      {suspensionOf(machine) && <small>No access, because {suspensionOf(machine)}.</small>}
     </>
   );
 }

@@ -11,12 +11,16 @@ export const isExitRoute = (route: string) => route.endsWith('/0');
 /** Returns the user of a machine without tags. */
 export const ownerOf = (machine: Machine) => (machine.tags.length > 0 ? null : machine.user);
 
+/** Returns the reason for which the user of a machine is suspended. */
+export const suspensionOf = (machine: Machine) => ownerOf(machine)?.suspensionReason;
+
 export const waitingRoutes = (machine: Machine) =>
   machine.availableRoutes.filter((route) => !machine.approvedRoutes.includes(route));
 
 const STATES: Record<string, Test> = {
-  connected: (it) => it.online,
-  disconnected: (it) => !it.online,
+  connected: (it) => it.online && !suspensionOf(it),
+  disconnected: (it) => !it.online || !!suspensionOf(it),
+  suspended: (it) => !!suspensionOf(it),
   expired: (it) => hasPassed(it.expiry),
   'needs-approval': (it) => !!it.awaitsApproval,
   tagged: (it) => it.tags.length > 0,
@@ -32,7 +36,8 @@ const KEYS: Record<string, (value: string) => Test> = {
   is: state,
   has: state,
   property: state,
-  disabled: (value) => (value === 'any' ? (it) => STATES.expired(it) || !!it.awaitsApproval : state(value)),
+  disabled: (value) =>
+    value === 'any' ? (it) => STATES.expired(it) || STATES.suspended(it) || !!it.awaitsApproval : state(value),
   lastseen: lastSeen,
   managedby: (value) => (it) => isManagedBy(it, value),
   user: (value) => (it) => isManagedBy(it, value),

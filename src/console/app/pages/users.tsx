@@ -21,6 +21,8 @@ export function Users() {
       <>
         <a href={link('machines', { q: `user:${it.name}` })}>{it.name}</a>{' '}
         {it.suspendedBy && <Badge tone="bad">Suspended by {it.suspendedBy.join(', ')}</Badge>}
+        {it.mustLogInBy && <Badge tone="warn">Must log in</Badge>}
+        {it.suspensionReason && <small>No access, because {it.suspensionReason}.</small>}
         <small>{[it.displayName, it.email, ...(it.groups ?? [])].filter(Boolean).join(', ')}</small>
       </>
     ),

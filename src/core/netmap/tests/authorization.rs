@@ -25,13 +25,13 @@ fn a_suspended_router_is_in_no_netmap_and_its_route_moves() {
         let map = |id| full_map(delta.basis(), &world.config, id, world.now, Encoding::Raw);
         let [own, other] = [NodeId(1), NodeId(2)].map(map);
         let results = [
-            !own.node.unwrap().machine_authorized,
             own.peers.is_empty(),
             own.packet_filters["base"] == Some(Vec::new()),
             own.dns_config == Some(Default::default()),
             other.peers.is_empty(),
         ];
-        assert_eq!(results, [suspended; 5]);
+        assert_eq!(results, [suspended; 4]);
+        assert!(own.node.unwrap().machine_authorized);
         assert_eq!(other.node.unwrap().primary_routes.len(), 1);
     }
 }

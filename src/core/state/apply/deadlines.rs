@@ -29,6 +29,7 @@ impl Txn<'_> {
                 Deadline::SshCheck(auth_id) => self.delete_ssh_check(&auth_id),
                 Deadline::SshApproval(login) => self.delete_ssh_approval(&login),
                 Deadline::SignIn(id) => self.delete_sign_in(&id),
+                Deadline::Grace(id) => self.end_grace(id),
                 Deadline::Expiry(id) => self.announce_expiry(id),
             }
         }

@@ -2,19 +2,20 @@
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use bytes::Bytes;
 use hydrascale_proto::state::v1::finish_sign_in::Decision;
 use hydrascale_proto::state::v1::refresh_user::Answer;
 use hydrascale_proto::state::v1::{
     ApproveLogin, FinishSignIn, RefreshDenial, RefreshTokenRow, RefreshUser, Refusal, RefusalCode,
-    SetUserSuspended, SignInRow, StartSignIn, SuspendedBy, SyncUser,
+    SignInRow, StartSignIn, SyncUser,
 };
 
 use super::result::{OpResult, done, invalid, refuse};
 use super::txn::Txn;
-use crate::state::SIGN_IN_LIFE;
 use crate::state::rows::{self, Table};
+use crate::state::{SIGN_IN_LIFE, User};
 use crate::types::UserId;
 
 /// Maximum size of a sign-in, in bytes: a profile with the most and longest groups, and a token.
@@ -37,7 +38,12 @@ impl Txn<'_> {
         // Some providers revoke the old token when they issue a new one.
         if let Some(stored) = stored.filter(|_| !refresh_token.is_empty()).cloned() {
             let token = std::mem::take(&mut refresh_token);
-            self.put_refresh_token(RefreshTokenRow { token, ..stored });
+            let mut row = RefreshTokenRow { token, ..stored };
+            // The sessions of this one person were ended, so each device needs a login of its own.
+            if user.is_some_and(|user| user.grace_until.is_none()) {
+                row.ended_keys.clear();
+            }
+            self.put_refresh_token(row);
         }
         self.put_sign_in(SignInRow {
             id: op.id.clone(),
@@ -73,7 +79,12 @@ impl Txn<'_> {
             .sign_in(&op.id)
             .filter(|row| !row.details.is_empty());
         let row = row.cloned().ok_or_else(used)?;
-        let user = op.user.as_ref().map(|user| self.accept_user(&row, user));
+        // An SSH check does not replace a refused token.
+        let restores = !matches!(op.decision, Some(Decision::DecideSshCheck(_)));
+        let user = op
+            .user
+            .as_ref()
+            .map(|user| self.accept_user(&row, user, restores));
         let user_id = user.transpose()?.unwrap_or_default().0;
         self.use_sign_in(row);
         match &op.decision {
@@ -87,12 +98,19 @@ impl Txn<'_> {
         }
     }
 
-    fn accept_user(&mut self, row: &SignInRow, user: &SyncUser) -> Result<UserId, Refusal> {
+    fn accept_user(
+        &mut self,
+        row: &SignInRow,
+        user: &SyncUser,
+        restores: bool,
+    ) -> Result<UserId, Refusal> {
         if user.provider_id != row.provider_id {
             return Err(invalid("the sign-in belongs to another account"));
         }
         let id = UserId(self.sync_user(user)?.id);
-        self.set_suspended_by_provider(id, false)?;
+        if restores {
+            self.restore_user(id)?;
+        }
         self.check_not_suspended(Some(id))?;
         let stored = self.state.refresh_token(id).map(|stored| &stored.token);
         let new = Some(&row.refresh_token).filter(|token| !token.is_empty());
@@ -101,6 +119,7 @@ impl Txn<'_> {
                 user_id: id.0,
                 token,
                 sign_in_id: row.id.clone(),
+                ended_keys: Vec::new(),
             });
         }
         Ok(id)
@@ -123,41 +142,43 @@ impl Txn<'_> {
             }
             Some(Answer::Profile(user)) if is_same_login => {
                 self.sync_user(user)?;
-                self.set_suspended_by_provider(id, false)
+                self.restore_user(id)
             }
-            Some(Answer::Denial(denial)) => match RefreshDenial::try_from(*denial) {
-                Ok(RefreshDenial::Token) if is_same_token => {
-                    let denied = self.deny_user(id)?;
-                    self.delete_refresh_token(id);
-                    Ok(denied)
+            Some(Answer::GraceMs(ms)) if is_same_token => {
+                self.start_grace(id, Duration::from_millis(*ms))
+            }
+            Some(Answer::Denial(denial)) => {
+                let denial = RefreshDenial::try_from(*denial).unwrap_or_default();
+                let is_current = match denial {
+                    RefreshDenial::Token => is_same_token,
+                    RefreshDenial::Account | RefreshDenial::Disabled | RefreshDenial::Unchecked => {
+                        is_same_login
+                    }
+                    RefreshDenial::Unspecified => false,
+                };
+                if !is_current {
+                    return Err(outdated());
                 }
-                Ok(RefreshDenial::Account) if is_same_login => self.deny_user(id),
-                _ => Err(outdated()),
-            },
+                let user = User {
+                    grace_until: None,
+                    ..self.existing_user(id)?
+                };
+                self.deny_user(user, denial)
+            }
             _ => Err(outdated()),
         }
     }
 
-    /// Suspends a user, and ends the open sign-ins, whose confirmation would lift the suspension.
-    fn deny_user(&mut self, id: UserId) -> OpResult {
-        let account = self.existing_user(id)?.provider_id;
+    /// Ends the open sign-ins of a user, whose confirmation would undo a refusal of the provider.
+    pub(super) fn end_sign_ins(&mut self, user: &User) {
         let own = self
             .state
             .sign_ins
             .values()
-            .filter(|row| row.provider_id == account);
+            .filter(|row| row.provider_id == user.provider_id);
         for row in own.cloned().collect::<Vec<_>>() {
             self.use_sign_in(row);
         }
-        self.set_suspended_by_provider(id, true)
-    }
-
-    fn set_suspended_by_provider(&mut self, id: UserId, suspended: bool) -> OpResult {
-        self.set_user_suspended(&SetUserSuspended {
-            user_id: id.0,
-            by: SuspendedBy::Provider.into(),
-            suspended,
-        })
     }
 
     /// The row stays until it expires, so that its callback cannot be repeated.
@@ -179,7 +200,7 @@ impl Txn<'_> {
         self.state.remove_sign_in(id);
     }
 
-    fn put_refresh_token(&mut self, row: RefreshTokenRow) {
+    pub(super) fn put_refresh_token(&mut self, row: RefreshTokenRow) {
         self.put(rows::refresh_token(&row));
         self.state.refresh_tokens.insert(UserId(row.user_id), row);
     }

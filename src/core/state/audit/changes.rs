@@ -159,6 +159,7 @@ fn user(user: &User) -> Fields {
         ("role", word(user.role.as_str_name(), "USER_ROLE_")),
         ("groups", list(&user.groups)),
         ("suspended by", list(suspended_by)),
+        ("must log in by", list(user.must_log_in_by())),
     ])
 }
 

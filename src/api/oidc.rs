@@ -1,0 +1,150 @@
+//! Routes under `/oidc`: the grace period, and test sign-ins.
+
+use std::sync::Arc;
+
+use axum::extract::{Path, State as AxumState};
+use axum::{Extension, Json, Router, routing};
+use hydrascale_core::rights::Rights;
+use hydrascale_core::state::User;
+use hydrascale_proto::state::v1::DecideGrace;
+use hydrascale_proto::state::v1::command::Op;
+use serde::Serialize;
+use utoipa::ToSchema;
+
+use super::caller::Caller;
+use super::error::ApiError;
+use super::json::UserJson;
+use super::state::{ApiState, ReadState};
+use crate::cluster::AuditEvent;
+use crate::oidc::{TestId, TestReport};
+
+pub(super) fn routes() -> Router<ApiState> {
+    Router::new()
+        .route("/oidc/grace", routing::get(list))
+        .route("/oidc/grace/end", routing::post(decide::<false>))
+        .route("/oidc/grace/lift", routing::post(decide::<true>))
+        .route("/oidc/test", routing::post(start_test))
+        .route("/oidc/test/{id}", routing::get(test_result))
+}
+
+#[derive(Serialize, ToSchema)]
+pub(super) struct GraceUsers {
+    /// Users in a grace period, and those whom its end has suspended.
+    users: Vec<UserJson>,
+}
+
+#[derive(Serialize, ToSchema)]
+pub(super) struct GraceDecision {
+    /// Number of users that were suspended or restored.
+    changed: u64,
+}
+
+#[derive(Serialize, ToSchema)]
+pub(super) struct TestLink {
+    id: String,
+    /// Link to open in a browser within 15 minutes.
+    url: String,
+}
+
+#[derive(Serialize, ToSchema)]
+pub(super) struct TestResult {
+    /// Absent until the sign-in has ended.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    report: Option<TestReport>,
+}
+
+async fn list(ReadState(state): ReadState) -> Json<GraceUsers> {
+    let users = state.users().filter(|user| user.grace_until.is_some());
+    let users = users.map(|user| UserJson::new(user)).collect();
+    Json(GraceUsers { users })
+}
+
+async fn decide<const LIFT: bool>(
+    AxumState(api): AxumState<ApiState>,
+    Extension(caller): Extension<Caller>,
+    ReadState(state): ReadState,
+) -> Result<Json<GraceDecision>, ApiError> {
+    let is_due = |user: &&Arc<User>| match LIFT {
+        true => user.grace_until.is_some(),
+        false => user.must_log_in_by().is_some(),
+    };
+    let mut due = 0;
+    for user in state.users().filter(is_due) {
+        caller.require_authority(Rights::of_role(user.role), "changing a user with this role")?;
+        due += 1;
+    }
+    AuditEvent::set_target(format!("{due} users"));
+    let mut changed = 0;
+    while changed < due {
+        let op = Op::DecideGrace(DecideGrace { lift: LIFT });
+        match api.cluster.propose(op).await?.id {
+            0 => break,
+            count => changed += count,
+        }
+    }
+    Ok(Json(GraceDecision { changed }))
+}
+
+async fn start_test(AxumState(api): AxumState<ApiState>) -> Result<Json<TestLink>, ApiError> {
+    if api.oidc.get().providers.is_empty() {
+        return Err(ApiError::bad_request(
+            "this replica has no identity provider: set oidc.issuer, and see `configtest`",
+        ));
+    }
+    let id = TestId::random();
+    api.cluster.propose(id.start()).await?;
+    Ok(Json(TestLink {
+        id: id.to_string(),
+        url: format!("{}{}", api.server_url, id.link()),
+    }))
+}
+
+async fn test_result(
+    ReadState(state): ReadState,
+    Path(id): Path<String>,
+) -> Result<Json<TestResult>, ApiError> {
+    let id = TestId::parse(&id);
+    let report = id.and_then(|id| id.report(&state));
+    if report.is_none() && !id.is_some_and(|id| id.is_open(&state)) {
+        return Err(ApiError::not_found(
+            "the test sign-in is unknown or has expired: start another",
+        ));
+    }
+    Ok(Json(TestResult { report }))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::path::Path;
+
+    use hydrascale_proto::state::v1::SyncUser;
+    use serde_json::json;
+
+    use super::*;
+    use crate::api::testing::TestTailnet;
+    use crate::config::{Config, Environment};
+
+    #[tokio::test]
+    async fn a_role_that_the_next_refresh_would_undo_is_refused() {
+        let mut tailnet = TestTailnet::new().await;
+        let text = "server_url: https://hs.example\nprefixes: {v4: 100.64.0.0/10}\n\
+            dns: {magic_dns: false, override_local_dns: false}\n\
+            oidc: {issuer: 'https://id', client_id: a, client_secret: b, roles: {admin: [ops]}}";
+        let config = Config::from_text(&Environment::default(), Path::new("c"), text);
+        tailnet.oidc = config.unwrap().oidc;
+        for (id, issuer, expected) in [(1, "https://id", 403), (2, "https://other", 200)] {
+            let user = SyncUser {
+                provider_id: format!("{issuer}/1"),
+                ..SyncUser::default()
+            };
+            tailnet.propose(Op::SyncUser(user)).await;
+            let path = format!("/user/{id}/role/admin");
+            let (status, body) = tailnet.call("POST", &path, Some(json!({}))).await;
+            assert_eq!(status, expected);
+            assert_eq!(
+                body.to_string().contains("follows oidc.roles"),
+                status == 403
+            );
+        }
+    }
+}

@@ -1,0 +1,184 @@
+//! Effects of a provider's refusal to refresh a token: suspension, ended node keys, and the grace
+//! period after many refusals.
+
+use std::time::Duration;
+
+use hydrascale_proto::state::v1::{
+    AuditEntry, DecideGrace, EndedNodeKey, RecordAudit, RefreshDenial, SetUserSuspended,
+    SuspendedBy,
+};
+
+use super::result::{OpResult, done};
+use super::txn::Txn;
+use crate::state::{AUDIT_TEXT_BYTES_MAX, Node, User};
+use crate::types::{NodeId, Timestamp, UserId};
+
+/// Maximum number of users that one `DecideGrace` changes: each has nodes, with rows of some KiB.
+const DECIDED_USERS_MAX: usize = 250;
+
+impl Txn<'_> {
+    /// Stores a user as suspended by the provider.
+    pub(super) fn deny_user(&mut self, user: User, denial: RefreshDenial) -> OpResult {
+        self.end_sign_ins(&user);
+        if denial == RefreshDenial::Token {
+            self.end_node_keys(user.id);
+        }
+        let user_id = self.put_changed_user(User { denial, ..user });
+        self.set_suspended_by_provider(user_id, true)
+    }
+
+    /// Undoes a denial or a grace period. Suspensions by other sources stay.
+    pub(super) fn restore_user(&mut self, id: UserId) -> OpResult {
+        let user = User {
+            denial: RefreshDenial::Unspecified,
+            grace_until: None,
+            ..self.existing_user(id)?
+        };
+        self.put_changed_user(user);
+        self.restore_node_keys(id);
+        self.set_suspended_by_provider(id.0, false)
+    }
+
+    fn set_suspended_by_provider(&mut self, user_id: u64, suspended: bool) -> OpResult {
+        self.set_user_suspended(&SetUserSuspended {
+            user_id,
+            by: SuspendedBy::Provider.into(),
+            suspended,
+        })
+    }
+
+    /// Lets the keys of the user's nodes expire, because only then does a client ask for a login.
+    fn end_node_keys(&mut self, id: UserId) {
+        let Some(mut row) = self.state.refresh_token(id).cloned() else {
+            return;
+        };
+        let now = self.now();
+        let valid = self
+            .state
+            .nodes_by_user(id)
+            .filter(|node| !node.is_expired(now));
+        for node in valid.cloned().collect::<Vec<_>>() {
+            row.ended_keys.retain(|key| key.node_id != node.id.0);
+            row.ended_keys.push(EndedNodeKey {
+                node_id: node.id.0,
+                ended_at_ms: now.unix_ms(),
+                former_expiry_ms: node.expires_at.map(Timestamp::unix_ms),
+            });
+            self.put_node(Node {
+                expires_at: Some(now),
+                ..(*node).clone()
+            });
+        }
+        self.put_refresh_token(row);
+    }
+
+    /// Skips the nodes whose owner or expiry an administrator or a logout has set since.
+    fn restore_node_keys(&mut self, id: UserId) {
+        let row = self.state.refresh_token(id);
+        let Some(mut row) = row.filter(|row| !row.ended_keys.is_empty()).cloned() else {
+            return;
+        };
+        for key in std::mem::take(&mut row.ended_keys) {
+            if let Ok(node) = self.existing_node(NodeId(key.node_id))
+                && node.user_id == Some(id)
+                && node.expires_at == Some(Timestamp::from_unix_ms(key.ended_at_ms))
+                && !node.expired_on_request
+            {
+                let expires_at = key.former_expiry_ms.map(Timestamp::from_unix_ms);
+                self.put_node(Node { expires_at, ..node });
+            }
+        }
+        self.put_refresh_token(row);
+    }
+
+    /// Adds a user to the running grace period of the provider, or starts one.
+    pub(super) fn start_grace(&mut self, id: UserId, length: Duration) -> OpResult {
+        let user = self.existing_user(id)?;
+        if user.is_refused_by_provider() {
+            return Ok(done(id.0));
+        }
+        let running = self.state.users().find_map(|other| {
+            other
+                .must_log_in_by()
+                .filter(|_| issuer(other) == issuer(&user))
+        });
+        let end = self.now().saturating_add(length);
+        self.end_sign_ins(&user);
+        let grace_until = Some(running.map_or(end, |running| running.min(end)));
+        self.put_user(User {
+            grace_until,
+            ..user
+        });
+        Ok(done(id.0))
+    }
+
+    /// Suspends a user whose grace period is over.
+    pub(super) fn end_grace(&mut self, id: UserId) {
+        if let Ok(user) = self.existing_user(id) {
+            self.record_about(
+                &user,
+                "user.suspend",
+                "no login before the end of the grace period",
+            );
+            // It fails only for an unknown user.
+            let _ = self.deny_user(user, RefreshDenial::Token);
+        }
+    }
+
+    pub(super) fn decide_grace(&mut self, op: &DecideGrace) -> OpResult {
+        let users = self.state.users().filter(|user| match op.lift {
+            true => user.grace_until.is_some(),
+            false => user.must_log_in_by().is_some(),
+        });
+        let users: Vec<_> = users.take(DECIDED_USERS_MAX).cloned().collect();
+        for user in &users {
+            if op.lift {
+                self.record_about(
+                    user,
+                    "user.restore",
+                    "an administrator lifted the grace period",
+                );
+                self.restore_user(user.id)?;
+                // The next refresh would be refused again.
+                self.delete_refresh_token(user.id);
+            } else {
+                self.end_grace(user.id);
+            }
+        }
+        Ok(done(users.len() as u64))
+    }
+
+    /// Keeps the remaining length of the grace period when the time is set back.
+    pub(super) fn move_grace_back(&mut self, step: Duration) {
+        for user in self.state.users.clone().values() {
+            if let Some(end) = user.must_log_in_by() {
+                let grace_until = Some(end.saturating_sub(step));
+                self.put_user(User {
+                    grace_until,
+                    ..(**user).clone()
+                });
+            }
+        }
+    }
+
+    /// Writes an audit record for one of the many users that a command changes.
+    fn record_about(&mut self, user: &User, action: &str, reason: &str) {
+        let target = format!("user {} ({} {}): {reason}", user.id, user.email, user.name);
+        // Which other characters are visible depends on the version of Unicode.
+        let mut target = target.replace(|c| !matches!(c, ' '..='~'), "?");
+        target.truncate(AUDIT_TEXT_BYTES_MAX);
+        let entries = vec![AuditEntry {
+            actor: "grace period".to_owned(),
+            action: action.to_owned(),
+            target,
+            count: 1,
+            ..AuditEntry::default()
+        }];
+        // It fails only for a text that is too long.
+        let _ = self.record_audit(&RecordAudit { entries });
+    }
+}
+
+fn issuer(user: &User) -> Option<&str> {
+    user.provider_id.rsplit_once('/').map(|(issuer, _)| issuer)
+}

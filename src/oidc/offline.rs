@@ -1,0 +1,96 @@
+//! Offline tokens at a sign-in: whether the user needs a new one, and the end of the replaced one.
+
+use hydrascale_core::state::{State, User};
+
+use super::attempt::Attempt;
+use super::context::Sso;
+use super::failure::{Failure, Reason};
+use super::grant::Grant;
+use super::provider::Provider;
+
+/// Refresh token of a user after an answer of the provider.
+pub(super) enum Offline {
+    /// The sign-in needs none.
+    Needless,
+    /// The stored token works.
+    Stored,
+    /// This new token is to be stored.
+    Issued(Grant),
+    /// The browser must return to the provider with a request for offline access.
+    Missing,
+}
+
+/// Account whose sign-in the provider has verified.
+pub(super) struct Account<'a> {
+    provider: &'a Provider,
+    stored: Option<Grant>,
+    is_refused: bool,
+}
+
+impl<'a> Account<'a> {
+    pub(super) fn new(sso: &Sso, provider: &'a Provider, state: &State, user: &User) -> Self {
+        Self {
+            provider,
+            stored: Grant::of(sso, &provider.config, state, user),
+            is_refused: user.is_refused_by_provider(),
+        }
+    }
+
+    /// `issued` is the refresh token in the answer. Unless offline access was requested, it may end
+    /// with the browser's session.
+    pub(super) async fn offline(
+        &self,
+        attempt: &Attempt,
+        issued: Option<Grant>,
+    ) -> Result<Offline, Failure> {
+        let provider = self.provider;
+        if provider.config.refresh_interval.is_none() || !attempt.purpose.gives_lasting_access() {
+            return Ok(Offline::Needless);
+        }
+        let found = provider.discovery.cached().await?;
+        if let Some(grant) =
+            issued.filter(|_| attempt.offline || !provider.has_offline_scope(&found))
+        {
+            return Ok(Offline::Issued(grant));
+        }
+        if let Some(stored) = self.stored.as_ref().filter(|_| !self.is_refused)
+            && !provider.calls_inactive(&stored.token).await
+        {
+            return Ok(Offline::Stored);
+        }
+        if attempt.offline {
+            let detail = "the provider issued no refresh token, which refresh_interval needs; \
+                          allow refresh tokens for the client";
+            return Err(Reason::NoRefreshToken.because(detail));
+        }
+        Ok(Offline::Missing)
+    }
+
+    /// Revokes a refused token before the next one is requested. It can work again, as after an
+    /// account was enabled, and a revocation ends all tokens of a session.
+    pub(super) async fn revoke_refused(&self) {
+        if let Some(stored) = self.stored.as_ref().filter(|_| self.is_refused) {
+            self.provider.revoke(&stored.token).await;
+        }
+    }
+
+    /// Revokes the token that `new` has replaced, if it is known to be of another session.
+    pub(super) async fn revoke_replaced(&self, new: &Grant) {
+        if let Some(old) = self.stored.as_ref().filter(|_| !self.is_refused)
+            && old.session.is_some()
+            && new.session.is_some()
+            && old.session != new.session
+        {
+            self.provider.revoke(&old.token).await;
+        }
+    }
+
+    /// Revokes a token that will not be stored, unless that could end the stored one.
+    pub(super) async fn discard(&self, unused: &Grant) {
+        let is_apart =
+            |stored: &Grant| unused.session.is_some() && stored.session != unused.session;
+        if self.stored.as_ref().is_none_or(is_apart) {
+            self.provider.revoke(&unused.token).await;
+        }
+    }
+}

@@ -1,0 +1,127 @@
+//! Round of the token refresh: all users of a provider, and the decision about its refusals.
+
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use futures::{StreamExt, stream};
+use hydrascale_core::types::UserId;
+use rand::seq::SliceRandom;
+
+use super::context::Sso;
+use super::failure::{Failure, Reason};
+use super::limits::{MANY_REFUSALS_OF_MOST, MANY_REFUSALS_OF_SOME, REFRESHES_MAX};
+use super::provider::Provider;
+use super::refresh::{Outcome, Refresh};
+
+/// Answers of a provider in one round.
+#[derive(Default)]
+struct Round<'a> {
+    /// Users whose token works, in the order of the answers.
+    confirmed: Vec<UserId>,
+    /// Users with access whose token is refused.
+    refused: Vec<(Refresh<'a>, Failure)>,
+    /// Users with access who could not be checked.
+    failed: Vec<(Refresh<'a>, Failure)>,
+    first_failure: Option<Failure>,
+}
+
+impl Round<'_> {
+    fn has_many_refusals(&self) -> bool {
+        let refused = self.refused.len();
+        let answers = refused + self.confirmed.len();
+        refused >= MANY_REFUSALS_OF_MOST && refused * 2 > answers
+            || refused >= MANY_REFUSALS_OF_SOME && refused * 10 >= answers
+    }
+}
+
+impl Sso {
+    /// Refreshes all users of a provider once, and returns its first failure. The round ends early
+    /// if the provider is down, so the order is random.
+    pub(super) async fn refresh_all(&self, provider: &Provider) -> Result<(), Failure> {
+        let (mut users, _) = self.users_to_refresh(provider);
+        users.shuffle(&mut rand::rng());
+        let mut round = Round::default();
+        self.ask(provider, users, &mut round).await;
+        self.ask_again(provider, &mut round).await;
+        // A failure for all users is a fault of the provider or of the configuration.
+        if !round.confirmed.is_empty() {
+            let failed = round.failed.drain(..);
+            round
+                .refused
+                .extend(failed.filter(|(refresh, failure)| refresh.count_failure(failure)));
+        }
+        let gets_grace = round.has_many_refusals();
+        let mut denials = Vec::new();
+        for (refresh, failure) in &round.refused {
+            denials.push(async move {
+                // The next round repeats a denial that was not stored.
+                let _ = match gets_grace {
+                    _ if !self.is_leader() => return,
+                    true => refresh.give_grace(failure).await,
+                    false => refresh.deny(failure).await,
+                };
+            });
+        }
+        stream::iter(denials)
+            .buffer_unordered(REFRESHES_MAX)
+            .count()
+            .await;
+        round.first_failure.map_or(Ok(()), Err)
+    }
+
+    /// A few refusals can be the first of many, if all sessions were ended late in the round. The
+    /// first confirmed user is then refused too, and all confirmed users are asked again.
+    async fn ask_again<'a>(&'a self, provider: &'a Provider, round: &mut Round<'a>) {
+        let refused = round.refused.len();
+        if refused == 0 || round.confirmed.is_empty() || round.has_many_refusals() {
+            return;
+        }
+        let first = round.confirmed.remove(0);
+        self.ask(provider, vec![first], round).await;
+        if round.refused.len() > refused {
+            let others = std::mem::take(&mut round.confirmed);
+            self.ask(provider, others, round).await;
+        }
+    }
+
+    async fn ask<'a>(&'a self, provider: &'a Provider, users: Vec<UserId>, round: &mut Round<'a>) {
+        let is_down = &AtomicBool::new(false);
+        let refresh = |user| async move {
+            let stopped = self.stopped.read().await;
+            if *stopped || is_down.load(Ordering::Relaxed) || !self.is_leader() {
+                return None;
+            }
+            let mut refresh = self.prepare_refresh(provider, user).await?;
+            let result = Box::pin(refresh.run()).await;
+            Some((user, refresh, result))
+        };
+        let mut results = stream::iter(users)
+            .map(refresh)
+            .buffer_unordered(REFRESHES_MAX);
+        while let Some(finished) = results.next().await {
+            let failure = match finished {
+                Some((user, _, Ok(Outcome::Checked))) => {
+                    provider.failed_refreshes.lock().remove(&user.0);
+                    round.confirmed.push(user);
+                    continue;
+                }
+                Some((_, refresh, Ok(Outcome::Refused(failure)))) => {
+                    round.refused.push((refresh, failure));
+                    continue;
+                }
+                Some((_, _, Ok(Outcome::NoIdToken))) => Reason::ProviderError
+                    .because("a refresh returns no ID token, so groups change only at logins"),
+                Some((_, _, Err(failure))) if failure.reason == Reason::ProviderDown => {
+                    is_down.store(true, Ordering::Relaxed);
+                    failure
+                }
+                Some((_, refresh, Err(failure))) if refresh.needs_report(&failure) => {
+                    round.failed.push((refresh, failure.clone()));
+                    failure
+                }
+                _ => continue,
+            };
+            self.metrics.provider_failed(&provider.config.name);
+            round.first_failure.get_or_insert(failure);
+        }
+    }
+}
