@@ -18,6 +18,7 @@
 # make test-packages   install and run the packages, the image, the compose file, cloud-init and the Helm chart
 # make scenarios       run all scenarios with all versions of the official client; resumes and writes the report
 # make test-operator   run Tailscale's Kubernetes operator against a cluster; needs micromamba
+# make test-keycloak   run single sign-on against Keycloak; needs Maven and a JDK 21 or newer
 # make test-upgrade    upgrade a cluster of the version in use, built from its commit
 # make conformance     compare the policy engine with captures of Tailscale's service, and the API with headscale's
 # make first-run       time the first `make run` of REVISIONS, each with empty caches
@@ -49,7 +50,7 @@ GATE := $(CARGO_TARGET_DIR)/debug/cost-gate benches/gate/expected.json
 IN_USE := 9094f20
 
 .DEFAULT_GOAL := help
-.PHONY: help check test gate simulate planted chaos chaos-long frozen scenarios test-operator test-upgrade conformance run first-run \
+.PHONY: help check test gate simulate planted chaos chaos-long frozen scenarios test-operator test-keycloak test-upgrade conformance run first-run \
   console packages test-packages bench-console attack audit-kills fuzz advisories dist reproducible bench bench-failover bench-snapshot bench-logins bench-api bench-policy crash-loop build setup-build setup-test setup-tools
 
 help:
@@ -172,6 +173,10 @@ scenarios: setup-build setup-test
 test-operator:
 	@$(STAGE) kubernetes .ci/kubernetes
 	@$(MAKE) --no-print-directory test TEST=headscale FILTER="Kubernetes operator"
+
+test-keycloak:
+	@$(STAGE) keycloak .ci/keycloak
+	@$(MAKE) --no-print-directory test TEST=keycloak FILTER=Keycloak
 
 test-upgrade: setup-build setup-test
 	@$(STAGE) test-build cargo build --locked --workspace --bins --tests

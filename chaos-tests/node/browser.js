@@ -30,7 +30,7 @@ const proxy = http.createServer((request, answer) => {
 
 const actions = {
   open: (url) => page.goto(url),
-  fill: (label, value) => page.getByLabel(label).fill(value),
+  fill: (label, value) => page.getByLabel(label).first().fill(value),
   forget: () => page.context().clearCookies(),
   async click(name) {
     const target = page.getByRole('button', { name }).or(page.getByRole('link', { name }));

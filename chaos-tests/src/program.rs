@@ -77,6 +77,8 @@ pub enum Program {
     NodePackages,
     /// Example server of `zitadel/oidc`.
     Zitadel,
+    /// Folder with Keycloak in `server`, and its Java in `jdk`.
+    Keycloak,
     /// Command of `api-clients/cmd` with this name.
     ApiClient(&'static str),
 }
@@ -138,6 +140,7 @@ impl Program {
             Self::Chromium => in_path("chromium").unwrap_or_else(|| PathBuf::from("chromium")),
             Self::NodePackages => clients.join("npm/node_modules"),
             Self::Zitadel => clients.join("zitadel-3.53.0/server"),
+            Self::Keycloak => clients.join("keycloak-26.7.3"),
             Self::ApiClient(name) => clients.join("api-clients").join(name),
         }
     }
@@ -164,6 +167,7 @@ impl Program {
             Self::Kubernetes => ".ci/kubernetes",
             Self::Caddy | Self::Forwarder | Self::ForwarderOld | Self::Ark => ".ci/clients",
             Self::NodePackages | Self::Zitadel => ".ci/providers",
+            Self::Keycloak => ".ci/keycloak",
             Self::ApiClient(_) => ".ci/api-clients",
         };
         Some(format!("{}: run `{remedy}` to install it", path.display()))
