@@ -96,11 +96,16 @@ struct Fixture {
 async fn run(context: Context, script: &str, tls: Tls) -> Result<()> {
     let provider = Provider::start(&context, Duration::ZERO).await?;
     let roles = "\n  roles: {admin: [ops], auditor: [audit]}";
+    // Without it the cluster has a warning. A leader that is killed can lose a rotated token.
+    let refresh = match script {
+        "pictures" => "\n  refresh_interval: 1h",
+        _ => "",
+    };
     let options = Options {
         tls,
         proxied: script == "faults",
         log_level: "info",
-        blocks: Provider::config(roles).leak(),
+        blocks: Provider::config(&format!("{roles}{refresh}")).leak(),
         ..Options::default()
     };
     let mut fixture = Fixture {
