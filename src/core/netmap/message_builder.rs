@@ -137,7 +137,7 @@ fn patch(context: NodeContext<'_>, node: &Node, change: &NodeChange) -> Option<P
     if change.capver {
         patch.cap = node.capver;
     }
-    if change.online {
+    if change.online && reachable {
         patch.online = Some(online);
     }
     if (change.online || change.last_seen) && !online {

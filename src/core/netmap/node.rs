@@ -120,7 +120,8 @@ fn describe(
         cap: node.capver,
         tags: node.tags.clone(),
         last_seen: node.last_seen.filter(|_| !online),
-        online: Some(online),
+        // An expired node can keep its map stream, but no peer reaches it.
+        online: Some(online && !expired),
         // A client that is not authorized says that it waits for approval, and hides the message
         // with the reason of a suspension.
         machine_authorized: !node.awaits_approval,

@@ -1,4 +1,4 @@
-//! Netmaps with nodes that are not authorized.
+//! Netmaps with nodes that are not authorized, or have expired.
 
 use hydrascale_proto::state::v1 as pb;
 
@@ -33,5 +33,25 @@ fn a_suspended_router_is_in_no_netmap_and_its_route_moves() {
         assert_eq!(results, [suspended; 4]);
         assert!(own.node.unwrap().machine_authorized);
         assert_eq!(other.node.unwrap().primary_routes.len(), 1);
+    }
+}
+
+#[test]
+fn peers_see_an_expired_node_as_offline_although_it_has_a_map_stream() {
+    let mut world = World::new();
+    world.replica_up(1);
+    let [viewer, peer] = [1, 2].map(|device| world.register(device, device, "alice").unwrap());
+    world.open(peer, 1);
+    for (expiry, online) in [(None, true), (Some(0), false)] {
+        world.expire(peer, expiry);
+        let delta = world.take_delta();
+        let map = full_map(
+            delta.basis(),
+            &world.config,
+            viewer,
+            world.now,
+            Encoding::Raw,
+        );
+        assert_eq!(map.peers[0].online, Some(online));
     }
 }
