@@ -78,7 +78,12 @@ pub(crate) async fn another_owner(context: Context) -> Result<()> {
         .err()
         .context("a member kept the tag")?;
     ensure!(refusal.to_string().contains("tagOwners"), "{refusal}");
-    router.up(&log_in(&member, "--force-reauth")).await?;
+    // The daemon repeats a refused login, and the next `tailscale up` can report that refusal as its
+    // own. The daemon has the new flags by then.
+    let flags = log_in(&member, "--force-reauth");
+    if router.up(&flags).await.is_err() {
+        router.up(&flags).await?;
+    }
     let new_address = expect_node(&mut tailnet, &[], &[]).await?;
     ensure!(new_address != address.trim(), "a member kept the address");
     router.expect("ip -4", &new_address).await?;
