@@ -1,6 +1,7 @@
 //! The part of a node's own reports that netmaps contain. Every peer gets it, so each value has a
 //! limit that real clients stay below.
 
+use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
 
@@ -27,9 +28,10 @@ const UNAPPROVED_ROUTES_MAX: usize = 16;
 
 /// Returns the endpoints in the order of the node. Of too many, those that are not local come first.
 pub(super) fn endpoints(node: &Node) -> Vec<SocketAddr> {
-    let mut all = node.endpoints.to_vec();
+    let mut all = Cow::Borrowed(&node.endpoints[..]);
     if all.len() > ENDPOINTS_MAX {
-        all.sort_by_key(|endpoint| endpoint.kind == LOCAL_ENDPOINT);
+        all.to_mut()
+            .sort_by_key(|endpoint| endpoint.kind == LOCAL_ENDPOINT);
     }
     all.iter().take(ENDPOINTS_MAX).map(|it| it.addr).collect()
 }
