@@ -2,15 +2,16 @@
 # change the settings that differ: at least cluster.peer_advertise_addr and
 # cluster.derp.public_host.
 #
-# Keys that headscale has too have the same name and meaning; `cluster:` is specific to Hydrascale.
+# Keys that also exist in headscale have the same meaning here; `cluster:` is specific to Hydrascale.
 # Every key can also be set by an environment variable: HYDRASCALE_ (or HEADSCALE_), then the key in
 # upper case with `_` for `.`, such as HYDRASCALE_CLUSTER_DATA_DIR. Relative paths are relative to
 # the folder of this file. `hydrascale configtest` checks the file and lists its errors.
 
 # URL at which clients reach the cluster: a load balancer, or a DNS name that resolves to all
 # replicas. Must be the same on all replicas. This value matches the unmodified haproxy.cfg, which
-# uses plain HTTP. That needs a private IP address as the host: with any other, clients reconnect
-# only by TLS. For a name, use https:// and follow the instructions at the top of haproxy.cfg.
+# uses plain HTTP. Plain HTTP needs a private IP address as the host, because clients reconnect to
+# any other host only by TLS. For a host name, use https:// and follow the instructions at the top
+# of haproxy.cfg.
 server_url: http://10.0.0.10:8080
 
 # Listen address of this replica for clients. `:8080` listens on all interfaces, IPv4 and IPv6.
@@ -30,8 +31,9 @@ tls_key_path: ""
 # acme_email: ops@example.com
 # acme_profile: shortlived                  # by default the authority chooses
 
-# TCP load balancers that name each client by the PROXY protocol, version 1 or 2, as haproxy.cfg
-# does. Connections from these addresses must start with the header; no other host can send one.
+# TCP load balancers that pass on each client's address by the PROXY protocol, version 1 or 2, as
+# haproxy.cfg does. Connections from these addresses must start with the PROXY header. The header is
+# not accepted from any other host.
 proxy_protocol:
   client: [192.0.2.10] # listen_addr, including the REST API
   # grpc: []
@@ -95,7 +97,7 @@ dns:
   extra_records: []
   #  - {name: grafana.tailnet.example.com, type: A, value: 100.64.0.3}
   # Instead of extra_records: a JSON list of such records. A change of the file takes effect within
-  # seconds, for all replicas; of different files, the one that was changed last counts.
+  # seconds, for all replicas. If the replicas' files differ, the most recently changed one applies.
   # extra_records_path: records.json
   # Certificates for `tailscale cert` and `tailscale serve`; see FEATURES.md. Configure one provider,
   # the same on all replicas.
@@ -122,14 +124,14 @@ policy:
 node:
   # Lifetime of a node's key, such as 180d; 0 = no expiry. Keys of tagged nodes never expire.
   expiry: 0
-  # Number of nodes above which a user's logins are refused; 0 = no limit. Tagged nodes have no user.
+  # Maximum number of nodes of one user; 0 = no limit. Tagged nodes do not count.
   max_per_user: 0
   ephemeral:
     # Time offline after which an ephemeral node is deleted; must be more than 65s.
     inactivity_timeout: 30m
   routes:
-    # Probes of routers that share a subnet. A primary that stops answering is replaced within the
-    # sum of both times. The settings of the leader are in effect.
+    # Probes of routers that share a subnet. A primary that stops answering is replaced within
+    # probe_interval + probe_timeout. The cluster uses the leader's settings.
     ha:
       probe_interval: 6s # 0 = off; default: probe_timeout + 1s
       probe_timeout: 5s
@@ -137,9 +139,9 @@ node:
 preauth_keys:
   # Time for which a key that was revoked through API v2 is still listed; 0 = forever.
   revoked_retention: 168h
-  # The same for a key that has expired, or whose single use has happened. Its nodes are not affected.
+  # Time for which an expired or used-up key is still listed. Its nodes are not affected.
   expired_retention: 720h
-  # Number of existing nodes of one key above which the key is refused; 0 = no limit.
+  # Maximum number of existing nodes that one key can have registered; 0 = no limit.
   max_nodes: 0
 
 # Client settings.
@@ -161,7 +163,7 @@ derp:
     region_id: 0
     region_code: ""
     region_name: ""
-  # DERP maps with more relays, 12 at most: URLs (JSON), then files (YAML). Use the same on all
+  # Up to 12 DERP maps with more relays: URLs (JSON), then files (YAML). Use the same lists on all
   # replicas; the leader reads them after its election and on SIGHUP.
   urls: []
   paths: []
@@ -177,7 +179,7 @@ webhooks:
 # Retention of the audit log, and a syslog server to which this replica sends all records.
 audit:
   max_age: 365d
-  max_size_mib: 16 # for changes, and again for logins; refusals get a quarter
+  max_size_mib: 16 # each for changes and logins; each of the two chains of refusals gets a quarter
   # syslog: tcp://syslog.example.com:601 # or udp://HOST:PORT, unix:///dev/log
 
 log:
@@ -196,7 +198,7 @@ log:
 #   api_key: hskey-api-...
 #   timeout: 5s
 #   insecure: false
-#   # Headscale version whose form `-o json` has: 0.29 (default if called as `headscale`) or 0.30.
+#   # Headscale version that `-o json` imitates: 0.29 (default if called as `headscale`) or 0.30.
 #   output_form: 0.30
 
 # Automatic backups by this replica, at its start and then at this interval. `keep` is the number of
@@ -227,8 +229,8 @@ backup:
 #   email_verified_required: true
 #   # true: a node expires with the ID token of its login instead of after node.expiry.
 #   use_expiry_from_token: false
-#   # Groups by role: owner, admin, network_admin, it_admin, auditor, billing_admin. The first that
-#   # matches counts; other users become members. Without this key, logins change no role.
+#   # Groups by role: owner, admin, network_admin, it_admin, auditor, billing_admin. The first
+#   # matching role applies; other users become members. Without this key, logins change no role.
 #   roles: {admin: [it], auditor: [security]}
 #   # Interval at which each user is checked at the provider; 0 = only at logins.
 #   # With 0, and without scim or node.expiry, people who have left keep their access.
@@ -305,7 +307,7 @@ cluster:
 
   raft:
     # Factor for all timers, 1 to 10; use the same on all replicas. 1 allows round trips of up to
-    # 250 ms between replicas, 2 of up to 500 ms. Raise it for longer ones, or for slow disks.
+    # 250 ms between replicas, and 2 allows 500 ms. Raise it for longer round trips or slow disks.
     timing_multiplier: 1
     # Number of log entries between two snapshots, and number of entries that are kept before a
     # snapshot for replicas that lag. A replica that lags further receives a snapshot instead.

@@ -43,7 +43,8 @@ storage:
 resources:
   requests: {cpu: 500m, memory: 512Mi}
 
-# Label of the nodes by which replicas must differ. "" allows several on one node, whose failure then stops the cluster.
+# Label of Kubernetes nodes whose value must differ between replicas. "" allows several replicas on one node; the
+# failure of that node then stops the cluster.
 antiAffinityKey: kubernetes.io/hostname
 nodeSelector: {}
 tolerations: []
@@ -51,7 +52,8 @@ tolerations: []
 # Sources that may read the metrics and the debug pages, as `from` of a NetworkPolicy. By default there is none.
 metricsFrom: []
 
-# true: an upgrade fails unless the cluster tolerates the restart of a replica. Turn it off for one that is a repair.
+# true: an upgrade fails unless the cluster tolerates the restart of a replica. Set it to false if you need the
+# upgrade to repair the cluster.
 checkBeforeUpgrade: true
 
 # true: a pod that starts does not run its replica, so that `backup restore` or `cluster recover` can use its volume.
