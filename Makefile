@@ -59,7 +59,7 @@ help:
 check: setup-build setup-tools
 	@$(STAGE) format cargo fmt --all --check
 	@$(STAGE) console .ci/console check
-	@$(STAGE) core-dependencies .ci/core-dependencies
+	@$(STAGE) architecture .ci/architecture
 	@$(STAGE) clippy cargo clippy --locked --workspace --all-targets -- -D warnings
 	@RUSTDOCFLAGS="-D warnings" $(STAGE) docs cargo doc --locked --workspace --no-deps
 	@$(STAGE) deny $(CARGO_DENY) --locked check licenses bans sources
@@ -258,7 +258,7 @@ bench-policy: setup-build
 	@.ci/bench-policy
 
 build: setup-build
-	@$(STAGE) build cargo build --locked --bin hydrascale
+	@$(STAGE) build cargo build --locked --workspace --bin hydrascale --features hydrascale/testing
 
 setup-build:
 	@.ci/packages build

@@ -54,9 +54,9 @@ use std::ffi::OsString;
 
 use clap::error::ErrorKind;
 use clap::{CommandFactory, FromArgMatches};
+use hydrascale_config::{ClientConfig, Config, Environment, OutputForm};
+use hydrascale_net::version::VersionInfo;
 
-use crate::config::{ClientConfig, Config, Environment, OutputForm};
-use crate::control::VersionInfo;
 use crate::server::ServeError;
 
 pub use self::args::DemoArgs;

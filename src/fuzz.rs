@@ -4,19 +4,19 @@
 //! `make fuzz` runs them under libFuzzer. The tests here run them on the corpora in
 //! `chaos-tests/fuzz`, and on random changes of these.
 
+use hydrascale_config::{Config, Environment};
 use hydrascale_core::policy::{Document, PolicyUsers, to_json};
-
-use crate::config::{Config, Environment};
-use crate::{control, derp, migration, proxy_protocol, stun};
+use hydrascale_net::proxy_protocol;
+use hydrascale_relay::{derp, stun};
 
 /// Function that passes an input to a parser.
 pub type Target = fn(&[u8]);
 
 /// Targets by name.
 pub const TARGETS: [(&str, Target); 11] = [
-    ("noise", control::fuzz::noise),
-    ("session", control::fuzz::session),
-    ("requests", control::fuzz::requests),
+    ("noise", hydrascale_control::fuzz::noise),
+    ("session", hydrascale_control::fuzz::session),
+    ("requests", hydrascale_control::fuzz::requests),
     ("derp", derp::fuzz::connection),
     ("websocket", derp::fuzz::websocket),
     ("stun", stun::fuzz),
@@ -24,17 +24,8 @@ pub const TARGETS: [(&str, Target); 11] = [
     ("hujson", policy),
     ("configuration", configuration),
     ("replica-rpc", hydrascale_raft::fuzz),
-    ("import", migration::fuzz::import),
+    ("import", hydrascale_migration::fuzz::import),
 ];
-
-/// Runs a future with a paused clock, so that a timeout costs no time.
-pub(crate) fn block_on<F: Future>(future: F) -> F::Output {
-    let mut runtime = tokio::runtime::Builder::new_current_thread();
-    let runtime = runtime.enable_time().start_paused(true).build();
-    runtime
-        .expect("a runtime needs no resource")
-        .block_on(future)
-}
 
 fn proxy_header(input: &[u8]) {
     if let Ok(Some((client, len))) = proxy_protocol::parse(input) {

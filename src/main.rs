@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use anyhow::Context;
 use hydrascale::cli::{self, DemoArgs, Hooks, Output};
-use hydrascale::config::{Config, Environment};
-use hydrascale::{demo, server, telemetry};
+use hydrascale::{demo, server};
+use hydrascale_config::{Config, Environment, telemetry};
 use mimalloc::MiMalloc;
 use rustix::process::{self, Resource, Rlimit, setrlimit};
 use tokio::runtime::{Builder, Runtime};

@@ -3,12 +3,13 @@
 
 mod acceptors;
 mod acme;
+#[cfg(test)]
+mod backup_tests;
 mod backups;
 mod boot;
 mod bootstrap_dns;
 mod capacity;
 mod client_port;
-mod clock;
 mod derp_sources;
 mod dns_challenges;
 mod error;
@@ -66,9 +67,9 @@ pub use self::sealing_source::SealingSourceError;
 use self::tls::ClientTls;
 pub use self::tls::check_tls;
 pub use self::version::version;
-use crate::cluster::Machine;
-use crate::config::Config;
-use crate::telemetry::set_replica_id;
+use hydrascale_cluster::Machine;
+use hydrascale_config::Config;
+use hydrascale_config::telemetry::set_replica_id;
 
 /// Runs a replica until `stop` is cancelled, then drains it. On `reload` the replica reads its
 /// configuration, sealing keys, certificates, policy file and DERP maps again.

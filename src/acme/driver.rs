@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use hydrascale_cluster::{AppliedChange, Cluster, ProposeError};
 use hydrascale_core::state::State;
 use hydrascale_core::types::Timestamp;
 use hydrascale_proto::state::v1::command::Op;
@@ -15,7 +16,6 @@ use super::keys::Keys;
 use super::metrics::AcmeMetrics;
 use super::plan::{self, Step};
 use super::transport::Transport;
-use crate::cluster::{AppliedChange, Cluster, ProposeError};
 use crate::dns_challenge::Provider;
 
 /// Interval at which times, leadership and membership are checked.

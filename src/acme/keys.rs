@@ -4,7 +4,10 @@ use std::path::Path;
 use std::time::Duration;
 
 use bytes::Bytes;
+use hydrascale_cluster::encryption::{decrypt, encrypt};
+use hydrascale_cluster::{Cluster, unseal_noise_key};
 use hydrascale_core::types::{MachinePrivateKey, Timestamp};
+use hydrascale_net::certificate::parse_chain;
 use hydrascale_proto::state::v1::{AcmeCertificate, AcmeSettings};
 use hydrascale_raft::Keyring;
 use rcgen::{CertificateParams, DistinguishedName, KeyPair};
@@ -17,9 +20,6 @@ use x509_parser::parse_x509_certificate;
 use zeroize::Zeroizing;
 
 use super::failure::Failure;
-use crate::certificate::parse_chain;
-use crate::cluster::{Cluster, unseal_noise_key};
-use crate::encryption::{decrypt, encrypt};
 
 pub(super) const ACCOUNT_KEY: &str = "key of the ACME account";
 pub(super) const CERTIFICATE_KEY: &str = "key of the ACME certificate";

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use hydrascale_core::state::State;
 use hydrascale_core::types::Timestamp;
+use hydrascale_net::certificate::{CurrentCertificate, IssuedCertificate, server_config};
 use hydrascale_proto::state::v1::{AcmeCertificate, AcmeChallengeType, AcmeMode};
 use parking_lot::Mutex;
 use rcgen::{CertificateParams, CustomExtension, KeyPair};
@@ -24,7 +25,6 @@ use tokio_rustls::server::TlsStream;
 use super::failure::Failure;
 use super::keys::Keys;
 use super::metrics::AcmeMetrics;
-use crate::certificate::{CurrentCertificate, IssuedCertificate, server_config};
 
 /// Protocol of TLS-ALPN-01 (RFC 8737).
 const CHALLENGE_PROTOCOL: &[u8] = b"acme-tls/1";
@@ -137,7 +137,7 @@ impl Responder {
     }
 
     /// Returns the TLS settings with the current certificate, unless ACME is off.
-    pub(crate) fn tls_config(&self) -> io::Result<Arc<ServerConfig>> {
+    pub fn tls_config(&self) -> io::Result<Arc<ServerConfig>> {
         let presented = self.presented.lock();
         let config = presented.as_ref().map(|it| Arc::clone(&it.config));
         config.ok_or_else(|| io::Error::other("ACME is off"))

@@ -11,12 +11,12 @@ use axum::http::{StatusCode, Uri};
 use axum::middleware::{Next, from_fn};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
+use hydrascale_config::ServerUrl;
 use hydrascale_core::state::State;
+use hydrascale_net::retry_after::retry_after;
 use hydrascale_proto::state::v1::AcmeMode;
 
 use super::responder::Responder;
-use crate::config::ServerUrl;
-use crate::retry_after::retry_after;
 
 const CHALLENGE_PATH: &str = "/.well-known/acme-challenge/";
 

@@ -3,6 +3,8 @@
 use axum::Router;
 use axum::body::{Body, to_bytes};
 use axum::http::Request;
+use hydrascale_cluster::{Cluster, plain_tailnet};
+use hydrascale_config::ServerUrl;
 use hydrascale_core::types::{ReplicaId, Timestamp};
 use hydrascale_proto::state::v1 as pb;
 use hydrascale_proto::state::v1::command::Op;
@@ -12,8 +14,6 @@ use tower::ServiceExt;
 
 use super::keys::CERTIFICATE_KEY;
 use super::*;
-use crate::cluster::{Cluster, plain_tailnet};
-use crate::config::ServerUrl;
 
 const NAME: &str = "hs.example.org";
 /// A day in 2026.

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use axum::extract::{Path, State as AxumState};
 use axum::{Extension, Json, Router, routing};
+use hydrascale_cluster::AuditEvent;
 use hydrascale_core::rights::{OwnerLimit, Rights};
 use hydrascale_core::state::State;
 use hydrascale_core::state::secret::{PREFIX_DIGITS, SecretKind, SecretText};
@@ -16,10 +17,10 @@ use utoipa::ToSchema;
 use super::body::{IdText, JsonBody, Params, parse_id};
 use super::caller::Caller;
 use super::error::{ApiError, ErrorKind};
+use super::expiry::expiry;
 use super::json::{ApiKeyJson, Empty};
 use super::schema::Time;
 use super::state::{ApiState, ReadState};
-use crate::cluster::AuditEvent;
 
 /// Maximum length of the name of a tag in a scope.
 const TAG_BYTES_MAX: usize = 128;
@@ -82,7 +83,7 @@ async fn create(
     if !scopes.is_empty() {
         AuditEvent::extend_target(&format!("scopes [{}]", scopes.join(" ")));
     }
-    let expiration = api.clock.expiry(body.expiration, body.lifetime_ms)?;
+    let expiration = expiry(api.clock.now(), body.expiration, body.lifetime_ms)?;
     let op = Op::CreateApiKey(CreateApiKey {
         prefix: secret.prefix().to_owned(),
         secret_hash: secret.hash(pepper).to_vec().into(),

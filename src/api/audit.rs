@@ -11,7 +11,7 @@ use super::blocking::run_blocking;
 use super::body::Params;
 use super::error::ApiError;
 use super::state::{ApiState, ReadState};
-use crate::audit::{AuditRecord, AuditResult};
+use crate::audit_log::{AuditRecord, AuditResult};
 
 /// Default number of records in a page.
 const LIMIT: usize = 100;

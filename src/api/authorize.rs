@@ -5,17 +5,17 @@ use axum::extract::{RawPathParams, Request};
 use axum::http::StatusCode;
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
+use hydrascale_cluster::{AuditEvent, Cluster, audit_name, with_limit};
 use hydrascale_core::rights::Rights;
 use hydrascale_core::state::State;
 use hydrascale_core::state::secret::PREFIX_DIGITS;
 use hydrascale_core::types::{NodeId, UserId};
+use hydrascale_net::client_address::ClientAddress;
 
 use super::caller::Caller;
 use super::error::ApiError;
 use super::fields::name_field;
 use super::route_table::{FOR_LIMITED_KEYS, Need, Route};
-use crate::cluster::{AuditEvent, Cluster, audit_name, with_limit};
-use crate::control::ClientAddress;
 
 /// Maximum length of a recorded path parameter, that of a DNS label. A longer one may be a secret.
 const PARAMETER_BYTES_MAX: usize = 63;

@@ -5,6 +5,7 @@ use std::time::Duration;
 use axum::extract::{Path, State as AxumState};
 use axum::{Json, Router, routing};
 use hydrascale_core::state::{Node, State};
+use hydrascale_maps::c2n::{AskError, ECHO};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use tokio::time::Instant;
@@ -13,7 +14,6 @@ use utoipa::ToSchema;
 use super::body::JsonBody;
 use super::error::{ApiError, ErrorKind};
 use super::state::{ApiState, ReadState};
-use crate::c2n::{AskError, ECHO};
 
 /// Time that a client has to answer: less than the default timeout of the command line.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(4);
@@ -151,7 +151,7 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::api::testing::TestTailnet;
+    use crate::testing::TestTailnet;
 
     #[test]
     fn an_answer_cannot_control_the_terminal() {

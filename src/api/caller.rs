@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use axum::extract::ConnectInfo;
+use hydrascale_cluster::{Cluster, audit_name};
 use hydrascale_core::policy::Owner;
 use hydrascale_core::rights::{OwnerLimit, Rights};
 use hydrascale_core::state::{ApiKey, State, User};
@@ -11,7 +12,6 @@ use hydrascale_proto::state::v1::OauthTokenRow;
 
 use super::error::{ApiError, ErrorKind};
 use super::json::role_name;
-use crate::cluster::{Cluster, audit_name};
 
 /// User ID of the process that has connected to the local socket; its requests have it as
 /// `ConnectInfo`.

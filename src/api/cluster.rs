@@ -1,7 +1,7 @@
 //! Routes for cluster administration: status, join tokens, members, keys and upgrades.
 
 mod backup;
-pub(crate) mod json;
+pub mod json;
 mod keys;
 mod members;
 mod time;
@@ -13,6 +13,7 @@ use axum::extract::{Path, State as AxumState};
 use axum::routing::{delete, get, post};
 use axum::{Json, Router};
 use data_encoding::HEXLOWER;
+use hydrascale_cluster::ClusterReport;
 use serde::Serialize;
 use utoipa::ToSchema;
 
@@ -20,9 +21,9 @@ use self::json::{CreateJoinToken, CreatedJoinToken, JoinTokens};
 use super::blocking::run_blocking;
 use super::body::JsonBody;
 use super::error::ApiError;
+use super::expiry::expiry;
 use super::json::Empty;
 use super::state::{ApiState, ReadState};
-use crate::cluster::ClusterReport;
 
 /// Default lifetime of a join token.
 const TOKEN_TTL: Duration = Duration::from_secs(3600);
@@ -74,7 +75,7 @@ async fn create_join_token(
     AxumState(api): AxumState<ApiState>,
     JsonBody(body): JsonBody<CreateJoinToken>,
 ) -> Result<Json<CreatedJoinToken>, ApiError> {
-    let expiration = api.clock.expiry(body.expiration, body.lifetime_ms)?;
+    let expiration = expiry(api.clock.now(), body.expiration, body.lifetime_ms)?;
     let now = api.clock.now();
     let expiration = expiration.unwrap_or_else(|| now.saturating_add(TOKEN_TTL));
     let ttl = expiration.saturating_since(now);

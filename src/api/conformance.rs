@@ -12,7 +12,7 @@ use super::testing::TestTailnet;
 #[tokio::test]
 async fn answers_equal_headscales() {
     let mut wrong = Vec::new();
-    for case in cases::load(env!("CARGO_MANIFEST_DIR").as_ref()).unwrap() {
+    for case in cases::load(concat!(env!("CARGO_MANIFEST_DIR"), "/../..").as_ref()).unwrap() {
         let mut tailnet = TestTailnet::new().await;
         seed_tailnet(&mut tailnet, case.seed).await;
         let (method, path, body) = case.parts().unwrap();

@@ -2,6 +2,7 @@
 
 use axum::extract::{Path, State as AxumState};
 use axum::{Json, Router, routing};
+use hydrascale_cluster::AuditEvent;
 use hydrascale_core::types::NodeId;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{ApproveNode, SetDeviceApproval};
@@ -13,7 +14,6 @@ use super::error::ApiError;
 use super::json::NodeView;
 use super::nodes::NodeResponse;
 use super::state::{ApiState, ReadState};
-use crate::cluster::AuditEvent;
 
 pub(super) fn routes() -> Router<ApiState> {
     Router::new()
@@ -55,7 +55,7 @@ async fn approve(
 mod tests {
     use serde_json::json;
 
-    use crate::api::testing::TestTailnet;
+    use crate::testing::TestTailnet;
 
     #[tokio::test]
     async fn a_new_node_is_listed_as_waiting_until_it_is_approved() {

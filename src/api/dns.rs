@@ -4,6 +4,8 @@ use std::net::IpAddr;
 
 use axum::extract::{Path, State as AxumState};
 use axum::{Json, Router, routing};
+use hydrascale_cluster::AuditEvent;
+use hydrascale_config::parse_ascii_domain;
 use hydrascale_core::dns::{configured_records, node_by_name};
 use hydrascale_core::tailcfg::DnsRecord;
 use hydrascale_proto::state::v1::command::Op;
@@ -15,8 +17,6 @@ use super::body::{JsonBody, Params};
 use super::error::{ApiError, ErrorKind};
 use super::json::Empty;
 use super::state::{ApiState, ReadState};
-use crate::cluster::AuditEvent;
-use crate::config::parse_ascii_domain;
 
 pub(super) fn routes() -> Router<ApiState> {
     Router::new()
@@ -162,7 +162,7 @@ fn parse_name(name: &str, location: &str) -> Result<String, ApiError> {
 mod tests {
     use serde_json::json;
 
-    use crate::api::testing::TestTailnet;
+    use crate::testing::TestTailnet;
 
     #[tokio::test]
     async fn a_record_that_clients_cannot_use_is_refused_with_its_field() {

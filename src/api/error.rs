@@ -9,13 +9,12 @@ use axum::http::header::{CONNECTION, CONTENT_TYPE, RETRY_AFTER};
 use axum::http::{HeaderValue, StatusCode};
 use axum::response::{IntoResponse, Response};
 use axum::{Extension, Json};
+use hydrascale_cluster::{ProposeError, ReadError};
+use hydrascale_net::retry_after::retry_after;
 use hydrascale_proto::state::v1::{Refusal, RefusalCode};
 use serde::Serialize;
 use serde_json::Value;
 use utoipa::ToSchema;
-
-use crate::cluster::{ProposeError, ReadError};
-use crate::retry_after::retry_after;
 
 /// Kind of an API error.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -19,6 +19,8 @@ use axum::http::request::Parts;
 use axum::response::{IntoResponse, Response};
 use axum::routing::post;
 use bytes::Bytes;
+use hydrascale_net::acceptor::Connection;
+use hydrascale_net::client_address::ClientAddress;
 use hydrascale_proto::HEADSCALE_DESCRIPTORS;
 use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::counter::Counter;
@@ -35,8 +37,6 @@ use super::blocking::run_blocking;
 use super::error::{ApiError, ErrorKind};
 use super::limits::Admission;
 use super::{APPLIED_INDEX, LocalUser};
-use crate::acceptor::Connection;
-use crate::control::ClientAddress;
 
 const SERVICE: &str = "headscale.v1.HeadscaleService";
 /// Maximum number of responses of a listener that are being converted; further ones wait. Each may

@@ -15,6 +15,7 @@ use governor::{DefaultKeyedRateLimiter, Quota, RateLimiter};
 use http_body_util::BodyExt;
 use hydrascale_core::state::State;
 use hydrascale_core::state::secret::SecretText;
+use hydrascale_net::client_address::ClientAddress;
 use hyper::body::Frame;
 use parking_lot::Mutex;
 use prometheus_client::encoding::{EncodeLabelSet, EncodeLabelValue};
@@ -26,7 +27,6 @@ use tokio::time::timeout;
 
 use super::error::{ApiError, ErrorKind};
 use super::route_table::Route;
-use crate::control::ClientAddress;
 
 /// Maximum number of unfinished requests of a caller, each of which holds a body in memory.
 /// Terraform sends 10 at once.

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use axum::extract::State as AxumState;
 use axum::{Json, Router, routing};
+use hydrascale_cluster::{AuditEvent, Cluster};
 use hydrascale_core::policy::Owner;
 use hydrascale_core::state::secret::{AuthId, AuthIdParseError};
 use hydrascale_core::state::{PendingLogin, SshCheck, State, login_not_found};
@@ -22,7 +23,6 @@ use super::error::ApiError;
 use super::json::{Empty, NodeView, UserJson};
 use super::nodes::{NodeResponse, unreadable_policy};
 use super::state::{ApiState, ReadState};
-use crate::cluster::{AuditEvent, Cluster};
 
 /// Capability version of a debug login: one that is certainly supported.
 const DEBUG_CAPVER: u32 = 113;

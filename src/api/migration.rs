@@ -7,13 +7,13 @@ use axum::extract::{Request, State as AxumState};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{get, post};
 use axum::{Json, Router};
+use hydrascale_cluster::unseal_noise_key;
+use hydrascale_migration::{Document, ImportError, Report};
 
 use super::blocking::run_blocking;
 use super::body::Params;
 use super::error::{ApiError, ErrorKind};
 use super::state::{ApiState, ReadState};
-use crate::cluster::unseal_noise_key;
-use crate::migration::{self, Document, ImportError, Report};
 
 /// Maximum size of an imported tailnet; 10,000 nodes take 20 to 50 MB.
 const DOCUMENT_BYTES_MAX: usize = 256 << 20;
@@ -38,7 +38,7 @@ async fn import(
             ApiError::new(ErrorKind::TooLarge, detail)
         })?;
     let document = Arc::new(run_blocking(move || parse(&body)).await??);
-    match migration::import(&api.cluster, document, api.clock.now(), dry_run).await {
+    match hydrascale_migration::import(&api.cluster, document, api.clock.now(), dry_run).await {
         Ok(report) => Ok(Json(report)),
         Err(ImportError::Cluster(error)) => Err(error.into()),
         Err(error @ ImportError::Conflict(_)) => {
@@ -71,5 +71,6 @@ async fn export(
         return Err(ApiError::new(ErrorKind::Unavailable, detail));
     };
     let now = api.clock.now();
-    run_blocking(move || Json(migration::export(&state, &key, now)).into_response()).await
+    run_blocking(move || Json(hydrascale_migration::export(&state, &key, now)).into_response())
+        .await
 }

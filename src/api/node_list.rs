@@ -15,16 +15,16 @@ use axum::body::Body;
 use axum::http::header::{CONTENT_LENGTH, CONTENT_TYPE};
 use axum::response::{IntoResponse, Response};
 use bytes::{Bytes, BytesMut};
+use hydrascale_cluster::Cluster;
 use hydrascale_core::netmap::RouteTable;
 use hydrascale_core::state::State;
 use hydrascale_core::types::{NodeId, Timestamp};
+use hydrascale_net::clock::Clock;
 use tokio::sync::Mutex;
 
 use super::blocking::run_blocking;
-use super::clock::Clock;
 use super::error::{ApiError, ErrorKind};
 use super::json::{NodeJson, NodeView};
-use crate::cluster::Cluster;
 
 /// Number of consecutive ids in a chunk. About 120 kB: cheap to copy, and worth a system call.
 const CHUNK_IDS: u64 = 128;

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use axum::extract::{Path, State as AxumState};
 use axum::response::{IntoResponse, Response};
 use axum::{Extension, Json, Router, routing};
+use hydrascale_cluster::AuditEvent;
 use hydrascale_core::netmap::RouteTable;
 use hydrascale_core::policy::{Permissions, PolicyErrors};
 use hydrascale_core::state::{Node, State, tags_not_permitted};
@@ -24,7 +25,6 @@ use super::error::{ApiError, ErrorKind};
 use super::json::{Empty, NodeJson, NodeView};
 use super::schema::Time;
 use super::state::{ApiState, ReadState};
-use crate::cluster::AuditEvent;
 
 pub(super) fn routes() -> Router<ApiState> {
     Router::new()

@@ -4,8 +4,10 @@ use std::sync::Arc;
 
 use axum::extract::{Path, State as AxumState};
 use axum::{Extension, Json, Router, routing};
+use hydrascale_cluster::AuditEvent;
 use hydrascale_core::rights::Rights;
 use hydrascale_core::state::User;
+use hydrascale_identity::oidc::{TestId, TestReport};
 use hydrascale_proto::state::v1::DecideGrace;
 use hydrascale_proto::state::v1::command::Op;
 use serde::Serialize;
@@ -15,8 +17,6 @@ use super::caller::Caller;
 use super::error::ApiError;
 use super::json::UserJson;
 use super::state::{ApiState, ReadState};
-use crate::cluster::AuditEvent;
-use crate::oidc::{TestId, TestReport};
 
 pub(super) fn routes() -> Router<ApiState> {
     Router::new()
@@ -121,8 +121,8 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::api::testing::TestTailnet;
-    use crate::config::{Config, Environment};
+    use crate::testing::TestTailnet;
+    use hydrascale_config::{Config, Environment};
 
     #[tokio::test]
     async fn a_role_that_the_next_refresh_would_undo_is_refused() {

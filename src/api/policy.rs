@@ -14,6 +14,8 @@ use axum::http::{HeaderMap, HeaderName};
 use axum::routing::{get, post};
 use axum::{Extension, Json, Router};
 use data_encoding::HEXLOWER;
+use hydrascale_cluster::{Cluster, ProposeError};
+use hydrascale_config::PolicyMode;
 use hydrascale_core::policy;
 use hydrascale_core::state::{POLICY_BYTES_MAX, PolicyVersion, State};
 use hydrascale_core::types::Timestamp;
@@ -29,8 +31,6 @@ use super::caller::Caller;
 use super::error::{ApiError, ErrorKind};
 use super::schema::Time;
 use super::state::{ApiState, ReadState};
-use crate::cluster::{Cluster, ProposeError};
-use crate::config::PolicyMode;
 
 /// Maximum length of the author name that a caller gives; the stored name is also limited.
 const AUTHOR_CHARS_MAX: usize = 48;

@@ -1,11 +1,11 @@
 //! Tests of policies and roles in the API.
 
 use axum::http::Response;
+use hydrascale_config::PolicyMode;
 use serde_json::{Value, json};
 
 use super::state::Access;
 use super::testing::TestTailnet;
-use crate::config::PolicyMode;
 
 const OPEN: &str = r#"{"acls": [{"action": "accept", "src": ["*"], "dst": ["*:*"]}]}"#;
 const CLOSED: &str = r#"{"acls": []}"#;

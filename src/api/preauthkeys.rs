@@ -2,6 +2,7 @@
 
 use axum::extract::State as AxumState;
 use axum::{Extension, Json, Router, routing};
+use hydrascale_cluster::AuditEvent;
 use hydrascale_core::state::State;
 use hydrascale_core::state::secret::{SecretKind, SecretText};
 use hydrascale_core::types::{Timestamp, UserId};
@@ -13,10 +14,10 @@ use utoipa::ToSchema;
 use super::body::{IdText, JsonBody, Params, parse_id};
 use super::caller::Caller;
 use super::error::{ApiError, ErrorKind};
+use super::expiry::expiry;
 use super::json::{Empty, PreAuthKeyJson};
 use super::schema::Time;
 use super::state::{ApiState, ReadState};
-use crate::cluster::AuditEvent;
 
 pub(super) fn routes() -> Router<ApiState> {
     Router::new()
@@ -101,9 +102,7 @@ async fn create(
         user_id,
         reusable: body.reusable.unwrap_or_default(),
         ephemeral: body.ephemeral.unwrap_or_default(),
-        expires_at_ms: api
-            .clock
-            .expiry(body.expiration, body.lifetime_ms)?
+        expires_at_ms: expiry(api.clock.now(), body.expiration, body.lifetime_ms)?
             .filter(|at| !at.is_go_zero())
             .map(Timestamp::unix_ms),
         tags: body.acl_tags.unwrap_or_default(),

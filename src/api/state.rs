@@ -5,17 +5,17 @@ use std::sync::Arc;
 use axum::extract::FromRequestParts;
 use axum::http::Extensions;
 use axum::http::request::Parts;
+use hydrascale_cluster::{AuditEvent, Cluster};
+use hydrascale_config::{OidcConfig, PolicyMode};
 use hydrascale_core::state::State;
+use hydrascale_maps::map_stream::MapStreams;
+use hydrascale_net::client_address::{ClientAddress, report_refusal};
+use hydrascale_net::clock::Clock;
+use hydrascale_net::reloadable::Reloadable;
 
-use super::clock::Clock;
 use super::error::{ApiError, ErrorKind};
 use super::limits::ApiLimits;
 use super::node_list::NodeList;
-use crate::cluster::{AuditEvent, Cluster};
-use crate::config::{OidcConfig, PolicyMode};
-use crate::control::{ClientAddress, report_refusal};
-use crate::map_stream::MapStreams;
-use crate::reloadable::Reloadable;
 use crate::webhooks::WebhookOptions;
 
 /// Callers that may use the API.

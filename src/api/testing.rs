@@ -5,9 +5,13 @@ use std::time::Duration;
 use axum::Router;
 use axum::body::{Body, to_bytes};
 use axum::http::{Method, Request, Response};
+use hydrascale_cluster::{Cluster, LocalControl};
+use hydrascale_config::{OidcConfig, PolicyMode};
 use hydrascale_core::netmap::NetmapConfig;
 use hydrascale_core::state::secret::{SecretKind, SecretText};
 use hydrascale_core::types::Timestamp;
+use hydrascale_maps::map_stream::MapStreams;
+use hydrascale_net::clock::Clock;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{
     CreateApiKey, Done, InitTailnet, PreAuthKeyProof, RegisterNode, Settings, StartLogin,
@@ -15,12 +19,8 @@ use hydrascale_proto::state::v1::{
 use serde_json::{Value, json};
 use tower::ServiceExt;
 
-use super::clock::Clock;
 use super::router;
 use super::state::{Access, ApiState};
-use crate::cluster::{Cluster, LocalControl};
-use crate::config::{OidcConfig, PolicyMode};
-use crate::map_stream::MapStreams;
 use crate::webhooks::WebhookOptions;
 
 /// Time at which the tailnet is created.
@@ -28,17 +28,21 @@ const START_MS: i64 = 1_750_000_000_123;
 const PEPPER: [u8; 32] = [7; 32];
 
 /// Tailnet on one in-memory replica.
-pub(crate) struct TestTailnet {
-    pub(crate) cluster: Cluster,
+pub struct TestTailnet {
+    /// Handle of the replica.
+    pub cluster: Cluster,
     streams: MapStreams,
-    pub(crate) control: LocalControl,
+    /// Clock and faults of the replica.
+    pub control: LocalControl,
     pub(crate) policy_mode: PolicyMode,
-    pub(crate) oidc: OidcConfig,
+    /// Settings of single sign-on.
+    pub oidc: OidcConfig,
     devices: u8,
 }
 
 impl TestTailnet {
-    pub(crate) async fn new() -> Self {
+    /// Creates a tailnet without users.
+    pub async fn new() -> Self {
         let init = InitTailnet {
             settings: Some(Settings {
                 ipv4_prefix: "100.64.0.0/10".to_owned(),
@@ -65,7 +69,8 @@ impl TestTailnet {
         }
     }
 
-    pub(crate) fn router(&self, access: Access) -> Router {
+    /// Returns the routes of the API.
+    pub fn router(&self, access: Access) -> Router {
         let control = self.control.clone();
         let clock = Clock::new(move || control.now());
         router(ApiState {
@@ -82,19 +87,20 @@ impl TestTailnet {
     }
 
     /// Sends a request with local trust; returns the status and the body, null if empty.
-    pub(crate) async fn call(&self, method: &str, path: &str, body: Option<Value>) -> (u16, Value) {
+    pub async fn call(&self, method: &str, path: &str, body: Option<Value>) -> (u16, Value) {
         let (response, body) = self.send(Access::LocalTrust, method, path, &[], body).await;
         (response.status().as_u16(), body)
     }
 
     /// Sends a request that must succeed.
-    pub(crate) async fn ok(&self, method: &str, path: &str, body: Value) -> Value {
+    pub async fn ok(&self, method: &str, path: &str, body: Value) -> Value {
         let (status, response) = self.call(method, path, Some(body)).await;
         assert_eq!(status, 200, "{method} {path}: {response}");
         response
     }
 
-    pub(crate) async fn send(
+    /// Sends a request; returns the head of the response and its body.
+    pub async fn send(
         &self,
         access: Access,
         method: &str,
@@ -125,21 +131,23 @@ impl TestTailnet {
         (Response::from_parts(parts, ()), json)
     }
 
-    pub(crate) async fn propose(&self, op: Op) -> Done {
+    /// Proposes an operation that must succeed.
+    pub async fn propose(&self, op: Op) -> Done {
         self.cluster.propose(op).await.unwrap()
     }
 
     /// Returns the time after `by` on the log's clock.
-    pub(crate) fn after(&self, by: Duration) -> Timestamp {
+    pub fn after(&self, by: Duration) -> Timestamp {
         self.control.now().saturating_add(by)
     }
 
-    pub(crate) async fn user(&self, name: &str) {
+    /// Creates a user.
+    pub async fn user(&self, name: &str) {
         self.ok("POST", "/user", json!({ "name": name })).await;
     }
 
     /// Creates a user with a node, which is registered with a new pre-auth key.
-    pub(crate) async fn node(&mut self, user: &str, hostname: &str, tags: &[&str]) {
+    pub async fn node(&mut self, user: &str, hostname: &str, tags: &[&str]) {
         let created = self.ok("POST", "/user", json!({ "name": user })).await;
         let body = json!({
             "user": created["user"]["id"], "aclTags": tags,
@@ -167,7 +175,8 @@ impl TestTailnet {
         .await;
     }
 
-    pub(crate) async fn pending_login(&mut self, auth_id: &str, hostname: &str) {
+    /// Starts the interactive login of a new device.
+    pub async fn pending_login(&mut self, auth_id: &str, hostname: &str) {
         self.devices += 1;
         self.propose(Op::StartLogin(StartLogin {
             auth_id: auth_id.to_owned(),
@@ -184,7 +193,7 @@ impl TestTailnet {
     }
 
     /// Stores an API key and returns its text.
-    pub(crate) async fn api_key(&self, seed: u8, expires_at: Option<Timestamp>) -> String {
+    pub async fn api_key(&self, seed: u8, expires_at: Option<Timestamp>) -> String {
         let secret = SecretText::from_random(SecretKind::ApiKey, [seed; 6], &[seed; 32]);
         self.propose(Op::CreateApiKey(CreateApiKey {
             prefix: secret.prefix().to_owned(),

@@ -14,6 +14,8 @@ mod warnings;
 
 use std::time::Duration;
 
+use hydrascale_config::telemetry::LogLines;
+use hydrascale_config::telemetry::testing::Exports;
 use hydrascale_core::types::{NodeId, ReplicaId, Timestamp};
 use hydrascale_proto::state::v1::StartSshCheck;
 use hydrascale_proto::state::v1::command::Op;
@@ -21,8 +23,6 @@ use serde_json::{Value, json};
 
 use super::state::Access;
 use super::testing::TestTailnet;
-use crate::telemetry::LogLines;
-use crate::telemetry::testing::Exports;
 
 async fn with_key(tailnet: &TestTailnet, path: &str, authorization: &str) -> u16 {
     let headers = [("authorization", authorization)];

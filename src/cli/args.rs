@@ -5,8 +5,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Args;
-
-use crate::config::parse_prometheus_duration;
+use hydrascale_config::parse_prometheus_duration;
 
 /// Flags accepted by every command.
 #[derive(Clone, Debug, Args)]

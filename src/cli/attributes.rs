@@ -1,11 +1,11 @@
 //! The `nodes attributes` and `nodes posture` commands.
 
 use clap::{Args, Subcommand};
+use hydrascale_config::OutputForm;
 use serde_json::{Value, json};
 
 use super::context::Context;
 use super::table::Table;
-use crate::config::OutputForm;
 
 #[derive(Debug, Subcommand)]
 pub(super) enum AttributesCommand {

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use anyhow::Context as _;
 use clap::{Args, Subcommand};
+use hydrascale_api::audit_log::{AuditRecord, Verifier};
 use hydrascale_core::types::Timestamp;
 
 use super::args::parse_duration;
@@ -15,7 +16,6 @@ use super::context::Context;
 use super::table::{Cell, Table};
 use super::time;
 use super::value::Value;
-use crate::audit::{AuditRecord, Verifier};
 
 #[derive(Debug, Subcommand)]
 pub(super) enum AuditCommand {

@@ -7,12 +7,10 @@ use std::sync::Arc;
 
 use anyhow::{Context as _, bail};
 use clap::{Args, Subcommand};
+use hydrascale_cluster::Machine;
+use hydrascale_cluster::backup::{AtomicFile, Contents, check, sealing_key};
 use hydrascale_raft::Restored;
 use serde::Serialize;
-
-use crate::backup::{AtomicFile, Contents, check, sealing_key};
-use crate::cluster::Machine;
-use crate::server::raft_config;
 
 use super::client::ClientError;
 use super::context::Context;
@@ -20,6 +18,7 @@ use super::data_owner::check_data_owner;
 use super::progress::{Count, Progress};
 use super::sealing::check_sealing_key;
 use super::value::Value;
+use crate::server::raft_config;
 
 #[derive(Debug, Subcommand)]
 pub(super) enum BackupCommand {

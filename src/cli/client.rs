@@ -13,11 +13,10 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use http_body_util::{BodyExt, Full, Limited};
+use hydrascale_config::{ApiSecret, ClientConfig};
 use hyper::header::{ACCEPT, AUTHORIZATION, CONTENT_TYPE, HOST, IF_MATCH};
 use hyper::{Method, Request, StatusCode};
 use hyper_util::rt::TokioIo;
-
-use crate::config::{ApiSecret, ClientConfig};
 
 use self::address::Address;
 use self::stream::{ConnectError, Stream};

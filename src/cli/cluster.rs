@@ -15,6 +15,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::Context as _;
 use clap::{Args, Subcommand};
+use hydrascale_config::ClusterConfig;
 use hydrascale_raft::{JoinToken, Replica};
 
 use self::follow::FollowArgs;
@@ -29,7 +30,6 @@ use super::args::NewTailnetArgs;
 use super::context::Context;
 use super::data_owner::check_data_owner;
 use super::value::Value;
-use crate::config::ClusterConfig;
 use crate::server::{check_init, check_providers, decline_import, raft_config};
 
 #[derive(Debug, Subcommand)]

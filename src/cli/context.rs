@@ -4,8 +4,7 @@ use std::io::Write;
 use std::path::PathBuf;
 
 use anyhow::Context as _;
-
-use crate::config::{ClientConfig, Config, Environment, OutputForm, find_config_file};
+use hydrascale_config::{ClientConfig, Config, Environment, OutputForm, find_config_file};
 
 use super::args::GlobalArgs;
 use super::client::ApiClient;

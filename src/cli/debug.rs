@@ -3,11 +3,11 @@
 use std::time::Duration;
 
 use clap::{Args, Subcommand, ValueEnum};
+use hydrascale_config::parse_go_duration;
 use serde_json::json;
 
 use super::client::escape;
 use super::context::Context;
-use crate::config::parse_go_duration;
 
 #[derive(Debug, Subcommand)]
 pub(super) enum DebugCommand {

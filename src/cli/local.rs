@@ -5,15 +5,15 @@ use std::path::PathBuf;
 use anyhow::Context as _;
 use clap::Subcommand;
 use clap_complete::Shell;
+use hydrascale_config::OutputForm;
 use hydrascale_core::types::MachinePrivateKey;
+use hydrascale_net::version::{HEADSCALE_API, HEADSCALE_CLI, VersionInfo};
 use hydrascale_raft::SealingKeys;
 
 use super::context::Context;
 use super::man;
 use super::output::Output;
 use super::value::Value;
-use crate::config::OutputForm;
-use crate::control::{HEADSCALE_API, HEADSCALE_CLI, VersionInfo};
 
 #[derive(Debug, Subcommand)]
 pub(super) enum GenerateCommand {

@@ -6,6 +6,7 @@ mod server;
 
 use anyhow::Context as _;
 use clap::Args;
+use hydrascale_config::Environment;
 
 use self::server::Server;
 use super::client::ApiClient;
@@ -13,7 +14,6 @@ use super::context::Context;
 use super::stored_login::StoredLogin;
 use super::time;
 use super::value::Value;
-use crate::config::Environment;
 
 #[derive(Debug, Args)]
 pub(super) struct LoginArgs {

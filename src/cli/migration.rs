@@ -6,14 +6,14 @@ use std::time::Duration;
 
 use anyhow::{Context as _, bail, ensure};
 use clap::{Args, Subcommand};
+use hydrascale_config::{Config, HeadscaleDatabase};
+use hydrascale_migration::{Document, PolicySource, Report, Source};
+use hydrascale_net::clock::Clock;
 
 use super::client::ApiClient;
 use super::context::Context;
 use super::progress::Count;
 use super::value::Value;
-use crate::api::Clock;
-use crate::config::{Config, HeadscaleDatabase};
-use crate::migration::{self, Document, PolicySource, Report, Source};
 
 /// Lower limit of `cli.timeout` for these commands, above the replica's own limit for a request.
 const TIMEOUT_MIN: Duration = Duration::from_secs(60);
@@ -71,7 +71,7 @@ pub(super) async fn import(
             context
                 .out
                 .note(&format!("notice: the report is for a new cluster: {error}"));
-            migration::rehearse(&document, config.as_ref(), Clock::system().now())?
+            hydrascale_migration::rehearse(&document, config.as_ref(), Clock::system().now())?
         }
         Err(error) => bail!(
             "nothing was imported: {error}; the first `serve` with headscale's configuration \
@@ -163,11 +163,14 @@ pub(super) async fn export(args: ExportArgs, context: &mut Context<'_, '_>) -> a
     let mut omitted = document.omitted.clone();
     let failed = |path: &PathBuf| format!("cannot write {}", path.display());
     if let Some(folder) = &args.headscale {
-        omitted
-            .extend(migration::write_headscale(&document, folder).with_context(|| failed(folder))?);
+        omitted.extend(
+            hydrascale_migration::write_headscale(&document, folder)
+                .with_context(|| failed(folder))?,
+        );
     }
     if let Some(path) = &args.file {
-        migration::create_private(path, json.as_bytes()).with_context(|| failed(path))?;
+        hydrascale_migration::create_private(path, json.as_bytes())
+            .with_context(|| failed(path))?;
     }
     for text in omitted {
         context.out.note(&format!("not exported: {text}"));

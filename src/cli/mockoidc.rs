@@ -1,14 +1,13 @@
 //! `mockoidc`: runs an OpenID provider for tests, configured by headscale's variables.
 
-use std::sync::Arc;
-
 use anyhow::Context as _;
+use hydrascale_config::parse_go_duration;
+use hydrascale_identity::oidc::MockProvider;
+use hydrascale_net::clock::Clock;
 use tokio::net::TcpListener;
 
 use super::context::Context;
 use super::time;
-use crate::config::parse_go_duration;
-use crate::oidc::MockProvider;
 
 pub(super) async fn run(context: &mut Context<'_, '_>) -> anyhow::Result<()> {
     let environment = context.environment;
@@ -34,7 +33,7 @@ pub(super) async fn run(context: &mut Context<'_, '_>) -> anyhow::Result<()> {
         client_secret,
         lifetime,
         users,
-        clock: Arc::new(time::now),
+        clock: Clock::new(time::now),
     };
     let warning = "warning: this provider signs in every caller; use it only in tests";
     context.out.note(warning);

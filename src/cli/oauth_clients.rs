@@ -2,6 +2,7 @@
 
 use anyhow::ensure;
 use clap::Subcommand;
+use hydrascale_config::OutputForm;
 use serde_json::json;
 
 use super::client::escape;
@@ -9,7 +10,6 @@ use super::context::Context;
 use super::table::Table;
 use super::time;
 use super::value::Value;
-use crate::config::OutputForm;
 
 const KEYS: &str = "/api/v2/tailnet/-/keys";
 

@@ -5,6 +5,7 @@ use std::fmt::Display;
 use std::io::{BufRead, Read as _, Write};
 
 use anyhow::{Context as _, bail};
+use hydrascale_config::OutputForm;
 use serde::Serialize;
 use serde_json::ser::PrettyFormatter;
 
@@ -13,7 +14,6 @@ use super::progress::Progress;
 use super::protobuf;
 use super::table::Table;
 use super::value::Value;
-use crate::config::OutputForm;
 
 /// Streams that commands print to and read from.
 pub struct Output<'a> {

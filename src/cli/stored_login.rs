@@ -6,10 +6,10 @@ use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 
 use anyhow::Context as _;
+use hydrascale_config::{ApiSecret, ClientConfig, Environment};
 use serde::{Deserialize, Serialize};
 
 use super::client::is_same_address;
-use crate::config::{ApiSecret, ClientConfig, Environment};
 
 /// Variables that select a replica, as `--config` does.
 const REPLICA_VARIABLES: [&str; 4] = [

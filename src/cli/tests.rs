@@ -15,17 +15,17 @@ use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
 
 use axum::Router;
+use hydrascale_api::Access;
+use hydrascale_api::testing::TestTailnet;
+use hydrascale_config::{Config, Environment};
 use hydrascale_core::types::ReplicaId;
+use hydrascale_net::version::{ToolchainInfo, VersionInfo};
 use hydrascale_proto::state::v1::SetPolicy;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_raft::Fatal;
 use tokio::net::UnixListener;
 
 use super::{DemoArgs, EXIT_NO_RESTART, Hooks, Output, exit_code, run};
-use crate::api::Access;
-use crate::api::testing::TestTailnet;
-use crate::config::{Config, Environment};
-use crate::control::{ToolchainInfo, VersionInfo};
 use crate::server::ServeError;
 
 /// Date of the in-memory log's clock; other times are from the host's clock and are masked.

@@ -1,20 +1,14 @@
 //! Times in requests and tables.
 
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 
 use hydrascale_core::types::Timestamp;
 use time::OffsetDateTime;
 
+pub(super) use hydrascale_net::clock::now;
+
 use super::table::Cell;
 use super::value::Value;
-
-/// Returns the time of the host's clock.
-pub(super) fn now() -> Timestamp {
-    let since = SystemTime::now()
-        .duration_since(UNIX_EPOCH)
-        .unwrap_or_default();
-    Timestamp::from_unix_ms(i64::try_from(since.as_millis()).unwrap_or(i64::MAX))
-}
 
 /// Converts a lifetime for a request. The replica computes the expiry, because the clock of this
 /// host may be wrong.

@@ -24,7 +24,7 @@ impl Cluster {
 
     /// Turns ACME on if the tailnet does not exist yet: such a cluster never ignored the settings.
     /// Does nothing without settings, because the wait for the feature level delays the first start.
-    pub(crate) async fn enable_acme_if_new(&self) -> Result<(), ProposeError> {
+    pub async fn enable_acme_if_new(&self) -> Result<(), ProposeError> {
         if !self.inner.has_acme_settings.load(Ordering::Relaxed) {
             return Ok(());
         }
@@ -107,7 +107,7 @@ fn replica_warnings(state: &State) -> impl Iterator<Item = String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cluster::plain_tailnet;
+    use crate::plain_tailnet;
 
     #[tokio::test]
     async fn only_a_new_cluster_with_acme_waits_and_any_feature_level_ends_the_wait() {

@@ -71,7 +71,7 @@ mod tests {
     use hydrascale_core::types::Timestamp;
 
     use super::*;
-    use crate::cluster::plain_tailnet;
+    use crate::plain_tailnet;
 
     #[tokio::test]
     async fn an_alarm_is_one_line_of_the_status_until_it_is_cleared() {

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use hydrascale_core::state::required_level;
 use hydrascale_core::types::ReplicaId;
+use hydrascale_net::reloadable::Reloadable;
 use hydrascale_proto::state::v1 as pb;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_raft::Role;
@@ -18,7 +19,6 @@ use tokio::time::sleep;
 
 use super::error::ProposeError;
 use super::handle::Cluster;
-use crate::reloadable::Reloadable;
 
 /// Initial delay between attempts, doubled each time: an election may be about to end.
 const RETRY_AFTER: Duration = Duration::from_millis(200);
@@ -274,7 +274,7 @@ mod tests {
     use hydrascale_core::types::Timestamp;
 
     use super::*;
-    use crate::cluster::plain_tailnet;
+    use crate::plain_tailnet;
 
     const PATIENCE: Duration = Duration::from_secs(10);
 

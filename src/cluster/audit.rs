@@ -59,7 +59,7 @@ mod tests {
     use tokio::time::sleep;
 
     use super::*;
-    use crate::cluster::{LocalControl, plain_tailnet};
+    use crate::{LocalControl, plain_tailnet};
 
     async fn start() -> (Cluster, LocalControl) {
         let local = Cluster::local(plain_tailnet(), Timestamp::default());

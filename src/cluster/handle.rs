@@ -8,6 +8,8 @@ use hydrascale_core::policy::ParsedPolicy;
 use hydrascale_core::state::{MapStreamNo, State};
 use hydrascale_core::types::{NodeId, ReplicaId, Timestamp};
 use hydrascale_machine::{Bug, is_planted};
+use hydrascale_net::reloadable::Reloadable;
+use hydrascale_net::tasks::Tasks;
 use hydrascale_proto::state::v1 as pb;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_raft::Status;
@@ -29,8 +31,6 @@ use super::metrics::ClusterMetrics;
 use super::policy::PolicyReader;
 use super::proposals::Proposals;
 use super::soft::SoftState;
-use crate::reloadable::Reloadable;
-use crate::tasks::Tasks;
 
 /// Handle to the cluster, from this replica. Cloning is cheap.
 #[derive(Clone)]

@@ -1,7 +1,8 @@
 //! First use of a credential that was imported with a slow hash.
 
-#[cfg(test)]
-mod testing;
+#[cfg(any(test, feature = "testing"))]
+#[allow(clippy::unwrap_used, reason = "helpers of tests")]
+pub(crate) mod testing;
 
 use std::sync::Arc;
 use std::time::Duration;

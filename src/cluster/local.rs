@@ -22,7 +22,7 @@ use super::{Cluster, Consensus, Machine, MemberChange, ProposeError, ReadError};
 const LEADERLESS_AFTER: Duration = Duration::from_secs(3);
 
 /// Returns an empty tailnet with short timeouts, for tests that do not depend on settings.
-pub(crate) fn plain_tailnet() -> pb::InitTailnet {
+pub fn plain_tailnet() -> pb::InitTailnet {
     pb::InitTailnet {
         settings: Some(pb::Settings {
             ipv4_prefix: "100.64.0.0/10".to_owned(),
@@ -149,7 +149,7 @@ fn refused(message: impl Into<String>) -> ProposeError {
 
 /// Controls the clock and the faults of a cluster in one process.
 #[derive(Clone)]
-pub(crate) struct LocalControl {
+pub struct LocalControl {
     log: Arc<Mutex<Log>>,
     /// Machine shared by all replicas that do not lag.
     machine: Arc<Machine>,
@@ -157,7 +157,7 @@ pub(crate) struct LocalControl {
 
 impl Cluster {
     /// Creates a cluster of one replica, with an empty tailnet made from `init` at time `now`.
-    pub(crate) async fn local(
+    pub async fn local(
         init: pb::InitTailnet,
         now: Timestamp,
     ) -> Result<(Self, LocalControl), ProposeError> {
@@ -202,13 +202,13 @@ fn member(id: ReplicaId, name: String) -> MemberStatus {
 
 impl LocalControl {
     /// Adds another replica.
-    pub(crate) async fn join(&self, id: ReplicaId) -> Result<Cluster, ProposeError> {
+    pub async fn join(&self, id: ReplicaId) -> Result<Cluster, ProposeError> {
         self.join_with(id, &self.machine).await
     }
 
     /// Adds a replica that applies committed entries only when it proposes a command or reads
     /// linearizably.
-    pub(crate) async fn join_lagging(&self, id: ReplicaId) -> Result<Cluster, ProposeError> {
+    pub async fn join_lagging(&self, id: ReplicaId) -> Result<Cluster, ProposeError> {
         self.join_with(id, &Arc::new(Machine::new())).await
     }
 
@@ -225,12 +225,12 @@ impl LocalControl {
     }
 
     /// Sets the feature level; a new cluster has none.
-    pub(crate) fn set_feature_level(&self, level: Option<u32>) {
+    pub fn set_feature_level(&self, level: Option<u32>) {
         self.log.lock().status.feature_level = level;
     }
 
     /// Returns the handle of a replica that is not announced.
-    pub(crate) fn handle(&self, id: ReplicaId) -> Cluster {
+    pub fn handle(&self, id: ReplicaId) -> Cluster {
         self.handle_with(id, &self.machine)
     }
 
@@ -244,7 +244,7 @@ impl LocalControl {
     }
 
     /// Returns the command that announces a replica.
-    pub(crate) fn up(id: ReplicaId) -> Op {
+    pub fn up(id: ReplicaId) -> Op {
         Op::ReplicaUp(pb::ReplicaUp {
             replica_id: id.0,
             incarnation: 1,
@@ -256,33 +256,33 @@ impl LocalControl {
     }
 
     /// Simulates that no replica gets answers from the others, or ends that.
-    pub(crate) fn set_cut_off(&self, cut_off: bool) {
+    pub fn set_cut_off(&self, cut_off: bool) {
         self.log.lock().status.cut_off = cut_off;
     }
 
     /// Simulates that all replicas are this many entries behind a working leader; zero ends that.
-    pub(crate) fn set_behind(&self, entries: u64) {
+    pub fn set_behind(&self, entries: u64) {
         self.log.lock().behind = entries;
     }
 
     /// From now on applies commands without an outcome for their proposers, or ends that.
-    pub(crate) fn set_forgetful(&self, forgetful: bool) {
+    pub fn set_forgetful(&self, forgetful: bool) {
         self.log.lock().loses_outcomes = forgetful;
     }
 
     /// Advances the log's clock.
-    pub(crate) fn advance(&self, by: Duration) {
+    pub fn advance(&self, by: Duration) {
         let mut log = self.log.lock();
         log.now = log.now.saturating_add(by);
     }
 
     /// Returns the timestamp of the next command.
-    pub(crate) fn now(&self) -> Timestamp {
+    pub fn now(&self) -> Timestamp {
         self.log.lock().now
     }
 
     /// Removes or restores the leader. The time without a leader is measured by the log's clock.
-    pub(crate) fn set_available(&self, available: bool) {
+    pub fn set_available(&self, available: bool) {
         let mut log = self.log.lock();
         log.leader_lost_at = (!available).then_some(log.now);
     }

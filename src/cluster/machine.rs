@@ -239,8 +239,26 @@ mod tests {
 
     use super::super::{Cluster, plain_tailnet};
     use super::*;
+    use hydrascale_config::telemetry::testing::Exports;
 
     const PATIENCE: Duration = Duration::from_secs(10);
+
+    #[test]
+    fn applying_a_command_exports_a_span() {
+        let exports = Exports::collect();
+        let command = pb::Command {
+            op: Some(Op::Tick(pb::Tick {})),
+        };
+        let context = ApplyContext {
+            index: 1,
+            now_ms: 1,
+            level: 1,
+        };
+        Machine::new()
+            .apply(&context, &command.encode_to_vec())
+            .unwrap();
+        assert_eq!(exports.names(), ["apply"]);
+    }
 
     #[tokio::test]
     async fn an_index_is_reached_although_its_entry_changes_nothing() {

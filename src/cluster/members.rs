@@ -63,7 +63,7 @@ mod tests {
     use hydrascale_core::types::Timestamp;
 
     use super::*;
-    use crate::cluster::{LocalControl, MemberChange, plain_tailnet};
+    use crate::{LocalControl, MemberChange, plain_tailnet};
 
     async fn two() -> (Cluster, LocalControl, JoinSet<()>) {
         let (cluster, control) = Cluster::local(plain_tailnet(), Timestamp::default())

@@ -52,7 +52,8 @@ impl ClusterMetrics {
         );
     }
 
-    pub(crate) fn limit_hit(&self, bound: Limit) {
+    /// Counts that a limit was reached.
+    pub fn limit_hit(&self, bound: Limit) {
         self.limit_hits.get_or_create(&LimitLabel { bound }).inc();
     }
 

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use hydrascale_core::state::required_level;
+use hydrascale_net::tasks::joined;
 use hydrascale_proto::state::v1 as pb;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::outcome;
@@ -19,7 +20,6 @@ use tracing::{Instrument, Span};
 use super::consensus::Consensus;
 use super::error::ProposeError;
 use super::metrics::{ClusterMetrics, Limit};
-use crate::tasks::joined;
 
 /// Maximum number of queued proposals: more than a burst of clients makes in a second; further ones
 /// are refused and may be retried.

@@ -111,7 +111,7 @@ mod tests {
     use hydrascale_proto::state::v1::command::Op;
 
     use super::*;
-    use crate::cluster::{Cluster, plain_tailnet};
+    use crate::{Cluster, plain_tailnet};
 
     const HERE: ReplicaId = ReplicaId(2);
     /// Longer than the interval at which refused reports are checked.

@@ -6,6 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use futures::{FutureExt, StreamExt};
+use hydrascale_config::telemetry::traceparent;
 use hydrascale_core::types::{ReplicaId, Timestamp};
 use hydrascale_proto::state::v1::RefusalCode;
 use hydrascale_raft::{
@@ -15,7 +16,6 @@ use hydrascale_raft::{
 
 use super::consensus::{BackupBytes, Consensus, MemberChange, SealingPlan};
 use super::error::{ProposeError, ReadError};
-use crate::telemetry::traceparent;
 
 impl Consensus for Replica {
     fn propose(&self, command: Bytes, level: u32) -> BoxFuture<'_, Result<Bytes, ProposeError>> {

@@ -286,7 +286,7 @@ mod tests {
     use hydrascale_proto::state::v1::command::Op;
 
     use super::*;
-    use crate::cluster::plain_tailnet;
+    use crate::plain_tailnet;
 
     fn status() -> Status {
         let member = |id: u64| MemberStatus {

@@ -103,7 +103,7 @@ mod tests {
     use hydrascale_core::types::Timestamp;
 
     use super::*;
-    use crate::cluster::plain_tailnet;
+    use crate::plain_tailnet;
 
     fn keys(temp: &tempfile::TempDir) -> Arc<SealingKeys> {
         let path = temp.path().join("sealing.key");

@@ -68,7 +68,7 @@ mod tests {
     use hydrascale_core::types::Timestamp;
 
     use super::*;
-    use crate::cluster::plain_tailnet;
+    use crate::plain_tailnet;
 
     fn up(replica_id: u64) -> Op {
         Op::ReplicaUp(pb::ReplicaUp {

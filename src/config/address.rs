@@ -206,7 +206,7 @@ pub(super) fn parse_domain(text: &str) -> Result<String, &'static str> {
 }
 
 /// Parses a domain name in the form that DNS queries have.
-pub(crate) fn parse_ascii_domain(text: &str) -> Result<String, &'static str> {
+pub fn parse_ascii_domain(text: &str) -> Result<String, &'static str> {
     if !text.is_ascii() {
         return Err("must be ASCII; write other labels in their xn-- form");
     }

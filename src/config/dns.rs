@@ -88,7 +88,8 @@ fn read_override(reader: &mut Reader<'_>, no_nameservers: bool) -> bool {
     true
 }
 
-pub(crate) fn parse_nameserver(text: &str) -> Result<String, &'static str> {
+/// Validates the address or URL of a name server, and returns the form that clients get.
+pub fn parse_nameserver(text: &str) -> Result<String, &'static str> {
     let url = text
         .strip_prefix("https://")
         .or_else(|| text.strip_prefix("http://"))

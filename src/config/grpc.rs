@@ -47,7 +47,7 @@ pub(super) fn read(reader: &mut Reader<'_>) -> Option<SocketAddr> {
 mod tests {
     use std::path::Path;
 
-    use crate::config::{Config, Environment};
+    use crate::{Config, Environment};
 
     #[test]
     fn the_port_needs_tls_or_consent_and_never_prevents_the_start() {

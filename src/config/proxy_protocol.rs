@@ -1,8 +1,9 @@
 //! The `proxy_protocol:` block: load balancers that name their clients.
 
+use hydrascale_net::proxy_protocol::ProxySenders;
+
 use super::listeners::parse_proxy;
 use super::reader::Reader;
-use crate::proxy_protocol::ProxySenders;
 
 /// Senders of the PROXY protocol, by listener.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -3,10 +3,10 @@
 use axum::http::StatusCode;
 use h2::RecvStream;
 use hydrascale_core::types::ReplicaId;
+use hydrascale_maps::c2n::{ANSWER_BYTES_MAX, AnswerError};
 
 use super::reply::Reply;
 use super::session::Session;
-use crate::c2n::{ANSWER_BYTES_MAX, AnswerError};
 
 pub(super) async fn handle(session: &Session, path: &str, body: RecvStream) -> Reply {
     let Some(request) = parse(path) else {

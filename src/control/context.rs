@@ -4,8 +4,10 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use hydrascale_cluster::{Cluster, NoiseKeyError, ReadError};
 use hydrascale_core::state::{Node, State};
 use hydrascale_core::types::{MachinePrivateKey, NodeKey, Timestamp};
+use hydrascale_maps::map_stream::MapStreams;
 use tokio::sync::{Mutex, Semaphore};
 use tokio::time::{Instant, timeout};
 use tokio_util::sync::CancellationToken;
@@ -15,11 +17,9 @@ use super::limits;
 use super::lock_limits::LockLimiter;
 use super::login_watch::LoginWatch;
 use super::metrics::{ControlMetrics, Limit};
-use super::options::{ControlOptions, NoiseKeyError};
+use super::options::ControlOptions;
 use super::pacer::Pacer;
 use super::rate_limits::{LoginLimiter, NodeLimiter, SourceLimiter};
-use crate::cluster::{Cluster, ReadError};
-use crate::map_stream::MapStreams;
 
 /// Shared context of all client requests. Cloning is cheap.
 #[derive(Clone)]
@@ -212,7 +212,7 @@ impl Control {
     }
 
     pub(super) fn now(&self) -> Timestamp {
-        (self.inner.options.clock)()
+        self.inner.options.clock.now()
     }
 
     /// Returns the cluster's Noise key.

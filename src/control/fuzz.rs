@@ -6,15 +6,16 @@ use axum::http::{HeaderMap, HeaderValue, Method, Uri, header};
 use bytes::BytesMut;
 use hydrascale_core::tailcfg::{self, MapRequest, RegisterRequest};
 use hydrascale_core::types::{MachineKey, MachinePrivateKey};
+use hydrascale_net::clock::block_on_paused;
 use tokio::io::{AsyncWriteExt, duplex};
 use tokio::time::timeout;
 
 use super::http2;
 use super::session::{Peer, raw_hostinfo};
 use super::testing::{CAPVER, REMOTE, TestServer};
-use crate::fuzz::block_on;
+use crate::noise;
 use crate::noise::upgrade::{HANDSHAKE_NAME, PROTOCOL};
-use crate::noise::{self, Initiation, NoiseStream, SessionKeys, UpgradeRequest};
+use crate::noise::{Initiation, NoiseStream, SessionKeys, UpgradeRequest};
 
 /// Time on a paused clock after which every wait of a session has timed out.
 const SESSION_TIME_MAX: Duration = Duration::from_secs(3600);
@@ -24,7 +25,7 @@ const KEYS: SessionKeys = SessionKeys {
 };
 
 /// Passes the input as a handshake message, as an upgrade request, and as records.
-pub(crate) fn noise(input: &[u8]) {
+pub fn noise(input: &[u8]) {
     if let Ok(initiation) = Initiation::parse(input) {
         let _ = noise::accept(
             &MachinePrivateKey::from_bytes([1; 32]),
@@ -55,8 +56,8 @@ pub(crate) fn noise(input: &[u8]) {
 }
 
 /// Serves the input as the data that a client sends inside Noise.
-pub(crate) fn session(input: &[u8]) {
-    block_on(async {
+pub fn session(input: &[u8]) {
+    block_on_paused(async {
         let server = TestServer::start().await;
         let (near, far) = duplex(input.len() * 2 + (1 << 16));
         let stream = |io, (decoder, encoder)| {
@@ -81,7 +82,7 @@ pub(crate) fn session(input: &[u8]) {
 }
 
 /// Decodes the input as a registration and as a map request.
-pub(crate) fn requests(input: &[u8]) {
+pub fn requests(input: &[u8]) {
     let _ = tailcfg::decode::<RegisterRequest>(input);
     let _ = tailcfg::decode::<MapRequest>(input);
     assert!(raw_hostinfo(input).len() <= input.len());

@@ -6,6 +6,8 @@ use std::sync::Arc;
 use axum::Router;
 use axum::extract::Request;
 use hydrascale_budget::Paced;
+use hydrascale_net::acceptor::{Acceptor, Connection};
+use hydrascale_net::http2;
 use tokio::io::{AsyncRead, AsyncWrite, BufReader};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::time::timeout;
@@ -17,8 +19,6 @@ use super::limits::HANDSHAKE_TIMEOUT;
 use super::listener::{Transport, accept, serve_connection};
 use super::metrics::Limit;
 use super::request_limit::limit_requests;
-use crate::acceptor::{Acceptor, Connection};
-use crate::http2;
 
 /// Accepts connections until the replica drains. `transport` is that of the client port.
 pub async fn serve_grpc(

@@ -3,13 +3,13 @@
 use axum::http::StatusCode;
 use data_encoding::BASE64URL_NOPAD;
 use h2::RecvStream;
+use hydrascale_acme::dns_challenge::PublishError;
 use hydrascale_core::types::NodeKey;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
 use super::reply::Reply;
 use super::session::Session;
-use crate::dns_challenge::PublishError;
 
 /// Length of the SHA-256 digest in a challenge (RFC 8555, section 8.4).
 const DIGEST_BYTES: usize = 32;

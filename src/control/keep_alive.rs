@@ -6,9 +6,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use h2::{Ping, PingPong};
+use hydrascale_net::timers::coarse_deadline;
 use tokio::time::{sleep_until, timeout};
-
-use crate::timers::coarse_deadline;
 
 /// Time between an answer and the next ping: below the idle limits of common load balancers. The
 /// read timeouts in `deploy/nginx.conf` and `deploy/Caddyfile` must be longer.

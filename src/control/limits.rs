@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use hydrascale_core::state::MAX_HOSTINFO_BYTES;
 
-pub use crate::map_stream::STALE_SERVICE_MAX;
+pub use hydrascale_maps::map_stream::STALE_SERVICE_MAX;
 
 /// Maximum size of the read buffer of an HTTP/1.1 connection, in bytes; hyper's default is 400 KiB.
 pub const BUFFER_BYTES_MAX: usize = 64 * 1024;

@@ -10,7 +10,9 @@ use std::time::Duration;
 
 use axum::Router;
 use axum::extract::Request;
+use hydrascale_acme::Responder;
 use hydrascale_budget::Paced;
+use hydrascale_net::acceptor::{Acceptor, Connection, Rejection};
 use hyper::server::conn::http1;
 use hyper_util::rt::{TokioIo, TokioTimer};
 use tokio::io::{AsyncRead, AsyncWrite};
@@ -26,8 +28,6 @@ use super::limits::{
 };
 use super::metrics::Limit;
 use super::request_limit::limit_requests;
-use crate::acceptor::{Acceptor, Connection, Rejection};
-use crate::acme::Responder;
 
 /// Pause after a failed accept, for example for lack of file descriptors.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);

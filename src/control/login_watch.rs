@@ -7,15 +7,14 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use hydrascale_cluster::{Applied, AppliedChange, Cluster};
+use hydrascale_net::tasks::Tasks;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio::sync::broadcast::Receiver;
 use tokio::sync::broadcast::error::RecvError;
 use tokio::sync::futures::Notified;
 use tokio::task::JoinSet;
-
-use crate::cluster::{Applied, AppliedChange, Cluster};
-use crate::tasks::Tasks;
 
 /// Registry of the clients that wait for a login.
 pub(super) struct LoginWatch {

@@ -22,6 +22,7 @@ use hydrascale_core::netmap::{Encoding, encode, unknown_node_message};
 use hydrascale_core::state::{Lock, MAX_HOSTINFO_BYTES, Node, Processes, State};
 use hydrascale_core::tailcfg::MapRequest;
 use hydrascale_core::types::NodeId;
+use hydrascale_maps::map_stream::{MapKind, StreamEnd, StreamRequest};
 use hydrascale_proto::state::v1 as pb;
 use tokio::time::{sleep, timeout};
 use tracing::Instrument;
@@ -31,7 +32,6 @@ use super::limits::{BARRIER_TIMEOUT, UNLOCK_PAUSE};
 use super::metrics::Limit;
 use super::reply::Reply;
 use super::session::{Session, decode, raw_hostinfo};
-use crate::map_stream::{MapKind, StreamEnd, StreamRequest};
 
 /// Maximum number of stored endpoints of one node, as in the state, which refuses a longer list
 /// completely.

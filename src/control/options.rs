@@ -5,33 +5,16 @@ use std::fmt;
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use hydrascale_core::state::State;
-use hydrascale_core::types::{MachinePrivateKey, Timestamp};
+use hydrascale_acme::dns_challenge::Publisher;
+use hydrascale_cluster::{NoiseKeySource, raw_noise_key};
+use hydrascale_net::clock::Clock;
+use hydrascale_net::reloadable::Reloadable;
+use hydrascale_net::version::VersionInfo;
 use ipnet::IpNet;
-use serde::Serialize;
 
-use crate::dns_challenge::Publisher;
-use crate::reloadable::Reloadable;
-
-/// Function that returns the current time.
-pub type Clock = Arc<dyn Fn() -> Timestamp + Send + Sync>;
-/// Function that returns the cluster's Noise key from the state, unsealed if it is sealed.
-pub type NoiseKeySource =
-    Arc<dyn Fn(&State) -> Result<MachinePrivateKey, NoiseKeyError> + Send + Sync>;
 /// Function that returns addresses by lower-case name for `/bootstrap-dns`; called for every
 /// request.
 pub type BootstrapNames = Arc<dyn Fn() -> BTreeMap<String, Vec<IpAddr>> + Send + Sync>;
-
-/// Reason why a replica cannot use the cluster's Noise key.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum NoiseKeyError {
-    /// The tailnet does not exist yet.
-    #[error("the cluster is not initialised yet")]
-    NotInitialised,
-    /// The key is sealed, and this replica cannot unseal it.
-    #[error("this replica cannot unseal the cluster's Noise key; check cluster.sealing_key_file")]
-    Sealed,
-}
 
 /// Options of the client port.
 #[derive(Clone)]
@@ -62,7 +45,7 @@ impl ControlOptions {
             server_url: server_url.trim_end_matches('/').to_owned(),
             base_domain: Reloadable::default(),
             version,
-            clock: Arc::new(system_clock),
+            clock: Clock::system(),
             noise_key: Arc::new(raw_noise_key),
             bootstrap_names: Arc::new(BTreeMap::new),
             challenges: None,
@@ -78,63 +61,4 @@ impl fmt::Debug for ControlOptions {
             .field("version", &self.version)
             .finish_non_exhaustive()
     }
-}
-
-/// headscale release whose REST API this server provides.
-pub const HEADSCALE_API: &str = "0.30.0";
-/// headscale release whose command line `headscale` provides.
-pub const HEADSCALE_CLI: &str = "0.29.2";
-
-/// Version of a program, in the format of headscale's `/version`.
-#[derive(Clone, Debug, Default, Serialize)]
-#[serde(rename_all = "camelCase")]
-pub struct VersionInfo {
-    /// Program version.
-    pub version: String,
-    /// Commit of the build; may be empty.
-    pub commit: String,
-    /// Time of the build; may be empty.
-    pub build_time: String,
-    /// Compiler and platform, under headscale's field name.
-    #[serde(rename = "go")]
-    pub toolchain: ToolchainInfo,
-    /// True if the sources differed from the commit.
-    pub dirty: bool,
-}
-
-impl VersionInfo {
-    /// Returns this information with the version of a headscale release, and the program's own as
-    /// its build suffix: `0.30.0+hydrascale.0.1.0`. Tools choose their requests by that version.
-    pub fn as_headscale(&self, release: &str) -> Self {
-        Self {
-            version: format!("{release}+hydrascale.{}", self.version),
-            ..self.clone()
-        }
-    }
-}
-
-/// Compiler and platform.
-#[derive(Clone, Debug, Default, Serialize)]
-pub struct ToolchainInfo {
-    /// Compiler version; may be empty.
-    pub version: String,
-    /// Operating system.
-    pub os: String,
-    /// Processor architecture.
-    pub arch: String,
-}
-
-fn system_clock() -> Timestamp {
-    let since_epoch = std::time::SystemTime::now()
-        .duration_since(std::time::SystemTime::UNIX_EPOCH)
-        .unwrap_or_default();
-    Timestamp::default().saturating_add(since_epoch)
-}
-
-/// Returns the Noise key in the state if it is not sealed.
-fn raw_noise_key(state: &State) -> Result<MachinePrivateKey, NoiseKeyError> {
-    let stored = state.noise_private_key();
-    let bytes = stored.ok_or(NoiseKeyError::NotInitialised)?;
-    let bytes: [u8; 32] = bytes.try_into().map_err(|_| NoiseKeyError::Sealed)?;
-    Ok(MachinePrivateKey::from_bytes(bytes))
 }

@@ -16,6 +16,7 @@ use std::sync::Arc;
 use axum::http::StatusCode;
 use bytes::Bytes;
 use h2::RecvStream;
+use hydrascale_cluster::ProposeError;
 use hydrascale_core::state::secret::{AuthId, SecretText};
 use hydrascale_core::state::{Node, State};
 use hydrascale_core::tailcfg::{RegisterRequest, RegisterResponse};
@@ -29,7 +30,6 @@ use super::limits::{REGISTRATION_BYTES_MAX, REQUESTED_TAGS_MAX};
 use super::metrics::Limit;
 use super::reply::Reply;
 use super::session::{Session, decode, raw_hostinfo};
-use crate::cluster::ProposeError;
 
 pub(super) async fn handle(session: &Arc<Session>, body: RecvStream) -> Reply {
     let registration = match read(session, body).await {

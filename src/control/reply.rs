@@ -6,9 +6,8 @@ use std::time::Duration;
 use axum::http::{HeaderValue, Response, StatusCode, header};
 use bytes::Bytes;
 use h2::server::SendResponse;
+use hydrascale_net::retry_after::retry_after;
 use serde::Serialize;
-
-use crate::retry_after::retry_after;
 
 /// Maximum length of an error text in bytes. It may quote the request, and stays in memory until the
 /// client reads it.

@@ -6,10 +6,10 @@ use axum::http::{StatusCode, Version, header};
 use axum::middleware::{Next, from_fn_with_state};
 use axum::response::{IntoResponse, Response};
 use hydrascale_budget::Source;
+use hydrascale_net::acceptor::Connection;
+use hydrascale_net::client_address::ClientAddress;
 
 use super::context::Control;
-use super::source::ClientAddress;
-use crate::acceptor::Connection;
 
 /// Seconds after which a refused source can send a request again, even under overload.
 const RETRY_AFTER: &str = "3";

@@ -12,6 +12,7 @@ use std::pin::pin;
 use std::sync::Arc;
 
 use axum::http::{StatusCode, Uri};
+use hydrascale_cluster::ProposeError;
 use hydrascale_core::policy::SSH_CHECK_URL;
 use hydrascale_core::state::secret::AuthId;
 use hydrascale_core::tailcfg::SshAction;
@@ -25,7 +26,6 @@ use super::limits::BARRIER_TIMEOUT;
 use super::metrics::Limit;
 use super::reply::Reply;
 use super::session::Session;
-use crate::cluster::ProposeError;
 
 pub(super) async fn handle(session: &Arc<Session>, uri: &Uri) -> Reply {
     let handler = match LoginRequest::parse(uri) {

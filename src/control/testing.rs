@@ -28,10 +28,12 @@ pub(super) use self::session::{TestFrames, TestSession};
 use super::grpc_port::serve_http2;
 use super::listener::serve_connection;
 use super::request_limit::limit_requests;
-use super::{Control, ControlMetrics, ControlOptions, VersionInfo, router, with_security_headers};
-use crate::acceptor::Acceptor;
-use crate::cluster::{Cluster, LocalControl};
-use crate::map_stream::MapStreams;
+use super::{Control, ControlMetrics, ControlOptions, router, with_security_headers};
+use hydrascale_cluster::{Cluster, LocalControl};
+use hydrascale_maps::map_stream::MapStreams;
+use hydrascale_net::acceptor::Acceptor;
+use hydrascale_net::clock::Clock;
+use hydrascale_net::version::VersionInfo;
 
 /// Timeout for any expected event.
 pub(super) const PATIENCE: Duration = Duration::from_secs(10);
@@ -101,7 +103,7 @@ impl TestServer {
         };
         let options = ControlOptions {
             base_domain: "tail.example".to_owned().into(),
-            clock: Arc::new(move || clock.now()),
+            clock: Clock::new(move || clock.now()),
             ..ControlOptions::new(SERVER_URL, version)
         };
         let streams = test_streams(&cluster);

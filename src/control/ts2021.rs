@@ -7,6 +7,9 @@ use axum::extract::{FromRequestParts, Request, State};
 use axum::http::{HeaderValue, StatusCode, header, request};
 use axum::response::{IntoResponse, Response};
 use bytes::BytesMut;
+use hydrascale_net::acceptor::Connection;
+use hydrascale_net::client_address::{ClientAddress, report_refusal};
+use hydrascale_net::websocket::WebSocketIo;
 use hyper::upgrade::OnUpgrade;
 use hyper_util::rt::TokioIo;
 use tokio::io::{AsyncRead, AsyncWrite};
@@ -17,11 +20,9 @@ use super::http2;
 use super::limits::HANDSHAKE_TIMEOUT;
 use super::metrics::{Handshake, Limit};
 use super::session::Peer;
-use super::source::{ClientAddress, report_refusal};
-use crate::acceptor::Connection;
+use crate::noise;
 use crate::noise::upgrade::PROTOCOL;
-use crate::noise::{self, Accepted, Initiation, NoiseStream, UpgradeRequest};
-use crate::websocket::WebSocketIo;
+use crate::noise::{Accepted, Initiation, NoiseStream, UpgradeRequest};
 
 /// Maximum size of an accepted WebSocket message, in bytes: browsers send one record each, tests a
 /// few.

@@ -8,11 +8,11 @@ use std::process::Stdio;
 use std::time::Duration;
 
 use anyhow::{Context, bail};
+use hydrascale_config::{Config, Environment};
 use serde_json::Value;
 use tokio::process::{Child, Command};
 use tokio::time::{sleep, timeout};
 
-use crate::config::{Config, Environment};
 use crate::server::STOP_MAX;
 
 /// Interval of status checks during the start.

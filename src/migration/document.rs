@@ -22,11 +22,13 @@ pub(super) const METHODS: [(&str, RegisterMethod); 3] = [
     ("oidc", RegisterMethod::Oidc),
 ];
 
+/// Tailnet in the form that is imported and exported.
 #[derive(Clone, Default, PartialEq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
-pub(crate) struct Document {
+pub struct Document {
     pub(super) format: Format,
-    pub(crate) noise_private_key: Option<String>,
+    /// Noise key of the server, in the format of headscale's key file.
+    pub noise_private_key: Option<String>,
     pub(super) policy: Option<String>,
     pub(super) users: Vec<User>,
     pub(super) nodes: Vec<Node>,
@@ -36,7 +38,7 @@ pub(crate) struct Document {
     pub(super) oauth_tokens: Vec<OauthToken>,
     /// Data of the tailnet that an export lacks, as sentences.
     #[serde(default)]
-    pub(crate) omitted: Vec<String>,
+    pub omitted: Vec<String>,
     /// Kinds and IDs of damaged rows. A repeated import does not delete their objects.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     #[schema(ignore, value_type = Object)]
@@ -44,13 +46,14 @@ pub(crate) struct Document {
 }
 
 impl Document {
-    pub(crate) const fn has_nodes(&self) -> bool {
+    /// Returns true if the tailnet has a node.
+    pub const fn has_nodes(&self) -> bool {
         !self.nodes.is_empty()
     }
 
     /// Returns a digest of the parts that only headscale changes: not the policy and the tags that
     /// follow from it, because its file stays in use.
-    pub(crate) fn digest(&self) -> String {
+    pub fn digest(&self) -> String {
         let nodes: Vec<_> = self
             .nodes
             .iter()

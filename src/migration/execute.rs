@@ -2,6 +2,8 @@
 
 use std::sync::Arc;
 
+use hydrascale_cluster::{Cluster, ProposeError};
+use hydrascale_config::Config;
 use hydrascale_core::state::{ApplyContext, State, required_level};
 use hydrascale_core::types::Timestamp;
 use hydrascale_proto::state::v1::command::Op;
@@ -12,8 +14,6 @@ use super::document::Document;
 use super::error::ImportError;
 use super::plan::{Plan, plan};
 use super::report::Report;
-use crate::cluster::{Cluster, ProposeError};
-use crate::config::Config;
 
 /// Number of plans for one import. A plan is refused if another command changes one of its rows.
 const ATTEMPTS_MAX: usize = 5;
@@ -22,7 +22,7 @@ const ATTEMPTS_MAX: usize = 5;
 ///
 /// # Cancel safety
 /// The next import continues where this one stopped.
-pub(crate) async fn import(
+pub async fn import(
     cluster: &Cluster,
     document: Arc<Document>,
     now: Timestamp,
@@ -73,7 +73,7 @@ async fn propose(cluster: &Cluster, commands: Vec<ImportRows>) -> Result<(), Pro
 }
 
 /// Returns the report of an import into a new tailnet with this configuration.
-pub(crate) fn rehearse(
+pub fn rehearse(
     document: &Document,
     config: Option<&Config>,
     now: Timestamp,

@@ -1,6 +1,7 @@
 //! Conversion of a state to a [`Document`]. Restrictions that headscale lacks become expiries, so
 //! that no node or key gains access.
 
+use hydrascale_cluster::encryption::decrypt;
 use hydrascale_core::state::{self, State, UserRole};
 use hydrascale_core::types::{MachinePrivateKey, Timestamp};
 use hydrascale_proto::state::v1::{OauthClientRow, OauthTokenRow};
@@ -9,9 +10,9 @@ use super::document::{
     ApiKey, Document, Format, METHODS, NEVER, Node, OauthClient, OauthToken, PreAuthKey, User,
     plaintext_label,
 };
-use crate::encryption::decrypt;
 
-pub(crate) fn export(state: &State, noise_key: &MachinePrivateKey, now: Timestamp) -> Document {
+/// Returns the tailnet as a document.
+pub fn export(state: &State, noise_key: &MachinePrivateKey, now: Timestamp) -> Document {
     let mut document = Document {
         format: Format::V1,
         noise_private_key: Some(noise_key.expose_text()),

@@ -9,7 +9,7 @@ use super::plan::plan;
 use super::read::dump;
 
 /// Plans the import of the input, as a dump of PostgreSQL or as the body of `POST /import`.
-pub(crate) fn import(input: &[u8]) {
+pub fn import(input: &[u8]) {
     let tables = dump::read_plain(input).ok();
     let converted = tables.and_then(|tables| Some(convert(&tables, None).ok()?.0));
     if let Some(document) = converted.or_else(|| serde_json::from_slice(input).ok()) {

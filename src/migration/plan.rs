@@ -6,6 +6,7 @@ mod nodes;
 mod planner;
 mod users;
 
+use hydrascale_cluster::{seal_noise_key_under, unseal_noise_key};
 use hydrascale_core::policy::{self, PolicyUsers};
 use hydrascale_core::state::State;
 use hydrascale_core::types::{MachinePrivateKey, Timestamp};
@@ -18,7 +19,6 @@ use self::planner::{Planner, digest};
 use super::document::Document;
 use super::error::ImportError;
 use super::report::Report;
-use crate::cluster::{seal_noise_key_under, unseal_noise_key};
 
 /// Size from which steps go into the next command; half of the limit of a log entry.
 const COMMAND_BYTES: usize = 512 * 1024;

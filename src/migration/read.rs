@@ -8,11 +8,11 @@ use std::fs::File;
 use std::io::{self, BufReader, Read as _};
 use std::path::Path;
 
+use hydrascale_config::HeadscaleDatabase;
 use hydrascale_raft::chain;
 
 use super::error::ImportError;
 use super::tables::Tables;
-use crate::config::HeadscaleDatabase;
 
 /// Length of the start of a file that shows its format.
 const HEADER_BYTES: u64 = 512;

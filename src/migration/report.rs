@@ -9,9 +9,10 @@ use utoipa::ToSchema;
 /// Maximum length of a text in a finding, in characters. It may quote a damaged row.
 const TEXT_CHARS_MAX: usize = 400;
 
+/// Result of an import or of its rehearsal.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
-pub(crate) struct Report {
+pub struct Report {
     /// Version of headscale, as far as the database shows it.
     pub(super) version: String,
     #[schema(value_type = BTreeMap<String, Count>)]
@@ -21,7 +22,7 @@ pub(crate) struct Report {
     pub(super) noise_key: String,
     pub(super) findings: Vec<Finding>,
     /// Text of the policy, if it differs from that of headscale.
-    pub(crate) translated_policy: Option<String>,
+    pub translated_policy: Option<String>,
     /// Rows that were skipped because of a damaged value, until the document takes them.
     #[serde(skip)]
     pub(super) unreadable: BTreeSet<(Kind, u64)>,
@@ -91,7 +92,7 @@ impl Report {
     }
 
     /// Combines this report about a database with that of the plan for its content.
-    pub(crate) fn with_plan(&self, mut plan: Self) -> Self {
+    pub fn with_plan(&self, mut plan: Self) -> Self {
         for (kind, count) in &self.counts {
             plan.count(*kind).skipped += count.skipped;
         }
@@ -104,11 +105,12 @@ impl Report {
     }
 
     /// Returns the number of objects that the import deletes.
-    pub(crate) fn deletions(&self) -> usize {
+    pub fn deletions(&self) -> usize {
         self.counts.values().map(|count| count.deleted).sum()
     }
 
-    pub(crate) const fn finding_count(&self) -> usize {
+    /// Returns the number of findings.
+    pub const fn finding_count(&self) -> usize {
         self.findings.len()
     }
 }

@@ -3,6 +3,7 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use hydrascale_config::{Config, HeadscaleDatabase, PolicyMode};
 use hydrascale_core::types::MachinePrivateKey;
 
 use super::convert::{convert, stored_policy};
@@ -10,18 +11,24 @@ use super::document::Document;
 use super::error::ImportError;
 use super::read::read;
 use super::report::Report;
-use crate::config::{Config, HeadscaleDatabase, PolicyMode};
 
+/// Data of a headscale server.
 #[derive(Clone)]
-pub(crate) struct Source {
-    pub(crate) database: HeadscaleDatabase,
-    pub(crate) policy: PolicySource,
-    pub(crate) noise_key: Option<PathBuf>,
+pub struct Source {
+    /// Location of the database.
+    pub database: HeadscaleDatabase,
+    /// Location of the policy.
+    pub policy: PolicySource,
+    /// Path of the file with the Noise key.
+    pub noise_key: Option<PathBuf>,
 }
 
+/// Location of headscale's policy.
 #[derive(Clone)]
-pub(crate) enum PolicySource {
+pub enum PolicySource {
+    /// The policy is in the database.
     Database,
+    /// The policy is in this file.
     File(PathBuf),
     /// `policy.mode: file` without a path.
     None,
@@ -29,7 +36,7 @@ pub(crate) enum PolicySource {
 
 impl Source {
     /// Combines a database with the policy and the Noise key that a configuration names.
-    pub(crate) fn new(database: HeadscaleDatabase, config: Option<&Config>) -> Self {
+    pub fn new(database: HeadscaleDatabase, config: Option<&Config>) -> Self {
         let policy = match config.map(|it| (it.policy.mode, it.policy.path.clone())) {
             Some((PolicyMode::File, path)) => path.map_or(PolicySource::None, PolicySource::File),
             Some((PolicyMode::Database, _)) | None => PolicySource::Database,
@@ -44,7 +51,7 @@ impl Source {
     }
 
     /// Reads the tailnet; `None` if the database is empty. Blocks.
-    pub(crate) fn load(&self) -> Result<Option<(Document, Report)>, ImportError> {
+    pub fn load(&self) -> Result<Option<(Document, Report)>, ImportError> {
         let tables = read(&self.database)?;
         if !tables.has_data() {
             return Ok(None);

@@ -3,5 +3,3 @@
 mod databases;
 mod repeats;
 mod world;
-
-pub(crate) use self::world::V22;

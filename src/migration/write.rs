@@ -35,7 +35,7 @@ const SECTIONS: [&str; 11] = [
 
 /// Writes the database, the Noise key and the policy into a new or empty folder. Returns the data
 /// of the document that headscale cannot use, as sentences.
-pub(crate) fn write_headscale(document: &Document, folder: &Path) -> io::Result<Vec<String>> {
+pub fn write_headscale(document: &Document, folder: &Path) -> io::Result<Vec<String>> {
     fs::create_dir_all(folder)?;
     // The write-ahead log of an earlier database would damage the new one.
     if fs::read_dir(folder)?.next().is_some() {
@@ -64,7 +64,7 @@ pub(crate) fn write_headscale(document: &Document, folder: &Path) -> io::Result<
 }
 
 /// Creates a new file that only its owner can read.
-pub(crate) fn create_private(path: &Path, content: &[u8]) -> io::Result<()> {
+pub fn create_private(path: &Path, content: &[u8]) -> io::Result<()> {
     let mut file = File::options()
         .write(true)
         .create_new(true)

@@ -1,11 +1,11 @@
 //! Budgets and load balancers of the public listeners.
 
 use hydrascale_budget::{Budget, Limits};
+use hydrascale_config::ProxyProtocolConfig;
+use hydrascale_net::acceptor::Acceptor;
+use hydrascale_net::proxy_protocol::ProxySenders;
 
 use super::reload::Reloader;
-use crate::acceptor::Acceptor;
-use crate::config::ProxyProtocolConfig;
-use crate::proxy_protocol::ProxySenders;
 
 /// Acceptors by listener. All but the relay's share one budget.
 pub(super) struct Acceptors {

@@ -6,26 +6,26 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use axum::Router;
+use hydrascale_acme::{
+    AcmeMetrics, Driver, Keys, Responder, challenge_routes, next_change, plain_client_routes,
+    redirect_routes,
+};
+use hydrascale_cluster::Cluster;
+use hydrascale_config::Config;
+use hydrascale_control::{Control, Transport};
 use hydrascale_core::state::State;
+use hydrascale_net::acceptor::Acceptor;
+use hydrascale_net::clock::now;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{AcmeMode, AcmeSettings, ConfigureAcme};
 use hydrascale_raft::Keyring;
+use hydrascale_relay::derp::RelayHandle;
 use tokio::net::TcpListener;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio_rustls::TlsAcceptor;
 
-use super::clock::now;
 use super::dns_challenges;
-use crate::acceptor::Acceptor;
-use crate::acme::{
-    AcmeMetrics, Driver, Keys, Responder, challenge_routes, next_change, plain_client_routes,
-    redirect_routes,
-};
-use crate::cluster::Cluster;
-use crate::config::Config;
-use crate::control::{self, Control, Transport};
-use crate::derp::RelayHandle;
 
 /// Running parts of ACME.
 pub(super) struct Acme {
@@ -183,8 +183,12 @@ async fn listen(
             Ok(listener) => {
                 errors.send_replace(String::new());
                 let listener = (listener, acceptor.clone());
-                let serving =
-                    control::serve(control.clone(), listener, Transport::Plain, routes.clone());
+                let serving = hydrascale_control::serve(
+                    control.clone(),
+                    listener,
+                    Transport::Plain,
+                    routes.clone(),
+                );
                 tokio::select! {
                     // The replica drains.
                     () = serving => pending().await,

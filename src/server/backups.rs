@@ -8,19 +8,19 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use futures::StreamExt;
+use hydrascale_cluster::backup::{AtomicFile, check};
+use hydrascale_cluster::{AuditEvent, BackupBytes, Cluster};
+use hydrascale_config::BackupConfig;
 use hydrascale_core::types::Timestamp;
+use hydrascale_net::clock::now;
 use hydrascale_raft::chain;
+use hydrascale_relay::derp::Sample;
 use time::OffsetDateTime;
 use tokio::runtime::Handle;
 use tokio::task::{JoinSet, spawn_blocking};
 use tokio::time::{sleep, timeout};
 
-use super::clock::now;
 use super::reload::Reloader;
-use crate::backup::{AtomicFile, check};
-use crate::cluster::{AuditEvent, BackupBytes, Cluster};
-use crate::config::BackupConfig;
-use crate::derp::Sample;
 
 /// Delay after a failed backup.
 const RETRY_DELAY: Duration = Duration::from_secs(60);

@@ -5,6 +5,9 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::{fs, io};
 
+use hydrascale_cluster::seal_noise_key;
+use hydrascale_config::telemetry::continue_trace;
+use hydrascale_config::{ClusterConfig, Config};
 use hydrascale_core::types::{KeyParseError, MachinePrivateKey};
 use hydrascale_proto::state::v1 as pb;
 use hydrascale_raft::{
@@ -15,9 +18,6 @@ use rand::RngCore;
 use tokio::net::TcpListener;
 
 use super::sealing_source::{self, SealingSourceError};
-use crate::cluster::seal_noise_key;
-use crate::config::{ClusterConfig, Config};
-use crate::telemetry::continue_trace;
 
 /// Errors of starting as a member of a cluster.
 #[derive(Debug, thiserror::Error)]

@@ -4,13 +4,12 @@
 use std::net::IpAddr;
 use std::sync::Arc;
 
+use hydrascale_cluster::{Applied, AppliedChange, Cluster};
 use hydrascale_core::state::State;
+use hydrascale_relay::derp::{NameSource, Names, ResolvedNames};
 use tokio::sync::broadcast::error::RecvError;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
-
-use crate::cluster::{Applied, AppliedChange, Cluster};
-use crate::derp::{NameSource, Names, ResolvedNames};
 
 /// Starts the tasks that follow the DERP map and resolve the names without literal addresses.
 pub(super) fn spawn(

@@ -9,8 +9,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join_all;
+use hydrascale_cluster::Cluster;
+use hydrascale_config::{Config, DerpLocation, DerpSource, DerpSourcesConfig, ServerUrl};
 use hydrascale_core::state::{SourceRegions, State, required_level};
 use hydrascale_core::tailcfg::{DerpNode, DerpRegion};
+use hydrascale_net::reloadable::Reloadable;
 use hydrascale_proto::state::v1 as pb;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_raft::Role;
@@ -21,9 +24,6 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout};
 
 use self::fetch::fetch;
-use crate::cluster::Cluster;
-use crate::config::{Config, DerpLocation, DerpSource, DerpSourcesConfig, ServerUrl};
-use crate::reloadable::Reloadable;
 
 /// Interval at which a replica checks if it is the leader and a source is due.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);

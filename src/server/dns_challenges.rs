@@ -2,12 +2,11 @@
 
 use std::sync::Arc;
 
+use hydrascale_acme::dns_challenge::{NameServer, Provider, Publisher, Rfc2136};
+use hydrascale_cluster::Cluster;
+use hydrascale_config::{Config, DnsProviderConfig};
+use hydrascale_net::clock::now;
 use tokio::task::JoinSet;
-
-use super::clock::now;
-use crate::cluster::Cluster;
-use crate::config::{Config, DnsProviderConfig};
-use crate::dns_challenge::{NameServer, Provider, Publisher, Rfc2136};
 
 /// Starts the name server and the cleanup. Without a configured provider there is no publisher, but
 /// the cleanup still deletes the challenges and alarms of an earlier one.

@@ -4,12 +4,12 @@ use std::io;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
+use hydrascale_net::certificate::CertificateError;
 use hydrascale_raft::{Fatal, StartError};
+use hydrascale_relay::derp::{RelayKeyError, TlsError};
 
 use super::boot::BootError;
 use super::policy_file::PolicyFileError;
-use crate::certificate::CertificateError;
-use crate::derp::{RelayKeyError, TlsError};
 
 /// Errors that prevent a replica from starting, or stop it.
 #[derive(Debug, thiserror::Error)]

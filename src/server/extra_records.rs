@@ -11,6 +11,8 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use hydrascale_cluster::Cluster;
+use hydrascale_config::{Config, ExtraRecordsFile};
 use hydrascale_core::dns::ExtraRecord;
 use hydrascale_core::state::{ExtraRecords, required_level};
 use hydrascale_proto::state::v1 as pb;
@@ -20,8 +22,6 @@ use tokio::time::sleep;
 
 use super::policy_file::read_text;
 use super::reload::Reloader;
-use crate::cluster::Cluster;
-use crate::config::{Config, ExtraRecordsFile};
 
 /// Interval between two reads of the file.
 const READ_INTERVAL: Duration = Duration::from_secs(2);
@@ -259,7 +259,7 @@ mod tests {
     use tempfile::TempDir;
 
     use super::*;
-    use crate::cluster::{MemberChange, plain_tailnet};
+    use hydrascale_cluster::{MemberChange, plain_tailnet};
 
     async fn old_cluster() -> Cluster {
         let (cluster, control) = Cluster::local(plain_tailnet(), Timestamp::default())

@@ -1,12 +1,12 @@
 //! Checks of the files that a configuration names, for `configtest`. Nothing is created or changed.
 
+use hydrascale_config::Config;
+use hydrascale_identity::oidc;
 use hydrascale_raft::{Replica, chain};
+use hydrascale_relay::derp::RelayPrivateKey;
 
 use super::policy_file::PolicyFile;
 use super::{boot, derp_sources, extra_records, relay, sealing_source};
-use crate::config::Config;
-use crate::derp::RelayPrivateKey;
-use crate::oidc;
 
 /// Problems of files, one line each.
 #[derive(Debug, Default)]

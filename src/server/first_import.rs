@@ -5,18 +5,18 @@ use std::fs;
 use std::sync::Arc;
 use std::time::Duration;
 
+use hydrascale_cluster::{Cluster, Machine, ProposeError};
+use hydrascale_config::Config;
 use hydrascale_core::state::State;
 use hydrascale_core::types::ReplicaId;
+use hydrascale_migration::{Document, ImportError, Report};
+use hydrascale_net::clock::now;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{ImportRows, ImportStep, InitTailnet, OriginRow};
 use hydrascale_raft::Replica;
 
 use super::boot::{self, BootError};
-use super::clock::now;
 use super::{headscale_data, noise_key};
-use crate::cluster::{Cluster, Machine, ProposeError};
-use crate::config::Config;
-use crate::migration::{self, Document, ImportError, Report};
 
 /// Name of the origin that exists from before the creation of the tailnet to the end of the import.
 const UNFINISHED: &str = "unfinished";
@@ -131,7 +131,7 @@ async fn attempt(
         cluster.enable_acme_if_new().await?;
         cluster.propose(Op::InitTailnet(init.clone())).await?;
     }
-    let report = migration::import(cluster, Arc::clone(document), now(), false).await?;
+    let report = hydrascale_migration::import(cluster, Arc::clone(document), now(), false).await?;
     let delete_origin = UNFINISHED.to_owned();
     cluster
         .propose(op(ImportStep {

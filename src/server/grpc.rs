@@ -6,11 +6,10 @@ use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::time::Duration;
 
 use axum::Router;
+use hydrascale_control::{Control, Transport, serve_grpc, with_security_headers};
+use hydrascale_net::acceptor::Acceptor;
 use tokio::net::TcpListener;
 use tokio::time::sleep;
-
-use crate::acceptor::Acceptor;
-use crate::control::{Control, Transport, serve_grpc, with_security_headers};
 
 const BIND_INTERVAL: Duration = Duration::from_secs(2);
 

@@ -3,12 +3,11 @@
 use std::path::PathBuf;
 use std::{fs, io};
 
+use hydrascale_config::Config;
 use hydrascale_core::state::required_level;
+use hydrascale_migration::{Document, PolicySource, Report, Source};
 use hydrascale_proto::state::v1::ImportRows;
 use hydrascale_proto::state::v1::command::Op;
-
-use crate::config::Config;
-use crate::migration::{Document, PolicySource, Report, Source};
 
 /// File in the data folder with which `cluster init --new-tailnet` prevents the import.
 const DECLINED: &str = "new-tailnet";

@@ -2,13 +2,12 @@
 
 use std::fmt;
 
+use hydrascale_cluster::Cluster;
 use hydrascale_raft::{MemberStatus, TimeState};
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::{DescriptorEncoder, EncodeMetric};
 use prometheus_client::metrics::MetricType;
 use prometheus_client::metrics::gauge::ConstGauge;
-
-use crate::cluster::Cluster;
 
 /// Collector that reads the cluster status at every scrape.
 pub(super) struct HostMetrics(pub(super) Cluster);

@@ -11,6 +11,9 @@ use std::time::Duration;
 use axum::Router;
 use axum::extract::{ConnectInfo, Request};
 use axum::serve::Listener;
+use hydrascale_control::limits::{HEAD_BYTES_MAX, HEAD_TIMEOUT};
+use hydrascale_net::http2;
+use hydrascale_net::write_progress::{CountingIo, while_progressing};
 use hyper::server::conn::http1;
 use hyper_util::rt::{TokioIo, TokioTimer};
 use tokio::io::{AsyncRead, AsyncWrite, BufReader};
@@ -20,9 +23,6 @@ use tokio::time::{sleep, timeout};
 use tower::util::ServiceExt;
 
 use super::socket_authority;
-use crate::control::limits::{HEAD_BYTES_MAX, HEAD_TIMEOUT};
-use crate::http2;
-use crate::write_progress::{CountingIo, while_progressing};
 
 /// Maximum number of open connections, enough for some scrapers or a script of commands. Further
 /// ones wait to be accepted.
@@ -120,7 +120,7 @@ mod tests {
     use tokio::time::Instant;
 
     use super::*;
-    use crate::write_progress::STALL_TIMEOUT;
+    use hydrascale_net::write_progress::STALL_TIMEOUT;
 
     const REQUEST: &[u8] = b"GET / HTTP/1.1\r\nhost: x\r\n\r\n";
     const PIPE_BYTES: usize = 1024;

@@ -4,17 +4,16 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use hydrascale_cluster::Cluster;
+use hydrascale_config::TailnetConfig;
 use hydrascale_core::state::{PreAuthKey, State};
 use hydrascale_core::types::Timestamp;
+use hydrascale_net::reloadable::Reloadable;
 use hydrascale_proto::state::v1::DeletePreAuthKey;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_raft::Role;
 use tokio::task::JoinSet;
 use tokio::time::sleep;
-
-use crate::cluster::Cluster;
-use crate::config::TailnetConfig;
-use crate::reloadable::Reloadable;
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(60);
 
@@ -62,7 +61,7 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::api::testing::TestTailnet;
+    use hydrascale_api::testing::TestTailnet;
 
     #[tokio::test]
     async fn revoked_expired_and_used_keys_are_not_kept_for_ever() {

@@ -4,15 +4,15 @@
 use std::io;
 use std::net::SocketAddr;
 
+use hydrascale_acme::dns_challenge::NameServer;
+use hydrascale_config::{Config, DnsProviderConfig};
+use hydrascale_relay::derp::RelayListener;
+use hydrascale_relay::stun::StunSockets;
 use tokio::net::{TcpListener, UnixListener};
 
 use super::client_port::ClientPort;
 use super::error::ServeError;
 use super::local_socket;
-use crate::config::{Config, DnsProviderConfig};
-use crate::derp::RelayListener;
-use crate::dns_challenge::NameServer;
-use crate::stun::StunSockets;
 
 /// Listeners for clients, relay, STUN, local administration and metrics.
 pub(super) struct Listeners {

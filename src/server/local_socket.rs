@@ -7,9 +7,8 @@ use std::os::unix::fs::{DirBuilderExt, PermissionsExt};
 use std::path::Path;
 
 use axum::serve::Listener;
+use hydrascale_api::LocalUser;
 use tokio::net::{UnixListener, UnixStream};
-
-use crate::api::LocalUser;
 
 /// Name of the socket before it is moved to its path.
 const STAGED_NAME: &str = "s";

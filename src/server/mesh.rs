@@ -9,14 +9,13 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::{Stream, StreamExt, future, stream};
 use hydrascale_core::types::ReplicaId;
+use hydrascale_maps::c2n::C2n;
 use hydrascale_raft::{MessageHandler, MessageSink, Replica, Status};
+use hydrascale_relay::derp::{MeshReceiver, RelayHandle};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::{sleep, timeout};
-
-use crate::c2n::C2n;
-use crate::derp::{MeshReceiver, RelayHandle};
 
 /// Minimum delay between the end of a stream and the next attempt.
 const RECONNECT_DELAY_MIN: Duration = Duration::from_millis(50);
@@ -203,8 +202,8 @@ mod tests {
     use tokio::time::Instant;
 
     use super::*;
-    use crate::derp::Verdict;
-    use crate::derp::testing::TestRelay;
+    use hydrascale_relay::derp::Verdict;
+    use hydrascale_relay::derp::testing::TestRelay;
 
     #[tokio::test(start_paused = true)]
     async fn a_restarted_relay_gets_the_streams_of_others_without_delay() {

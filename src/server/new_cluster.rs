@@ -1,13 +1,13 @@
 //! Check before a start that would create a new cluster: it is refused if the new, empty tailnet
 //! would cost people data, access or names. A replica with data always starts.
 
+use hydrascale_config::{ClusterConfig, Config, HeadscaleDatabase, Notice};
+use hydrascale_identity::oidc;
 use hydrascale_raft::{Replica, StartError};
 
 use super::boot::{BootError, NewClusterRefused};
 use super::storage::Storage;
 use super::{headscale_data, noise_key};
-use crate::config::{ClusterConfig, Config, HeadscaleDatabase, Notice};
-use crate::oidc;
 
 /// Source of a replica's cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -146,7 +146,7 @@ mod tests {
 
     use super::super::boot::raft_config;
     use super::*;
-    use crate::config::Environment;
+    use hydrascale_config::Environment;
 
     const OIDC: &str =
         "oidc: {issuer: 'https://id.example', client_id: a, client_secret: b, pkce: 1}\n";
@@ -209,7 +209,7 @@ mod tests {
         let single = config(folder.path(), lines);
         let database = rusqlite::Connection::open(folder.path().join("db.sqlite")).unwrap();
         database
-            .execute_batch(crate::migration::tests::V22)
+            .execute_batch(include_str!("../migration/testdata/0.22.sql"))
             .unwrap();
         assert!(refusal(&single).contains("cannot read"));
         write("acl", "groups: {}");

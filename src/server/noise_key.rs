@@ -5,12 +5,12 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::{fs, io};
 
+use hydrascale_cluster::{Cluster, InitCheck, unseal_noise_key};
 use hydrascale_core::types::MachinePrivateKey;
 use hydrascale_raft::{SealingKeys, chain};
 use tokio::task::JoinSet;
 
 use super::boot::BootError;
-use crate::cluster::{Cluster, InitCheck, unseal_noise_key};
 
 /// Content of a key file; `None` if the file does not exist.
 type KeyFile = Result<Option<MachinePrivateKey>, BootError>;
@@ -96,8 +96,8 @@ mod tests {
     use hydrascale_core::types::Timestamp;
 
     use super::*;
-    use crate::cluster::plain_tailnet;
-    use crate::telemetry::LogLines;
+    use hydrascale_cluster::plain_tailnet;
+    use hydrascale_config::telemetry::LogLines;
 
     #[test]
     fn a_new_tailnet_without_the_configured_key_file_says_so_and_a_damaged_file_is_an_error() {

@@ -11,18 +11,17 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
+use hydrascale_cluster::Cluster;
+use hydrascale_config::{Config, PolicyMode};
 use hydrascale_core::policy::{self, Document, PolicyErrors, PolicyUsers};
 use hydrascale_core::state::{POLICY_BYTES_MAX, State};
+use hydrascale_net::reloadable::Reloadable;
 use hydrascale_proto::state::v1::SetPolicy;
 use hydrascale_proto::state::v1::command::Op;
 use tokio::io::AsyncReadExt;
 use tokio::sync::{Notify, oneshot};
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
-
-use crate::cluster::Cluster;
-use crate::config::{Config, PolicyMode};
-use crate::reloadable::Reloadable;
 
 /// Delay between attempts while the cluster accepts no changes.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
@@ -319,7 +318,7 @@ mod tests {
     use hydrascale_core::types::Timestamp;
 
     use super::*;
-    use crate::cluster::plain_tailnet;
+    use hydrascale_cluster::plain_tailnet;
 
     async fn cluster_with(policies: &[&str]) -> Cluster {
         let (cluster, _control) = Cluster::local(plain_tailnet(), Timestamp::default())

@@ -3,8 +3,9 @@
 
 use std::net::IpAddr;
 
+use hydrascale_config::{Config, Notice, ServerUrl};
+
 use super::relay::public_host;
-use crate::config::{Config, Notice, ServerUrl};
 
 /// Returns notices about hosts and ports that clients may not reach.
 pub(crate) fn check_reachability(config: &Config) -> Vec<Notice> {

@@ -8,24 +8,24 @@ use std::time::Duration;
 
 use futures::FutureExt;
 use futures::future::BoxFuture;
+use hydrascale_cluster::{AppliedChange, Cluster};
+use hydrascale_config::{Config, DerpConfig, RelayCertificate};
 use hydrascale_core::state::State;
 use hydrascale_core::types::{NodeKey, Timestamp};
+use hydrascale_net::acceptor::Acceptor;
+use hydrascale_net::certificate::CertificateFiles;
+use hydrascale_net::clock::now;
 use hydrascale_proto::state::v1 as pb;
+use hydrascale_relay::derp::{
+    Admission, BootstrapDns, CertificateSource, DenyReason, OpenAdmission, RelayConfig,
+    RelayHandle, RelayListener, RelayPrivateKey, RelayServer, RelayTls, Verdict,
+};
 use tokio::sync::broadcast::error::RecvError;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, MissedTickBehavior, interval, timeout};
 
-use super::clock::now;
 use super::error::ServeError;
 use super::noise_key;
-use crate::acceptor::Acceptor;
-use crate::certificate::CertificateFiles;
-use crate::cluster::{AppliedChange, Cluster};
-use crate::config::{Config, DerpConfig, RelayCertificate};
-use crate::derp::{
-    Admission, BootstrapDns, CertificateSource, DenyReason, OpenAdmission, RelayConfig,
-    RelayHandle, RelayListener, RelayPrivateKey, RelayServer, RelayTls, Verdict,
-};
 
 /// Time limit for reading the latest state from the leader, because the node may have registered
 /// with another replica just before. A client waits 10 s for its whole handshake.
@@ -307,9 +307,9 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::api::testing::TestTailnet;
-    use crate::config::Environment;
-    use crate::derp::testing::TestRelay;
+    use hydrascale_api::testing::TestTailnet;
+    use hydrascale_config::Environment;
+    use hydrascale_relay::derp::testing::TestRelay;
 
     #[test]
     fn clients_find_the_relay_of_a_container_although_its_hostname_is_random() {
@@ -338,7 +338,7 @@ mod tests {
             noise: {private_key_path: noise}\nderp: {server: {private_key_path: relay}}";
         let environment = Environment::new([], Some("one".to_owned()));
         let config = Config::from_text(&environment, &file("config.yaml"), text).unwrap();
-        let lines = crate::telemetry::LogLines::collect();
+        let lines = hydrascale_config::telemetry::LogLines::collect();
         load_key(&config).unwrap();
         std::fs::copy(file("relay"), file("noise")).unwrap();
         load_key(&config).unwrap();

@@ -2,14 +2,14 @@
 
 use std::sync::Arc;
 
+use hydrascale_config::Config;
+use hydrascale_net::reloadable::Reloadable;
+use hydrascale_net::tasks::joined;
 use hydrascale_raft::chain;
 use tokio::sync::Notify;
 use tokio::task::spawn_blocking;
 
 use super::tls::check_tls;
-use crate::config::Config;
-use crate::reloadable::Reloadable;
-use crate::tasks::joined;
 
 type Apply = Box<dyn Fn(&Config) + Send + Sync>;
 
@@ -104,7 +104,7 @@ mod tests {
     use std::fs;
 
     use super::*;
-    use crate::config::Environment;
+    use hydrascale_config::Environment;
 
     #[tokio::test]
     async fn an_invalid_file_changes_nothing_and_is_reported_until_it_is_corrected() {

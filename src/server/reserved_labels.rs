@@ -6,16 +6,15 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use hydrascale_cluster::{AppliedChange, Cluster};
 use hydrascale_core::dns::{DnsConfig, extra_records};
 use hydrascale_core::state::{EXTRA_RECORDS_MAX, State};
+use hydrascale_net::reloadable::Reloadable;
 use hydrascale_proto::state::v1::ReserveLabels;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_raft::Role;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
-
-use crate::cluster::{AppliedChange, Cluster};
-use crate::reloadable::Reloadable;
 
 /// Interval at which the labels are compared without a change: this replica may have become leader.
 const CHECK_INTERVAL: Duration = Duration::from_secs(2);
@@ -82,7 +81,7 @@ mod tests {
     use hydrascale_proto::state::v1 as pb;
 
     use super::*;
-    use crate::api::testing::TestTailnet;
+    use hydrascale_api::testing::TestTailnet;
 
     fn dns(names: &[&str]) -> DnsConfig {
         let record = |name: &&str| ExtraRecord {

@@ -6,8 +6,31 @@ use std::time::Duration;
 use axum::Router;
 use futures::FutureExt;
 use futures::future::OptionFuture;
+use hydrascale_acme::dns_challenge::DnsMetrics;
+use hydrascale_api::audit_log::retention;
+use hydrascale_api::audit_log::syslog::Exporter;
+use hydrascale_api::grpc::GrpcMetrics;
+use hydrascale_api::webhooks::WebhookMetrics;
+use hydrascale_api::{ApiState, debug};
+use hydrascale_cluster::{
+    Announcement, AnnouncementRefused, Cluster, Machine, spawn_announcer, spawn_membership_task,
+    spawn_presence, spawn_route_approval,
+};
+use hydrascale_config::Config;
+use hydrascale_config::telemetry::set_log_level;
+use hydrascale_console::Console;
+use hydrascale_control::{Control, ControlMetrics, ControlOptions};
+use hydrascale_identity::oidc::Sso;
+use hydrascale_identity::scim;
+use hydrascale_identity::scim::ScimMetrics;
+use hydrascale_maps::c2n::Prober;
+use hydrascale_maps::map_stream::MapStreams;
+use hydrascale_net::clock::Clock;
+use hydrascale_net::tasks::Tasks;
 use hydrascale_proto::state::v1 as pb;
 use hydrascale_raft::{FEATURE_LEVELS, Keyring, Replica, SealingKeys, UnsealError};
+use hydrascale_relay::derp::{BootstrapDns, RelayHandle, RelayServer, ResolvedNames};
+use hydrascale_relay::stun::StunServer;
 use tokio::sync::{Notify, oneshot};
 use tokio::task::JoinSet;
 use tokio_rustls::TlsAcceptor;
@@ -29,28 +52,6 @@ use super::{
     backups, boot, bootstrap_dns, capacity, derp_sources, dns_challenges, extra_records, grpc,
     http, mesh, noise_key, relay, reserved_labels, sealing, webhooks,
 };
-use crate::api::grpc::GrpcMetrics;
-use crate::api::{self, ApiState};
-use crate::audit::retention;
-use crate::audit::syslog::Exporter;
-use crate::c2n::Prober;
-use crate::cluster::{
-    Announcement, AnnouncementRefused, Cluster, Machine, spawn_announcer, spawn_membership_task,
-    spawn_presence, spawn_route_approval,
-};
-use crate::config::Config;
-use crate::console::Console;
-use crate::control::{self, Control, ControlMetrics, ControlOptions};
-use crate::debug;
-use crate::derp::{BootstrapDns, RelayHandle, RelayServer, ResolvedNames};
-use crate::dns_challenge::DnsMetrics;
-use crate::map_stream::MapStreams;
-use crate::oidc::Sso;
-use crate::scim::{self, ScimMetrics};
-use crate::stun::StunServer;
-use crate::tasks::Tasks;
-use crate::telemetry::set_log_level;
-use crate::webhooks::WebhookMetrics;
 
 /// Time that nodes get at the start of a shutdown to choose another home relay: they measure all
 /// relays again, which takes up to 5 s, and report the result.
@@ -159,7 +160,8 @@ impl RunningReplica {
                 budgets: [acceptors.client.budget, acceptors.relay.budget],
             };
             let pages = debug::router(&cluster, &clients.streams, reloader.config());
-            let router = control::with_security_headers(metrics_router(sources).merge(pages));
+            let router =
+                hydrascale_control::with_security_headers(metrics_router(sources).merge(pages));
             tasks.spawn(http::serve(listener, router));
         }
         let then = vec![relay.handle().reload_certificate(), reload_maps];
@@ -260,7 +262,7 @@ struct ClientServices {
     streams: MapStreams,
     scim_metrics: ScimMetrics,
     webhook_metrics: WebhookMetrics,
-    api_limits: Arc<api::ApiLimits>,
+    api_limits: Arc<hydrascale_api::ApiLimits>,
     grpc_metrics: GrpcMetrics,
     http_metrics: HttpMetrics,
     metrics: ControlMetrics,
@@ -289,21 +291,27 @@ fn serve_clients(
         noise_key: sealing::noise_key_source(keyring),
         bootstrap_names: Arc::new(move || names.addresses()),
         challenges,
-        clock: Arc::new(cluster.clock()),
+        clock: Clock::new(cluster.clock()),
         trusted_proxies: acceptors.client.trusted_proxies.clone(),
         ..ControlOptions::new(config.server_url.as_str(), version())
     };
     let oidc = reloader.select(|config| config.oidc.clone());
-    let sso = Arc::new(Sso::new(cluster.clone(), oidc.clone(), &options));
+    let sso = Arc::new(Sso::new(
+        cluster.clone(),
+        oidc.clone(),
+        options.server_url.clone(),
+        options.clock.clone(),
+        Arc::clone(&options.noise_key),
+    ));
     tasks.spawn(Arc::clone(&sso).run());
     let (webhooks, webhook_metrics) = webhooks::spawn(reloader, cluster, &options, tasks);
     let control = Control::new(cluster.clone(), streams.clone(), options, metrics.clone());
     let policy_mode = reloader.select(|config| config.policy.mode);
     let api_state = ApiState::remote(cluster, &streams, policy_mode, &webhooks)
         .with_oidc(oidc, config.server_url.as_str());
-    let remote = api::router(api_state.clone());
+    let remote = hydrascale_api::router(api_state.clone());
     let router = sso
-        .extend(control::router(control.clone()))
+        .extend(hydrascale_control::router(control.clone()))
         .merge(remote.clone())
         .merge(console(reloader, &sso));
     let scim_metrics = ScimMetrics::default();
@@ -314,13 +322,14 @@ fn serve_clients(
     let addr = config.listeners.client;
     let client_port = listeners.port.listen();
     let client_port = client_port.map_err(|source| cannot_listen("clients", addr, source))?;
-    let router = control::with_security_headers(router.merge(acme.routes()));
+    let router = hydrascale_control::with_security_headers(router.merge(acme.routes()));
     let http_metrics = HttpMetrics::new();
     let router = http_metrics.observe(router);
     acme.spawn_listener(config, (&control, &acceptors.challenges), tasks);
     let transport = acme.transport(config, tls, &router);
     let grpc_metrics = GrpcMetrics::default();
-    let with_grpc = |rest: Router| api::grpc::router(rest.clone(), &grpc_metrics).merge(rest);
+    let with_grpc =
+        |rest: Router| hydrascale_api::grpc::router(rest.clone(), &grpc_metrics).merge(rest);
     if let Some(addr) = config.listeners.grpc {
         tasks.spawn(grpc::listen(
             (addr, acceptors.grpc.clone()),
@@ -329,15 +338,15 @@ fn serve_clients(
             with_grpc(remote),
         ));
     }
-    tasks.spawn(control::serve(
+    tasks.spawn(hydrascale_control::serve(
         control.clone(),
         (client_port, acceptors.client.clone()),
         transport,
         router,
     ));
-    let local = control::router(control.clone())
-        .merge(with_grpc(api::router(api_state.local())))
-        .merge(api::grpc::reflection());
+    let local = hydrascale_control::router(control.clone())
+        .merge(with_grpc(hydrascale_api::router(api_state.local())))
+        .merge(hydrascale_api::grpc::reflection());
     tasks.spawn(http::serve(WithUsers(listeners.local_socket), local));
     Ok(ClientServices {
         control,

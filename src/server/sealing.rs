@@ -4,17 +4,16 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use hydrascale_cluster::{Cluster, NoiseKeyError, NoiseKeySource, unseal_noise_key};
+use hydrascale_config::SealingKeySource;
+use hydrascale_net::reloadable::Reloadable;
+use hydrascale_net::tasks::joined;
 use hydrascale_raft::{KeyId, Keyring, UnsealError};
 use tokio::sync::{Notify, oneshot};
 use tokio::task::{JoinSet, spawn_blocking};
 use tokio::time::{MissedTickBehavior, interval};
 
 use super::sealing_source;
-use crate::cluster::{Cluster, unseal_noise_key};
-use crate::config::SealingKeySource;
-use crate::control::{NoiseKeyError, NoiseKeySource};
-use crate::reloadable::Reloadable;
-use crate::tasks::joined;
 
 /// Interval between checks that the Noise key can be unsealed.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
@@ -116,7 +115,7 @@ mod tests {
     use hydrascale_raft::SealingKeys;
 
     use super::*;
-    use crate::cluster::{plain_tailnet, seal_noise_key};
+    use hydrascale_cluster::{plain_tailnet, seal_noise_key};
 
     #[tokio::test]
     async fn a_noise_key_that_cannot_be_unsealed_is_not_reported_as_missing() {

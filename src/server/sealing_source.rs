@@ -7,10 +7,9 @@ use std::sync::mpsc;
 use std::time::{Duration, Instant};
 use std::{env, thread};
 
+use hydrascale_config::SealingKeySource;
 use hydrascale_raft::{SealingFileError, SealingKeys};
 use zeroize::Zeroizing;
-
-use crate::config::SealingKeySource;
 
 /// Timeout of a command, which usually asks a key management service.
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(30);

@@ -3,7 +3,15 @@
 
 use std::sync::Arc;
 
+use hydrascale_config::{Config, Notice, RelayCertificate, TlsFiles};
 use hydrascale_core::types::Timestamp;
+use hydrascale_net::certificate::{
+    CHECK_INTERVAL, CertificateError, CertificateFiles, CurrentCertificate, overdue_end,
+    server_config,
+};
+use hydrascale_net::clock::now;
+use hydrascale_net::reloadable::Reloadable;
+use hydrascale_net::tasks::joined;
 use hydrascale_raft::chain;
 use rustls::ServerConfig;
 use rustls::crypto::aws_lc_rs;
@@ -11,15 +19,6 @@ use tokio::sync::Notify;
 use tokio::task::{JoinSet, spawn_blocking};
 use tokio::time::{MissedTickBehavior, interval};
 use tokio_rustls::TlsAcceptor;
-
-use super::clock::now;
-use crate::certificate::{
-    CHECK_INTERVAL, CertificateError, CertificateFiles, CurrentCertificate, overdue_end,
-    server_config,
-};
-use crate::config::{Config, Notice, RelayCertificate, TlsFiles};
-use crate::reloadable::Reloadable;
-use crate::tasks::joined;
 
 /// TLS settings of the client port, and the files of its certificate.
 pub(super) struct ClientTls {
@@ -152,7 +151,7 @@ mod tests {
     use tokio_rustls::TlsConnector;
 
     use super::*;
-    use crate::config::Environment;
+    use hydrascale_config::Environment;
 
     /// Writes a certificate that is valid for `days` from yesterday, and its key.
     fn write_pair(files: &TlsFiles, days: i64) -> CertificateDer<'static> {

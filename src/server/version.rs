@@ -1,6 +1,6 @@
 //! Version of this program.
 
-use crate::control::{ToolchainInfo, VersionInfo};
+use hydrascale_net::version::{ToolchainInfo, VersionInfo};
 
 /// Returns the version of this program, for `/version` and `hydrascale version`.
 pub fn version() -> VersionInfo {

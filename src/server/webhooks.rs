@@ -2,12 +2,12 @@
 
 use std::sync::Arc;
 
+use hydrascale_api::webhooks::{Delivery, Destinations, WebhookMetrics, WebhookOptions};
+use hydrascale_cluster::Cluster;
+use hydrascale_control::ControlOptions;
 use tokio::task::JoinSet;
 
 use super::reload::Reloader;
-use crate::cluster::Cluster;
-use crate::control::ControlOptions;
-use crate::webhooks::{Delivery, Destinations, WebhookMetrics, WebhookOptions};
 
 /// Starts the delivery, and returns the settings for the API and the metrics.
 pub(super) fn spawn(
@@ -21,7 +21,13 @@ pub(super) fn spawn(
         destinations: Destinations::new(networks),
         noise_key: Arc::clone(&control.noise_key),
     };
-    let delivery = Delivery::new(cluster.clone(), options.clone(), control);
+    let delivery = Delivery::new(
+        cluster.clone(),
+        options.clone(),
+        control.server_url.clone(),
+        control.base_domain.clone(),
+        control.clock.clone(),
+    );
     let metrics = delivery.metrics().clone();
     tasks.spawn(delivery.run());
     (options, metrics)

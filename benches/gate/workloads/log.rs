@@ -7,7 +7,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::FutureExt;
 use futures::future::{BoxFuture, ready};
-use hydrascale::cluster::{Consensus, Machine, ProposeError, ReadError};
+use hydrascale_cluster::{Consensus, Machine, ProposeError, ReadError};
 use hydrascale_core::types::Timestamp;
 use hydrascale_raft::{ApplyContext, FEATURE_LEVELS, Row, RowWrite, StateMachine, Status};
 use parking_lot::Mutex;

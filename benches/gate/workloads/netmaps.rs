@@ -4,8 +4,8 @@
 use std::net::SocketAddr;
 
 use anyhow::{Context, Result};
-use hydrascale::map_stream::MapKind;
 use hydrascale_core::tailcfg::{MapResponse, PeerChange};
+use hydrascale_maps::map_stream::MapKind;
 use hydrascale_proto::state::v1 as pb;
 use hydrascale_proto::state::v1::command::Op;
 

@@ -2,7 +2,7 @@
 
 use anyhow::{Result, ensure};
 use bytes::BytesMut;
-use hydrascale::noise::{NoiseStream, SessionKeys};
+use hydrascale_control::noise::{NoiseStream, SessionKeys};
 use tokio::io::AsyncWriteExt;
 
 use crate::meter::Section;

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use anyhow::{Result, ensure};
 use crypto_box::aead::Aead;
 use crypto_box::{SalsaBox, SecretKey};
-use hydrascale::derp::RelayServer;
+use hydrascale_relay::derp::RelayServer;
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
 use rustls::{ClientConfig, ClientConnection, RootCertStore};

@@ -1,7 +1,7 @@
 //! Workloads of the state machine. Their bytes are those of the stored rows.
 
 use anyhow::{Result, ensure};
-use hydrascale::cluster::Machine;
+use hydrascale_cluster::Machine;
 use hydrascale_raft::StateMachine;
 
 use super::tailnet::Tailnet;

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use anyhow::Result;
 use bytes::Bytes;
-use hydrascale::cluster::Cluster;
+use hydrascale_cluster::Cluster;
 use hydrascale_core::types::{NodeId, ReplicaId};
 use hydrascale_proto::state::v1 as pb;
 use hydrascale_proto::state::v1::command::Op;

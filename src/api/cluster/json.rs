@@ -6,60 +6,60 @@ use hydrascale_raft::{JoinTokenStatus, KeyId};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use crate::api::schema::Time;
+use crate::schema::Time;
 
 /// Request to promote, demote or remove a replica.
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
-pub(crate) struct ChangeMember {
+pub struct ChangeMember {
     /// Value of `membershipIndex` in the status on which the caller based the change.
-    pub(crate) expected_membership: Option<u64>,
+    pub expected_membership: Option<u64>,
 }
 
 /// Request to replace a replica.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
-pub(crate) struct ReplaceMember {
+pub struct ReplaceMember {
     /// Replica that takes the place.
     #[schema(value_type = u64)]
-    pub(crate) with: ReplicaId,
+    pub with: ReplicaId,
     /// Value of `membershipIndex` in the status on which the caller based the change.
-    pub(crate) expected_membership: Option<u64>,
+    pub expected_membership: Option<u64>,
 }
 
 /// Request to transfer leadership.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize, ToSchema)]
-pub(crate) struct TransferLeadership {
+pub struct TransferLeadership {
     /// New leader; if absent, the current leader selects it, and a repeated request transfers
     /// leadership again.
     #[schema(value_type = Option<u64>)]
-    pub(crate) to: Option<ReplicaId>,
+    pub to: Option<ReplicaId>,
 }
 
 /// Leader and membership after a change.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
-pub(crate) struct MembershipChanged {
+pub struct MembershipChanged {
     /// Leader; 0 if there is none.
     #[schema(value_type = u64)]
-    pub(crate) leader: ReplicaId,
+    pub leader: ReplicaId,
     /// Log index of the membership.
-    pub(crate) membership_index: u64,
+    pub membership_index: u64,
 }
 
 /// Request for a join token.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
-pub(crate) struct CreateJoinToken {
+pub struct CreateJoinToken {
     /// Expiry time; if absent, one hour from now.
     #[schema(value_type = Option<Time>)]
-    pub(crate) expiration: Option<Timestamp>,
+    pub expiration: Option<Timestamp>,
     /// Lifetime in milliseconds, in place of `expiration`. It does not depend on the caller's clock.
     #[serde(rename = "lifetimeMs")]
-    pub(crate) lifetime_ms: Option<u64>,
+    pub lifetime_ms: Option<u64>,
     /// Replica that the new one replaces.
     #[schema(value_type = Option<u64>)]
-    pub(crate) replaces: Option<ReplicaId>,
+    pub replaces: Option<ReplicaId>,
 }
 
 /// New join token.
@@ -76,101 +76,101 @@ pub(crate) struct CreatedJoinToken {
 /// Stored join tokens.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub(crate) struct JoinTokens {
+pub struct JoinTokens {
     /// All tokens, without their secrets.
-    pub(crate) join_tokens: Vec<JoinTokenStatus>,
+    pub join_tokens: Vec<JoinTokenStatus>,
 }
 
 /// Request to seal the secrets with the first key of the replica's key file.
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize, ToSchema)]
-pub(crate) struct RotateSealingKey {
+pub struct RotateSealingKey {
     /// True to store the secrets unsealed.
     #[serde(default)]
-    pub(crate) unseal: bool,
+    pub unseal: bool,
 }
 
 /// Key that seals the secrets.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
-pub(crate) struct ActiveSealingKey {
+pub struct ActiveSealingKey {
     /// Id of the key; null if the secrets are not sealed.
     #[schema(value_type = Option<String>)]
-    pub(crate) sealing_key: Option<KeyId>,
+    pub sealing_key: Option<KeyId>,
 }
 
 /// Request for new certificates.
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize, ToSchema)]
-pub(crate) struct RenewCertificates {
+pub struct RenewCertificates {
     /// Replica that gets a new certificate; if absent, all replicas.
     #[schema(value_type = Option<u64>)]
-    pub(crate) replica: Option<ReplicaId>,
+    pub replica: Option<ReplicaId>,
 }
 
 /// Request to replace the certificate authority.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
-pub(crate) struct RotateAuthority {
+pub struct RotateAuthority {
     /// Value of `authority.id` in the status that the caller has read.
-    pub(crate) replaces: String,
+    pub replaces: String,
 }
 
 /// Feature level after an upgrade was finalized.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
-pub(crate) struct UpgradeFinalized {
+pub struct UpgradeFinalized {
     /// Level of the cluster.
-    pub(crate) feature_level: u32,
+    pub feature_level: u32,
 }
 
 /// Request to replace the key of identity tokens.
 #[derive(Serialize, Deserialize, ToSchema)]
-pub(crate) struct RotateTokenKey {
+pub struct RotateTokenKey {
     /// True if the old key is no longer published.
     #[serde(default)]
-    pub(crate) revoke: bool,
+    pub revoke: bool,
 }
 
 /// Effect of setting the cluster time to the clocks of the replicas.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
-pub(crate) struct TimeReset {
+pub struct TimeReset {
     /// Cluster time before.
     #[schema(value_type = Time)]
-    pub(crate) previous: Timestamp,
+    pub previous: Timestamp,
     /// Cluster time afterwards: the clocks of an agreeing majority, or else the clock of the
     /// responding replica.
     #[schema(value_type = Time)]
-    pub(crate) time: Timestamp,
+    pub time: Timestamp,
     /// Keys that become valid again.
-    pub(crate) unexpired: Vec<AffectedKey>,
+    pub unexpired: Vec<AffectedKey>,
     /// Keys that expire.
-    pub(crate) expired: Vec<AffectedKey>,
+    pub expired: Vec<AffectedKey>,
 }
 
 /// Key that expires or becomes valid if the cluster time is set.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
-pub(crate) struct AffectedKey {
+pub struct AffectedKey {
     /// `node`, `pre-auth key` or `API key`.
-    pub(crate) kind: String,
+    pub kind: String,
     /// Id of the node or the key.
-    pub(crate) id: String,
+    pub id: String,
     /// Name of the node, or prefix of the key.
-    pub(crate) name: String,
+    pub name: String,
     /// Expiry afterwards.
     #[schema(value_type = Option<Time>)]
-    pub(crate) expiry: Option<Timestamp>,
+    pub expiry: Option<Timestamp>,
 }
 
 /// Request to set the cluster time to the clocks of the replicas.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
-pub(crate) struct ResetTime {
+pub struct ResetTime {
     /// Step in milliseconds that the caller has reviewed: `time` minus `previous` of the preview.
     /// The request is refused if the step differs from it by more than 10 s.
-    pub(crate) step_ms: i64,
+    pub step_ms: i64,
 }
 
 impl TimeReset {
     /// Returns the step of the cluster time in milliseconds; negative if it goes back.
-    pub(crate) fn step_ms(&self) -> i64 {
+    pub fn step_ms(&self) -> i64 {
         self.time.unix_ms().saturating_sub(self.previous.unix_ms())
     }
 }

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use axum::Json;
 use axum::extract::State as AxumState;
+use hydrascale_cluster::AuditEvent;
 use hydrascale_core::state::{ExpiryChange, KeyKind, State};
 use hydrascale_proto::state::v1 as pb;
 use hydrascale_proto::state::v1::command::Op;
@@ -15,7 +16,6 @@ use super::super::body::JsonBody;
 use super::super::error::ApiError;
 use super::super::state::{ApiState, ReadState};
 use super::json::{AffectedKey, ResetTime, TimeReset};
-use crate::cluster::AuditEvent;
 
 /// Returns the effect that [`reset`] would have now.
 pub(super) async fn preview(

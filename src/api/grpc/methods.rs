@@ -4,7 +4,7 @@ use axum::body::Body;
 use axum::extract::Request;
 use serde_json::{Map, Value};
 
-use crate::api::error::ApiError;
+use crate::error::ApiError;
 
 /// Fields of a request by their JSON names, without those that have the default value.
 pub(super) type Fields = Map<String, Value>;

@@ -5,8 +5,8 @@ use serde_json::json;
 use tonic::Status;
 
 use super::*;
-use crate::api::Access;
-use crate::api::testing::TestTailnet;
+use crate::Access;
+use crate::testing::TestTailnet;
 
 #[test]
 fn every_method_has_a_route() {

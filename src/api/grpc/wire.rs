@@ -18,8 +18,8 @@ use serde::Deserialize;
 use tonic::{Code, Status};
 
 use super::methods::Fields;
-use crate::api::body::read_bytes;
-use crate::api::error::{ApiError, ErrorKind};
+use crate::body::read_bytes;
+use crate::error::{ApiError, ErrorKind};
 
 /// Maximum size of a request; the largest one contains a policy.
 pub(super) const REQUEST_BYTES_MAX: usize = POLICY_BYTES_MAX + 1024;

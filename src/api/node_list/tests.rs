@@ -3,7 +3,7 @@ use hydrascale_proto::state::v1::command::Op;
 use serde_json::json;
 
 use super::*;
-use crate::api::testing::TestTailnet;
+use crate::testing::TestTailnet;
 
 /// Updates the list, and compares it with one that is encoded from the start.
 fn follow(encoded: &mut Encoded, state: Arc<State>, second: i64) -> Vec<Bytes> {

@@ -1,6 +1,8 @@
 //! All routes. Where headscale has the route, the names of the operation and of its parameters are
 //! headscale's, so that generated clients keep their methods.
 
+use hydrascale_migration::{Document, Report};
+
 use super::super::cluster::json as admin;
 use super::super::json::Empty;
 use super::super::nodes::NodeResponse;
@@ -11,7 +13,6 @@ use super::super::{
 use super::foreign;
 use super::operation::Kind::{Count, Flag, Id, OneOf, Text, Time};
 use super::operation::Operation as Op;
-use crate::migration::{Document, Report};
 
 pub(super) fn all() -> impl Iterator<Item = Op> {
     let groups = [

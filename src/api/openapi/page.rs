@@ -2,10 +2,10 @@
 
 use std::collections::BTreeSet;
 
+use hydrascale_net::page::Page;
 use serde_json::Value;
 
 use super::operation::ERRORS;
-use crate::page::Page;
 
 pub(super) fn page(document: &Value) -> Page {
     let common = members(&document["components"]["parameters"]);

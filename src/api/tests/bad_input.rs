@@ -2,9 +2,9 @@
 
 use serde_json::json;
 
-use crate::api::fields::FIELDS;
-use crate::api::testing::TestTailnet;
-use crate::api::{route_table, v2};
+use crate::fields::FIELDS;
+use crate::testing::TestTailnet;
+use crate::{route_table, v2};
 
 #[tokio::test]
 async fn an_invalid_value_gets_400_with_its_field_and_changes_nothing() {

@@ -4,8 +4,8 @@ use serde_json::json;
 
 use super::permissions::start;
 use super::scopes::local_key;
-use crate::api::Access;
-use crate::api::testing::TestTailnet;
+use crate::Access;
+use crate::testing::TestTailnet;
 
 const AUTH_ID: &str = "hskey-authreq-0123456789abcdef01234567";
 

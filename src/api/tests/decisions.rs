@@ -10,8 +10,8 @@ use tower::ServiceExt;
 
 use super::permissions::{call, start, status};
 use super::scopes::local_key;
-use crate::api::Access;
-use crate::api::testing::TestTailnet;
+use crate::Access;
+use crate::testing::TestTailnet;
 
 /// Returns a tailnet with a node of user 1, and a key that is limited to that user and `tag:ci`.
 async fn limited() -> (TestTailnet, String) {

@@ -6,10 +6,10 @@ use axum::response::Response;
 use http_body_util::BodyExt;
 use tower::ServiceExt;
 
-use crate::api::limits::{EXPENSIVE, EXPENSIVE_MAX, REQUESTS_MAX};
-use crate::api::state::Access;
-use crate::api::testing::TestTailnet;
-use crate::api::{route_table, v2};
+use crate::limits::{EXPENSIVE, EXPENSIVE_MAX, REQUESTS_MAX};
+use crate::state::Access;
+use crate::testing::TestTailnet;
+use crate::{route_table, v2};
 
 /// Returns a function that sends a GET with a key and leaves the body of the response unread.
 fn client(tailnet: &TestTailnet) -> impl AsyncFn(&str, &str) -> Response {

@@ -10,9 +10,9 @@ use hydrascale_proto::state::v1::command::Op;
 use serde_json::{Value, json};
 
 use super::scopes::local_key;
-use crate::api::route_table::{ROUTES, find};
-use crate::api::testing::TestTailnet;
-use crate::api::{Access, v2};
+use crate::route_table::{ROUTES, find};
+use crate::testing::TestTailnet;
+use crate::{Access, v2};
 
 #[tokio::test]
 async fn every_route_needs_exactly_its_permission() {

@@ -13,11 +13,11 @@ use serde_json::{Value, json};
 use tower::ServiceExt;
 
 use super::permissions::{call, create, person, start, status};
-use crate::api::route_table::ROUTES;
-use crate::api::testing::TestTailnet;
-use crate::api::{Access, v2};
+use crate::route_table::ROUTES;
+use crate::testing::TestTailnet;
+use crate::{Access, v2};
 
-const TABLE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/deploy/SCOPES.md");
+const TABLE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../deploy/SCOPES.md");
 const HEAD: &str = "# Scopes and routes
 
 For each route, the API keys that it accepts; it refuses all others with 403. `unscoped` is a key without scopes,

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use crate::api::Access;
-use crate::api::testing::TestTailnet;
+use crate::Access;
+use crate::testing::TestTailnet;
 
 #[tokio::test(start_paused = true)]
 async fn a_replica_without_a_leader_accepts_keys_for_stale_reads_for_ten_seconds() {

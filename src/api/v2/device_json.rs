@@ -10,7 +10,7 @@ use hydrascale_core::tailcfg::{DerpRegion, Hostinfo, NetInfo};
 use hydrascale_core::types::RegionId;
 use serde_json::{Map, Value, json};
 
-use crate::api::error::ApiError;
+use crate::error::ApiError;
 
 /// Zero value of Go's times, which stands for "never".
 pub(super) const ZERO_TIME: &str = "0001-01-01T00:00:00Z";

@@ -7,6 +7,7 @@ use std::time::Duration;
 use axum::extract::{Path, Query, State as AxumState};
 use axum::response::{IntoResponse, Response};
 use axum::{Extension, Json, Router, routing};
+use hydrascale_cluster::AuditEvent;
 use hydrascale_core::dns::extra_records;
 use hydrascale_core::rights::{Area, Rights};
 use hydrascale_core::state::{Node, State, label_of};
@@ -19,14 +20,13 @@ use serde::{Deserialize, Serialize, Serializer};
 use serde_json::{Value, json};
 
 use super::device_json::{DeviceView, add_routes};
-use crate::api::blocking::run_blocking;
-use crate::api::body::JsonBody;
-use crate::api::caller::Caller;
-use crate::api::error::{ApiError, ErrorKind};
-use crate::api::json::Empty;
-use crate::api::nodes;
-use crate::api::state::{ApiState, ReadState};
-use crate::cluster::AuditEvent;
+use crate::blocking::run_blocking;
+use crate::body::JsonBody;
+use crate::caller::Caller;
+use crate::error::{ApiError, ErrorKind};
+use crate::json::Empty;
+use crate::nodes;
+use crate::state::{ApiState, ReadState};
 
 /// Lifetime of a key whose expiry is enabled in a tailnet without `node.expiry`: Tailscale's default.
 const KEY_LIFE: Duration = Duration::from_secs(180 * 24 * 3600);

@@ -5,6 +5,8 @@ use std::collections::BTreeMap;
 
 use axum::extract::State as AxumState;
 use axum::{Json, Router, routing};
+use hydrascale_cluster::AuditEvent;
+use hydrascale_config::{parse_ascii_domain, parse_nameserver};
 use hydrascale_core::dns::DnsSettings;
 use hydrascale_core::state::State;
 use hydrascale_proto::state::v1::command::Op;
@@ -15,11 +17,9 @@ use hydrascale_proto::state::v1::{
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use crate::api::body::{JsonBody, RequiredJsonBody};
-use crate::api::error::ApiError;
-use crate::api::state::{ApiState, ReadState};
-use crate::cluster::AuditEvent;
-use crate::config::{parse_ascii_domain, parse_nameserver};
+use crate::body::{JsonBody, RequiredJsonBody};
+use crate::error::ApiError;
+use crate::state::{ApiState, ReadState};
 
 pub(super) fn routes() -> Router<ApiState> {
     let get = |show: fn(&DnsSettings) -> Value| {

@@ -5,11 +5,11 @@ use axum::http::header::{CONTENT_LENGTH, CONTENT_TYPE};
 use axum::response::{IntoResponse, Response};
 use serde_json::json;
 
-use crate::api::error::{ApiError, ErrorKind};
+use crate::error::{ApiError, ErrorKind};
 
 /// Replaces the body of an error response. Clients ignore the status of a response whose body is
 /// not JSON.
-pub(in crate::api) async fn render_error(response: Response) -> Response {
+pub(crate) async fn render_error(response: Response) -> Response {
     let status = response.status();
     if !status.is_client_error() && !status.is_server_error() {
         return response;

@@ -9,6 +9,7 @@ use std::collections::BTreeSet;
 
 use axum::extract::{Path, State as AxumState};
 use axum::{Extension, Json, Router, routing};
+use hydrascale_cluster::AuditEvent;
 use hydrascale_core::rights::Area::{AuthKeys, OauthKeys};
 use hydrascale_core::rights::{Area, Rights};
 use hydrascale_core::state::secret::SecretKind;
@@ -22,14 +23,13 @@ use serde::Serialize;
 
 use self::json::{KeyJson, KeyRequest};
 use super::error::unsupported;
-use crate::api::body::JsonBody;
-use crate::api::caller::Caller;
-use crate::api::credential::new_secret;
-use crate::api::error::{ApiError, ErrorKind};
-use crate::api::json::Empty;
-use crate::api::preauthkeys::describe;
-use crate::api::state::{ApiState, ReadState};
-use crate::cluster::AuditEvent;
+use crate::body::JsonBody;
+use crate::caller::Caller;
+use crate::credential::new_secret;
+use crate::error::{ApiError, ErrorKind};
+use crate::json::Empty;
+use crate::preauthkeys::describe;
+use crate::state::{ApiState, ReadState};
 
 /// Default lifetime of a pre-auth key, as in Tailscale's API.
 const EXPIRY_SECONDS: u32 = 90 * 24 * 3600;

@@ -11,6 +11,7 @@ use axum::http::header::{CACHE_CONTROL, CONTENT_TYPE};
 use axum::response::{IntoResponse, Response};
 use axum::{Extension, Form, Json, Router, routing};
 use governor::{DefaultKeyedRateLimiter, Quota, RateLimiter};
+use hydrascale_cluster::Limit;
 use hydrascale_core::rights::Rights;
 use hydrascale_core::state::OAUTH_TOKEN_LIFETIME;
 use hydrascale_core::state::secret::{SecretKind, SecretText};
@@ -21,10 +22,9 @@ use serde_json::json;
 use tokio::time::timeout;
 
 use super::error::{render_error, unsupported};
-use crate::api::credential::{new_secret, read_basic};
-use crate::api::error::{ApiError, ErrorKind};
-use crate::api::state::ApiState;
-use crate::cluster::Limit;
+use crate::credential::{new_secret, read_basic};
+use crate::error::{ApiError, ErrorKind};
+use crate::state::ApiState;
 
 /// Maximum size of the form: a secret, scopes and tags.
 const FORM_BYTES_MAX: usize = 8 * 1024;
@@ -37,7 +37,7 @@ const TOKENS_PER_MINUTE_MAX: NonZeroU32 = NonZeroU32::new(300).unwrap();
 type Limiter = Arc<DefaultKeyedRateLimiter<String>>;
 
 /// Returns the routes, which authenticate their requests themselves.
-pub(in crate::api) fn routes() -> Router<ApiState> {
+pub(crate) fn routes() -> Router<ApiState> {
     let limiter: Limiter = Arc::new(RateLimiter::keyed(Quota::per_minute(TOKENS_PER_MINUTE_MAX)));
     let exchange =
         || render_error(unsupported("federated identities; use an OAuth client").into_response());

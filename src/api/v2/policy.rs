@@ -13,13 +13,14 @@ use hydrascale_core::policy::{PolicyError, Translation, is_yaml, to_json, with_t
 use hydrascale_core::state::{POLICY_BYTES_MAX, State};
 use serde_json::{Value, json};
 
-use crate::api::blocking::run_blocking;
-use crate::api::body::{Params, read_bytes};
-use crate::api::caller::Caller;
-use crate::api::error::ApiError;
-use crate::api::nodes::unreadable_policy;
-use crate::api::policy::{self, DEFAULT_POLICY, current_text, etag};
-use crate::api::state::{ApiState, ReadState};
+use crate::blocking::run_blocking;
+use crate::body::{Params, read_bytes};
+use crate::caller::Caller;
+use crate::error::ApiError;
+use crate::nodes::unreadable_policy;
+use crate::policy;
+use crate::policy::{DEFAULT_POLICY, current_text, etag};
+use crate::state::{ApiState, ReadState};
 
 const JSON: &str = "application/json";
 const HUJSON: &str = "application/hujson";

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use axum::extract::{Path, State as AxumState};
 use axum::{Json, Router, routing};
+use hydrascale_cluster::AuditEvent;
 use hydrascale_core::policy::{attribute_updates, built_in_attributes};
 use hydrascale_core::state::AttributeKind::{Assigned, Reported};
 use hydrascale_core::types::{NodeId, Timestamp};
@@ -14,11 +15,10 @@ use serde_json::{Map, Value, json};
 
 use super::device_json::ZERO_TIME;
 use super::devices::find;
-use crate::api::body::JsonBody;
-use crate::api::error::ApiError;
-use crate::api::json::Empty;
-use crate::api::state::{ApiState, ReadState};
-use crate::cluster::AuditEvent;
+use crate::body::JsonBody;
+use crate::error::ApiError;
+use crate::json::Empty;
+use crate::state::{ApiState, ReadState};
 
 pub(super) fn routes() -> Router<ApiState> {
     Router::new()

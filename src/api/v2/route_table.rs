@@ -4,12 +4,12 @@ use axum::http::Method;
 use hydrascale_core::rights::Area;
 
 use super::error::unsupported;
-use crate::api::error::ApiError;
-use crate::api::route_table::Need::{Any, Read, ReadKeys, Write, WriteKeys};
-use crate::api::route_table::{Route, find_in};
+use crate::error::ApiError;
+use crate::route_table::Need::{Any, Read, ReadKeys, Write, WriteKeys};
+use crate::route_table::{Route, find_in};
 
 #[rustfmt::skip]
-pub(in crate::api) const ROUTES: &[Route] = &[
+pub(in crate) const ROUTES: &[Route] = &[
     ("GET", "/tailnet/{tailnet}/devices", "node.list", Read(Area::Devices)),
     ("GET", "/device/{id}", "node.get", Read(Area::Devices)),
     ("DELETE", "/device/{id}", "node.delete", Write(Area::Devices)),
@@ -91,7 +91,7 @@ pub(super) const UNSUPPORTED: &[(&str, &str)] = &[
 ];
 
 /// Returns the entry for the path that the router has matched.
-pub(in crate::api) fn find(method: &Method, path: &str) -> Result<Route, ApiError> {
+pub(crate) fn find(method: &Method, path: &str) -> Result<Route, ApiError> {
     match UNSUPPORTED.iter().find(|(known, _)| *known == path) {
         Some((_, feature)) => Err(unsupported(feature)),
         None => find_in(ROUTES, method, path),

@@ -5,8 +5,8 @@ use axum::{Json, Router, routing};
 use serde_json::json;
 
 use super::error::unsupported;
-use crate::api::error::ApiError;
-use crate::api::state::ApiState;
+use crate::error::ApiError;
+use crate::state::ApiState;
 
 const FEATURE: &str = "Tailscale Services";
 

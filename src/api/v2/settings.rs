@@ -2,17 +2,17 @@
 
 use axum::extract::State as AxumState;
 use axum::{Json, Router, routing};
+use hydrascale_cluster::AuditEvent;
+use hydrascale_config::PolicyMode;
 use hydrascale_core::state::State;
 use hydrascale_proto::state::v1::OverrideSettings;
 use hydrascale_proto::state::v1::command::Op;
 use serde_json::{Map, Value, json};
 
 use super::error::unsupported;
-use crate::api::body::JsonBody;
-use crate::api::error::ApiError;
-use crate::api::state::{ApiState, ReadState};
-use crate::cluster::AuditEvent;
-use crate::config::PolicyMode;
+use crate::body::JsonBody;
+use crate::error::ApiError;
+use crate::state::{ApiState, ReadState};
 
 const DAY_SECONDS: u64 = 24 * 3600;
 /// Maximum lifetime of node keys. A longer one is a mistake in the unit.

@@ -5,8 +5,8 @@ use axum::extract::{RawPathParams, Request, State as AxumState};
 use axum::middleware::Next;
 use axum::response::Response;
 
-use crate::api::error::ApiError;
-use crate::api::state::ApiState;
+use crate::error::ApiError;
+use crate::state::ApiState;
 
 /// Id of the only tailnet, as in headscale.
 pub(super) const TAILNET_ID: &str = "1";

@@ -7,8 +7,8 @@ mod tailnet;
 
 use serde_json::json;
 
-use crate::api::Access;
-use crate::api::testing::TestTailnet;
+use crate::Access;
+use crate::testing::TestTailnet;
 
 #[tokio::test]
 async fn every_error_has_the_body_of_tailscale() {

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use axum::extract::{Path, State as AxumState};
 use axum::{Extension, Json, Router, routing};
+use hydrascale_cluster::AuditEvent;
 use hydrascale_core::netmap::user_profile;
 use hydrascale_core::state::{State, User};
 use hydrascale_core::types::{Timestamp, UserId};
@@ -11,14 +12,13 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::tailnet::TAILNET_ID;
-use crate::api::blocking::run_blocking;
-use crate::api::body::{JsonBody, Params};
-use crate::api::caller::Caller;
-use crate::api::error::ApiError;
-use crate::api::json::{Empty, parse_role, role_name};
-use crate::api::state::{ApiState, ReadState};
-use crate::api::users;
-use crate::cluster::AuditEvent;
+use crate::blocking::run_blocking;
+use crate::body::{JsonBody, Params};
+use crate::caller::Caller;
+use crate::error::ApiError;
+use crate::json::{Empty, parse_role, role_name};
+use crate::state::{ApiState, ReadState};
+use crate::users;
 
 pub(super) fn routes() -> Router<ApiState> {
     Router::new()

@@ -4,6 +4,7 @@ use axum::extract::{Path, State as AxumState};
 use axum::http::StatusCode;
 use axum::{Extension, Json, Router, routing};
 use data_encoding::HEXLOWER;
+use hydrascale_cluster::AuditEvent;
 use hydrascale_core::netmap::user_profile;
 use hydrascale_core::rights::{Area, Rights};
 use hydrascale_core::state::{State, subscribed_kinds, subscription_names};
@@ -15,12 +16,11 @@ use hydrascale_proto::state::v1::{
 use reqwest::Url;
 use serde::{Deserialize, Serialize};
 
-use crate::api::body::JsonBody;
-use crate::api::caller::Caller;
-use crate::api::error::{ApiError, ErrorKind};
-use crate::api::json::Empty;
-use crate::api::state::{ApiState, ReadState};
-use crate::cluster::AuditEvent;
+use crate::body::JsonBody;
+use crate::caller::Caller;
+use crate::error::{ApiError, ErrorKind};
+use crate::json::Empty;
+use crate::state::{ApiState, ReadState};
 use crate::webhooks::{Field, SecretError, revealed_area};
 
 const PROVIDERS: [(&str, WebhookProvider); 5] = [
@@ -283,8 +283,8 @@ impl From<SecretError> for ApiError {
 mod tests {
     use serde_json::{Value, json};
 
-    use crate::api::Access;
-    use crate::api::testing::TestTailnet;
+    use crate::Access;
+    use crate::testing::TestTailnet;
 
     const ALL: &str = "/api/v2/tailnet/-/webhooks";
     const ONE: &str = "/api/v2/webhooks/1";

@@ -22,7 +22,7 @@ impl Address {
         } else {
             format!("https://{text}")
         };
-        let url = crate::config::ServerUrl::parse(&url)
+        let url = hydrascale_config::ServerUrl::parse(&url)
             .map_err(|problem| format!("{text:?} {problem}"))?;
         Ok(Self::Host {
             tls: url.is_https(),

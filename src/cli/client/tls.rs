@@ -3,12 +3,11 @@
 
 use std::sync::{Arc, OnceLock};
 
+use hydrascale_net::unverified_tls::AcceptAll;
 use rustls::crypto::aws_lc_rs;
 use rustls::{ClientConfig, RootCertStore};
 use rustls_pki_types::ServerName;
 use tokio_rustls::TlsConnector;
-
-use crate::unverified_tls::AcceptAll;
 
 /// Creates TLS connections; loads the certificate authorities for the first one.
 pub(super) struct Connector {

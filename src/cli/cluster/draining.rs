@@ -4,6 +4,7 @@
 use std::time::Duration;
 
 use anyhow::bail;
+use hydrascale_cluster::{ClusterReport, MemberReport};
 use serde_json::json;
 
 use super::super::context::Context;
@@ -11,7 +12,6 @@ use super::follow::{
     MemberRef, change, find, follow, follow_member, is_refusal, print_result, status,
 };
 use super::members::MemberArgs;
-use crate::cluster::{ClusterReport, MemberReport};
 
 pub(super) async fn drain(args: MemberArgs, context: &mut Context<'_, '_>) -> anyhow::Result<()> {
     let member = find(context, &args.replica).await?;

@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, bail};
 use clap::Args;
+use hydrascale_cluster::{ClusterReport, MemberReport};
 use hydrascale_core::types::ReplicaId;
 use serde::Serialize;
 
@@ -12,7 +13,6 @@ use super::super::args::parse_duration;
 use super::super::client::ClientError;
 use super::super::context::Context;
 use super::super::value::Value;
-use crate::cluster::{ClusterReport, MemberReport};
 
 /// Interval of status requests while a change is followed.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);

@@ -3,15 +3,15 @@
 
 use clap::Args;
 use data_encoding::HEXLOWER;
+use hydrascale_api::cluster::json::{
+    ActiveSealingKey, RenewCertificates, RotateAuthority, RotateSealingKey, RotateTokenKey,
+};
+use hydrascale_cluster::ClusterReport;
 use hydrascale_core::types::ReplicaId;
 use hydrascale_raft::{KeyId, MemberStatus};
 
 use super::super::context::Context;
 use super::follow::{FollowArgs, change, find, follow, print_result, status};
-use crate::api::cluster::json::{
-    ActiveSealingKey, RenewCertificates, RotateAuthority, RotateSealingKey, RotateTokenKey,
-};
-use crate::cluster::ClusterReport;
 
 #[derive(Debug, Args)]
 pub(in crate::cli) struct RotateCertificatesArgs {

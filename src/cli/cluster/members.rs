@@ -3,13 +3,13 @@
 
 use anyhow::Context as _;
 use clap::Args;
+use hydrascale_api::cluster::json::{ChangeMember, MembershipChanged, TransferLeadership};
+use hydrascale_cluster::{ClusterReport, MemberReport};
 use hydrascale_core::types::ReplicaId;
 use serde_json::json;
 
 use super::super::context::Context;
 use super::follow::{FollowArgs, change, find, follow_member, print_result, status};
-use crate::api::cluster::json::{ChangeMember, MembershipChanged, TransferLeadership};
-use crate::cluster::{ClusterReport, MemberReport};
 
 /// Note on a change that is recorded but not yet in effect.
 pub(super) const PENDING_NOTE: &str =

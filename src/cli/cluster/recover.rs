@@ -4,6 +4,8 @@ use std::sync::Arc;
 
 use anyhow::bail;
 use clap::Args;
+use hydrascale_cluster::Machine;
+use hydrascale_cluster::backup::sealing_key_of;
 use hydrascale_core::types::Timestamp;
 use hydrascale_raft::{
     Cause, ContactResult, Loss, LostMember, RecoverError, Recovered, ReplicaConfig, StateMachine,
@@ -14,8 +16,6 @@ use super::super::data_owner::check_data_owner;
 use super::super::progress::Count;
 use super::super::sealing::check_sealing_key;
 use super::super::value::Value;
-use crate::backup::sealing_key_of;
-use crate::cluster::Machine;
 use crate::server::raft_config;
 
 #[derive(Debug, Args)]

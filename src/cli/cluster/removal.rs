@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::bail;
 use clap::Args;
+use hydrascale_api::cluster::json::{ChangeMember, ReplaceMember};
 use hydrascale_core::types::ReplicaId;
 use serde_json::json;
 
@@ -19,7 +20,6 @@ use super::follow::{
 };
 use super::members::{PENDING_NOTE, catch_up_progress};
 use super::tokens;
-use crate::api::cluster::json::{ChangeMember, ReplaceMember};
 
 /// File in the data folder with the replica's id and the flag that the cluster has removed it.
 const IDENTITY: &str = "identity.json";

@@ -1,10 +1,10 @@
 //! `cluster reset-time`: lists what a reset of the cluster time changes, and then makes it.
 
 use clap::Args;
+use hydrascale_api::cluster::json::{AffectedKey, ResetTime, TimeReset};
 
 use super::super::context::Context;
 use super::super::table::Table;
-use crate::api::cluster::json::{AffectedKey, ResetTime, TimeReset};
 
 #[derive(Debug, Args)]
 pub(in crate::cli) struct ResetTimeArgs {

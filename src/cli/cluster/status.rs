@@ -1,9 +1,10 @@
 //! `cluster status`: the state of the cluster in a few lines, and a table of its members.
 
+use hydrascale_cluster::{ClusterReport, MemberReport, UpgradePhase};
+
 use super::super::context::Context;
 use super::super::table::{Cell, Table};
 use super::{keys, members, upgrade};
-use crate::cluster::{ClusterReport, MemberReport, UpgradePhase};
 
 pub(super) async fn status(context: &mut Context<'_, '_>) -> anyhow::Result<()> {
     let answer = context.api()?.get("/cluster/status").await?;

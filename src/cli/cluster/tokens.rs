@@ -4,6 +4,7 @@
 use std::time::Duration;
 
 use clap::Subcommand;
+use hydrascale_api::cluster::json::{CreateJoinToken, JoinTokens};
 use hydrascale_core::types::{ReplicaId, Timestamp};
 use hydrascale_raft::JoinTokenStatus;
 
@@ -14,7 +15,6 @@ use super::super::table::Table;
 use super::super::time;
 use super::super::value::Value;
 use super::follow::MemberRef;
-use crate::api::cluster::json::{CreateJoinToken, JoinTokens};
 
 const TOKENS: &str = "/cluster/join-token";
 

@@ -5,13 +5,13 @@ use std::time::Duration;
 
 use anyhow::bail;
 use clap::{Args, Subcommand};
+use hydrascale_api::cluster::json::UpgradeFinalized;
+use hydrascale_cluster::{ClusterReport, UpgradeStatus};
 use hydrascale_raft::Levels;
 use serde_json::json;
 
 use super::super::context::Context;
 use super::follow::{follow, parse_wait};
-use crate::api::cluster::json::UpgradeFinalized;
-use crate::cluster::{ClusterReport, UpgradeStatus};
 
 #[derive(Debug, Subcommand)]
 pub(in crate::cli) enum UpgradeCommand {

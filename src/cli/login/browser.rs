@@ -7,6 +7,8 @@ use anyhow::Context as _;
 use axum::extract::Query;
 use axum::http::StatusCode;
 use axum::{Router, routing};
+use hydrascale_config::Environment;
+use hydrascale_net::page::Page;
 use openidconnect::PkceCodeChallenge;
 use serde::Deserialize;
 use tokio::net::TcpListener;
@@ -16,8 +18,6 @@ use tokio_util::sync::CancellationToken;
 
 use super::server::{Server, refusal, within_lifetime};
 use crate::cli::output::Output;
-use crate::config::Environment;
-use crate::page::Page;
 
 /// Time for sending the last page; browsers also open connections that they never use.
 const SHUTDOWN_WAIT: Duration = Duration::from_secs(1);

@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
+use hydrascale_config::Environment;
 use serde::Deserialize;
 
 use super::server::{Server, refusal};
 use crate::cli::output::Output;
-use crate::config::Environment;
 
 #[derive(Deserialize)]
 struct Authorization {

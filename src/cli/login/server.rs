@@ -4,13 +4,13 @@ use std::time::Duration;
 
 use anyhow::{anyhow, bail};
 use http_body_util::{BodyExt, Limited};
+use hydrascale_config::{ClientConfig, ServerUrl};
 use hydrascale_core::state::CLI_LOGIN_LIFETIME;
 use reqwest::header::CONTENT_TYPE;
 use tokio::time::{sleep, timeout};
 
 use crate::cli::client::escape;
 use crate::cli::value::Value;
-use crate::config::{ClientConfig, ServerUrl};
 
 /// Maximum size of a response; real ones have a few hundred bytes.
 const RESPONSE_BYTES_MAX: usize = 16 * 1024;

@@ -8,15 +8,15 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::CommandFactory as _;
+use hydrascale_api::testing::TestTailnet;
+use hydrascale_config::Environment;
 use hydrascale_proto::state::v1::OpenMapStream;
 use hydrascale_proto::state::v1::command::Op;
 use tempfile::TempDir;
 use tokio::runtime::Runtime;
 
 use super::{call, environment, mask, serve, start_replica};
-use crate::api::testing::TestTailnet;
 use crate::cli::command::Cli;
-use crate::config::Environment;
 
 /// Groups of commands that have one form.
 const ONE_FORM: [&str; 15] = [

@@ -3,6 +3,9 @@
 
 use std::time::Duration;
 
+use hydrascale_api::testing::TestTailnet;
+use hydrascale_cluster::{Cluster, LocalControl};
+use hydrascale_config::Environment;
 use hydrascale_core::types::ReplicaId;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{CloseMapStream, MapStreamNo, OpenMapStream, ReplicaDown};
@@ -10,10 +13,7 @@ use tempfile::TempDir;
 use tokio::runtime::Runtime;
 
 use super::{call, environment, replica_variables, serve};
-use crate::api::testing::TestTailnet;
 use crate::cli::time;
-use crate::cluster::{Cluster, LocalControl};
-use crate::config::Environment;
 
 /// Three replicas and a node. Replica 1 leads and answers the commands; leadership is never handed
 /// over.

@@ -9,11 +9,11 @@ use axum::extract::Request;
 use axum::middleware::{self, Next};
 use axum::response::Response;
 use futures::stream;
+use hydrascale_api::Access;
+use hydrascale_api::testing::TestTailnet;
 use hydrascale_core::types::ReplicaId;
 
 use super::{call, environment, serve_router};
-use crate::api::Access;
-use crate::api::testing::TestTailnet;
 
 /// Executes a request, but breaks the connection instead of sending the response.
 async fn lose_response(request: Request, next: Next) -> Response {

@@ -1,13 +1,16 @@
-//! Import of single rows, for tests.
+//! Imported rows and hashes, for tests.
 
+use argon2::password_hash::SaltString;
+use argon2::{Argon2, Params, PasswordHasher};
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::import_step::Change;
 use hydrascale_proto::state::v1::{ImportRows, ImportStep};
 
-use crate::cluster::Cluster;
+use crate::Cluster;
 
 impl Cluster {
-    pub(crate) async fn import_row(&self, change: Change) {
+    /// Imports one row.
+    pub async fn import_row(&self, change: Change) {
         let steps = vec![ImportStep {
             change: Some(change),
             ..Default::default()
@@ -16,4 +19,17 @@ impl Cluster {
             .await
             .unwrap();
     }
+}
+
+/// Returns a cheap bcrypt hash.
+pub fn bcrypt_of(secret: &[u8]) -> String {
+    let parts = bcrypt::hash_with_salt(secret, 4, [1; 16]).unwrap();
+    parts.format_for_version(bcrypt::Version::TwoA)
+}
+
+/// Returns a cheap Argon2 hash.
+pub fn argon2_of(secret: &[u8]) -> String {
+    let salt = SaltString::encode_b64(&[1; 16]).unwrap();
+    let hasher = Argon2::from(Params::new(8, 2, 1, None).unwrap());
+    hasher.hash_password(secret, &salt).unwrap().to_string()
 }

@@ -3,7 +3,7 @@
 use hydrascale_core::state::UserRole;
 
 use super::{MINIMAL, check, check_with, errors, notices};
-use crate::config::{ClientSecret, PkceMethod};
+use crate::{ClientSecret, PkceMethod};
 
 const CLIENT: &str = "issuer: 'https://id.example/', client_id: a, client_secret: hush";
 

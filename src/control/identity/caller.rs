@@ -4,14 +4,14 @@
 use std::sync::Arc;
 
 use axum::http::StatusCode;
+use hydrascale_cluster::ProposeError;
 use hydrascale_core::state::{Node, State};
 use hydrascale_core::types::{NodeId, NodeKey};
 
-use crate::cluster::ProposeError;
-use crate::control::context::Control;
-use crate::control::metrics::Limit;
-use crate::control::reply::Reply;
-use crate::control::session::Session;
+use crate::context::Control;
+use crate::metrics::Limit;
+use crate::reply::Reply;
+use crate::session::Session;
 
 /// Feature level of the commands behind these requests.
 const FEATURE_LEVEL: u32 = 3;

@@ -11,9 +11,9 @@ use serde::Deserialize;
 use serde_json::{Map, Value};
 
 use super::caller::{authenticate, not_stored};
-use crate::control::metrics::Limit;
-use crate::control::reply::Reply;
-use crate::control::session::Session;
+use crate::metrics::Limit;
+use crate::reply::Reply;
+use crate::session::Session;
 
 /// `tailcfg.SetDeviceAttributesRequest`.
 #[derive(Default, Deserialize)]
@@ -24,10 +24,7 @@ struct Request {
 }
 
 /// Stores all attributes of the request or none. Refused and unchanged values cost no log entry.
-pub(in crate::control) async fn handle(
-    session: &Session,
-    body: RecvStream,
-) -> Result<Reply, Reply> {
+pub(crate) async fn handle(session: &Session, body: RecvStream) -> Result<Reply, Reply> {
     let control = &session.control;
     let request: Request = session.read_message(body).await?;
     let key = request.node_key;

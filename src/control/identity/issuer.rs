@@ -15,19 +15,19 @@ use tokio::time::timeout;
 
 use super::caller::{current_state, not_stored};
 use super::signing_key::{self, ALGORITHM};
-use crate::control::context::Control;
-use crate::control::limits::{BARRIER_TIMEOUT, STALE_SERVICE_MAX};
-use crate::control::reply::Reply;
+use crate::context::Control;
+use crate::limits::{BARRIER_TIMEOUT, STALE_SERVICE_MAX};
+use crate::reply::Reply;
 
 /// Path of the discovery document.
-pub(in crate::control) const DISCOVERY_PATH: &str = "/.well-known/openid-configuration";
+pub(crate) const DISCOVERY_PATH: &str = "/.well-known/openid-configuration";
 /// Path of the public keys.
-pub(in crate::control) const KEYS_PATH: &str = "/.well-known/jwks.json";
+pub(crate) const KEYS_PATH: &str = "/.well-known/jwks.json";
 /// Time for which a retired key stays published: much longer than its tokens are valid.
 const RETIRED_KEY_LIFE: Duration = Duration::from_hours(1);
 
 /// Serves the discovery document.
-pub(in crate::control) async fn discovery(State(control): State<Control>) -> Json<Value> {
+pub(crate) async fn discovery(State(control): State<Control>) -> Json<Value> {
     let issuer = &control.options().server_url;
     Json(json!({
         "issuer": issuer,
@@ -45,7 +45,7 @@ pub(in crate::control) async fn discovery(State(control): State<Control>) -> Jso
 
 /// Serves the public keys. Without a leader they come from the local state, so that issued tokens
 /// can still be verified, but not indefinitely: a key may have been revoked.
-pub(in crate::control) async fn keys(
+pub(crate) async fn keys(
     State(control): State<Control>,
 ) -> Result<Json<Value>, (StatusCode, String)> {
     let ready = match timeout(BARRIER_TIMEOUT, current_state(&control)).await {

@@ -2,14 +2,13 @@
 
 use aws_lc_rs::encoding::AsDer;
 use aws_lc_rs::rsa::{KeyPair, KeySize};
+use hydrascale_cluster::encryption::{decrypt, encrypt};
 use hydrascale_core::types::MachinePrivateKey;
 use hydrascale_proto::state::v1::TokenKey;
 use jsonwebtoken::jwk::{Jwk, PublicKeyUse, ThumbprintHash};
 use jsonwebtoken::{Algorithm, EncodingKey, Header};
 use serde_json::{Value, json};
 use x509_parser::der_parser::parse_der;
-
-use crate::encryption::{decrypt, encrypt};
 
 /// The only algorithm that OpenID Connect requires, and so all cloud providers accept.
 pub(super) const ALGORITHM: Algorithm = Algorithm::RS256;

@@ -14,11 +14,11 @@ use uuid::Uuid;
 
 use super::caller::authenticate;
 use super::{issuer, signing_key};
-use crate::control::context::Control;
-use crate::control::limits::AUDIENCE_BYTES_MAX;
-use crate::control::metrics::Limit;
-use crate::control::reply::Reply;
-use crate::control::session::Session;
+use crate::context::Control;
+use crate::limits::AUDIENCE_BYTES_MAX;
+use crate::metrics::Limit;
+use crate::reply::Reply;
+use crate::session::Session;
 
 /// Lifetime of a token in seconds. It is short because a single token cannot be revoked.
 const TOKEN_LIFE_S: i64 = 300;
@@ -34,10 +34,7 @@ struct Request {
 }
 
 /// Returns a `tailcfg.TokenResponse`.
-pub(in crate::control) async fn handle(
-    session: &Session,
-    body: RecvStream,
-) -> Result<Reply, Reply> {
+pub(crate) async fn handle(session: &Session, body: RecvStream) -> Result<Reply, Reply> {
     let control = &session.control;
     let Request { node_key, audience } = session.read_message(body).await?;
     if !(1..=AUDIENCE_BYTES_MAX).contains(&audience.len()) {

@@ -13,15 +13,15 @@ use hydrascale_proto::state::v1::command::Op;
 use serde_json::json;
 
 use super::caller::{current_state, limit_rate, not_stored};
-use crate::control::metrics::Limit;
-use crate::control::reply::Reply;
-use crate::control::session::Session;
+use crate::metrics::Limit;
+use crate::reply::Reply;
+use crate::session::Session;
 
 /// Seconds after which a client may try again if too many checks are pending: a person decides them.
 const PENDING_RETRY_S: u32 = 30;
 
 /// Returns a `tailcfg.WebClientAuthResponse`.
-pub(in crate::control) async fn handle(session: &Session, path: &str) -> Result<Reply, Reply> {
+pub(crate) async fn handle(session: &Session, path: &str) -> Result<Reply, Reply> {
     let expected = "must end with init/SRC/to/DST or wait/SRC/to/DST/ID, with two node ids";
     let (src, dst, auth_id) = parse(path).ok_or_else(|| Reply::bad_field("path", expected))?;
     if let Err(wait) = session.take_ssh_request() {

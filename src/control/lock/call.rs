@@ -3,14 +3,14 @@
 use std::sync::Arc;
 
 use axum::http::StatusCode;
+use hydrascale_cluster::ProposeError;
 use hydrascale_core::lock::{Authority, LOCK_ATTRIBUTE};
 use hydrascale_core::policy::Engine;
 use hydrascale_core::state::{Node, State};
 use hydrascale_proto::state::v1::command::Op;
 
-use crate::cluster::ProposeError;
-use crate::control::context::Control;
-use crate::control::reply::Reply;
+use crate::context::Control;
+use crate::reply::Reply;
 
 /// Request of a node. Its state is linearizable unless the client only fetches updates.
 pub(super) struct Call<'a> {

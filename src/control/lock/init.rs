@@ -3,13 +3,14 @@
 use bytes::Bytes;
 use hydrascale_core::lock::{Update, disablement_value};
 use hydrascale_core::tailcfg::{Base64, TkaRequest, TkaResponse, TkaSignInfo};
-use hydrascale_proto::state::v1::{self as pb, command::Op};
+use hydrascale_proto::state::v1::command::Op;
+use hydrascale_proto::state::v1::{self as pb};
 
 use super::call::{Call, conflict};
 use super::signatures::verified_direct;
-use crate::control::limits::LOCK_SECRET_BYTES_MAX;
-use crate::control::metrics::Limit;
-use crate::control::reply::Reply;
+use crate::limits::LOCK_SECRET_BYTES_MAX;
+use crate::metrics::Limit;
+use crate::reply::Reply;
 
 /// Number of signatures in one command, about 90 KiB: keeps an apply step short.
 const SIGNATURES_PER_COMMAND: usize = 512;

@@ -4,12 +4,13 @@ use axum::http::StatusCode;
 use hydrascale_core::lock::{KeySignature, LockError};
 use hydrascale_core::tailcfg::{Base64, TkaRequest, TkaResponse};
 use hydrascale_core::types::LockKey;
-use hydrascale_proto::state::v1::{self as pb, command::Op};
+use hydrascale_proto::state::v1::command::Op;
+use hydrascale_proto::state::v1::{self as pb};
 
 use super::call::{Call, conflict};
-use crate::control::limits::AFFECTED_BYTES_MAX;
-use crate::control::metrics::Limit;
-use crate::control::reply::Reply;
+use crate::limits::AFFECTED_BYTES_MAX;
+use crate::metrics::Limit;
+use crate::reply::Reply;
 
 /// Decodes and verifies a signature that one node made for another.
 pub(super) fn verified_direct(field: &str, bytes: &Base64) -> Result<KeySignature, Reply> {

@@ -7,11 +7,12 @@ use bytes::Bytes;
 use hydrascale_core::lock::{LockError, Update, UpdateHash};
 use hydrascale_core::state::State;
 use hydrascale_core::tailcfg::{Base64, TkaRequest, TkaResponse};
-use hydrascale_proto::state::v1::{self as pb, command::Op};
+use hydrascale_proto::state::v1::command::Op;
+use hydrascale_proto::state::v1::{self as pb};
 
 use super::call::{Call, conflict, not_enabled};
-use crate::control::metrics::Limit;
-use crate::control::reply::Reply;
+use crate::metrics::Limit;
+use crate::reply::Reply;
 
 /// Returns the secret of the client's lock if that was disabled. No later state changes the result.
 pub(super) fn known_secret(state: &State, request: &TkaRequest) -> Option<TkaResponse> {

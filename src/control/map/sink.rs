@@ -5,11 +5,11 @@ use std::task::{Context, Poll};
 
 use bytes::Bytes;
 use h2::SendStream;
+use hydrascale_maps::map_stream::{FrameSink, SinkError};
 use tokio::time::timeout;
 
-use crate::control::keep_alive::Progress;
-use crate::control::limits::STALL_TIMEOUT;
-use crate::map_stream::{FrameSink, SinkError};
+use crate::keep_alive::Progress;
+use crate::limits::STALL_TIMEOUT;
 
 /// Part of the client's window that is reserved for the next small frames, in bytes. Each
 /// reservation wakes the task once more.

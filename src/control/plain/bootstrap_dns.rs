@@ -5,7 +5,7 @@ use axum::extract::{RawQuery, State};
 use axum::http::{HeaderValue, header};
 use axum::response::{IntoResponse, Response};
 
-use crate::control::context::Control;
+use crate::context::Control;
 
 /// Returns the addresses of the requested name, or of all names if it is unknown or absent.
 pub(super) async fn bootstrap_dns(

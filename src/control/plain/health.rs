@@ -8,11 +8,11 @@ use axum::Json;
 use axum::extract::State;
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
+use hydrascale_cluster::describe_offset;
+use hydrascale_net::version::HEADSCALE_API;
 
-use crate::cluster::describe_offset;
-use crate::control::context::Control;
-use crate::control::limits::LAG_READY_MAX;
-use crate::control::options::HEADSCALE_API;
+use crate::context::Control;
+use crate::limits::LAG_READY_MAX;
 
 const NOT_CAUGHT_UP: &str = "this replica has not caught up since it started or resumed";
 const CONTENT_TYPE: &str = "application/health+json";

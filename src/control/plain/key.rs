@@ -8,7 +8,7 @@ use hydrascale_core::types::MachineKey;
 use serde::Serialize;
 
 use super::response::text;
-use crate::control::context::Control;
+use crate::context::Control;
 
 /// First capability version with Noise; older clients get an empty response, as from headscale.
 const NOISE_CAPVER: u32 = 39;

@@ -5,11 +5,11 @@ use axum::extract::{Path, State};
 use axum::http::{StatusCode, header};
 use axum::response::{Html, IntoResponse, Response};
 use hydrascale_core::state::secret::AuthId;
+use hydrascale_net::page::Page;
 use uuid::Uuid;
 
 use super::response::text;
-use crate::control::context::Control;
-use crate::page::Page;
+use crate::context::Control;
 
 pub(super) async fn blank() -> Html<&'static str> {
     Html("<!DOCTYPE html><html lang=\"en\"><head><title></title></head><body></body></html>")

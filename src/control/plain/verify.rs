@@ -6,16 +6,16 @@ use axum::extract::State;
 use axum::extract::rejection::BytesRejection;
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
+use hydrascale_cluster::ReadError;
 use hydrascale_core::tailcfg;
 use hydrascale_core::types::NodeKey;
 use serde::{Deserialize, Serialize};
 use tokio::time::timeout;
 
 use super::response::text;
-use crate::cluster::ReadError;
-use crate::control::context::Control;
-use crate::control::limits::BARRIER_TIMEOUT;
-use crate::control::metrics::Limit;
+use crate::context::Control;
+use crate::limits::BARRIER_TIMEOUT;
+use crate::metrics::Limit;
 
 #[derive(Default, Deserialize)]
 #[serde(rename_all = "PascalCase", default)]

@@ -1,10 +1,10 @@
 //! Audit records of registrations: those that are refused, and those that change a node's owner.
 
+use hydrascale_cluster::AuditEvent;
 use hydrascale_core::state::State;
 use hydrascale_core::state::secret::{SecretKind, SecretText};
 
 use super::{Registration, step};
-use crate::cluster::AuditEvent;
 
 impl Registration {
     /// Describes this registration. Only a key that is still valid counts as the actor, so that

@@ -9,13 +9,14 @@ use hydrascale_core::lock::KeySignature;
 use hydrascale_core::state::{State, required_level};
 use hydrascale_core::tailcfg::{Base64, RegisterResponse};
 use hydrascale_core::types::LockKey;
-use hydrascale_proto::state::v1::{self as pb, command::Op};
+use hydrascale_proto::state::v1::command::Op;
+use hydrascale_proto::state::v1::{self as pb};
 use tokio::time::timeout;
 
 use super::Registration;
-use crate::control::limits::LOCK_KEY_WAIT;
-use crate::control::metrics::Limit;
-use crate::control::reply::Reply;
+use crate::limits::LOCK_KEY_WAIT;
+use crate::metrics::Limit;
+use crate::reply::Reply;
 
 impl Registration {
     /// Returns the values to store; `None` without any, or below the feature level for them.

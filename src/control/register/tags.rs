@@ -2,11 +2,10 @@
 
 use std::collections::BTreeSet;
 
+use hydrascale_cluster::Cluster;
 use hydrascale_core::policy::{Owner, Permissions};
 use hydrascale_core::state::{PreAuthKey, State};
 use hydrascale_proto::state::v1::TagGrant;
-
-use crate::cluster::Cluster;
 
 /// Requested tags that the key does not have itself.
 #[derive(Default)]

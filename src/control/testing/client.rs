@@ -20,14 +20,14 @@ use crate::noise::{NoiseStream, handshake};
 
 /// Test client with its keys.
 #[derive(Clone)]
-pub(in crate::control) struct TestClient {
-    pub(in crate::control) machine: MachinePrivateKey,
-    pub(in crate::control) node_key: NodeKey,
-    pub(in crate::control) capver: u16,
+pub(crate) struct TestClient {
+    pub(crate) machine: MachinePrivateKey,
+    pub(crate) node_key: NodeKey,
+    pub(crate) capver: u16,
 }
 
 impl TestClient {
-    pub(in crate::control) fn new(seed: u8) -> Self {
+    pub(crate) fn new(seed: u8) -> Self {
         Self {
             machine: MachinePrivateKey::from_bytes([seed; 32]),
             node_key: Self::node_key(seed),
@@ -36,14 +36,14 @@ impl TestClient {
     }
 
     /// Returns a node key that no other seed has.
-    pub(in crate::control) fn node_key(seed: u8) -> NodeKey {
+    pub(crate) fn node_key(seed: u8) -> NodeKey {
         let private = MachinePrivateKey::from_bytes([seed ^ 0x80; 32]);
         NodeKey::from_bytes(*private.public().as_bytes())
     }
 
     /// Sends the `/ts2021` request and reads the head of the response; returns the upgraded
     /// connection with the Noise state.
-    pub(in crate::control) async fn upgrade(
+    pub(crate) async fn upgrade(
         &self,
         server: &TestServer,
     ) -> Result<
@@ -73,7 +73,7 @@ impl TestClient {
         Ok((TokioIo::new(upgraded), noise))
     }
 
-    pub(in crate::control) fn initiator(&self) -> snow::HandshakeState {
+    pub(crate) fn initiator(&self) -> snow::HandshakeState {
         let prologue = format!("Tailscale Control Protocol v{}", self.capver);
         snow::Builder::new("Noise_IK_25519_ChaChaPoly_BLAKE2s".parse().unwrap())
             .local_private_key(self.machine.expose_bytes())
@@ -86,7 +86,7 @@ impl TestClient {
             .unwrap()
     }
 
-    pub(in crate::control) fn initiation(&self, noise: &mut snow::HandshakeState) -> Vec<u8> {
+    pub(crate) fn initiation(&self, noise: &mut snow::HandshakeState) -> Vec<u8> {
         let mut message = vec![0; handshake::INITIATION_LEN];
         message[..2].copy_from_slice(&self.capver.to_be_bytes());
         message[2..5].copy_from_slice(&[1, 0, 96]);
@@ -96,7 +96,7 @@ impl TestClient {
 
     /// Reads the server's handshake response and returns the record layer; the early payload is not
     /// read yet.
-    pub(in crate::control) async fn secure<T: AsyncRead + AsyncWrite + Unpin>(
+    pub(crate) async fn secure<T: AsyncRead + AsyncWrite + Unpin>(
         mut io: T,
         mut noise: snow::HandshakeState,
     ) -> NoiseStream<T> {
@@ -114,7 +114,7 @@ impl TestClient {
     }
 
     /// Sends the WebSocket variant of the upgrade, as clients in a browser do.
-    pub(in crate::control) async fn upgrade_websocket(
+    pub(crate) async fn upgrade_websocket(
         &self,
         server: &TestServer,
         handshake: Option<&[u8]>,
@@ -144,7 +144,7 @@ impl TestClient {
     }
 
     /// Opens a session that is ready for requests.
-    pub(in crate::control) async fn dial(&self, server: &TestServer) -> TestSession {
+    pub(crate) async fn dial(&self, server: &TestServer) -> TestSession {
         let (io, noise) = self.upgrade(server).await.unwrap();
         let mut stream = Self::secure(io, noise).await;
         let mut head = [0; 9];
@@ -158,7 +158,7 @@ impl TestClient {
     }
 
     /// Returns a registration as written by Go's client; `edit` changes members.
-    pub(in crate::control) fn register_request(&self, edit: Value) -> Value {
+    pub(crate) fn register_request(&self, edit: Value) -> Value {
         let mut request = json!({
             "Version": self.capver,
             "NodeKey": self.node_key,
@@ -175,7 +175,7 @@ impl TestClient {
 
 impl TestClient {
     /// Returns a streaming map request; `edit` changes members.
-    pub(in crate::control) fn map_request(&self, edit: Value) -> Value {
+    pub(crate) fn map_request(&self, edit: Value) -> Value {
         let mut request = json!({
             "Version": self.capver,
             "KeepAlive": true,

@@ -15,7 +15,7 @@ use crate::noise::NoiseStream;
 const ZSTD_MAGIC: [u8; 4] = [0x28, 0xb5, 0x2f, 0xfd];
 
 /// Open session; dropping it closes it.
-pub(in crate::control) struct TestSession {
+pub(crate) struct TestSession {
     requests: SendRequest<Bytes>,
     connection: tokio::task::JoinHandle<()>,
 }
@@ -28,7 +28,7 @@ impl Drop for TestSession {
 
 impl TestSession {
     /// Starts HTTP/2 on a stream whose early payload has been read.
-    pub(in crate::control) async fn start<T>(stream: NoiseStream<T>) -> Self
+    pub(crate) async fn start<T>(stream: NoiseStream<T>) -> Self
     where
         T: AsyncRead + AsyncWrite + Unpin + Send + 'static,
     {
@@ -44,7 +44,7 @@ impl TestSession {
     }
 
     /// Sends a request; returns the status and the body, which has yet to be read.
-    pub(in crate::control) async fn send(
+    pub(crate) async fn send(
         &self,
         method: Method,
         path: &str,
@@ -72,7 +72,7 @@ impl TestSession {
     }
 
     /// Sends the head of a request; the test sends the body.
-    pub(in crate::control) async fn open(
+    pub(crate) async fn open(
         &self,
         method: Method,
         path: &str,
@@ -89,7 +89,7 @@ impl TestSession {
     }
 
     /// Sends a request and reads the complete response.
-    pub(in crate::control) async fn exchange(
+    pub(crate) async fn exchange(
         &self,
         method: Method,
         path: &str,
@@ -104,19 +104,19 @@ impl TestSession {
     }
 
     /// Opens a map stream.
-    pub(in crate::control) async fn map(&self, request: &Value) -> TestFrames {
+    pub(crate) async fn map(&self, request: &Value) -> TestFrames {
         let sent = self.send(Method::POST, "/machine/map", request.to_string());
         let (status, stream) = within(sent).await.unwrap();
         assert_eq!(status, StatusCode::OK);
         TestFrames::new(stream)
     }
 
-    pub(in crate::control) async fn post(&self, path: &str, body: &Value) -> (StatusCode, String) {
+    pub(crate) async fn post(&self, path: &str, body: &Value) -> (StatusCode, String) {
         self.exchange(Method::POST, path, body.to_string()).await
     }
 
     /// Sends a registration and returns the response message.
-    pub(in crate::control) async fn register(&self, request: &Value) -> Value {
+    pub(crate) async fn register(&self, request: &Value) -> Value {
         let (status, body) = self.post("/machine/register", request).await;
         assert_eq!(status, StatusCode::OK, "{body}");
         serde_json::from_str(&body).unwrap()
@@ -124,13 +124,13 @@ impl TestSession {
 }
 
 /// Frames of a map stream.
-pub(in crate::control) struct TestFrames {
+pub(crate) struct TestFrames {
     stream: RecvStream,
     buffer: BytesMut,
 }
 
 impl TestFrames {
-    pub(in crate::control) fn new(stream: RecvStream) -> Self {
+    pub(crate) fn new(stream: RecvStream) -> Self {
         Self {
             stream,
             buffer: BytesMut::new(),
@@ -138,7 +138,7 @@ impl TestFrames {
     }
 
     /// Returns the next message; `None` at the end of the stream, for any reason.
-    pub(in crate::control) async fn next(&mut self) -> Option<Value> {
+    pub(crate) async fn next(&mut self) -> Option<Value> {
         loop {
             if let Some((len, rest)) = self.buffer.split_first_chunk() {
                 let len = u32::from_le_bytes(*len) as usize;

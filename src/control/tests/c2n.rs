@@ -6,7 +6,9 @@ use std::time::Duration;
 use axum::http::Method;
 use bytes::Bytes;
 use futures::StreamExt;
+use hydrascale_config::ProbeConfig;
 use hydrascale_core::types::{NodeId, ReplicaId};
+use hydrascale_maps::c2n::{ANSWER_BYTES_MAX, AnswerError, C2n, ECHO, Prober};
 use hydrascale_proto::relay::v1::MeshBatch;
 use hydrascale_proto::state::v1 as pb;
 use hydrascale_proto::state::v1::command::Op;
@@ -18,8 +20,6 @@ use super::super::testing::{
     PATIENCE, SERVER_URL, TestClient, TestFrames, TestServer, TestSession,
 };
 use super::map::{join, server_with_key, stored};
-use crate::c2n::{ANSWER_BYTES_MAX, AnswerError, C2n, ECHO, Prober};
-use crate::config::ProbeConfig;
 
 const SUBNET: &str = "10.1.0.0/16";
 

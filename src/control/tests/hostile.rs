@@ -5,6 +5,7 @@ use std::time::Duration;
 use axum::http::{Method, Request, StatusCode};
 use bytes::Bytes;
 use hydrascale_budget::{Budget, Limits};
+use hydrascale_net::clock::block_on_paused;
 use proptest::prelude::*;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::time::{Instant, timeout};
@@ -14,7 +15,6 @@ use super::super::limits::{self, LARGE_BODIES_MAX, LARGE_BODY_BYTES};
 use super::super::metrics::Limit;
 use super::super::testing::{TestClient, TestServer, within};
 use super::map::registered;
-use crate::fuzz::block_on;
 
 #[tokio::test]
 async fn garbage_at_each_layer_closes_only_that_connection() {
@@ -241,7 +241,7 @@ proptest! {
         start in prop::sample::select(vec!["", "GET ", "POST /ts2021 HTTP/1.1\r\n"]),
         bytes in prop::collection::vec(any::<u8>(), 0..200),
     ) {
-        block_on(async {
+        block_on_paused(async {
             let server = TestServer::start().await;
             let mut connection = server.connect();
             connection.write_all(start.as_bytes()).await.unwrap();

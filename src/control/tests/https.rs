@@ -3,12 +3,12 @@
 use std::sync::Arc;
 
 use data_encoding::BASE64URL_NOPAD;
+use hydrascale_acme::dns_challenge::Publisher;
 use hydrascale_proto::state::v1 as pb;
 use hydrascale_proto::state::v1::command::Op;
 use serde_json::{Value, json};
 
 use super::super::testing::{TestClient, TestServer, TestSession};
-use crate::dns_challenge::Publisher;
 
 const SET_DNS: &str = "/machine/set-dns";
 

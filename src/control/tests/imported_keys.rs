@@ -1,5 +1,6 @@
 //! Tests of registration with the pre-auth keys of headscale.
 
+use hydrascale_cluster::bcrypt_of;
 use hydrascale_core::state::secret::{SecretKind, SecretText, UNVERIFIED};
 use hydrascale_proto::state::v1::PreAuthKeyRow;
 use hydrascale_proto::state::v1::import_step::Change;
@@ -7,7 +8,6 @@ use prost::Message;
 use serde_json::json;
 
 use super::super::testing::{TestClient, TestServer};
-use crate::imported_hash::tests::bcrypt_of;
 
 #[tokio::test]
 async fn hashed_and_plaintext_keys_admit_nodes_and_wrong_ones_write_nothing() {

@@ -7,12 +7,13 @@ use hydrascale_core::lock::testing::{
 };
 use hydrascale_core::lock::{LOCK_ATTRIBUTE, disablement_value};
 use hydrascale_core::types::NodeId;
-use hydrascale_proto::state::v1::{self as pb, command::Op};
+use hydrascale_proto::state::v1::command::Op;
+use hydrascale_proto::state::v1::{self as pb};
 use serde_json::{Value, json};
 
 use self::tailnet::{Device, Tailnet, hash, next_with, signed, submission, text};
-use crate::control::limits::BODY_BYTES_MAX;
-use crate::control::testing::TestClient;
+use crate::limits::BODY_BYTES_MAX;
+use crate::testing::TestClient;
 
 async fn propose(tailnet: &Tailnet, op: Op) {
     tailnet.server.cluster.propose(op).await.unwrap();

@@ -1,10 +1,10 @@
 //! Tests of log lines: what an administrator sees at the default level.
 
 use axum::http::StatusCode;
+use hydrascale_config::telemetry::LogLines;
 use serde_json::json;
 
 use super::map::registered;
-use crate::telemetry::LogLines;
 
 #[tokio::test]
 async fn a_refused_map_request_is_logged_with_its_session_its_node_and_the_reason() {

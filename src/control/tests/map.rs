@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use axum::http::{Method, StatusCode};
+use hydrascale_config::telemetry::testing::Exports;
 use hydrascale_core::state::Node;
 use hydrascale_core::types::ReplicaId;
 use hydrascale_proto::state::v1 as pb;
@@ -11,7 +12,6 @@ use serde_json::{Value, json};
 
 use super::super::limits;
 use super::super::testing::{PATIENCE, TestClient, TestFrames, TestServer, TestSession, within};
-use crate::telemetry::testing::Exports;
 
 /// Starts a server with a reusable auth key.
 pub(super) async fn server_with_key() -> (TestServer, String) {

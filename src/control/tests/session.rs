@@ -6,6 +6,7 @@ use axum::extract::ws::Message;
 use axum::http::{Method, StatusCode};
 use futures::{SinkExt, StreamExt};
 use hydrascale_core::types::MachinePrivateKey;
+use hydrascale_net::websocket::WebSocketIo;
 use serde_json::json;
 use tokio::io::AsyncReadExt;
 use tokio_tungstenite::tungstenite::{Error as WsError, Message as Ws};
@@ -13,7 +14,6 @@ use tokio_tungstenite::tungstenite::{Error as WsError, Message as Ws};
 use super::super::limits;
 use super::super::metrics::Limit;
 use super::super::testing::{TestClient, TestServer, TestSession, within};
-use crate::websocket::WebSocketIo;
 
 #[tokio::test]
 async fn whoami_names_the_machine_that_the_handshake_proved() {

@@ -2,15 +2,15 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use hydrascale_cluster::imported_hash::is_supported;
 use hydrascale_core::rights::Rights;
 use hydrascale_core::state::secret::{SecretKind, SecretText};
 use hydrascale_core::state::storable_text;
 
 use super::rows::convert_rows;
-use crate::imported_hash::is_supported;
-use crate::migration::document::{ApiKey, OauthClient, OauthToken, PreAuthKey};
-use crate::migration::report::{Kind, Report};
-use crate::migration::tables::{Row, Tables, unreadable};
+use crate::document::{ApiKey, OauthClient, OauthToken, PreAuthKey};
+use crate::report::{Kind, Report};
+use crate::tables::{Row, Tables, unreadable};
 
 pub(super) fn pre_auth_keys(
     tables: &Tables,

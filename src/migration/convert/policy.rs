@@ -3,19 +3,19 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use crate::version::Version;
 use hydrascale_core::policy::{self, Owner, Permissions, PolicyErrors, PolicyUsers, Translation};
 use hydrascale_core::state::{self, POLICY_BYTES_MAX};
 use hydrascale_core::tailcfg::{self, Hostinfo};
 use hydrascale_core::types::UserId;
 
-use crate::migration::document::{Document, User};
-use crate::migration::error::ImportError;
-use crate::migration::report::Report;
-use crate::migration::tables::Tables;
-use crate::migration::version::Version;
+use crate::document::{Document, User};
+use crate::error::ImportError;
+use crate::report::Report;
+use crate::tables::Tables;
 
 /// Returns the newest policy of the database. A damaged row is an error, as it may be the newest.
-pub(in crate::migration) fn stored_policy(tables: &Tables) -> Result<Option<String>, String> {
+pub(crate) fn stored_policy(tables: &Tables) -> Result<Option<String>, String> {
     let mut newest = None;
     for row in tables.rows("policies") {
         row.id()?;

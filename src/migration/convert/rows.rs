@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use crate::migration::report::{Kind, Report};
-use crate::migration::tables::{Row, is_unreadable};
+use crate::report::{Kind, Report};
+use crate::tables::{Row, is_unreadable};
 
 /// Converts rows, and reports those that are deleted or that `convert` refuses.
 pub(super) fn convert_rows<T>(

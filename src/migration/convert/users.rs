@@ -5,9 +5,9 @@ use std::collections::BTreeSet;
 use hydrascale_core::state::storable_text;
 
 use super::rows::convert_rows;
-use crate::migration::document::{Document, User};
-use crate::migration::report::{Kind, Report};
-use crate::migration::tables::Tables;
+use crate::document::{Document, User};
+use crate::report::{Kind, Report};
+use crate::tables::Tables;
 
 pub(super) fn users(tables: &Tables, report: &mut Report) -> Vec<User> {
     let rows = tables.rows("users");

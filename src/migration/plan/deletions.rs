@@ -9,7 +9,7 @@ use hydrascale_proto::state::v1::import_step::Change;
 use super::nodes::origin_of;
 use super::planner::{Planner, origin_name};
 use super::users::user_origin;
-use crate::migration::report::Kind;
+use crate::report::Kind;
 
 impl Planner<'_> {
     pub(super) fn delete_missing(&mut self) {

@@ -1,16 +1,14 @@
 //! Merge of credentials. One that was used up, expired or revoked on either side stays so.
 
+use hydrascale_cluster::encryption::{decrypt, encrypt};
 use hydrascale_core::state;
 use hydrascale_core::state::secret::{SecretKind, SecretText, UNVERIFIED};
 use hydrascale_proto::state::v1::import_step::Change;
 use hydrascale_proto::state::v1::{OauthClientRow, OauthTokenRow, OriginRow};
 
 use super::planner::{DELETED_HERE, Planner, in_order, origin_name};
-use crate::encryption::{decrypt, encrypt};
-use crate::migration::document::{
-    ApiKey, NEVER, OauthClient, OauthToken, PreAuthKey, plaintext_label,
-};
-use crate::migration::report::Kind;
+use crate::document::{ApiKey, NEVER, OauthClient, OauthToken, PreAuthKey, plaintext_label};
+use crate::report::Kind;
 
 /// Maximum length of a pre-auth key in plaintext; those of headscale have 48 bytes.
 const PLAINTEXT_BYTES_MAX: usize = 255;

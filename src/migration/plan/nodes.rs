@@ -11,9 +11,9 @@ use hydrascale_proto::state::v1::{Endpoints, NodeRow, OriginRow};
 use prost::Message;
 
 use super::planner::{DELETED_HERE, Planner, changed, digest, in_order};
-use crate::migration::document::{METHODS, Node};
-use crate::migration::error::ImportError;
-use crate::migration::report::Kind;
+use crate::document::{METHODS, Node};
+use crate::error::ImportError;
+use crate::report::Kind;
 
 pub(super) fn origin_of(node: &Node) -> String {
     node_origin(node.machine_key, node.id)

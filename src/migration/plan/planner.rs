@@ -12,8 +12,8 @@ use hydrascale_proto::state::v1::{Command, ImportRows, ImportStep, OriginRow, Ti
 use hydrascale_raft::FEATURE_LEVELS;
 use serde::Serialize;
 
-use crate::migration::document::Document;
-use crate::migration::report::{Kind, Report};
+use crate::document::Document;
+use crate::report::{Kind, Report};
 
 /// Reason for skipping an object that has an origin but no row.
 pub(super) const DELETED_HERE: &str = "deleted here after an earlier import";

@@ -8,9 +8,9 @@ use hydrascale_proto::state::v1::OriginRow;
 use hydrascale_proto::state::v1::import_step::Change;
 
 use super::planner::{DELETED_HERE, Planner, changed, digest, in_order, origin_name};
-use crate::migration::document::User;
-use crate::migration::error::ImportError;
-use crate::migration::report::Kind;
+use crate::document::User;
+use crate::error::ImportError;
+use crate::report::Kind;
 
 /// The time is part of the name because SQLite databases of older versions reuse IDs.
 pub(super) fn user_origin(user: &User) -> String {

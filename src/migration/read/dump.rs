@@ -5,7 +5,7 @@ use std::io::{self, BufRead};
 use std::path::Path;
 use std::process::Command;
 
-use crate::migration::tables::{Table, Tables};
+use crate::tables::{Table, Tables};
 
 pub(super) fn read_archive(path: &Path) -> io::Result<Tables> {
     let mut restore = Command::new("pg_restore");
@@ -23,7 +23,7 @@ pub(super) fn read_archive(path: &Path) -> io::Result<Tables> {
     read_plain(output.stdout.as_slice())
 }
 
-pub(in crate::migration) fn read_plain(input: impl BufRead) -> io::Result<Tables> {
+pub(crate) fn read_plain(input: impl BufRead) -> io::Result<Tables> {
     let (mut tables, mut is_complete) = (Tables::default(), false);
     let mut block: Option<(String, Table)> = None;
     for line in input.split(b'\n') {

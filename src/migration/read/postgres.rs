@@ -3,6 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use hydrascale_config::PostgresServer;
+use hydrascale_net::unverified_tls::AcceptAll;
 use hydrascale_raft::chain;
 use rustls::crypto::aws_lc_rs;
 use rustls::{ClientConfig, RootCertStore};
@@ -12,9 +14,7 @@ use tokio_postgres::config::SslMode;
 use tokio_postgres::{Client, SimpleQueryMessage};
 use tokio_postgres_rustls::MakeRustlsConnect;
 
-use crate::config::PostgresServer;
-use crate::migration::tables::{Table, Tables};
-use crate::unverified_tls::AcceptAll;
+use crate::tables::{Table, Tables};
 
 /// Time limit for the connection to a host that does not answer.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);

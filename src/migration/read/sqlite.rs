@@ -6,7 +6,7 @@ use std::path::Path;
 use rusqlite::types::ValueRef;
 use rusqlite::{Connection, OpenFlags};
 
-use crate::migration::tables::{Table, Tables};
+use crate::tables::{Table, Tables};
 
 /// Position of the byte in the header that is 2 if the database uses a write-ahead log.
 const WRITE_VERSION_AT: usize = 18;

@@ -2,6 +2,7 @@
 
 use std::fs;
 
+use hydrascale_config::HeadscaleDatabase;
 use hydrascale_core::policy::Engine;
 use hydrascale_core::state::secret::{SecretKind, SecretText};
 use hydrascale_core::types::{NodeId, UserId};
@@ -9,18 +10,14 @@ use hydrascale_proto::state::v1;
 use hydrascale_proto::state::v1::command::Op;
 
 use super::world::{NOISE_KEY, V22, V25, V30, World};
-use crate::config::HeadscaleDatabase;
-use crate::migration::{export, write_headscale};
+use crate::{export, write_headscale};
 
 #[test]
 fn every_version_yields_the_same_tailnet_and_names_its_odd_rows() {
     for (name, fixture) in [("0.22", V22), ("0.25", V25), ("0.30", V30)] {
         let mut world = World::new(fixture);
         let report = world.import();
-        let path = format!(
-            "{}/src/migration/testdata/{name}.report",
-            env!("CARGO_MANIFEST_DIR")
-        );
+        let path = format!("{}/testdata/{name}.report", env!("CARGO_MANIFEST_DIR"));
         if std::env::var_os("UPDATE_GOLDENS").is_some() {
             fs::write(&path, &report).unwrap();
         }

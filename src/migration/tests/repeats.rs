@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use hydrascale_config::HeadscaleDatabase;
 use hydrascale_core::policy::Engine;
 use hydrascale_core::state::secret::{SecretKind, SecretText};
 use hydrascale_core::types::{NodeId, UserId};
@@ -9,8 +10,7 @@ use hydrascale_proto::state::v1;
 use hydrascale_proto::state::v1::command::Op;
 
 use super::world::{NOISE_KEY, V30, World};
-use crate::config::HeadscaleDatabase;
-use crate::migration::{export, write_headscale};
+use crate::{export, write_headscale};
 
 #[test]
 fn changes_and_deletions_of_both_sides_survive_a_repetition() {

@@ -3,6 +3,7 @@
 use std::fs;
 use std::sync::Arc;
 
+use hydrascale_config::HeadscaleDatabase;
 use hydrascale_core::state::{ApplyContext, Node, State, assert_unique};
 use hydrascale_core::types::{MachinePrivateKey, NodeId, Timestamp};
 use hydrascale_proto::state::v1::command::Op;
@@ -11,12 +12,11 @@ use hydrascale_raft::SealingKeys;
 use rusqlite::Connection;
 use tempfile::TempDir;
 
-use crate::config::HeadscaleDatabase;
-use crate::migration::execute::new_tailnet;
-use crate::migration::plan::{Plan, plan};
-use crate::migration::{ImportError, PolicySource, Source};
+use crate::execute::new_tailnet;
+use crate::plan::{Plan, plan};
+use crate::{ImportError, PolicySource, Source};
 
-pub(crate) const V22: &str = include_str!("../testdata/0.22.sql");
+pub(super) const V22: &str = include_str!("../testdata/0.22.sql");
 pub(super) const V25: &str = include_str!("../testdata/0.25.sql");
 pub(super) const V30: &str = include_str!("../testdata/0.30.sql");
 pub(super) const NOISE_KEY: MachinePrivateKey = MachinePrivateKey::from_bytes([7; 32]);

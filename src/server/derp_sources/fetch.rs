@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use hydrascale_config::DerpLocation;
 use hydrascale_core::policy::parse_derp_source;
 use hydrascale_core::state::SourceRegions;
 use hydrascale_raft::chain;
@@ -9,7 +10,6 @@ use reqwest::{Client, StatusCode, Url};
 use tokio::task::spawn_blocking;
 use tokio::time::timeout;
 
-use crate::config::DerpLocation;
 use crate::server::policy_file::read_text;
 
 /// Time limit for reading one source. The other sources take effect only after it.

@@ -4,6 +4,9 @@ use std::fs;
 
 use axum::Router;
 use axum::http::StatusCode;
+use hydrascale_cluster::plain_tailnet;
+use hydrascale_config::Environment;
+use hydrascale_config::telemetry::LogLines;
 use hydrascale_core::types::{ReplicaId, Timestamp};
 use parking_lot::Mutex;
 use serde_json::json;
@@ -11,9 +14,6 @@ use tempfile::TempDir;
 use tokio::net::TcpListener;
 
 use super::*;
-use crate::cluster::plain_tailnet;
-use crate::config::Environment;
-use crate::telemetry::LogLines;
 
 const HOUR: Duration = Duration::from_hours(1);
 

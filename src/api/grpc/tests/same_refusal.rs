@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::*;
-use crate::api::limits::REQUESTS_MAX;
+use crate::limits::REQUESTS_MAX;
 
 async fn post_as(routes: &Router, key: &str, path: &str, body: impl Into<Body>) -> Response {
     let request = Request::post(path).header("authorization", format!("Bearer {key}"));

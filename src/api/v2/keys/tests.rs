@@ -10,8 +10,8 @@ use data_encoding::BASE64;
 use serde_json::{Value, json};
 use tower::ServiceExt;
 
-use crate::api::Access;
-use crate::api::testing::TestTailnet;
+use crate::Access;
+use crate::testing::TestTailnet;
 
 const KEYS: &str = "/api/v2/tailnet/-/keys";
 

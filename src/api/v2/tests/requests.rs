@@ -5,8 +5,8 @@ use axum::http::{HeaderMap, Request};
 use serde_json::Value;
 use tower::ServiceExt;
 
-use crate::api::Access;
-use crate::api::testing::TestTailnet;
+use crate::Access;
+use crate::testing::TestTailnet;
 
 pub(super) struct Api(pub(super) TestTailnet);
 

@@ -5,10 +5,11 @@ use data_encoding::BASE64;
 use hydrascale_core::lock::testing::{direct, genesis, key};
 use hydrascale_core::lock::{KeySignature, Update};
 use hydrascale_core::types::UserId;
-use hydrascale_proto::state::v1::{self as pb, command::Op};
+use hydrascale_proto::state::v1::command::Op;
+use hydrascale_proto::state::v1::{self as pb};
 use serde_json::{Value, json};
 
-use crate::control::testing::{TestClient, TestFrames, TestServer, TestSession};
+use crate::testing::{TestClient, TestFrames, TestServer, TestSession};
 
 pub(super) struct Tailnet {
     pub(super) server: TestServer,

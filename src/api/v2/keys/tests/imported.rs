@@ -1,5 +1,6 @@
 //! Tests of requests with the credentials of headscale.
 
+use hydrascale_cluster::{argon2_of, bcrypt_of};
 use hydrascale_core::state::secret::UNVERIFIED;
 use hydrascale_proto::state::v1::import_step::Change;
 use hydrascale_proto::state::v1::{ApiKeyRow, OauthClientRow, OauthTokenRow};
@@ -7,7 +8,6 @@ use prost::Message;
 use serde_json::json;
 
 use super::{KEYS, World, auth_key};
-use crate::imported_hash::tests::{argon2_of, bcrypt_of};
 
 #[tokio::test]
 async fn api_keys_of_all_versions_are_verified_once() {

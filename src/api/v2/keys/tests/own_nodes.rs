@@ -1,7 +1,7 @@
 //! An OAuth client with tags changes only the nodes and keys of those tags.
 
 use super::*;
-use crate::api::v2::route_table::ROUTES;
+use crate::v2::route_table::ROUTES;
 
 const SCOPES: &[&str] = &[
     "devices:core",

@@ -1,0 +1,141 @@
+//! Tests of the audit log on an in-memory cluster.
+
+use std::time::Duration;
+
+use hydrascale_config::{AuditRetention, SyslogAddress};
+use serde_json::{Value, json};
+use tokio::net::UnixDatagram;
+
+use super::syslog::Exporter;
+use super::verify::VerifyError;
+use super::{AuditRecord, Verifier, retention};
+use crate::testing::TestTailnet;
+
+#[tokio::test]
+async fn a_record_has_the_values_before_and_after() {
+    let mut tailnet = with_users(0).await;
+    tailnet.node("alice", "laptop", &[]).await;
+    for (path, object, field, before, after) in [
+        ("/node/1/rename/desk", "node 1", "name", "laptop", "desk"),
+        (
+            "/user/1/role/it-admin",
+            "user 1",
+            "role",
+            "member",
+            "it-admin",
+        ),
+        ("/user/1/suspend", "user 1", "suspended by", "", "admin"),
+    ] {
+        tailnet.ok("POST", path, json!({})).await;
+        let page = tailnet.ok("GET", "/audit", json!({})).await;
+        let change = json!({"object": object, "field": field, "before": before, "after": after});
+        assert_eq!(page["records"][0]["changes"][0], change);
+    }
+}
+
+#[tokio::test]
+async fn an_edited_or_removed_record_is_detected() {
+    let records = export(&with_users(4).await).await;
+    assert_eq!(verify(&records), Ok(4));
+    let mut removed = records.clone();
+    removed.remove(1);
+    assert_eq!(verify(&removed), Err(VerifyError::Removed(1, 3)));
+    assert_eq!(
+        verify(&[&records[..], &records[3..]].concat()),
+        Err(VerifyError::Order(4))
+    );
+    let edits: [fn(&mut AuditRecord); 4] = [
+        |record| record.actor = "another".to_owned(),
+        |record| record.changes.clear(),
+        |record| record.reason = "added".to_owned(),
+        |record| record.chain = "logins".to_owned(),
+    ];
+    for edit in edits {
+        let mut edited = records.clone();
+        edit(&mut edited[2]);
+        assert_eq!(verify(&edited), Err(VerifyError::Edited("3".to_owned())));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_removal_of_a_whole_chain_is_detected_and_retention_is_not_reported() {
+    let tailnet = with_users(2).await;
+    tailnet.call("DELETE", "/user/9", None).await;
+    tokio::time::sleep(Duration::from_secs(10)).await;
+    for name in ["ann", "bob"] {
+        tailnet.user(name).await;
+    }
+    let mut records = export(&tailnet).await;
+    assert_eq!(records.remove(2).chain, "refusals");
+    assert_eq!(verify(&records), Err(VerifyError::Removed(2, 4)));
+
+    let limits = AuditRetention {
+        age_max: Duration::from_secs(1),
+        bytes_max: u64::MAX,
+    };
+    tailnet.control.advance(Duration::from_secs(7200));
+    tailnet.user("carol").await;
+    retention::trim(&tailnet.cluster, limits, tailnet.control.now()).await;
+    let records = export(&tailnet).await;
+    let ids: Vec<&str> = records.iter().map(|record| &*record.id).collect();
+    assert_eq!((ids, verify(&records)), (vec!["3", "6", "7"], Ok(3)));
+    let truncated = |name: &str| Err(VerifyError::Truncated(name.to_owned()));
+    assert_eq!(verify(&records[1..]), truncated("refusals"));
+    assert_eq!(verify(&records[..2]), truncated("changes"));
+    assert_eq!(
+        verify(&[records[0].clone(), records[2].clone()]),
+        truncated("changes")
+    );
+}
+
+#[tokio::test]
+async fn syslog_gets_each_record_and_continues_after_a_restart() {
+    let tailnet = with_users(1).await;
+    let folder = tempfile::tempdir().unwrap();
+    let (path, position_file) = (folder.path().join("log"), folder.path().join("position"));
+    let server = UnixDatagram::bind(&path).unwrap();
+    let exporter = Exporter {
+        cluster: tailnet.cluster.clone(),
+        host_name: "a".to_owned(),
+        position_file: position_file.clone(),
+    };
+    let first_message = async || {
+        let mut buffer = vec![0; 4096];
+        let len = tokio::select! {
+            () = exporter.clone().run(SyslogAddress::Unix(path.clone())) => unreachable!(),
+            len = server.recv(&mut buffer) => len.unwrap(),
+        };
+        String::from_utf8_lossy(&buffer[..len]).into_owned()
+    };
+    let message = first_message().await;
+    let (head, json) = message.split_once(" - audit - ").unwrap();
+    assert_eq!(head, "<109>1 2025-06-15T15:06:40.123Z a hydrascale");
+    let first: AuditRecord = serde_json::from_str(json).unwrap();
+
+    tailnet.user("ann").await;
+    std::fs::write(&position_file, format!("1 {}", first.hash)).unwrap();
+    assert!(first_message().await.contains(r#"{"id":"2","#));
+}
+
+async fn with_users(count: usize) -> TestTailnet {
+    let tailnet = TestTailnet::new().await;
+    tailnet.cluster.finalize_upgrade().await.unwrap();
+    for number in 0..count {
+        tailnet.user(&format!("user{number}")).await;
+    }
+    tailnet
+}
+
+async fn export(tailnet: &TestTailnet) -> Vec<AuditRecord> {
+    let mut page: Value = tailnet.ok("GET", "/audit?after=0", json!({})).await;
+    serde_json::from_value(page["records"].take()).unwrap()
+}
+
+/// Returns the number of verified records.
+fn verify(records: &[AuditRecord]) -> Result<u64, VerifyError> {
+    let mut verifier = Verifier::default();
+    records
+        .iter()
+        .try_for_each(|record| verifier.push(record))?;
+    Ok(verifier.finish()?.iter().map(|chain| chain.records).sum())
+}

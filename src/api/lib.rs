@@ -1,0 +1,318 @@
+//! REST API v1, compatible with headscale's, and the routes for cluster administration.
+//!
+//! A request passes [`authenticate`] (verification of the API key, and selection of the state that
+//! the request reads) and [`authorize`], then one thin handler: decode, propose or read, encode.
+//! Any replica can answer: reads are linearizable unless `?consistency=stale` requests the local
+//! state; writes go to the leader and are applied here before the response is sent.
+//!
+//! No response is newer than the log index in its `X-Raft-Applied-Index` header. A request may
+//! require a minimum index (`X-Raft-Min-Index`), so that a client sees its own writes on any
+//! replica.
+
+mod apikeys;
+mod attributes;
+mod audit;
+pub mod audit_log;
+mod authorize;
+mod blocking;
+mod body;
+mod c2n;
+mod caller;
+mod certificate;
+pub mod cluster;
+mod credential;
+pub mod debug;
+mod device_approval;
+mod dns;
+mod error;
+mod expiry;
+mod fields;
+pub mod grpc;
+mod health;
+mod json;
+mod limits;
+mod logins;
+mod migration;
+mod node_list;
+mod nodes;
+mod oidc;
+mod openapi;
+mod pending_logins;
+mod policy;
+mod preauthkeys;
+mod recheck;
+mod route_table;
+mod schema;
+mod session;
+mod state;
+mod users;
+mod v2;
+pub mod webhooks;
+
+#[cfg(test)]
+mod conformance;
+#[cfg(test)]
+mod policy_tests;
+#[cfg(any(test, feature = "testing"))]
+#[allow(clippy::unwrap_used, reason = "helpers of tests")]
+pub mod testing;
+#[cfg(test)]
+mod tests;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::extract::{MatchedPath, Request, State as AxumState};
+use axum::http::request::Parts;
+use axum::http::{HeaderMap, HeaderName, HeaderValue, Uri};
+use axum::middleware::Next;
+use axum::response::{IntoResponse, Response};
+use axum::{Extension, Router, middleware};
+use hydrascale_core::state::State;
+use tracing::Instrument;
+
+use self::caller::Caller;
+
+pub use self::caller::LocalUser;
+use self::credential::{AcceptsOauth, Credential};
+use self::error::{ApiError, ErrorKind};
+pub use self::limits::ApiLimits;
+use self::route_table::Route;
+use self::state::ReadState;
+pub use self::state::{Access, ApiState};
+use hydrascale_cluster::Cluster;
+use hydrascale_config::telemetry::{TRACEPARENT, continue_trace};
+use hydrascale_net::acceptor::Connection;
+
+const APPLIED_INDEX: HeaderName = HeaderName::from_static("x-raft-applied-index");
+const MIN_INDEX: HeaderName = HeaderName::from_static("x-raft-min-index");
+
+/// Maximum time to wait until this replica has applied the index that a request requires. A replica
+/// that lags further should not answer.
+const MIN_INDEX_WAIT: Duration = Duration::from_secs(5);
+
+/// Maximum duration of a request (headscale's `HTTPTimeout`).
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// Routes that respond from local state, because they must work without a leader.
+const LOCAL_ROUTES: [&str; 1] = ["/cluster/status"];
+
+/// Returns the routes under `/api`, to be merged into a listener's router.
+pub fn router(api: ApiState) -> Router {
+    let authentication = middleware::from_fn_with_state(api.clone(), authenticate);
+    let protect = |routes: Router<ApiState>| {
+        routes
+            .method_not_allowed_fallback(|| async { error::method_not_allowed() })
+            .fallback(|| async { error::no_such_route() })
+            .layer(authentication.clone())
+    };
+    let routes = Router::new()
+        .merge(health::routes())
+        .merge(audit::routes())
+        .merge(session::routes())
+        .merge(users::routes())
+        .merge(preauthkeys::routes())
+        .merge(apikeys::routes())
+        .merge(dns::routes())
+        .merge(c2n::routes())
+        .merge(certificate::routes())
+        .merge(nodes::routes())
+        .merge(device_approval::routes())
+        .merge(oidc::routes())
+        .merge(attributes::routes())
+        .merge(logins::routes())
+        .merge(pending_logins::routes())
+        .merge(policy::routes())
+        .merge(migration::routes())
+        .merge(cluster::routes());
+    let routes_v2 = protect(v2::routes(&api)).layer(middleware::map_response(v2::render_error));
+    Router::new()
+        .nest("/api/v1", protect(routes))
+        .nest(v2::PREFIX, routes_v2.layer(Extension(AcceptsOauth)))
+        .merge(v2::oauth_token::routes())
+        .with_state(api)
+        .merge(openapi::routes())
+}
+
+/// Authenticates a request and passes it to its handler, or responds with an error.
+async fn authenticate(
+    AxumState(api): AxumState<ApiState>,
+    request: Request,
+    next: Next,
+) -> Response {
+    // The route and not the path, which may contain a key.
+    let route = request.extensions().get::<MatchedPath>();
+    let span = tracing::info_span!(
+        "api_request",
+        http.method = %request.method(),
+        http.route = route.map(MatchedPath::as_str),
+    );
+    let route = match route.and_then(|path| path.as_str().strip_prefix(v2::PREFIX)) {
+        Some(path) => v2::route_table::find(request.method(), path),
+        None => route_table::find(request.method(), route.map(MatchedPath::as_str)),
+    };
+    if let Some(parent) = trusted_parent(&api, request.headers()) {
+        continue_trace(&span, parent);
+    }
+    let response = respond(&api, route, request, next).instrument(span);
+    let response = tokio::time::timeout(REQUEST_TIMEOUT, response).await;
+    let mut response = response.unwrap_or_else(|_| {
+        let detail = "the request timed out; a change may have been made, check before you retry";
+        ApiError::new(ErrorKind::OutcomeUnknown, detail).into_response()
+    });
+    response.headers_mut().insert(
+        APPLIED_INDEX,
+        HeaderValue::from(api.cluster.applied_index()),
+    );
+    response
+}
+
+/// Identifies the caller, and runs the handler within the caller's rights and limits. Only a caller
+/// with valid credentials learns that a route does not exist.
+async fn respond(
+    api: &ApiState,
+    route: Result<Route, ApiError>,
+    request: Request,
+    next: Next,
+) -> Response {
+    let has_effect = route.as_ref().is_ok_and(|(.., need)| need.has_effect());
+    let (mut parts, body) = request.into_parts();
+    let (state, caller) = match identify(api, &parts, has_effect).await {
+        Ok(identified) => identified,
+        Err(error) => {
+            api.record_refusal(&parts.extensions, &error);
+            if let Some(connection) = parts.extensions.get::<Connection>() {
+                connection.permit.revoke();
+            }
+            return error.into_response();
+        }
+    };
+    record_use(api, &parts, &caller);
+    parts.extensions.insert(ReadState(Arc::clone(&state)));
+    parts.extensions.insert(caller.clone());
+    let request = Request::from_parts(parts, body);
+    let response = match route {
+        Ok(route) => {
+            let handle =
+                |request| authorize::run(&api.cluster, &state, &caller, route, request, next);
+            let run = Box::pin(recheck::run(api, &caller, request, handle));
+            api.limits
+                .run(&caller.name, limits::is_expensive(route), run)
+                .await
+        }
+        Err(error) => error.into_response(),
+    };
+    if let Some(error) = response.extensions().get::<ApiError>() {
+        error.log(&caller.name);
+    }
+    response
+}
+
+/// Records the use of the caller's key, and that its connection is authenticated.
+fn record_use(api: &ApiState, request: &Parts, caller: &Caller) {
+    if let Some(key) = &caller.key {
+        api.cluster.record_key_use(key, api.clock.now());
+    }
+    if let Some(connection) = request.extensions.get::<Connection>() {
+        connection.permit.authenticate(&caller.name);
+    }
+}
+
+/// Returns the parent span in the headers of an authenticated request. That of other callers is
+/// ignored, because it decides which traces are exported.
+fn trusted_parent<'a>(api: &ApiState, headers: &'a HeaderMap) -> Option<&'a str> {
+    let parent = headers.get(TRACEPARENT)?.to_str().ok()?;
+    let is_known = match api.access {
+        Access::LocalTrust => true,
+        Access::ApiKey => {
+            let key = Credential::read(headers, &Default::default()).ok()?;
+            key.verify(&api.cluster.state(), api.clock.now()).is_ok()
+        }
+    };
+    is_known.then_some(parent)
+}
+
+/// Verifies the API key, and returns the state to read and the caller. A key that the local state
+/// does not accept is verified again with the newest state before it is refused. So is every
+/// key for a request with an effect.
+async fn identify(
+    api: &ApiState,
+    request: &Parts,
+    has_effect: bool,
+) -> Result<(Arc<State>, Caller), ApiError> {
+    let key = match api.access {
+        Access::ApiKey => Some(Credential::read(&request.headers, &request.extensions)?),
+        Access::LocalTrust => None,
+    };
+    // A write or a backup with a revoked key must fail on a replica that is cut off, too.
+    let is_write = has_effect && (key.is_some() || !request.method.is_safe());
+    let stale = is_stale_read(&request.uri)? && !is_write;
+    let now = api.clock.now();
+    let verify = |state: &State| match &key {
+        Some(key) => key.verify(state, now),
+        None => Ok(Caller::local(request.extensions.get())),
+    };
+    if let Some(Credential(secret)) = &key {
+        api.limits
+            .count_unknown(&api.cluster.state(), secret, request.extensions.get())?;
+    }
+    if let Some(index) = min_index(request)? {
+        wait_applied(&api.cluster, index).await?;
+    }
+    if stale {
+        if key.is_some() {
+            api.cluster.confirm_fresh().await?;
+        }
+        let state = api.cluster.state();
+        if let Ok(caller) = verify(&state) {
+            return Ok((state, caller));
+        }
+    }
+    let mut state = api.cluster.linearizable().await?;
+    if let Some(Credential(secret)) = &key {
+        state = api.cluster.verify_imported(secret).await?;
+    }
+    let caller = verify(&state)?;
+    Ok((state, caller))
+}
+
+fn is_stale_read(uri: &Uri) -> Result<bool, ApiError> {
+    let query = uri.query().unwrap_or("");
+    let value = query
+        .split('&')
+        .find_map(|pair| pair.strip_prefix("consistency="));
+    match value {
+        Some("stale") => Ok(true),
+        Some("linearizable") => Ok(false),
+        None => Ok(LOCAL_ROUTES.iter().any(|route| uri.path().ends_with(route))),
+        Some(_) => {
+            let detail = "consistency must be linearizable (the default) or stale";
+            Err(ApiError::bad_request(detail).at("query.consistency"))
+        }
+    }
+}
+
+fn min_index(request: &Parts) -> Result<Option<u64>, ApiError> {
+    let Some(header) = request.headers.get(MIN_INDEX) else {
+        return Ok(None);
+    };
+    let index = header.to_str().ok().and_then(|text| text.parse().ok());
+    let invalid = || {
+        ApiError::bad_request("X-Raft-Min-Index must be a log index: a whole number")
+            .at("header.X-Raft-Min-Index")
+    };
+    index.map(Some).ok_or_else(invalid)
+}
+
+/// Waits until this replica has applied `index`.
+async fn wait_applied(cluster: &Cluster, index: u64) -> Result<(), ApiError> {
+    let reached = tokio::time::timeout(MIN_INDEX_WAIT, cluster.wait_applied(index)).await;
+    if reached.is_ok() {
+        return Ok(());
+    }
+    let detail = format!(
+        "this replica has applied log index {}, but the request requires {index}; try again later",
+        cluster.applied_index()
+    );
+    Err(ApiError::new(ErrorKind::Unavailable, detail))
+}

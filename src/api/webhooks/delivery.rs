@@ -1,0 +1,255 @@
+//! Task of the leader that sends the queue of each webhook, one request at a time.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::stream::FuturesUnordered;
+use futures::{FutureExt, StreamExt};
+use hydrascale_cluster::Cluster;
+use hydrascale_core::state::State;
+use hydrascale_core::types::Timestamp;
+use hydrascale_net::clock::Clock;
+use hydrascale_net::reloadable::Reloadable;
+use hydrascale_proto::state::v1::command::Op;
+use hydrascale_proto::state::v1::{DequeueEvents, WebhookProvider, WebhookRow};
+use hydrascale_raft::Role;
+use reqwest::StatusCode;
+use tokio::time::{sleep, timeout};
+
+use super::metrics::WebhookMetrics;
+use super::options::{Field, SecretError, WebhookOptions};
+use super::payload::{Names, Size, sign};
+use super::transport::{Http, Post, Transport};
+
+/// Interval at which the queues and the leader role are checked.
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
+/// Time that an endpoint has to answer, including the connection.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(15);
+/// Pause after a chat message: Slack and Google Chat accept one per second.
+const CHAT_PAUSE: Duration = Duration::from_secs(1);
+/// Pause after the first failure. It doubles with each further one.
+const RETRY_MIN: Duration = Duration::from_secs(1);
+/// Longest pause, and so the longest wait of an endpoint that works again.
+const RETRY_MAX: Duration = Duration::from_mins(1);
+/// Age at which an event is dropped after a failure: longer than a weekend.
+pub(super) const EVENT_AGE_MAX: Duration = Duration::from_hours(72);
+/// Number of consecutive failures that raise an alarm. Its reason is renewed when the number has
+/// doubled, so that an endpoint cannot fill the log with changing answers.
+const ALARM_FAILURES: u32 = 4;
+/// Interval at which the alarms about drops and deleted webhooks are updated.
+const ALARM_INTERVAL: Duration = Duration::from_secs(10);
+/// Time for which `cluster status` reports a drop.
+const DROP_ALARM_LIFE: Duration = Duration::from_hours(24);
+
+const DROP_ALARM: &str = "webhooks";
+/// Start of the subject of an alarm about failures; the ID of the webhook follows.
+const FAILURE_ALARM: &str = "webhook ";
+
+/// Sender of events. It acts only while this replica leads.
+pub struct Delivery {
+    pub(super) cluster: Cluster,
+    pub(super) options: WebhookOptions,
+    pub(super) names: Names,
+    pub(super) clock: Clock,
+    pub(super) transport: Arc<dyn Transport>,
+    pub(super) metrics: WebhookMetrics,
+}
+
+/// Reason why an endpoint did not get a request.
+#[derive(Debug, thiserror::Error)]
+enum Failure {
+    #[error("the endpoint answers {0}")]
+    Status(StatusCode),
+    #[error("no answer within {REQUEST_TIMEOUT:?}")]
+    Timeout,
+    #[error("{0}")]
+    Transport(String),
+    #[error(transparent)]
+    Secret(#[from] SecretError),
+}
+
+impl Delivery {
+    /// Creates a sender whose events name this server and this tailnet.
+    pub fn new(
+        cluster: Cluster,
+        options: WebhookOptions,
+        server_url: String,
+        base_domain: Reloadable<String>,
+        clock: Clock,
+    ) -> Self {
+        Self {
+            cluster,
+            transport: Arc::new(Http::new(options.destinations.clone())),
+            options,
+            names: Names {
+                server_url,
+                base_domain,
+            },
+            clock,
+            metrics: WebhookMetrics::default(),
+        }
+    }
+
+    /// Returns the counters.
+    pub const fn metrics(&self) -> &WebhookMetrics {
+        &self.metrics
+    }
+
+    /// Sends events and maintains the alarms. Never returns.
+    pub async fn run(self) {
+        tokio::join!(self.run_queues(), self.run_alarms());
+    }
+
+    async fn run_queues(&self) {
+        let (mut running, mut busy) = (FuturesUnordered::new(), BTreeSet::new());
+        loop {
+            tokio::select! {
+                Some(id) = running.next() => {
+                    busy.remove(&id);
+                }
+                () = sleep(POLL_INTERVAL) => {}
+            }
+            let state = self.cluster.state();
+            self.metrics.observe(state.webhooks());
+            for id in state.webhooks().iter().map(|webhook| webhook.id) {
+                if state.webhooks().queue_len(id) > 0 && self.leads() && busy.insert(id) {
+                    running.push(self.drain(id).map(move |()| id));
+                }
+            }
+        }
+    }
+
+    /// Sends the queue of a webhook until it is empty or this replica no longer leads.
+    async fn drain(&self, id: u64) {
+        let (mut failures, mut size) = (0, Size::Full);
+        while self.leads() {
+            // A deposed leader may have a deleted webhook or a replaced secret.
+            let Ok(state) = self.cluster.linearizable().await else {
+                return sleep(RETRY_MIN).await;
+            };
+            let Some(webhook) = state.webhooks().get(id) else {
+                return;
+            };
+            let Some(batch) = self.names.batch(&state, webhook, size) else {
+                return;
+            };
+            if let Err(failure) = self.send(&state, webhook, batch.body).await {
+                if matches!(failure, Failure::Status(StatusCode::PAYLOAD_TOO_LARGE)) {
+                    size = Size::Minimal;
+                }
+                failures += 1;
+                self.report(id, failures, &failure).await;
+                self.drop_old_events(&state, id).await;
+                sleep(RETRY_MAX.min(RETRY_MIN * 2_u32.saturating_pow(failures - 1))).await;
+                continue;
+            }
+            (failures, size) = (0, Size::Full);
+            self.metrics.delivered.inc_by(batch.count);
+            self.cluster.clear_alarm(&failure_alarm(id)).await;
+            self.dequeue(id, batch.last_number, false).await;
+            if webhook.provider() != WebhookProvider::Generic {
+                sleep(CHAT_PAUSE).await;
+            }
+        }
+    }
+
+    async fn send(&self, state: &State, webhook: &WebhookRow, body: String) -> Result<(), Failure> {
+        let secret = self.options.decrypt(state, Field::Secret, webhook)?;
+        let post = Post {
+            url: self.options.decrypt(state, Field::Url, webhook)?,
+            signature: sign(&secret, self.clock.now(), &body),
+            body,
+        };
+        match timeout(REQUEST_TIMEOUT, self.transport.post(post)).await {
+            Ok(Ok(status)) if status.is_success() => Ok(()),
+            Ok(Ok(status)) => Err(Failure::Status(status)),
+            Ok(Err(reason)) => Err(Failure::Transport(reason)),
+            Err(_) => Err(Failure::Timeout),
+        }
+    }
+
+    async fn report(&self, id: u64, failures: u32, failure: &Failure) {
+        self.metrics.failures.inc();
+        tracing::debug!(webhook.id = id, error = %failure, "webhook request failed");
+        if failures >= ALARM_FAILURES && failures.is_power_of_two() && self.leads() {
+            let text = format!("{failure}; repair the endpoint or run `webhooks delete {id}`");
+            self.cluster.raise_alarm(&failure_alarm(id), &text).await;
+        }
+    }
+
+    async fn drop_old_events(&self, state: &State, id: u64) {
+        let queue = state.webhooks().queue(id);
+        let old = queue.take_while(|event| self.age(event.at_ms) > EVENT_AGE_MAX);
+        if let Some(event) = old.last() {
+            self.dequeue(id, event.number, true).await;
+        }
+    }
+
+    /// Removes events from a queue. It retries, so that a cluster that cannot write does not send
+    /// the same events again and again.
+    async fn dequeue(&self, webhook_id: u64, last_number: u64, dropped: bool) {
+        let op = Op::DequeueEvents(DequeueEvents {
+            webhook_id,
+            last_number,
+            dropped,
+        });
+        while self.cluster.propose(op.clone()).await.is_err() && self.leads() {
+            sleep(RETRY_MIN).await;
+        }
+    }
+
+    async fn run_alarms(&self) {
+        loop {
+            sleep(ALARM_INTERVAL).await;
+            if self.leads() {
+                let state = self.cluster.state();
+                self.clear_alarms_of_deleted(&state).await;
+                self.report_drops(&state).await;
+            }
+        }
+    }
+
+    async fn clear_alarms_of_deleted(&self, state: &State) {
+        let ids: Vec<u64> = state
+            .alarms()
+            .filter_map(|(subject, _)| subject.strip_prefix(FAILURE_ALARM)?.parse().ok())
+            .filter(|id| state.webhooks().get(*id).is_none())
+            .collect();
+        for id in ids {
+            self.cluster.clear_alarm(&failure_alarm(id)).await;
+        }
+    }
+
+    async fn report_drops(&self, state: &State) {
+        let is_recent = |at_ms| self.age(at_ms) < DROP_ALARM_LIFE;
+        let ids: Vec<String> = state
+            .webhooks()
+            .iter()
+            .filter(|webhook| webhook.last_drop_at_ms.is_some_and(is_recent))
+            .map(|webhook| webhook.id.to_string())
+            .collect();
+        if ids.is_empty() {
+            return self.cluster.clear_alarm(DROP_ALARM).await;
+        }
+        let text = format!(
+            "events for webhook {} were dropped within the last day; `audit list` shows the changes",
+            ids.join(", ")
+        );
+        self.cluster.raise_alarm(DROP_ALARM, &text).await;
+    }
+
+    fn age(&self, at_ms: i64) -> Duration {
+        self.clock
+            .now()
+            .saturating_since(Timestamp::from_unix_ms(at_ms))
+    }
+
+    fn leads(&self) -> bool {
+        self.cluster.status().role == Role::Leader
+    }
+}
+
+fn failure_alarm(id: u64) -> String {
+    format!("{FAILURE_ALARM}{id}")
+}

@@ -1,0 +1,87 @@
+//! Settings of this replica for webhooks, and access to their encrypted fields.
+
+use bytes::Bytes;
+use hydrascale_cluster::encryption::EncryptionError;
+use hydrascale_cluster::{NoiseKeyError, NoiseKeySource, encryption};
+use hydrascale_core::state::State;
+use hydrascale_proto::state::v1::WebhookRow;
+use zeroize::Zeroizing;
+
+use super::destination::Destinations;
+
+/// Settings that the API and the delivery share.
+#[derive(Clone)]
+pub struct WebhookOptions {
+    /// Addresses to which events can be sent.
+    pub destinations: Destinations,
+    /// Source of the key that protects URLs and secrets.
+    pub noise_key: NoiseKeySource,
+}
+
+/// Encrypted field of a webhook.
+#[derive(Clone, Copy, Debug)]
+pub enum Field {
+    /// URL of the endpoint. For chat services it is the credential.
+    Url,
+    /// Key of the signature.
+    Secret,
+}
+
+impl Field {
+    const fn label(self) -> &'static str {
+        match self {
+            Self::Url => "URL of a webhook",
+            Self::Secret => "secret of a webhook",
+        }
+    }
+}
+
+/// Reason why an encrypted field cannot be used.
+#[derive(Debug, thiserror::Error)]
+pub enum SecretError {
+    /// This replica lacks the key.
+    #[error(transparent)]
+    Key(#[from] NoiseKeyError),
+    /// The field is damaged, or has another key.
+    #[error(transparent)]
+    Encryption(#[from] EncryptionError),
+}
+
+impl WebhookOptions {
+    /// Returns the stored form of a field.
+    ///
+    /// # Errors
+    /// See [`SecretError`].
+    pub fn encrypt(&self, state: &State, field: Field, text: &str) -> Result<Bytes, SecretError> {
+        let key = (self.noise_key)(state)?;
+        Ok(encryption::encrypt(&key, field.label(), text.as_bytes())?.into())
+    }
+
+    /// Returns the text of a field.
+    ///
+    /// # Errors
+    /// See [`SecretError`].
+    pub fn decrypt(
+        &self,
+        state: &State,
+        field: Field,
+        webhook: &WebhookRow,
+    ) -> Result<Zeroizing<String>, SecretError> {
+        let stored = match field {
+            Field::Url => &webhook.encrypted_url,
+            Field::Secret => &webhook.encrypted_secret,
+        };
+        let bytes = encryption::decrypt(&(self.noise_key)(state)?, field.label(), stored)?;
+        Ok(String::from_utf8_lossy(&bytes).into_owned().into())
+    }
+
+    /// Returns options with a fixed key that allow only public addresses.
+    #[cfg(any(test, feature = "testing"))]
+    pub(crate) fn for_tests() -> Self {
+        use hydrascale_core::types::MachinePrivateKey;
+        Self {
+            destinations: Destinations::new(Vec::new().into()),
+            noise_key: std::sync::Arc::new(|_| Ok(MachinePrivateKey::from_bytes([1; 32]))),
+        }
+    }
+}

@@ -1,0 +1,241 @@
+//! Bodies and signatures of requests: version 1 of Tailscale's payload, or a chat message.
+
+use aws_lc_rs::hmac;
+use data_encoding::HEXLOWER;
+use hydrascale_core::rights::Area;
+use hydrascale_core::state::{State, UserRole, event_name};
+use hydrascale_core::types::Timestamp;
+use hydrascale_net::reloadable::Reloadable;
+use hydrascale_proto::state::v1::EventKind::{self, *};
+use hydrascale_proto::state::v1::{EventRow, WebhookProvider, WebhookRow};
+use serde_json::{Value, json};
+
+/// Maximum size of a body with several events, in bytes. Web frameworks accept 100 KB by default.
+const BATCH_BYTES_MAX: usize = 64 * 1024;
+/// Maximum size of a chat message, in bytes. Discord has the lowest limit.
+const CHAT_BYTES_MAX: usize = 2000;
+
+/// Names of the cluster in events.
+#[derive(Clone)]
+pub(super) struct Names {
+    pub(super) server_url: String,
+    pub(super) base_domain: Reloadable<String>,
+}
+
+/// Size of the next request.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Size {
+    Full,
+    /// One event without policy texts, after an endpoint refused a request as too large.
+    Minimal,
+}
+
+/// Oldest events of a queue, as the body of one request.
+pub(super) struct Batch {
+    pub(super) body: String,
+    pub(super) count: u64,
+    pub(super) last_number: u64,
+}
+
+/// Object of an event.
+#[derive(Clone, Copy)]
+enum Object {
+    None,
+    Webhook,
+    Policy,
+    Node,
+    User,
+}
+
+/// Returns the object of an event and the end of its message.
+const fn describe(kind: EventKind) -> (Object, &'static str) {
+    match kind {
+        Test => (Object::None, "This is a test event"),
+        WebhookUpdated => (Object::Webhook, "updated"),
+        WebhookDeleted => (Object::Webhook, "deleted"),
+        PolicyUpdate => (Object::Policy, "Tailnet policy file updated"),
+        NodeCreated => (Object::Node, "created"),
+        NodeNeedsApproval => (Object::Node, "needs approval"),
+        NodeApproved => (Object::Node, "approved"),
+        NodeNeedsSignature => (Object::Node, "needs a signature"),
+        NodeSigned => (Object::Node, "signed"),
+        NodeKeyExpiring => (Object::Node, "key expiring in less than one day"),
+        NodeKeyExpired => (Object::Node, "key recently expired"),
+        NodeDeleted => (Object::Node, "deleted"),
+        SubnetForwardingOff => (Object::Node, "is a subnet router without IP forwarding"),
+        ExitForwardingOff => (Object::Node, "is an exit node without IP forwarding"),
+        UserCreated => (Object::User, "created"),
+        UserSuspended => (Object::User, "suspended"),
+        UserRestored => (Object::User, "restored"),
+        UserRoleUpdated => (Object::User, "role changed"),
+        UserDeleted => (Object::User, "deleted"),
+    }
+}
+
+/// Returns the area of which an event reveals data.
+pub const fn revealed_area(kind: EventKind) -> Area {
+    match describe(kind).0 {
+        Object::None | Object::Webhook => Area::Webhooks,
+        Object::Policy => Area::Policy,
+        Object::Node => Area::Devices,
+        Object::User => Area::Users,
+    }
+}
+
+/// Returns the value of `Tailscale-Webhook-Signature`.
+pub(super) fn sign(secret: &str, now: Timestamp, body: &str) -> String {
+    let seconds = now.unix_ms() / 1000;
+    let key = hmac::Key::new(hmac::HMAC_SHA256, secret.as_bytes());
+    let tag = hmac::sign(&key, format!("{seconds}.{body}").as_bytes());
+    format!("t={seconds},v1={}", HEXLOWER.encode(tag.as_ref()))
+}
+
+impl Names {
+    /// Returns the next request for a webhook; `None` if its queue is empty.
+    pub(super) fn batch(&self, state: &State, webhook: &WebhookRow, size: Size) -> Option<Batch> {
+        let (mut parts, mut bytes, mut last_number) = (Vec::new(), 0, None);
+        for event in state.webhooks().queue(webhook.id) {
+            let (part, bytes_max) = if webhook.provider() == WebhookProvider::Generic {
+                (self.json(state, event, size).to_string(), BATCH_BYTES_MAX)
+            } else {
+                (self.chat_line(event), CHAT_BYTES_MAX)
+            };
+            bytes += part.len() + 1;
+            if !parts.is_empty() && (bytes >= bytes_max || size == Size::Minimal) {
+                break;
+            }
+            parts.push(part);
+            last_number = Some(event.number);
+        }
+        let body = match webhook.provider() {
+            WebhookProvider::Generic => format!("[{}]", parts.join(",")),
+            WebhookProvider::Slack | WebhookProvider::Mattermost | WebhookProvider::GoogleChat => {
+                json!({ "text": parts.join("\n") }).to_string()
+            }
+            WebhookProvider::Discord => {
+                let mentions = json!({ "parse": [] });
+                json!({ "content": parts.join("\n"), "allowed_mentions": mentions }).to_string()
+            }
+        };
+        Some(Batch {
+            body,
+            count: parts.len() as u64,
+            last_number: last_number?,
+        })
+    }
+
+    fn json(&self, state: &State, event: &EventRow, size: Size) -> Value {
+        let mut data = self.data(event);
+        if event.kind() == PolicyUpdate && size == Size::Full {
+            for (key, age) in [("newPolicy", 0), ("oldPolicy", 1)] {
+                if let Some(policy) = state.policy_version(event.object_id.saturating_sub(age)) {
+                    data[key] = json!(policy.text);
+                }
+            }
+        }
+        json!({
+            "id": event_id(event),
+            "timestamp": Timestamp::from_unix_ms(event.at_ms),
+            "version": 1,
+            "type": event_name(event.kind()),
+            "tailnet": *self.base_domain.get(),
+            "message": self.message(event, str::to_owned),
+            "data": data,
+        })
+    }
+
+    fn data(&self, event: &EventRow) -> Value {
+        let id = event.object_id.to_string();
+        let (path, mut data) = match describe(event.kind()).0 {
+            Object::None => return Value::Null,
+            Object::Webhook => ("v2/webhooks", json!({ "endpointId": id })),
+            Object::Policy => ("v1/policy/history", json!({})),
+            Object::User => ("v2/users", json!({ "userID": id, "user": event.name })),
+            Object::Node => {
+                let name = self.node_name(event);
+                let data = json!({ "nodeID": id, "deviceName": name, "managedBy": owner(event) });
+                ("v2/device", data)
+            }
+        };
+        data["url"] = json!(format!("{}/api/{path}/{id}", self.server_url));
+        data["actor"] = json!(actor(event));
+        if let Some(at) = event.expires_at_ms {
+            data["expiration"] = json!(Timestamp::from_unix_ms(at));
+        }
+        if event.kind() == UserRoleUpdated {
+            data["oldRoles"] = roles(event.old_role);
+            data["newRoles"] = roles(event.new_role);
+        }
+        data
+    }
+
+    fn chat_line(&self, event: &EventRow) -> String {
+        let (message, actor) = (self.message(event, code_span), code_span(actor(event)));
+        let at = Timestamp::from_unix_ms(event.at_ms);
+        format!("{message} (by {actor} at {at}, event {})", event_id(event))
+    }
+
+    fn message(&self, event: &EventRow, quote: fn(&str) -> String) -> String {
+        match describe(event.kind()) {
+            (Object::None | Object::Policy, text) => text.to_owned(),
+            (Object::Webhook, text) => format!("Webhook {} {text}", event.object_id),
+            (Object::Node, text) => format!("Node {} {text}", quote(&self.node_name(event))),
+            (Object::User, text) => format!("User {} {text}", quote(&event.name)),
+        }
+    }
+
+    fn node_name(&self, event: &EventRow) -> String {
+        let name = format!("{}.{}", event.name, self.base_domain.get());
+        name.trim_end_matches('.').to_owned()
+    }
+}
+
+/// Returns the ID of an event. It contains the time, because a restored backup reuses numbers.
+fn event_id(event: &EventRow) -> String {
+    format!("{}-{}", event.at_ms, event.number)
+}
+
+fn owner(event: &EventRow) -> &str {
+    match event.owner.as_str() {
+        "" => "tagged-devices",
+        owner => owner,
+    }
+}
+
+fn actor(event: &EventRow) -> &str {
+    match (event.actor.as_str(), event.kind()) {
+        ("", NodeKeyExpiring | NodeKeyExpired) => "expiring-node-key-marker",
+        ("", NodeCreated | NodeNeedsApproval) => owner(event),
+        ("", _) => "hydrascale",
+        (actor, _) => actor,
+    }
+}
+
+fn roles(role: i32) -> Value {
+    let name = match UserRole::try_from(role).unwrap_or_default() {
+        UserRole::Member => return json!(["Member"]),
+        UserRole::Owner => "Owner",
+        UserRole::Admin => "Admin",
+        UserRole::NetworkAdmin => "Network admin",
+        UserRole::ItAdmin => "IT admin",
+        UserRole::BillingAdmin => "Billing admin",
+        UserRole::Auditor => "Auditor",
+    };
+    json!(["Member", name])
+}
+
+/// Quotes a name that a user chose, so that it cannot add a mention, a link or a line.
+fn code_span(name: &str) -> String {
+    let name = name.replace(|c: char| c.is_control() || "`<>&".contains(c), "_");
+    format!("`{name:.200}`")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_name_adds_no_markup_to_a_chat_message() {
+        assert_eq!(code_span("`\n<b> @all"), "`___b_ @all`");
+    }
+}

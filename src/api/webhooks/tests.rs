@@ -1,0 +1,248 @@
+//! Delivery by three replicas in one process, on an injected clock.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::FutureExt;
+use futures::future::{BoxFuture, pending, ready};
+use hydrascale_cluster::{Cluster, LocalControl, plain_tailnet};
+use hydrascale_core::types::{ReplicaId, Timestamp};
+use hydrascale_net::clock::Clock;
+use hydrascale_proto::state::v1::command::Op;
+use hydrascale_proto::state::v1::{self as pb, WebhookProvider};
+use parking_lot::Mutex;
+use reqwest::StatusCode;
+use serde_json::{Value, json};
+use tokio::task::JoinHandle;
+
+use super::delivery::{Delivery, EVENT_AGE_MAX};
+use super::metrics::WebhookMetrics;
+use super::options::{Field, WebhookOptions};
+use super::payload::{Names, sign};
+use super::transport::{Post, Transport};
+
+#[tokio::test(start_paused = true)]
+async fn an_endpoint_that_was_down_for_an_hour_gets_every_event_over_two_leader_changes() {
+    let world = World::start().await;
+    world.webhook("a", WebhookProvider::Generic).await;
+    world.answer(|_| Some(503));
+    let mut expected = Vec::new();
+    for minute in 0..60 {
+        if minute == 30 {
+            world.replace_leader(1).await;
+        }
+        for name in (0..5).map(|number| format!("u{minute}-{number}")) {
+            let user_id = world.user(&name).await;
+            world
+                .propose(Op::DestroyUser(pb::DestroyUser { user_id }))
+                .await;
+            expected.extend(["created", "deleted"].map(|verb| format!("User {name} {verb}")));
+        }
+        world.pass(60).await;
+    }
+    assert_eq!(world.alarms(), ["webhook 1"]);
+    let refused = world.take("a").remove(0);
+
+    // The endpoint gets a request, but the leader dies before the answer.
+    world.answer(|_| None);
+    while world.endpoints.requests.lock().is_empty() {
+        world.pass(1).await;
+    }
+    let unconfirmed = world.take("a");
+    world.replace_leader(2).await;
+    world.answer(|_| Some(200));
+    world.pass(1).await;
+
+    let is_fresh = |it: &Post| it.signature == sign("secret", world.control.now(), &it.body);
+    assert!(world.endpoints.requests.lock().iter().all(is_fresh));
+    let bodies = world.take("a");
+    assert!(bodies.len() > 1, "the size of a request is limited");
+    assert_eq!(bodies[0], unconfirmed[0]);
+    assert_eq!(bodies[0][0], refused[0]);
+    let events = bodies.iter().flat_map(|body| body.as_array().unwrap());
+    let messages: Vec<_> = events.map(|it| it["message"].as_str().unwrap()).collect();
+    assert_eq!(messages, expected);
+    let index = world.cluster.applied_index();
+    world.pass(120).await;
+    assert!(world.alarms().is_empty() && world.take("a").is_empty());
+    assert_eq!(world.cluster.applied_index(), index);
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_endpoint_that_hangs_does_not_delay_the_chat_services() {
+    let world = World::start().await;
+    world.webhook("slow", WebhookProvider::Generic).await;
+    world.webhook("slack", WebhookProvider::Slack).await;
+    world.webhook("discord", WebhookProvider::Discord).await;
+    world.answer(|post| (*post.url != "slow").then_some(204));
+    world.user("ann").await;
+    world.pass(1).await;
+    let text = "User `ann` created (by `hydrascale` at 1970-01-01T00:00:00Z, event 0-1)";
+    assert_eq!(world.take("slack"), [json!({ "text": text })]);
+    assert_eq!(world.take("discord")[0]["content"], text);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_failing_endpoint_causes_few_writes_and_loses_old_events_with_an_alarm() {
+    let world = World::start().await;
+    let id = world.webhook("a", WebhookProvider::Generic).await;
+    world.answer(|post| post.signature.bytes().last().map(|it| 500 + u16::from(it)));
+    world.user("ann").await;
+    let index = world.cluster.applied_index();
+    world.pass(1200).await;
+    assert!(world.metrics.failures.get() > 20);
+    assert!(world.cluster.applied_index() <= index + 3);
+
+    world.control.advance(EVENT_AGE_MAX);
+    world.user("bob").await;
+    world.pass(80).await;
+    assert_eq!(world.metrics.dropped.get(), 1);
+    assert_eq!(world.alarms(), ["webhook 1", "webhooks"]);
+    world
+        .propose(Op::DeleteWebhook(pb::DeleteWebhook { id }))
+        .await;
+    world.pass(20).await;
+    assert!(world.alarms().is_empty());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_policy_that_is_too_large_for_the_endpoint_is_reported_without_its_text() {
+    let world = World::start().await;
+    world.webhook("a", WebhookProvider::Generic).await;
+    world.answer(|post| Some(if post.body.len() > 1000 { 413 } else { 200 }));
+    for text in ["{}".to_owned(), " ".repeat(1000)] {
+        let author = "ann".to_owned();
+        world
+            .propose(Op::SetPolicy(pb::SetPolicy {
+                text,
+                author,
+                ..Default::default()
+            }))
+            .await;
+        world.pass(3).await;
+    }
+    let bodies = world.take("a");
+    assert_eq!(bodies[0][0]["data"]["newPolicy"], "{}");
+    assert_eq!(bodies[1][0]["data"]["oldPolicy"], "{}");
+    let event = json!({
+        "id": "3000-2", "timestamp": "1970-01-01T00:00:03Z", "version": 1, "type": "policyUpdate",
+        "tailnet": "tail.test", "message": "Tailnet policy file updated",
+        "data": { "actor": "ann", "url": "https://control.test/api/v1/policy/history/2" },
+    });
+    assert_eq!(bodies[2..], [json!([event])]);
+}
+
+/// Function that returns the status for a request; `None` if the endpoint never answers.
+type Answer = fn(&Post) -> Option<u16>;
+
+#[derive(Default)]
+struct Endpoints {
+    answer: Mutex<Option<Answer>>,
+    requests: Mutex<Vec<Post>>,
+}
+
+impl Transport for Endpoints {
+    fn post(&self, post: Post) -> BoxFuture<'_, Result<StatusCode, String>> {
+        let status = self.answer.lock().and_then(|answer| answer(&post));
+        self.requests.lock().push(post);
+        match status {
+            Some(status) => ready(Ok(StatusCode::from_u16(status).unwrap())).boxed(),
+            None => pending().boxed(),
+        }
+    }
+}
+
+struct World {
+    cluster: Cluster,
+    control: LocalControl,
+    endpoints: Arc<Endpoints>,
+    metrics: WebhookMetrics,
+    replicas: Vec<JoinHandle<()>>,
+}
+
+impl World {
+    async fn start() -> Self {
+        let local = Cluster::local(plain_tailnet(), Timestamp::default());
+        let (cluster, control) = local.await.unwrap();
+        cluster.finalize_upgrade().await.unwrap();
+        let (endpoints, metrics) = (Arc::<Endpoints>::default(), WebhookMetrics::default());
+        let join = async |id| control.join(ReplicaId(id)).await.unwrap();
+        let replicas = [cluster.clone(), join(2).await, join(3).await].map(|cluster| {
+            let control = control.clone();
+            let delivery = Delivery {
+                cluster,
+                options: WebhookOptions::for_tests(),
+                names: Names {
+                    server_url: "https://control.test".to_owned(),
+                    base_domain: "tail.test".to_owned().into(),
+                },
+                clock: Clock::new(move || control.now()),
+                transport: endpoints.clone(),
+                metrics: metrics.clone(),
+            };
+            tokio::spawn(delivery.run())
+        });
+        Self {
+            cluster,
+            control,
+            endpoints,
+            metrics,
+            replicas: replicas.into(),
+        }
+    }
+
+    async fn propose(&self, op: Op) -> u64 {
+        self.cluster.propose(op).await.unwrap().id
+    }
+
+    async fn webhook(&self, url: &str, provider: WebhookProvider) -> u64 {
+        let (options, state) = (WebhookOptions::for_tests(), self.cluster.state());
+        let webhook = pb::CreateWebhook {
+            encrypted_url: options.encrypt(&state, Field::Url, url).unwrap(),
+            encrypted_secret: options.encrypt(&state, Field::Secret, "secret").unwrap(),
+            provider: provider.into(),
+            subscriptions: vec!["categoryTailnetManagement".to_owned()],
+            creator: String::new(),
+        };
+        self.propose(Op::CreateWebhook(webhook)).await
+    }
+
+    async fn user(&self, name: &str) -> u64 {
+        let user = pb::CreateUser {
+            name: name.to_owned(),
+            ..Default::default()
+        };
+        self.propose(Op::CreateUser(user)).await
+    }
+
+    /// Kills the replica with this ID, and lets the next one lead.
+    async fn replace_leader(&self, id: u8) {
+        self.replicas[usize::from(id) - 1].abort();
+        let next = Some(ReplicaId(u64::from(id) + 1));
+        self.cluster.transfer_leadership(next).await.unwrap();
+    }
+
+    async fn pass(&self, seconds: u32) {
+        for _ in 0..seconds {
+            self.control.advance(Duration::from_secs(1));
+            tokio::time::sleep(Duration::from_secs(1)).await;
+        }
+    }
+
+    fn answer(&self, answer: Answer) {
+        *self.endpoints.answer.lock() = Some(answer);
+    }
+
+    /// Returns the bodies that were sent to a URL since the last call.
+    fn take(&self, url: &str) -> Vec<Value> {
+        let mut requests = self.endpoints.requests.lock();
+        let own = requests.extract_if(.., |post| *post.url == url);
+        own.map(|it| serde_json::from_str(&it.body).unwrap())
+            .collect()
+    }
+
+    fn alarms(&self) -> Vec<String> {
+        let state = self.cluster.state();
+        state.alarms().map(|it| it.0.to_owned()).collect()
+    }
+}

@@ -1,0 +1,136 @@
+//! Backup files of the tailnet: their contents, and writing a file completely or not at all.
+//!
+//! [`hydrascale_raft`] defines the format; this module interprets the rows.
+
+mod file;
+
+use std::io::{self, Read};
+
+use hydrascale_core::state::{DecodedRow, Loader, State};
+use hydrascale_core::types::Timestamp;
+use hydrascale_raft::{BackupError, BackupInfo, KeyId, MachineError, read_backup};
+use serde::Serialize;
+
+pub use self::file::AtomicFile;
+
+/// Summary of a complete backup.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Contents {
+    /// Id (UUID) of the cluster.
+    pub cluster_id: String,
+    /// Time of the backup, by the clock of the replica that wrote it.
+    pub taken_at: Option<Timestamp>,
+    /// Replicated time of the last change in it.
+    pub changed_at: Timestamp,
+    /// Log index of the last change in it.
+    pub index: u64,
+    /// Term of that change.
+    pub term: u64,
+    /// Version of the format.
+    pub format: u32,
+    /// Feature level of the cluster at that time.
+    pub feature_level: u32,
+    /// Program and version that wrote the backup.
+    pub created_by: String,
+    /// Replicas at that time, as `name (id)`.
+    pub replicas: Vec<String>,
+    /// Id of the key that seals the secrets; `None` if they are not sealed.
+    pub sealing_key: Option<String>,
+    /// Number of users.
+    pub users: usize,
+    /// Number of nodes.
+    pub nodes: usize,
+    /// Number of pre-auth keys.
+    pub pre_auth_keys: usize,
+    /// Number of API keys.
+    pub api_keys: usize,
+    /// Number of policy versions.
+    pub policy_versions: usize,
+}
+
+impl Contents {
+    /// Summarizes a backup from its header `info` and its rows, loaded into `state`.
+    pub fn new(info: BackupInfo, state: &State) -> Self {
+        let replicas = info.replicas.into_iter();
+        Self {
+            cluster_id: info.cluster_id,
+            taken_at: info.taken_at_ms.map(Timestamp::from_unix_ms),
+            changed_at: Timestamp::from_unix_ms(info.now_ms),
+            index: info.index,
+            term: info.term,
+            format: info.format,
+            feature_level: info.level,
+            created_by: info.created_by,
+            replicas: replicas
+                .map(|(id, name)| format!("{name} ({id})"))
+                .collect(),
+            sealing_key: sealing_key_of(state).map(|key| key.to_string()),
+            users: state.users().count(),
+            nodes: state.node_count(),
+            pre_auth_keys: state.pre_auth_keys().count(),
+            api_keys: state.api_keys().count(),
+            policy_versions: state.policy_versions().count(),
+        }
+    }
+}
+
+/// Reads a backup to its end and verifies every byte and every row.
+///
+/// # Errors
+/// The backup is damaged, truncated, of an unknown format, or has rows that this version does not
+/// support.
+pub fn check(input: impl Read) -> Result<Contents, BackupError> {
+    let mut loader = Loader::default();
+    let info = read_backup(input, |row| Ok(loader.push(DecodedRow::of(row))?))?;
+    Ok(Contents::new(info, &loader.finish()))
+}
+
+/// Returns the key that seals the secrets of a backup, if they are sealed, and a reader that starts
+/// again at the first byte. Reads and verifies only the part that this needs.
+///
+/// # Errors
+/// The same as for [`check`], for the part that was read.
+pub fn sealing_key<R: Read>(input: R) -> Result<(Option<KeyId>, impl Read), BackupError> {
+    let mut recorded = RecordingReader {
+        input,
+        bytes: Vec::new(),
+    };
+    let mut loader = Loader::default();
+    let mut loaded = false;
+    let read = read_backup(&mut recorded, |row| {
+        loader.push(DecodedRow::of(row))?;
+        loaded = true;
+        // The tailnet's row, which contains the secrets, is the first one.
+        Err(MachineError {
+            message: "the first row is enough".to_owned(),
+            source: None,
+        })
+    });
+    match read {
+        Err(error) if !loaded => return Err(error),
+        Ok(_) | Err(_) => {}
+    }
+    let key = sealing_key_of(&loader.finish());
+    Ok((key, io::Cursor::new(recorded.bytes).chain(recorded.input)))
+}
+
+/// Returns the key that seals the secrets in `state`, if they are sealed.
+pub fn sealing_key_of(state: &State) -> Option<KeyId> {
+    state.noise_private_key().and_then(KeyId::sealing)
+}
+
+/// Reader that keeps a copy of the bytes read from `input`.
+struct RecordingReader<R> {
+    input: R,
+    bytes: Vec<u8>,
+}
+
+impl<R: Read> Read for RecordingReader<R> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        let bytes = self.input.read(buffer)?;
+        self.bytes
+            .extend_from_slice(buffer.get(..bytes).unwrap_or_default());
+        Ok(bytes)
+    }
+}

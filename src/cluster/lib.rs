@@ -1,0 +1,69 @@
+//! Typed interface to the replicated state machine: proposals, reads, change subscriptions, soft
+//! state.
+//!
+//! All durable writes go through [`Cluster::propose`]. [`Cluster::state`] is lock-free and never
+//! older than a state that this replica returned before. A client or administrator that needs the
+//! current state reads it with [`Cluster::linearizable`].
+
+mod acme;
+mod administration;
+mod alarms;
+mod announce;
+mod audit;
+mod audit_event;
+mod audit_queue;
+pub mod backup;
+mod catch_up;
+#[cfg(test)]
+mod concurrent_proposals;
+mod config_report;
+mod consensus;
+pub mod encryption;
+mod error;
+mod freshness;
+mod handle;
+mod hash_queue;
+mod health;
+pub mod imported_hash;
+mod imported_secrets;
+mod key_uses;
+mod limited;
+#[cfg(any(test, feature = "testing"))]
+#[allow(clippy::unwrap_used, reason = "helpers of tests")]
+mod local;
+mod machine;
+mod members;
+mod metrics;
+mod noise_key;
+mod policy;
+mod presence;
+mod proposals;
+mod refused_reports;
+mod replicated;
+mod report;
+mod route_approval;
+mod sealing;
+mod soft;
+mod status;
+mod stopping;
+mod upgrade;
+
+pub use self::announce::{Announcement, AnnouncementRefused, InitCheck, spawn_announcer};
+pub use self::audit_event::{AuditEvent, audit_name};
+pub use self::consensus::{BackupBytes, Consensus, MemberChange, SealingPlan};
+pub use self::error::{ProposeError, ReadError};
+pub use self::handle::{Cluster, StreamGuard};
+pub use self::health::describe_offset;
+#[cfg(any(test, feature = "testing"))]
+pub use self::imported_secrets::testing::{argon2_of, bcrypt_of};
+pub use self::limited::with_limit;
+#[cfg(any(test, feature = "testing"))]
+pub use self::local::{LocalControl, plain_tailnet};
+pub use self::machine::{Applied, AppliedChange, Machine};
+pub use self::members::spawn_membership_task;
+pub use self::metrics::{ClusterMetrics, Limit};
+pub use self::noise_key::{NoiseKeyError, NoiseKeySource, raw_noise_key};
+pub use self::presence::spawn_presence;
+pub use self::route_approval::spawn_route_approval;
+pub use self::sealing::{seal_noise_key, seal_noise_key_under, unseal_noise_key};
+pub use self::status::{AnnouncedStatus, ClusterReport, MemberReport, UpgradePhase, UpgradeStatus};

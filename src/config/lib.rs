@@ -1,0 +1,280 @@
+//! Configuration: one YAML file with headscale's keys and the `cluster:` block, overridden by
+//! environment variables and validated once into [`Config`].
+//!
+//! Flow: [`tree`] (YAML with line numbers) -> [`reader`] (environment over file over default, old
+//! names translated) -> one file per section -> [`Config`]. This module does not read the process's
+//! environment: it is passed in as a map. Every error is one line with the key, the value and the
+//! remedy.
+
+mod acme;
+mod address;
+mod audit;
+mod backup;
+mod bootstrap;
+mod client;
+mod cluster;
+mod compat;
+mod data_folder;
+mod debug_access;
+mod derp;
+mod derp_sources;
+mod dns;
+mod dns_provider;
+mod duration;
+mod editor;
+mod error;
+mod extra_records;
+mod file;
+mod grpc;
+mod headscale_database;
+mod listeners;
+mod migrate;
+mod oidc;
+mod policy;
+mod probes;
+mod proxy_protocol;
+mod reader;
+mod reload;
+mod scim;
+mod sealing;
+mod summary;
+mod tailnet;
+pub mod telemetry;
+mod telemetry_settings;
+mod tree;
+mod values;
+mod webhooks;
+
+#[cfg(test)]
+mod tests;
+
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use hydrascale_core::dns::DnsConfig;
+use hydrascale_core::netmap::{FeatureConfig, NetmapConfig};
+
+pub use self::acme::AcmeConfig;
+pub use self::address::parse_ascii_domain;
+pub use self::address::{HostPort, ServerUrl};
+pub use self::audit::{AuditConfig, AuditRetention, SyslogAddress};
+pub use self::backup::BackupConfig;
+pub use self::bootstrap::BootstrapConfig;
+pub use self::client::{ApiSecret, ClientConfig, OutputForm};
+pub use self::cluster::ClusterConfig;
+pub use self::debug_access::DebugAccess;
+pub use self::derp::{DerpConfig, RelayCertificate};
+pub use self::derp_sources::{DerpLocation, DerpSource, DerpSourcesConfig};
+pub use self::dns::parse_nameserver;
+pub use self::dns_provider::{BuiltinDnsConfig, DnsProviderConfig, Rfc2136Config};
+pub use self::duration::{DurationError, parse_go_duration, parse_prometheus_duration};
+pub use self::error::{ConfigError, ConfigErrors, Notice, Origin};
+pub use self::extra_records::ExtraRecordsFile;
+pub use self::file::{Environment, find_config_file};
+pub use self::headscale_database::{HeadscaleDatabase, PostgresServer};
+pub use self::listeners::{Listeners, TlsFiles};
+pub use self::migrate::{Migration, MigrationError, migrate};
+pub use self::oidc::{ClientSecret, OidcConfig, PkceMethod, ProviderConfig};
+pub use self::policy::{PolicyConfig, PolicyMode};
+pub use self::probes::ProbeConfig;
+pub use self::proxy_protocol::ProxyProtocolConfig;
+use self::reader::Reader;
+pub use self::scim::{ScimConfig, read_scim_token};
+pub use self::sealing::SealingKeySource;
+pub use self::tailnet::TailnetConfig;
+pub use self::telemetry_settings::{LogConfig, LogFormat, OtlpConfig};
+use self::values::Values;
+pub use self::webhooks::WebhooksConfig;
+
+/// Complete, validated configuration of a replica.
+#[derive(Clone, Debug)]
+pub struct Config {
+    /// URL at which clients reach the cluster (`server_url`).
+    pub server_url: ServerUrl,
+    /// Listen addresses for clients, metrics scrapers and the local CLI.
+    pub listeners: Listeners,
+    /// Certificate of the client port; absent = plain HTTP, for use behind a load balancer.
+    pub tls: Option<TlsFiles>,
+    /// Certificate from an ACME authority, instead of `tls`.
+    pub acme: Option<AcmeConfig>,
+    /// headscale's Noise key, imported once when the cluster is created, if the file exists.
+    pub noise_key_import: Option<PathBuf>,
+    /// headscale's database, which a new cluster imports; absent = none.
+    pub headscale_database: Option<HeadscaleDatabase>,
+    /// Initial settings of the tailnet.
+    pub tailnet: TailnetConfig,
+    /// Feature settings that are sent to clients.
+    pub features: FeatureConfig,
+    /// DNS settings that are sent to clients.
+    pub dns: DnsConfig,
+    /// Publisher of the challenges for certificates of nodes; absent = no certificates.
+    pub dns_provider: Option<DnsProviderConfig>,
+    /// File of additional DNS records (`dns.extra_records_path`), read again when it changes.
+    pub extra_records_path: Option<PathBuf>,
+    /// Relay and STUN server of this replica.
+    pub derp: DerpConfig,
+    /// DERP maps from outside the cluster.
+    pub derp_sources: DerpSourcesConfig,
+    /// Settings of this replica as a cluster member.
+    pub cluster: ClusterConfig,
+    /// Automatic backups by this replica; absent = none.
+    pub backup: Option<BackupConfig>,
+    /// Identity providers.
+    pub oidc: OidcConfig,
+    /// Source of the policy.
+    pub policy: PolicyConfig,
+    /// Probes of subnet routers.
+    pub probes: ProbeConfig,
+    /// Delivery of events.
+    pub webhooks: WebhooksConfig,
+    /// True if this replica serves the web console (`console.enabled`).
+    pub has_console: bool,
+    /// Retention and export of the audit log.
+    pub audit: AuditConfig,
+    /// Log output.
+    pub log: LogConfig,
+    /// Trace export; absent = none.
+    pub otlp: Option<OtlpConfig>,
+    /// Access of the command line to a replica.
+    pub client: ClientConfig,
+    /// Messages for the operator: renamed, unknown and ineffective keys.
+    pub notices: Vec<Notice>,
+    /// Ineffective keys that cost people access or names, each with the next step. They prevent the
+    /// creation of a new cluster.
+    pub unsupported: Vec<Notice>,
+    /// True if a new cluster may be created although that loses data, access or names. Set by the
+    /// flag `--new-tailnet`, not by the file.
+    pub new_tailnet: bool,
+    /// Keys whose changes in the file need a restart; set by [`Self::reload`].
+    pub pending_keys: Vec<String>,
+    /// Errors of the last reload, if it failed.
+    pub reload_error: Option<String>,
+    values: Arc<Values>,
+}
+
+impl Config {
+    /// Reads and validates the configuration file: `explicit` (a `--config` argument), else the one
+    /// in `HYDRASCALE_CONFIG` or `HEADSCALE_CONFIG`, else the first one in the search path, else
+    /// defaults.
+    ///
+    /// # Errors
+    /// All errors that were found, one line each.
+    pub fn load(environment: &Environment, explicit: Option<&Path>) -> Result<Self, ConfigErrors> {
+        let source = file::read(environment, explicit)?;
+        Self::check(Reader::new(environment, source))
+    }
+
+    /// Validates the text of a configuration file as if it were read from `path`.
+    ///
+    /// # Errors
+    /// All errors that were found, one line each.
+    pub fn from_text(
+        environment: &Environment,
+        path: &Path,
+        text: &str,
+    ) -> Result<Self, ConfigErrors> {
+        let source = file::Source::parse(path, text)?;
+        Self::check(Reader::new(environment, source))
+    }
+
+    fn check(mut reader: Reader<'_>) -> Result<Self, ConfigErrors> {
+        compat::translate(&mut reader);
+        let server_url = ServerUrl::read(&mut reader);
+        let listeners = Listeners::read(&mut reader);
+        let tls = TlsFiles::read(&mut reader);
+        let noise_key_import = reader.path("noise.private_key_path");
+        let tailnet = TailnetConfig::read(&mut reader);
+        let features = tailnet::read_features(&mut reader);
+        let extra_records_path = reader.path("dns.extra_records_path");
+        let mut dns = dns::read(&mut reader, &server_url, extra_records_path.is_some());
+        let dns_provider = DnsProviderConfig::read(&mut reader, &dns.base_domain);
+        dns.certificates = dns_provider.is_some();
+        let provider = dns_provider.as_ref();
+        let acme = AcmeConfig::read(&mut reader, &server_url, provider, &dns.base_domain);
+        let headscale_database = HeadscaleDatabase::read(&mut reader);
+        let headscale_file = headscale_database
+            .as_ref()
+            .and_then(HeadscaleDatabase::path)
+            .or(noise_key_import.as_deref());
+        let cluster = ClusterConfig::read(&mut reader, headscale_file);
+        let derp = DerpConfig::read(&mut reader, &server_url, noise_key_import.as_deref());
+        let derp_sources = DerpSourcesConfig::read(&mut reader, &server_url);
+        let backup = BackupConfig::read(&mut reader);
+        let oidc = OidcConfig::read(&mut reader);
+        let policy = PolicyConfig::read(&mut reader);
+        let probes = ProbeConfig::read(&mut reader);
+        let webhooks = WebhooksConfig::read(&mut reader);
+        let has_console = reader.bool("console.enabled").unwrap_or(true);
+        let audit = AuditConfig::read(&mut reader);
+        let log = LogConfig::read(&mut reader);
+        let otlp = OtlpConfig::read(&mut reader);
+        let client = ClientConfig::read(&mut reader);
+        compat::check_ignored(&mut reader);
+        let unsupported = reader.take_unsupported();
+        let values = Arc::new(reader.values());
+        let notices = reader.finish()?;
+        Ok(Self {
+            server_url,
+            listeners,
+            tls,
+            acme,
+            noise_key_import,
+            headscale_database,
+            tailnet,
+            features,
+            dns,
+            dns_provider,
+            extra_records_path,
+            derp,
+            derp_sources,
+            cluster,
+            backup,
+            oidc,
+            policy,
+            probes,
+            webhooks,
+            has_console,
+            audit,
+            log,
+            otlp,
+            client,
+            notices,
+            unsupported,
+            new_tailnet: false,
+            pending_keys: Vec::new(),
+            reload_error: None,
+            values,
+        })
+    }
+
+    /// Returns the path of the file; `None` if none was found.
+    pub fn path(&self) -> Option<&Path> {
+        self.values.source.path.as_deref()
+    }
+
+    /// Returns the keys that the file and the environment set, as nested objects and without
+    /// credentials.
+    pub fn dump(&self) -> serde_json::Value {
+        self.values.redacted()
+    }
+
+    /// Returns the part that netmaps are made from.
+    pub fn netmap(&self) -> NetmapConfig {
+        NetmapConfig {
+            dns: self.dns.clone(),
+            features: self.features.clone(),
+            replicas_serve_server_url: self.replicas_serve_server_url(),
+            needs_acme: self.acme.is_some(),
+        }
+    }
+
+    /// Returns true if clients can connect directly to a replica on the port of `server_url`: the
+    /// replica terminates TLS on that port, without a load balancer on another port.
+    pub fn replicas_serve_server_url(&self) -> bool {
+        let listener = self.listeners.client;
+        self.server_url.is_https()
+            && (self.tls.is_some() || self.acme.is_some())
+            && listener.port() == self.server_url.port()
+            && !listener.ip().is_loopback()
+    }
+}

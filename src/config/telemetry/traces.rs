@@ -1,0 +1,230 @@
+//! Export of spans to OTLP, and propagation of the trace context between replicas.
+
+use opentelemetry::propagation::{Extractor, TextMapPropagator};
+use opentelemetry::trace::{TraceContextExt, TracerProvider as _};
+use opentelemetry_otlp::{ExporterBuildError, SpanExporter, WithExportConfig};
+use opentelemetry_sdk::Resource;
+use opentelemetry_sdk::propagation::TraceContextPropagator;
+use opentelemetry_sdk::trace::{Sampler, SdkTracerProvider};
+use tracing::{Metadata, Span, Subscriber};
+use tracing_opentelemetry::OpenTelemetrySpanExt;
+use tracing_subscriber::Layer;
+use tracing_subscriber::filter::{FilterFn, LevelFilter};
+use tracing_subscriber::registry::LookupSpan;
+
+use crate::OtlpConfig;
+
+/// Name of the HTTP header, and of the field in messages between replicas.
+pub const TRACEPARENT: &str = "traceparent";
+
+/// Returns a layer that exports the spans of Hydrascale's own crates to `provider`, independent of
+/// the log level. Excludes spans of libraries, which create one for every frame and poll, and log
+/// lines, which have their own output.
+pub(super) fn own_spans<S>(provider: &SdkTracerProvider) -> impl Layer<S> + use<S>
+where
+    S: Subscriber + for<'a> LookupSpan<'a>,
+{
+    let ours = |metadata: &Metadata<'_>| {
+        metadata.is_span()
+            && *metadata.level() <= LevelFilter::DEBUG
+            && metadata.target().starts_with("hydrascale")
+    };
+    tracing_opentelemetry::layer()
+        .with_tracer(provider.tracer("hydrascale"))
+        .with_filter(FilterFn::new(ours).with_max_level_hint(LevelFilter::DEBUG))
+}
+
+/// Returns the current span as a W3C `traceparent`; empty if it is not traced.
+pub fn traceparent() -> String {
+    let context = Span::current().context();
+    let span = context.span().span_context().clone();
+    if !span.is_valid() {
+        return String::new();
+    }
+    let (trace, id, flags) = (span.trace_id(), span.span_id(), span.trace_flags().to_u8());
+    format!("00-{trace}-{id}-{flags:02x}")
+}
+
+/// Sets the span named by a W3C `traceparent` as the parent of `span`, which must not have been
+/// entered yet. Ignores an invalid `traceparent`.
+///
+/// The parent determines if the span is exported, so accept it only from authenticated callers.
+pub fn continue_trace(span: &Span, traceparent: &str) {
+    let parent = TraceContextPropagator::new().extract(&Header(traceparent));
+    // Without an exporter there is no valid span context.
+    if parent.span().span_context().is_valid()
+        && let Err(error) = span.set_parent(parent)
+    {
+        tracing::trace!(%error, "cannot set parent of span");
+    }
+}
+
+/// Carrier that contains only a `traceparent`.
+struct Header<'a>(&'a str);
+
+impl Extractor for Header<'_> {
+    fn get(&self, key: &str) -> Option<&str> {
+        (key == TRACEPARENT).then_some(self.0)
+    }
+
+    fn keys(&self) -> Vec<&str> {
+        vec![TRACEPARENT]
+    }
+}
+
+/// Creates the provider that exports spans of the replica with this name.
+pub(super) fn provider(
+    config: &OtlpConfig,
+    replica_name: &str,
+) -> Result<SdkTracerProvider, ExporterBuildError> {
+    let exporter = SpanExporter::builder()
+        .with_tonic()
+        .with_endpoint(&config.endpoint)
+        .build()?;
+    let resource = Resource::builder()
+        .with_service_name("hydrascale")
+        .with_attribute(opentelemetry::KeyValue::new(
+            "service.instance.id",
+            replica_name.to_owned(),
+        ))
+        .build();
+    Ok(SdkTracerProvider::builder()
+        .with_batch_exporter(exporter)
+        .with_sampler(Sampler::ParentBased(Box::new(Sampler::TraceIdRatioBased(
+            config.sample_ratio,
+        ))))
+        .with_resource(resource)
+        .build())
+}
+
+/// Exported spans, for tests.
+#[cfg(any(test, feature = "testing"))]
+pub mod testing {
+    use std::sync::Arc;
+
+    use opentelemetry_sdk::error::OTelSdkResult;
+    use opentelemetry_sdk::trace::{SpanData, SpanExporter};
+    use parking_lot::Mutex;
+    use tracing::Dispatch;
+    use tracing::subscriber::DefaultGuard;
+    use tracing_subscriber::Registry;
+    use tracing_subscriber::layer::SubscriberExt;
+
+    use super::*;
+
+    /// Spans exported by the current thread during the lifetime of this value.
+    pub struct Exports {
+        exported: Exported,
+        _subscriber: DefaultGuard,
+        /// Second subscriber. With a single one, tracing decides if a span is enabled in the thread
+        /// that reaches it first, so that another test could disable it for this one.
+        _second: Dispatch,
+    }
+
+    /// Exporter that stores the exported spans.
+    #[derive(Clone, Debug, Default)]
+    struct Exported(Arc<Mutex<Vec<SpanData>>>);
+
+    impl SpanExporter for Exported {
+        async fn export(&self, batch: Vec<SpanData>) -> OTelSdkResult {
+            self.0.lock().extend(batch);
+            Ok(())
+        }
+    }
+
+    impl Exports {
+        /// Starts to collect spans.
+        pub fn collect() -> Self {
+            let second = Dispatch::new(Registry::default());
+            let exported = Exported::default();
+            let provider = SdkTracerProvider::builder()
+                .with_simple_exporter(exported.clone())
+                .build();
+            let subscriber = Registry::default().with(own_spans(&provider));
+            Self {
+                exported,
+                _subscriber: tracing::subscriber::set_default(subscriber),
+                _second: second,
+            }
+        }
+
+        /// Returns the names of the ended spans, in the order in which they ended.
+        pub fn names(&self) -> Vec<String> {
+            let exported = self.exported.0.lock();
+            exported.iter().map(|span| span.name.to_string()).collect()
+        }
+
+        /// Returns an attribute of an ended span.
+        pub fn attribute(&self, name: &str, key: &str) -> Option<String> {
+            let exported = self.exported.0.lock();
+            let span = exported.iter().find(|span| span.name == name)?;
+            let mut attributes = span.attributes.iter();
+            let attribute = attributes.find(|attribute| attribute.key.as_str() == key)?;
+            Some(attribute.value.to_string())
+        }
+
+        /// Returns trace and parent of an ended span, in the format of a `traceparent`.
+        pub fn parent_of(&self, name: &str) -> Option<String> {
+            let exported = self.exported.0.lock();
+            let span = exported.iter().find(|span| span.name == name)?;
+            let trace = span.span_context.trace_id();
+            Some(format!("{trace}-{}", span.parent_span_id))
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::testing::Exports;
+    use super::*;
+
+    #[test]
+    fn spans_of_libraries_and_log_lines_are_not_exported() {
+        let exports = Exports::collect();
+        tracing::debug_span!(target: "h2::server", "poll").in_scope(|| {});
+        tracing::trace_span!("packet").in_scope(|| {});
+        tracing::info!("a line");
+        tracing::debug_span!(target: "hydrascale_raft::network", "propose").in_scope(|| {});
+        assert_eq!(exports.names(), ["propose"]);
+    }
+
+    #[test]
+    fn a_change_that_another_replica_forwards_belongs_to_the_trace_there() {
+        let exports = Exports::collect();
+        let span = tracing::debug_span!("propose");
+        continue_trace(&span, PARENT);
+        span.in_scope(|| assert!(traceparent().starts_with(&PARENT[..36])));
+        drop(span);
+        assert_eq!(
+            exports.parent_of("propose").as_deref(),
+            Some(&PARENT[3..52])
+        );
+    }
+
+    #[test]
+    fn a_malformed_traceparent_is_no_parent() {
+        let exports = Exports::collect();
+        let zero = PARENT.replace(char::is_alphanumeric, "0");
+        for text in ["", "nonsense", &PARENT[..35], zero.as_str()] {
+            let span = tracing::debug_span!("propose");
+            continue_trace(&span, text);
+            span.in_scope(|| assert!(!traceparent().contains(&PARENT[3..35])));
+        }
+        assert_eq!(exports.names().len(), 4);
+    }
+
+    const PARENT: &str = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01";
+
+    #[test]
+    fn the_traceparent_names_the_current_span() {
+        assert_eq!(traceparent(), "");
+        let _exports = Exports::collect();
+        tracing::debug_span!("propose").in_scope(|| {
+            let text = traceparent();
+            let parts: Vec<&str> = text.split('-').collect();
+            let lengths: Vec<usize> = parts.iter().map(|part| part.len()).collect();
+            assert_eq!(lengths, [2, 32, 16, 2], "{text}");
+            assert_eq!((parts[0], parts[3]), ("00", "01"), "{text}");
+        });
+    }
+}

@@ -1,0 +1,42 @@
+//! Single sign-on with OpenID Connect: the pages of a login, the client of the identity providers,
+//! and the token refresh. Design decisions: `oidc/DESIGN.md`.
+//!
+//! ```text
+//! /register/ID, /auth/ID -> /oidc/start -> provider -> /oidc/callback -> /oidc/confirm
+//! ```
+
+mod admin_pages;
+mod admin_task;
+mod attempt;
+mod claims;
+mod cli_tokens;
+mod confirmation;
+mod context;
+mod discovery;
+mod failure;
+mod grant;
+mod group_names;
+mod http;
+mod id_token;
+mod limits;
+mod metrics;
+mod mock;
+mod monitor;
+mod offline;
+mod provider;
+mod purpose;
+mod refresh;
+mod round;
+mod routes;
+mod sign_in;
+mod test_sign_in;
+mod visit;
+
+#[cfg(test)]
+mod tests;
+
+pub use self::context::Sso;
+pub use self::metrics::OidcMetrics;
+pub use self::mock::{MockProvider, MockUser};
+pub use self::provider::{check_available, check_client_secret};
+pub use self::test_sign_in::{TestId, TestReport};

@@ -1,0 +1,254 @@
+//! Pages after an administrator's sign-in: entry of a device code, and approval of devices.
+
+use axum::http::StatusCode;
+use axum::response::{IntoResponse, Response};
+use data_encoding::BASE64URL_NOPAD;
+use hydrascale_cluster::audit_name;
+use hydrascale_core::state::{Node, SIGN_IN_LIFE, State};
+use hydrascale_core::types::{NodeId, Timestamp, UserId};
+use hydrascale_net::page::{Form, Page};
+use hydrascale_proto::state::v1::command::Op;
+use hydrascale_proto::state::v1::{ApproveNode, DecideCliLogin, DeleteNode};
+use serde::{Deserialize, Serialize};
+
+use super::admin_task::{AdminTask, CLI_WARNING, redirect_to_console};
+use super::failure::{Failure, Reason, shorten};
+use super::limits::WAITING_DEVICES_SHOWN;
+use super::purpose::Purpose;
+use super::visit::Visit;
+
+/// Sign-in of an administrator. It travels in each form, encrypted for one browser.
+#[derive(Deserialize, Serialize)]
+struct Session {
+    user_id: u64,
+    task: AdminTask,
+    expires_at: Timestamp,
+}
+
+#[derive(Deserialize)]
+pub(super) struct AdminForm {
+    session: String,
+    decision: Decision,
+    #[serde(default)]
+    code: String,
+    #[serde(default)]
+    node: u64,
+}
+
+#[derive(Clone, Copy, Deserialize)]
+#[serde(rename_all = "lowercase")]
+enum Decision {
+    Show,
+    Approve,
+    Reject,
+}
+
+impl Visit {
+    /// Returns the response to a confirmed sign-in.
+    pub(super) async fn begin_task(
+        &self,
+        task: AdminTask,
+        user_id: u64,
+    ) -> Result<Response, Failure> {
+        let expires_at = self.sso.now().saturating_add(SIGN_IN_LIFE);
+        let session = Session {
+            user_id,
+            task,
+            expires_at,
+        };
+        let session = BASE64URL_NOPAD.encode(&self.sso.encrypt(&self.label("session"), &session)?);
+        Ok(match task {
+            AdminTask::Loopback(to) => {
+                to.redirect(Ok(&self.sso.issue_code(&to.challenge, user_id).await?))
+            }
+            AdminTask::Console(challenge) => {
+                let code = self.sso.issue_code(&challenge, user_id).await?;
+                redirect_to_console(&self.sso.server_url, &code)
+            }
+            AdminTask::DeviceCode => self.code_page("Enter the code", &session).into_response(),
+            AdminTask::ApproveDevices => self.devices_page(None, &session).into_response(),
+            AdminTask::Test(_) => return Err(Reason::Malformed.because("a test gives no access")),
+        })
+    }
+
+    /// Executes a form with the current rights of its user.
+    pub(super) async fn continue_task(&mut self, form: &AdminForm) -> Result<Page, Failure> {
+        let bytes = BASE64URL_NOPAD
+            .decode(form.session.as_bytes())
+            .unwrap_or_default();
+        let session = self.sso.decrypt(&self.label("session"), &bytes)?;
+        let forged = || Reason::OtherBrowser.because("the session is forged or of another browser");
+        let session: Session = session.ok_or_else(forged)?;
+        let state = self.sso.cluster.linearizable().await?;
+        self.open(&state, &Purpose::Admin(session.task))?;
+        let user = state.user(UserId(session.user_id));
+        let user = user.filter(|_| self.sso.now() < session.expires_at);
+        let user = user.ok_or_else(|| Reason::Expired.because("the session has ended"))?;
+        self.event.actor = audit_name(user);
+        if user.is_suspended() {
+            return Err(Reason::Suspended.because("the user is suspended"));
+        }
+        if user.must_log_in_by().is_some() {
+            return Err(Reason::Expired.because("the session at the provider has ended"));
+        }
+        session.task.authorize(user)?;
+        match session.task {
+            AdminTask::Test(_) => Err(Reason::Malformed.because("a test gives no access")),
+            AdminTask::ApproveDevices => self.decide_device(&state, form).await,
+            AdminTask::DeviceCode | AdminTask::Loopback(_) | AdminTask::Console(_) => {
+                self.decide_code(&state, user.id, form).await
+            }
+        }
+    }
+
+    async fn decide_code(
+        &mut self,
+        state: &State,
+        user: UserId,
+        form: &AdminForm,
+    ) -> Result<Page, Failure> {
+        let taken = self
+            .sso
+            .callbacks_by_link
+            .check_key(&format!("codes of user {user}"));
+        taken.map_err(|_| Reason::Busy.because("too many codes were entered"))?;
+        let code = form.code.replace(['-', ' '], "").to_ascii_uppercase();
+        let login = state
+            .cli_logins(self.sso.now())
+            .find(|it| it.user_id.is_none() && !it.denied && it.user_code == code);
+        let Some(login) = login else {
+            let reason = "the entered code is wrong, expired or used";
+            self.sso.cluster.audit_refusal(self.event.clone(), reason);
+            let page = self.code_page("This code is wrong, expired or used", &form.session);
+            return Ok(page.status(StatusCode::NOT_FOUND));
+        };
+        let (action, user_id, title) = match form.decision {
+            Decision::Approve => ("cli_login.approve", Some(user.0), "Login confirmed"),
+            Decision::Reject => ("cli_login.reject", None, "Cancelled"),
+            Decision::Show => {
+                let form = self.form(&form.session).hidden("code", code);
+                return Ok(Page::new("Log in this command line?")
+                    .warning(CLI_WARNING)
+                    .fact("Reported host name", &login.host)
+                    .fact("Address", &login.source)
+                    .fact("Account", shorten(&self.event.actor))
+                    .form(form.button("approve", "Approve").button("reject", "Cancel")));
+            }
+        };
+        let op = Op::DecideCliLogin(DecideCliLogin {
+            id: login.id.clone(),
+            user_id,
+        });
+        self.change(
+            op,
+            action,
+            format!("host {} ({})", login.source, login.host),
+        )
+        .await?;
+        Ok(Page::new(title).text("You can close this page."))
+    }
+
+    async fn decide_device(&mut self, state: &State, form: &AdminForm) -> Result<Page, Failure> {
+        let node_id = form.node;
+        let (op, action, verb) = match form.decision {
+            Decision::Show => return Ok(self.devices_page(None, &form.session)),
+            Decision::Approve => (
+                Op::ApproveNode(ApproveNode { node_id }),
+                "node.approve",
+                "Approved",
+            ),
+            Decision::Reject => (
+                Op::DeleteNode(DeleteNode { node_id }),
+                "node.delete",
+                "Removed",
+            ),
+        };
+        let Some(node) = state
+            .node(NodeId(node_id))
+            .filter(|node| node.awaits_approval)
+        else {
+            let page = self.devices_page(Some("That device is no longer waiting."), &form.session);
+            return Ok(page.status(StatusCode::CONFLICT));
+        };
+        let name = &node.given_name;
+        self.change(op, action, format!("node {node_id} ({name})"))
+            .await?;
+        Ok(self.devices_page(Some(&format!("{verb} {name}.")), &form.session))
+    }
+
+    async fn change(&mut self, op: Op, action: &str, target: String) -> Result<(), Failure> {
+        (self.event.action, self.event.target) = (action.to_owned(), target);
+        self.sso
+            .cluster
+            .propose_audited(op, self.event.clone())
+            .await?;
+        Ok(())
+    }
+
+    fn code_page(&self, title: &str, session: &str) -> Page {
+        let form = self.form(session).input("code", "Code from your terminal");
+        Page::new(title)
+            .warning(CLI_WARNING)
+            .form(form.button("show", "Continue"))
+    }
+
+    fn devices_page(&self, notice: Option<&str>, session: &str) -> Page {
+        let state = self.sso.cluster.state();
+        let waiting: Vec<_> = state.waiting_nodes().collect();
+        let mut page = notice
+            .into_iter()
+            .fold(Page::new("Waiting devices"), Page::text);
+        if waiting.is_empty() {
+            page = page.text("No device is waiting for approval.");
+        } else if waiting.len() > WAITING_DEVICES_SHOWN {
+            page = page
+                .text(format!(
+                    "These are the newest of {}. To list all, run:",
+                    waiting.len()
+                ))
+                .command("hydrascale nodes list --waiting");
+        }
+        for node in waiting.iter().rev().take(WAITING_DEVICES_SHOWN) {
+            let form = self
+                .form(session)
+                .hidden("node", node.id.to_string())
+                .button("approve", format!("Approve {}", node.given_name))
+                .button("reject", format!("Remove {}", node.given_name));
+            page = describe(page, &state, node).form(form);
+        }
+        page.form(self.form(session).button("show", "Refresh"))
+    }
+
+    fn form(&self, session: &str) -> Form {
+        Form::new(format!("{}/oidc/admin", self.sso.server_url)).hidden("session", session)
+    }
+}
+
+/// Returns the page for a server without single sign-on.
+pub(super) fn without_provider(task: AdminTask) -> Page {
+    match task {
+        AdminTask::ApproveDevices => Page::new("Device approval")
+            .text("An administrator lists and approves waiting devices with these commands:")
+            .command("hydrascale nodes list --waiting")
+            .command("hydrascale nodes approve -i ID"),
+        AdminTask::Console(_) => Page::new("Single sign-on is off")
+            .status(StatusCode::NOT_FOUND)
+            .text("Sign in to the console with an API key that is created on a replica:")
+            .command("hydrascale apikeys create"),
+        AdminTask::Test(_) => Page::new("Single sign-on is off").status(StatusCode::NOT_FOUND),
+        AdminTask::Loopback(_) | AdminTask::DeviceCode => Page::new("Single sign-on is off")
+            .status(StatusCode::NOT_FOUND)
+            .text("Stop the command, and set cli.api_key to a key that is created on a replica:")
+            .command("hydrascale apikeys create"),
+    }
+}
+
+fn describe(page: Page, state: &State, node: &Node) -> Page {
+    let user = node.user_id.and_then(|id| state.user(id));
+    let owner = user.map_or_else(|| node.tags.join(", "), |user| audit_name(user));
+    page.heading(&node.given_name)
+        .fact("Owner", shorten(&owner))
+        .fact("Operating system", shorten(&node.hostinfo.os))
+        .fact("Machine key", node.machine_key.short())
+        .fact("Registered", node.created_at.to_string())
+}

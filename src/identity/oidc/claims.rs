@@ -1,0 +1,205 @@
+//! Claims about an account, and the rules of the configuration for them. Pure.
+
+use hydrascale_config::ProviderConfig;
+use hydrascale_core::state::{USER_GROUPS_MAX, provider_group, provider_id};
+use hydrascale_proto::state::v1::{ScimIdentity, SyncUser};
+use openidconnect::AdditionalClaims;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+use super::failure::{Failure, Reason};
+use super::limits::CLAIM_BYTES_MAX;
+
+/// Claims that the library does not know.
+#[derive(Debug, Default, Deserialize, Serialize)]
+#[serde(default)]
+pub(super) struct ExtraClaims {
+    groups: Value,
+    oid: Value,
+    pub(super) sid: Value,
+}
+
+impl AdditionalClaims for ExtraClaims {}
+
+/// Account at a provider.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
+#[serde(default)]
+pub(super) struct Claims {
+    pub(super) sub: String,
+    /// ID of the account in Entra ID, whose `sub` differs for each application.
+    oid: Option<String>,
+    preferred_username: Option<String>,
+    pub(super) name: Option<String>,
+    picture: Option<String>,
+    email: Option<String>,
+    email_verified: Option<bool>,
+    groups: Option<Vec<String>>,
+}
+
+impl Claims {
+    /// Reads the verified claims of an ID token or of the userinfo endpoint.
+    pub(super) fn of(verified: &impl Serialize) -> Self {
+        let json = serde_json::to_value(verified).unwrap_or_default();
+        let text = |value: &Value| {
+            value
+                .as_str()
+                .filter(|it| !it.is_empty())
+                .map(str::to_owned)
+        };
+        let list = json["groups"]
+            .as_array()
+            .map(|list| list.iter().filter_map(text).collect());
+        Self {
+            sub: text(&json["sub"]).unwrap_or_default(),
+            oid: text(&json["oid"]),
+            preferred_username: text(&json["preferred_username"]),
+            name: text(&json["name"]),
+            picture: text(&json["picture"]),
+            email: text(&json["email"]),
+            email_verified: json["email_verified"].as_bool(),
+            groups: list.or_else(|| text(&json["groups"]).map(|group| vec![group])),
+        }
+    }
+
+    /// Fills absent claims from `other`. A verification counts only for its own address.
+    pub(super) fn or(self, other: Self) -> Self {
+        let email = self.email.as_ref().or(other.email.as_ref()).cloned();
+        let verified = |claims: &Self| claims.email_verified.filter(|_| claims.email == email);
+        Self {
+            email_verified: verified(&self).or_else(|| verified(&other)),
+            email,
+            sub: self.sub,
+            oid: self.oid.or(other.oid),
+            preferred_username: self.preferred_username.or(other.preferred_username),
+            name: self.name.or(other.name),
+            picture: self.picture.or(other.picture),
+            groups: self.groups.or(other.groups),
+        }
+    }
+
+    /// Drops values that are too long or too many, and returns true if there were any. Groups in
+    /// the configuration stay.
+    pub(super) fn limit(&mut self, config: &ProviderConfig) -> bool {
+        let mut dropped = false;
+        for text in [
+            &mut self.oid,
+            &mut self.preferred_username,
+            &mut self.name,
+            &mut self.picture,
+            &mut self.email,
+        ] {
+            dropped |= text.take_if(|text| text.len() > CLAIM_BYTES_MAX).is_some();
+        }
+        if let Some(groups) = self.groups.as_mut().filter(|it| it.len() > USER_GROUPS_MAX) {
+            let with_role = config.roles.iter().flat_map(|(_, groups)| groups);
+            let configured: Vec<_> = with_role.chain(&config.allowed_groups).collect();
+            groups.sort();
+            groups.sort_by_key(|group| !configured.contains(&group));
+            groups.truncate(USER_GROUPS_MAX);
+            dropped = true;
+        }
+        dropped
+    }
+
+    /// Returns the name for pages and the audit log. It is an address only if that is trusted.
+    pub(super) fn account(&self, config: &ProviderConfig) -> String {
+        match (self.trusted_email(config), &self.preferred_username) {
+            (Some(email), _) => email.to_owned(),
+            (None, Some(name)) => format!("{} ({name})", self.sub),
+            (None, None) => self.sub.clone(),
+        }
+    }
+
+    /// Checks that the account passes every configured list.
+    pub(super) fn check_allowed(&self, config: &ProviderConfig) -> Result<(), Failure> {
+        let email = self.trusted_email(config);
+        let domain = email.and_then(|it| it.rsplit_once('@')).map(|it| it.1);
+        let passes = |list: &[String], value: Option<&str>| {
+            let is_listed = |value: &str| list.iter().any(|it| it.eq_ignore_ascii_case(value));
+            list.is_empty() || value.is_some_and(is_listed)
+        };
+        let groups = &config.allowed_groups;
+        let has_group = groups.is_empty() || groups.iter().any(|it| self.groups().contains(it));
+        let problem = match (
+            passes(&config.allowed_domains, domain),
+            passes(&config.allowed_users, email),
+        ) {
+            (true, true) if has_group => return Ok(()),
+            (true, true) => "the account is in none of the allowed groups",
+            _ if email.is_none() => "the account has no verified e-mail address",
+            (false, _) => "the domain of the e-mail address is not allowed",
+            (true, false) => "the e-mail address is not among the allowed users",
+        };
+        Err(Reason::NotAllowed.because(problem))
+    }
+
+    /// Returns the operation that stores the account as a user.
+    pub(super) fn sync_user(&self, config: &ProviderConfig) -> SyncUser {
+        let groups = self.groups().iter();
+        // Accounts without a mailbox have no `email` in Entra ID.
+        let principal = self.principal().filter(|_| !config.email_verified_required);
+        let email = self
+            .trusted_email(config)
+            .or_else(|| principal.map(String::as_str));
+        SyncUser {
+            provider_id: provider_id(&config.issuer, &self.sub),
+            name: self.preferred_username.clone().unwrap_or_default(),
+            display_name: self.name.clone().unwrap_or_default(),
+            email: email.unwrap_or_default().to_owned(),
+            picture_url: self.picture.clone().unwrap_or_default(),
+            groups: groups.map(|it| provider_group(it, &config.name)).collect(),
+            // Apply derives it, because SCIM can add and remove groups.
+            role: None,
+            scim_provider: Some(config.scim_provider()),
+            scim_identity: Some(self.scim_identity()),
+        }
+    }
+
+    /// Returns the values that identify the account in SCIM, without those that its user can choose.
+    fn scim_identity(&self) -> ScimIdentity {
+        let email = self
+            .email
+            .iter()
+            .filter(|_| self.email_verified == Some(true));
+        // Unicode would turn some other characters, such as the Kelvin sign, into ASCII letters.
+        let names = email
+            .chain(self.principal())
+            .map(|name| name.to_ascii_lowercase());
+        ScimIdentity {
+            subjects: self.oid.iter().chain([&self.sub]).cloned().collect(),
+            names: names.collect(),
+        }
+    }
+
+    /// Returns the sign-in name in Entra ID, which administrators assign.
+    fn principal(&self) -> Option<&String> {
+        self.oid.as_ref().and(self.preferred_username.as_ref())
+    }
+
+    fn trusted_email(&self, config: &ProviderConfig) -> Option<&str> {
+        let is_trusted = self.email_verified == Some(true) || !config.email_verified_required;
+        self.email.as_deref().filter(|_| is_trusted)
+    }
+
+    pub(super) fn groups(&self) -> &[String] {
+        self.groups.as_deref().unwrap_or_default()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn scim_gets_no_name_that_the_user_can_choose() {
+        let names = |claim: &str, value: Value| {
+            let claims = json!({"email": "A@a.org", "preferred_username": "B@a.org", claim: value});
+            Claims::of(&claims).scim_identity().names
+        };
+        assert!(names("sub", "1".into()).is_empty());
+        assert_eq!(names("email_verified", true.into()), ["a@a.org"]);
+        assert_eq!(names("oid", "1".into()), ["b@a.org"]);
+    }
+}

@@ -1,0 +1,117 @@
+//! Last step of a sign-in: the user sees the request and the account, and decides.
+
+use axum::response::{IntoResponse, Response};
+use hydrascale_core::state::State;
+use hydrascale_net::page::{Form, Page};
+use hydrascale_proto::state::v1::FinishSignIn;
+use hydrascale_proto::state::v1::command::Op;
+
+use super::admin_task::AdminTask;
+use super::attempt::{Verified, row_id};
+use super::context::Preview;
+use super::failure::{Failure, Reason, shorten};
+use super::grant::Grant;
+use super::offline::Account;
+use super::purpose::Purpose;
+use super::visit::Visit;
+
+impl Visit {
+    pub(super) async fn ask(&mut self, ticket: &str) -> Result<Page, Failure> {
+        let state = self.sso.cluster.linearizable().await?;
+        let (verified, _) = self.open_ticket(&state, ticket)?;
+        let config = &self.sso.provider(&verified.provider)?.config;
+        let (page, label) = verified.purpose.pending(&state)?.question(&state);
+        let form = Form::new(format!("{}/oidc/confirm", self.sso.server_url))
+            .hidden("ticket", ticket)
+            .button("approve", label)
+            .button("cancel", "Cancel");
+        Ok(page
+            .fact("Account", shorten(&self.event.actor))
+            .fact("Name", shorten(&verified.claims.name.unwrap_or_default()))
+            .fact("Signed in with", &config.display_name)
+            .form(form)
+            .link("Use another account", self.other_account_url()))
+    }
+
+    pub(super) async fn approve(&mut self, ticket: &str) -> Result<Response, Failure> {
+        let state = self.sso.cluster.linearizable().await?;
+        let (verified, preview) = self.open_ticket(&state, ticket)?;
+        let user = &preview.user;
+        let (cluster, config) = (
+            &self.sso.cluster,
+            &self.sso.provider(&verified.provider)?.config,
+        );
+        let expiry = config
+            .use_expiry_from_token
+            .then_some(verified.token_expires_at);
+        if expiry.is_some_and(|at| at <= self.sso.now()) {
+            return Err(Reason::Expired.because("the ID token expired before the confirmation"));
+        }
+        // A page that was left open must not bring back groups that were removed since.
+        let groups = state.user(user.id).map(|stored| &stored.groups);
+        if groups.is_some_and(|now| *now != verified.stored_groups && *now != user.groups) {
+            return Err(Reason::Expired.because("the groups changed before the confirmation"));
+        }
+        let pending = verified.purpose.pending(&state)?;
+        let op = Op::FinishSignIn(FinishSignIn {
+            id: row_id(ticket),
+            user: Some(verified.claims.sync_user(config)),
+            decision: pending.approval(cluster, &preview, expiry).await?,
+        });
+        let done = cluster.propose_audited(op, self.event.clone()).await?;
+        self.sso.metrics.confirmed.inc();
+        tracing::info!(
+            provider = config.name,
+            action = self.event.action,
+            "sign-in confirmed"
+        );
+        if let Purpose::Admin(task) = verified.purpose {
+            return self.begin_task(task, done.id).await;
+        }
+        Ok(pending.last_page(&cluster.state(), done.id).into_response())
+    }
+
+    pub(super) async fn cancel(&mut self, ticket: &str) -> Result<Response, Failure> {
+        let state = self.sso.cluster.linearizable().await?;
+        let (verified, preview) = self.open_ticket(&state, ticket)?;
+        let op = Op::FinishSignIn(FinishSignIn {
+            id: row_id(ticket),
+            user: None,
+            decision: verified.purpose.pending(&state)?.rejection(),
+        });
+        self.sso.cluster.propose(op).await?;
+        let provider = self.sso.provider(&verified.provider)?;
+        let row = state.sign_in(&row_id(ticket));
+        if let Some(unused) =
+            row.and_then(|row| Grant::of_sign_in(&self.sso, &provider.config, row))
+        {
+            let account = Account::new(&self.sso, &provider, &state, &preview.user);
+            account.discard(&unused).await;
+        }
+        self.sso
+            .cluster
+            .audit_refusal(self.event.clone(), "cancelled by the user");
+        let text = match verified.purpose {
+            Purpose::Admin(AdminTask::Loopback(to)) => {
+                return Ok(to.redirect(Err("cancelled in the browser")));
+            }
+            Purpose::Admin(_) => "No access was given.",
+            Purpose::Node(_) | Purpose::Check(_) => {
+                "No access was given, and the link no longer works."
+            }
+        };
+        Ok(Page::new("Cancelled").text(text).into_response())
+    }
+
+    fn open_ticket(&mut self, state: &State, ticket: &str) -> Result<(Verified, Preview), Failure> {
+        let row = state
+            .sign_in(&row_id(ticket))
+            .filter(|row| !row.details.is_empty());
+        let row = row.ok_or_else(|| Reason::Expired.because("the ticket is unknown or used"))?;
+        let verified = self.sso.decrypt(&self.label(ticket), &row.details)?;
+        let foreign = || Reason::OtherBrowser.because("the ticket is of another browser");
+        let verified = verified.ok_or_else(foreign)?;
+        let preview = self.authorize(state, &verified)?;
+        Ok((verified, preview))
+    }
+}

@@ -1,0 +1,155 @@
+//! Context that all sign-ins and token refreshes of this replica share.
+
+use std::sync::Arc;
+
+use governor::{DefaultDirectRateLimiter, DefaultKeyedRateLimiter, Quota, RateLimiter};
+use hydrascale_cluster::encryption::{decrypt, encrypt};
+use hydrascale_cluster::{Cluster, NoiseKeySource};
+use hydrascale_config::{OidcConfig, ProviderConfig};
+use hydrascale_core::state::{ApplyContext, State, User, required_level};
+use hydrascale_core::types::{MachinePrivateKey, Timestamp};
+use hydrascale_net::clock::Clock;
+use hydrascale_net::reloadable::Reloadable;
+use hydrascale_proto::state::v1::command::Op;
+use hydrascale_proto::state::v1::{Command, StartSignIn, SyncUser};
+use hydrascale_raft::Role;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use tokio::sync::RwLock;
+
+use super::failure::{Failure, Reason};
+use super::limits::{DEVICE_CODES_PER_MINUTE, LINK_CALLBACKS_PER_MINUTE};
+use super::metrics::OidcMetrics;
+use super::provider::Provider;
+
+/// Single sign-on of a replica.
+pub struct Sso {
+    pub(super) cluster: Cluster,
+    pub(super) config: Reloadable<OidcConfig>,
+    providers: Reloadable<Vec<Arc<Provider>>>,
+    pub(super) server_url: String,
+    pub(super) metrics: OidcMetrics,
+    pub(super) callbacks_by_link: DefaultKeyedRateLimiter<String>,
+    pub(super) device_codes: DefaultDirectRateLimiter,
+    /// True once the replica stops. Each token refresh holds the lock for reading.
+    pub(super) stopped: RwLock<bool>,
+    clock: Clock,
+    noise_key: NoiseKeySource,
+}
+
+impl Sso {
+    /// Creates the context. It works while [`Self::run`] runs.
+    pub fn new(
+        cluster: Cluster,
+        config: Reloadable<OidcConfig>,
+        server_url: String,
+        clock: Clock,
+        noise_key: NoiseKeySource,
+    ) -> Self {
+        let sso = Self {
+            cluster,
+            config,
+            providers: Reloadable::default(),
+            server_url,
+            metrics: OidcMetrics::default(),
+            callbacks_by_link: RateLimiter::keyed(Quota::per_minute(LINK_CALLBACKS_PER_MINUTE)),
+            device_codes: RateLimiter::direct(Quota::per_minute(DEVICE_CODES_PER_MINUTE)),
+            stopped: RwLock::default(),
+            clock,
+            noise_key,
+        };
+        sso.set_providers(&sso.config.get());
+        sso
+    }
+
+    /// Replaces the providers. An unchanged one keeps its discovery and its limits.
+    pub(super) fn set_providers(&self, config: &OidcConfig) {
+        let old = self.providers();
+        let provider = |config: &ProviderConfig| match old.iter().find(|it| it.config == *config) {
+            Some(unchanged) => Arc::clone(unchanged),
+            None => Arc::new(Provider::new(config.clone(), &self.server_url)),
+        };
+        self.providers
+            .replace(config.providers.iter().map(provider).collect());
+    }
+
+    pub(super) fn providers(&self) -> Arc<Vec<Arc<Provider>>> {
+        self.providers.get()
+    }
+
+    /// Returns the counters.
+    pub const fn metrics(&self) -> &OidcMetrics {
+        &self.metrics
+    }
+
+    /// Returns true if a provider is configured and the cluster can store sign-ins.
+    pub fn is_on(&self) -> bool {
+        !self.providers().is_empty() && self.cluster.status().feature_level >= Some(level())
+    }
+
+    pub(super) fn is_leader(&self) -> bool {
+        self.cluster.status().role == Role::Leader && self.cluster.lacks_leader().is_none()
+    }
+
+    pub(super) fn provider(&self, name: &str) -> Result<Arc<Provider>, Failure> {
+        let providers = self.providers();
+        let found = providers.iter().find(|it| it.config.name == name);
+        let found = found.filter(|_| self.is_on()).cloned();
+        found.ok_or_else(|| Reason::Malformed.because("this identity provider is not configured"))
+    }
+
+    pub(super) fn now(&self) -> Timestamp {
+        self.clock.now()
+    }
+
+    pub(super) fn encrypt(&self, label: &str, value: &impl Serialize) -> Result<Vec<u8>, Failure> {
+        let json = serde_json::to_vec(value).map_err(|error| Reason::Unavailable.because(error))?;
+        encrypt(&self.key()?, label, &json).map_err(|error| Reason::Unavailable.because(error))
+    }
+
+    /// Returns `None` for bytes that were not encrypted with this label.
+    pub(super) fn decrypt<T: DeserializeOwned>(
+        &self,
+        label: &str,
+        bytes: &[u8],
+    ) -> Result<Option<T>, Failure> {
+        let json = decrypt(&self.key()?, label, bytes).ok();
+        Ok(json.and_then(|json| serde_json::from_slice(&json).ok()))
+    }
+
+    fn key(&self) -> Result<MachinePrivateKey, Failure> {
+        (self.noise_key)(&self.cluster.state()).map_err(|error| Reason::Unavailable.because(error))
+    }
+}
+
+/// Effect that a profile would have.
+pub(super) struct Preview {
+    pub(super) user: User,
+    pub(super) state: State,
+    pub(super) changes_state: bool,
+}
+
+impl Preview {
+    pub(super) fn of(state: &State, profile: &SyncUser) -> Result<Self, Failure> {
+        let mut copy = state.clone();
+        // No deadline is due at this time.
+        let ctx = ApplyContext {
+            index: 0,
+            now: Timestamp::default(),
+            level: level(),
+        };
+        let op = Some(Op::SyncUser(profile.clone()));
+        let applied = copy.apply(&ctx, &Command { op });
+        let user = copy.user_by_provider_id(&profile.provider_id);
+        let user = user.ok_or_else(|| Reason::InvalidToken.because("the subject is not usable"))?;
+        Ok(Self {
+            user: User::clone(user),
+            changes_state: applied.is_ok_and(|applied| !applied.writes.is_empty()),
+            state: copy,
+        })
+    }
+}
+
+fn level() -> u32 {
+    required_level(&Op::StartSignIn(StartSignIn::default()))
+}

@@ -1,0 +1,179 @@
+//! Failures of a sign-in, and their pages.
+
+use std::fmt::Display;
+
+use axum::http::StatusCode;
+use hydrascale_cluster::{ProposeError, ReadError};
+use hydrascale_net::page::Page;
+use hydrascale_proto::state::v1::RefusalCode;
+
+/// Kind of a failure; each has its own advice for the user.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Reason {
+    Malformed,
+    OtherBrowser,
+    Expired,
+    Declined,
+    InvalidGrant,
+    Disabled,
+    InvalidToken,
+    Clock,
+    NotFresh,
+    NotAllowed,
+    NotOwner,
+    NoRole,
+    Suspended,
+    NoRefreshToken,
+    OfflineRefused,
+    Refused,
+    ProviderDown,
+    ProviderError,
+    Busy,
+    Unavailable,
+}
+
+/// Failed step of a sign-in or of a token refresh.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{detail}")]
+pub(super) struct Failure {
+    pub(super) reason: Reason,
+    /// Cause, for the audit log and for alarms.
+    pub(super) detail: String,
+}
+
+impl Reason {
+    pub(super) fn because(self, detail: impl Display) -> Failure {
+        Failure {
+            reason: self,
+            detail: detail.to_string(),
+        }
+    }
+
+    /// Returns true if the provider or its configuration needs an operator.
+    pub(super) const fn is_of_provider(self) -> bool {
+        matches!(
+            self,
+            Self::ProviderDown
+                | Self::ProviderError
+                | Self::InvalidToken
+                | Self::Clock
+                | Self::OfflineRefused
+        )
+    }
+
+    const fn status(self) -> StatusCode {
+        match self {
+            Self::Malformed => StatusCode::BAD_REQUEST,
+            Self::Expired => StatusCode::GONE,
+            Self::OtherBrowser
+            | Self::Declined
+            | Self::InvalidGrant
+            | Self::InvalidToken
+            | Self::Clock
+            | Self::NotFresh
+            | Self::NotAllowed
+            | Self::NotOwner
+            | Self::NoRole
+            | Self::Suspended
+            | Self::NoRefreshToken
+            | Self::OfflineRefused
+            | Self::Disabled
+            | Self::Refused => StatusCode::FORBIDDEN,
+            Self::Busy => StatusCode::TOO_MANY_REQUESTS,
+            Self::ProviderDown | Self::ProviderError | Self::Unavailable => {
+                StatusCode::SERVICE_UNAVAILABLE
+            }
+        }
+    }
+
+    /// Returns the title of the page, and the next step.
+    const fn texts(self) -> (&'static str, &'static str) {
+        const AGAIN: &str = "Try again. If this page returns, tell your administrator.";
+        const LATER: &str = "Try again in a minute. Connected devices are not affected.";
+        const ASK: &str = "Use another account, or ask your administrator for access.";
+        match self {
+            Self::Malformed => (
+                "This link is not valid",
+                "Open the whole link from your device again.",
+            ),
+            Self::OtherBrowser => (
+                "This sign-in did not start in this browser",
+                "Allow cookies for this site, and open the link from your device again.",
+            ),
+            Self::Expired => (
+                "This link has expired or was already used",
+                "If your device still waits, log in there again to get a new link.",
+            ),
+            Self::Declined => ("The identity provider did not sign you in", AGAIN),
+            Self::InvalidGrant | Self::InvalidToken => ("The sign-in could not be verified", AGAIN),
+            Self::Clock => (
+                "The sign-in has a wrong time",
+                "Ask your administrator to check the clocks of this server and of the provider.",
+            ),
+            Self::NotFresh => ("The identity provider did not confirm a new sign-in", AGAIN),
+            Self::NotAllowed => ("This account is not allowed in this network", ASK),
+            Self::NotOwner => (
+                "This account does not own the device",
+                "Sign in with the account that connected the device.",
+            ),
+            Self::NoRole => ("This account lacks the necessary role", ASK),
+            Self::Suspended => ("This account is suspended", ASK),
+            Self::NoRefreshToken => ("This network needs offline access to your account", AGAIN),
+            Self::OfflineRefused => (
+                "The identity provider refuses offline access for this account",
+                "Ask your administrator to allow it; in Keycloak it is the role offline_access.",
+            ),
+            Self::Disabled => ("This account is disabled", ASK),
+            Self::Refused => ("The request was refused", AGAIN),
+            Self::ProviderDown => ("The identity provider does not answer", LATER),
+            Self::ProviderError => ("The identity provider reports an error", AGAIN),
+            Self::Busy => ("There are too many sign-ins at once", LATER),
+            Self::Unavailable => ("Signing in is not possible right now", LATER),
+        }
+    }
+}
+
+impl Failure {
+    /// Returns the page. It shows no detail that the author of a link or the provider has chosen.
+    pub(super) fn page(&self) -> Page {
+        let (title, advice) = self.reason.texts();
+        let page = Page::new(title).status(self.reason.status()).text(advice);
+        if matches!(
+            self.reason,
+            Reason::Malformed
+                | Reason::NotAllowed
+                | Reason::NoRole
+                | Reason::Refused
+                | Reason::Suspended
+        ) {
+            return page.fact("Reason", shorten(&self.detail));
+        }
+        page
+    }
+}
+
+/// Limits a text from a client to a few lines of a page.
+pub(super) fn shorten(text: &str) -> String {
+    const CHARS_MAX: usize = 200;
+    match text.char_indices().nth(CHARS_MAX) {
+        Some((end, _)) => format!("{}…", text.split_at(end).0),
+        None => text.to_owned(),
+    }
+}
+
+impl From<ReadError> for Failure {
+    fn from(error: ReadError) -> Self {
+        Reason::Unavailable.because(error)
+    }
+}
+
+impl From<ProposeError> for Failure {
+    fn from(error: ProposeError) -> Self {
+        let reason = match &error {
+            ProposeError::Refused(it) if it.code() == RefusalCode::LoginNotFound => Reason::Expired,
+            ProposeError::Refused(_) => Reason::Refused,
+            ProposeError::Unavailable { .. } | ProposeError::Unknown { .. } => Reason::Unavailable,
+        };
+        reason.because(error)
+    }
+}

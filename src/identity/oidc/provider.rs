@@ -1,0 +1,469 @@
+//! Client of one identity provider.
+
+use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use hydrascale_config::{ClientSecret, PkceMethod, ProviderConfig};
+use hydrascale_core::state::User;
+use hydrascale_raft::chain;
+use openidconnect::core::{
+    CoreAuthenticationFlow, CoreClient, CoreClientAuthMethod, CoreErrorResponseType,
+    CoreGenderClaim, CoreTokenResponse,
+};
+use openidconnect::{
+    AuthType, AuthorizationCode, ClaimsVerificationError, ClientId, CsrfToken, EndpointMaybeSet,
+    EndpointNotSet, EndpointSet, Nonce, OAuth2TokenResponse, PkceCodeChallenge, PkceCodeVerifier,
+    RedirectUrl, RefreshToken, RequestTokenError, Scope, StandardErrorResponse, SubjectIdentifier,
+    TokenResponse, UserInfoError,
+};
+use parking_lot::Mutex;
+use serde_json::Value;
+use tokio::sync::Semaphore;
+
+use super::claims::{Claims, ExtraClaims};
+use super::discovery::{Discovered, Discovery, TokenEndpoints};
+use super::failure::{Failure, Reason};
+use super::http::Http;
+use super::id_token::Signed;
+use super::limits::{CALLBACKS_MAX, EXCHANGES_MAX, REFRESH_TIMEOUT};
+
+const OFFLINE_ACCESS: &str = "offline_access";
+/// Errors with which some providers refuse a refresh token, instead of `invalid_grant`.
+const REFRESH_REFUSALS: [&str; 5] = [
+    "consent_required",
+    "interaction_required",
+    "invalid_request",
+    "login_required",
+    "token_inactive",
+];
+
+type Client = CoreClient<
+    EndpointSet,
+    EndpointNotSet,
+    EndpointNotSet,
+    EndpointNotSet,
+    EndpointMaybeSet,
+    EndpointMaybeSet,
+>;
+type TokenError = RequestTokenError<Failure, StandardErrorResponse<CoreErrorResponseType>>;
+
+pub(super) struct Provider {
+    pub(super) config: ProviderConfig,
+    pub(super) discovery: Discovery,
+    pub(super) callbacks: Semaphore,
+    pub(super) exchanges: Semaphore,
+    /// Result of the last login that the alarm does not show yet.
+    pub(super) last_login: Mutex<Option<Result<(), Failure>>>,
+    /// Number of failed refreshes in a row, by user ID.
+    pub(super) failed_refreshes: Mutex<BTreeMap<u64, u32>>,
+    redirect_url: String,
+    /// True if the provider wants the client secret in another place than its discovery suggests.
+    swaps_auth_method: AtomicBool,
+}
+
+/// Values of an authorization request.
+pub(super) struct Authorization {
+    pub(super) state: String,
+    pub(super) nonce: String,
+    pub(super) verifier: String,
+    pub(super) fresh: bool,
+    pub(super) other_account: bool,
+    pub(super) offline: bool,
+}
+
+/// Proof for which the provider issues tokens.
+pub(super) enum Credential {
+    Code { code: String, verifier: String },
+    Refresh(RefreshToken),
+}
+
+impl Provider {
+    pub(super) fn new(config: ProviderConfig, server_url: &str) -> Self {
+        Self {
+            config,
+            discovery: Discovery::default(),
+            callbacks: Semaphore::new(CALLBACKS_MAX),
+            exchanges: Semaphore::new(EXCHANGES_MAX),
+            last_login: Mutex::default(),
+            failed_refreshes: Mutex::default(),
+            redirect_url: format!("{server_url}/oidc/callback"),
+            swaps_auth_method: AtomicBool::new(false),
+        }
+    }
+
+    pub(super) fn has_user(&self, user: &User) -> bool {
+        self.config.has_user(user)
+    }
+
+    /// Sets the result that the alarm about the last login will show.
+    pub(super) fn report_login(&self, result: Result<(), Failure>) {
+        *self.last_login.lock() = Some(result);
+    }
+
+    /// Returns the scopes of a request. The token refresh decides about `offline_access` if it is on.
+    fn scopes(&self, found: &Discovered, offline: bool) -> Vec<String> {
+        let mut scopes = self.config.scope.clone();
+        if self.config.refresh_interval.is_some() {
+            scopes.retain(|it| it != OFFLINE_ACCESS);
+            if offline && self.has_offline_scope(found) {
+                scopes.push(OFFLINE_ACCESS.to_owned());
+            }
+        }
+        scopes
+    }
+
+    pub(super) fn has_offline_scope(&self, found: &Discovered) -> bool {
+        found.may_have_scope(OFFLINE_ACCESS)
+            || self.config.scope.iter().any(|it| it == OFFLINE_ACCESS)
+    }
+
+    /// Returns the URL of the provider's login page, unless the provider is known to be down.
+    pub(super) async fn authorization_url(&self, values: Authorization) -> Result<String, Failure> {
+        let found = match self.discovery.last() {
+            Some(Ok(found)) => found,
+            _ => self.discovery.fresh().await?,
+        };
+        let (scopes, mut prompts) = (self.scopes(&found, values.offline), Vec::new());
+        let mut params = self.config.extra_params.clone();
+        if values.fresh {
+            params.insert("max_age".to_owned(), "0".to_owned());
+        }
+        if values.fresh || values.other_account {
+            prompts.push("login");
+        }
+        // Without consent, a provider may ignore `offline_access` (OpenID Connect Core, 11).
+        if values.offline && params.get("prompt").is_none_or(|it| it.contains("consent")) {
+            prompts.push("consent");
+        }
+        if prompts.contains(&"login") || !params.contains_key("prompt") {
+            params.insert("prompt".to_owned(), prompts.join(" "));
+        }
+        params.extend(self.challenge(values.verifier));
+        let client = self.client(&found).await?;
+        let (state, nonce) = (CsrfToken::new(values.state), Nonce::new(values.nonce));
+        let scopes = scopes.into_iter().filter(|scope| scope != "openid");
+        let mut request = client
+            .authorize_url(
+                CoreAuthenticationFlow::AuthorizationCode,
+                || state,
+                || nonce,
+            )
+            .add_scopes(scopes.map(Scope::new));
+        for (name, value) in params.into_iter().filter(|(_, value)| !value.is_empty()) {
+            request = request.add_extra_param(name, value);
+        }
+        Ok(request.url().0.into())
+    }
+
+    /// Returns cause and remedy if the error in a callback points to the configuration.
+    pub(super) async fn advice(&self, error: &str, offline: bool) -> Option<String> {
+        let block = self.config.block();
+        Some(match error {
+            "invalid_scope" => {
+                let found = self.discovery.cached().await.ok()?;
+                let mut scopes = self.scopes(&found, offline);
+                if !scopes.iter().all(|it| found.may_have_scope(it)) {
+                    scopes.retain(|it| !found.may_have_scope(it));
+                }
+                format!(
+                    "invalid_scope: the provider refuses a scope of [{}]; remove it from \
+                     {block}.scope, or define it at the provider and assign it to the client",
+                    scopes.join(", ")
+                )
+            }
+            "unauthorized_client" | "unsupported_response_type" => {
+                format!("{error}: allow the authorization code flow for the client at the provider")
+            }
+            "invalid_request" => format!(
+                "{error}: compare {block}.pkce and {block}.extra_params with the settings of the \
+                 client at the provider"
+            ),
+            _ => return None,
+        })
+    }
+
+    /// Returns true if the provider refuses this server's own request with `error`. Any browser can
+    /// report an error that the provider did not send.
+    pub(super) async fn confirms_error(&self, values: Authorization, error: &str) -> bool {
+        let (Ok(url), Ok(found)) = (
+            self.authorization_url(values).await,
+            self.discovery.cached().await,
+        ) else {
+            return false;
+        };
+        let target = found.http.redirect_of(&url).await;
+        target.is_some_and(|it| {
+            it.query_pairs()
+                .any(|(name, value)| name == "error" && value == error)
+        })
+    }
+
+    fn challenge(&self, verifier: String) -> Vec<(String, String)> {
+        let (method, challenge) = match self.config.pkce {
+            None => return Vec::new(),
+            Some(PkceMethod::Plain) => ("plain", verifier),
+            Some(PkceMethod::S256) => {
+                let verifier = PkceCodeVerifier::new(verifier);
+                let hash = PkceCodeChallenge::from_code_verifier_sha256(&verifier);
+                ("S256", hash.as_str().to_owned())
+            }
+        };
+        vec![
+            ("code_challenge".to_owned(), challenge),
+            ("code_challenge_method".to_owned(), method.to_owned()),
+        ]
+    }
+
+    /// Requests tokens. Discovery does not say with which method this client is registered, so the
+    /// other one is tried if the provider refuses the client.
+    pub(super) async fn tokens(
+        &self,
+        credential: &Credential,
+    ) -> Result<Box<CoreTokenResponse>, Failure> {
+        let found = self.discovery.cached().await?;
+        let swaps = self.swaps_auth_method.load(Ordering::Relaxed);
+        let mut result = self.request_tokens(&found, credential, swaps).await;
+        if let (Credential::Refresh(_), Err(TokenError::ServerResponse(answer))) =
+            (credential, &result)
+            && let Some(failure) = refresh_refusal(answer)
+        {
+            return Err(failure);
+        }
+        if result.as_ref().is_err_and(refuses_client) {
+            result = self.request_tokens(&found, credential, !swaps).await;
+            if result.is_ok() {
+                self.swaps_auth_method.store(!swaps, Ordering::Relaxed);
+            }
+        }
+        result.map_err(token_failure)
+    }
+
+    async fn request_tokens(
+        &self,
+        found: &Discovered,
+        credential: &Credential,
+        swaps: bool,
+    ) -> Result<Box<CoreTokenResponse>, TokenError> {
+        let method = auth_type(found, swaps);
+        let client = self.client(found).await.map_err(TokenError::Request)?;
+        let client = Box::new(client.set_auth_type(method));
+        let missing = |_| TokenError::Other("the provider has no token endpoint".to_owned());
+        match credential {
+            Credential::Code { code, verifier } => {
+                let code = AuthorizationCode::new(code.clone());
+                let mut request = client.exchange_code(code).map_err(missing)?;
+                if self.config.pkce.is_some() {
+                    request = request.set_pkce_verifier(PkceCodeVerifier::new(verifier.clone()));
+                }
+                request.request_async(&found.http).await.map(Box::new)
+            }
+            Credential::Refresh(token) => {
+                let http = found.http.with_timeout(REFRESH_TIMEOUT);
+                let request = client.exchange_refresh_token(token).map_err(missing)?;
+                request.request_async(&http).await.map(Box::new)
+            }
+        }
+    }
+
+    /// Returns true if the provider says that a refresh token is not valid (RFC 7662). Unlike a
+    /// refresh, this does not rotate the token, so every replica can ask.
+    pub(super) async fn calls_inactive(&self, token: &RefreshToken) -> bool {
+        let answer = self
+            .send_token(token, |it| &it.introspection_endpoint)
+            .await;
+        let answer = answer.and_then(|body| serde_json::from_slice::<Value>(&body).ok());
+        answer.is_some_and(|it| it["active"] == false)
+    }
+
+    /// Revokes a refresh token, if the provider can (RFC 7009).
+    pub(super) async fn revoke(&self, token: &RefreshToken) {
+        self.send_token(token, |it| &it.revocation_endpoint).await;
+    }
+
+    /// Returns the body of a successful answer.
+    async fn send_token(
+        &self,
+        token: &RefreshToken,
+        endpoint: fn(&TokenEndpoints) -> &Option<String>,
+    ) -> Option<Vec<u8>> {
+        let found = self.discovery.cached().await.ok()?;
+        let url = endpoint(&found.endpoints).as_ref()?;
+        let (id, secret) = (
+            self.config.client_id.as_str(),
+            client_secret(&self.config).await.ok()?,
+        );
+        let mut form = vec![
+            ("token", token.secret().as_str()),
+            ("token_type_hint", "refresh_token"),
+        ];
+        let method = auth_type(&found, self.swaps_auth_method.load(Ordering::Relaxed));
+        let basic = matches!(method, AuthType::BasicAuth).then_some([id, &secret]);
+        if basic.is_none() {
+            form.extend([("client_id", id), ("client_secret", &secret)]);
+        }
+        let problem = match found.http.post_form(url, &form, basic).await {
+            Ok(answer) if answer.status().is_success() => return Some(answer.into_body()),
+            Ok(answer) => answer.status().to_string(),
+            Err(failure) => failure.detail,
+        };
+        tracing::info!(url, error = problem, "request about a refresh token failed");
+        None
+    }
+
+    /// Verifies the ID token, if there is one. The keys are read again if none of them fits.
+    pub(super) async fn id_token(
+        &self,
+        tokens: &CoreTokenResponse,
+    ) -> Result<Option<Signed>, Failure> {
+        let Some(token) = tokens.id_token().map(ToString::to_string) else {
+            return Ok(None);
+        };
+        let client = self.client(&*self.discovery.cached().await?).await?;
+        let mut signed = Signed::verify(&token, client.id_token_verifier());
+        if matches!(
+            signed,
+            Err(ClaimsVerificationError::SignatureVerification(_))
+        ) {
+            let client = self.client(&*self.discovery.fresh().await?).await?;
+            signed = Signed::verify(&token, client.id_token_verifier());
+        }
+        Ok(Some(signed?))
+    }
+
+    /// Returns `None` if there is no userinfo endpoint, or if it does not accept the access token,
+    /// as happens if a scope names another API.
+    pub(super) async fn user_info(
+        &self,
+        tokens: &CoreTokenResponse,
+        subject: &str,
+    ) -> Result<Option<Claims>, Failure> {
+        let found = self.discovery.cached().await?;
+        let client = self.client(&found).await?;
+        let subject = SubjectIdentifier::new(subject.to_owned());
+        let Ok(request) = client.user_info(tokens.access_token().clone(), Some(subject)) else {
+            return Ok(None);
+        };
+        let answer = request.request_async::<ExtraClaims, _, CoreGenderClaim>(&found.http);
+        match answer.await {
+            Ok(claims) => Ok(Some(Claims::of(&claims))),
+            Err(UserInfoError::Response(status, ..)) if matches!(status.as_u16(), 401 | 403) => {
+                Ok(None)
+            }
+            Err(UserInfoError::Request(failure)) => Err(failure),
+            Err(error) => {
+                Err(Reason::ProviderError.because(format!("userinfo: {}", chain(&error))))
+            }
+        }
+    }
+
+    async fn client(&self, found: &Discovered) -> Result<Box<Client>, Failure> {
+        let secret = openidconnect::ClientSecret::new(client_secret(&self.config).await?);
+        let id = ClientId::new(self.config.client_id.clone());
+        let redirect = RedirectUrl::new(self.redirect_url.clone())
+            .map_err(|error| Reason::ProviderError.because(format!("server_url: {error}")))?;
+        let client = CoreClient::from_provider_metadata(found.metadata.clone(), id, Some(secret));
+        Ok(Box::new(client.set_redirect_uri(redirect)))
+    }
+}
+
+/// Checks that the client secret can be read and that the provider answers.
+pub async fn check_available(config: &ProviderConfig) -> Result<(), String> {
+    let check = async {
+        client_secret(config).await?;
+        Discovered::fetch(&config.issuer, Http::new(&config.issuer).await?).await
+    };
+    check.await.map(drop).map_err(|failure| failure.detail)
+}
+
+/// Checks that the client secret can be read.
+pub async fn check_client_secret(config: &ProviderConfig) -> Result<(), String> {
+    client_secret(config)
+        .await
+        .map(drop)
+        .map_err(|it| it.detail)
+}
+
+pub(super) async fn client_secret(config: &ProviderConfig) -> Result<String, Failure> {
+    let path = match &config.client_secret {
+        ClientSecret::Value(secret) => return Ok(secret.expose().to_owned()),
+        ClientSecret::File(path) => path,
+    };
+    let problem = match tokio::fs::read_to_string(path).await {
+        Ok(text) if text.trim().is_empty() => "the file is empty".to_owned(),
+        Ok(text) => return Ok(text.trim().to_owned()),
+        Err(error) => error.to_string(),
+    };
+    let detail = format!(
+        "cannot read client_secret_path {}: {problem}",
+        path.display()
+    );
+    Err(Reason::ProviderError.because(detail))
+}
+
+fn auth_type(found: &Discovered, swaps: bool) -> AuthType {
+    let methods = found.metadata.token_endpoint_auth_methods_supported();
+    let basic = methods.is_none_or(|it| it.contains(&CoreClientAuthMethod::ClientSecretBasic));
+    if basic == swaps {
+        AuthType::RequestBody
+    } else {
+        AuthType::BasicAuth
+    }
+}
+
+/// Returns the failure of a refresh if it is other than that of a login with the same answer.
+fn refresh_refusal(answer: &StandardErrorResponse<CoreErrorResponseType>) -> Option<Failure> {
+    let code = answer.error().as_ref();
+    let is_declined = REFRESH_REFUSALS.contains(&code);
+    let is_disabled = answer
+        .error_description()
+        .is_some_and(|it| calls_disabled(it));
+    if is_disabled && (is_declined || code == "invalid_grant") {
+        return Some(Reason::Disabled.because("the provider calls the account disabled"));
+    }
+    is_declined.then(|| Reason::Declined.because(format!("the provider answers {code}")))
+}
+
+/// No error code means a disabled account, so this reads the description: "User disabled" from
+/// Keycloak, for example. A text that also names a client may be about all accounts.
+fn calls_disabled(description: &str) -> bool {
+    let text = description.to_ascii_lowercase();
+    let has = |words: &[&str]| {
+        text.split(|c: char| !c.is_ascii_alphabetic())
+            .any(|it| words.contains(&it))
+    };
+    has(&["user", "account"])
+        && has(&["disabled", "deactivated", "blocked", "suspended", "deleted"])
+        && !has(&["client", "application"])
+}
+
+fn refuses_client(error: &TokenError) -> bool {
+    let codes = ["invalid_client", "unauthorized_client", "access_denied"];
+    matches!(error, TokenError::ServerResponse(answer) if codes.contains(&answer.error().as_ref()))
+}
+
+/// The provider's description of an error is dropped, because it may quote the code or the token.
+fn token_failure(error: TokenError) -> Failure {
+    let is_about_client = refuses_client(&error);
+    let problem = match error {
+        TokenError::Request(failure) => return failure,
+        TokenError::ServerResponse(it) if *it.error() == CoreErrorResponseType::InvalidGrant => {
+            return Reason::InvalidGrant.because("the provider answers invalid_grant");
+        }
+        TokenError::ServerResponse(it) => match it.error().as_ref() {
+            "not_allowed" => {
+                return Reason::OfflineRefused.because(
+                    "token endpoint: not_allowed: the account may not have the offline token that \
+                     refresh_interval needs; in Keycloak, give it the role offline_access",
+                );
+            }
+            code if is_about_client => format!(
+                "{code}; check client_id and client_secret, and the grant types of the client"
+            ),
+            "invalid_scope" => "invalid_scope; assign all of `scope` to the client".to_owned(),
+            code => format!("{code:.64}; the provider's log has the cause"),
+        },
+        TokenError::Parse(error, _) => error.to_string(),
+        TokenError::Other(text) => text,
+    };
+    Reason::ProviderError.because(format!("token endpoint: {problem}"))
+}

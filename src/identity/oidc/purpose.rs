@@ -1,0 +1,260 @@
+//! Purposes of a sign-in, with everything in which they differ.
+
+use hydrascale_cluster::Cluster;
+use hydrascale_core::policy::Owner;
+use hydrascale_core::state::secret::AuthId;
+use hydrascale_core::state::{PendingLogin, SshCheck, State, User};
+use hydrascale_core::types::{NodeId, Timestamp};
+use hydrascale_net::page::Page;
+use hydrascale_proto::state::v1::finish_sign_in::Decision;
+use hydrascale_proto::state::v1::{
+    ApproveLogin, DecideSshCheck, RegisterMethod, RejectLogin, TagGrant,
+};
+use serde::{Deserialize, Serialize};
+
+use super::admin_task::AdminTask;
+use super::context::Preview;
+use super::failure::{Failure, Reason, shorten};
+use super::provider::Provider;
+use super::test_sign_in::TestId;
+
+/// Request that a sign-in decides, by the ID in its link.
+#[derive(Clone, Debug, Deserialize, Serialize)]
+pub(super) enum Purpose {
+    Node(String),
+    /// Check of an SSH login or of a sign-in to a web client.
+    Check(String),
+    Admin(AdminTask),
+}
+
+impl Purpose {
+    /// Returns the purpose of the link `/KIND/ID`.
+    pub(super) fn of_link(kind: &str, id: &str) -> Option<Self> {
+        let auth_id = id.parse::<AuthId>();
+        let auth_id = auth_id.ok().map(|id| id.to_string());
+        match kind {
+            "register" => auth_id.map(Self::Node),
+            "auth" => auth_id.map(Self::Check),
+            _ => AdminTask::of_link(kind, id).map(Self::Admin),
+        }
+    }
+
+    /// Returns the path of the link.
+    pub(super) fn link(&self) -> String {
+        match self {
+            Self::Admin(task) => task.link(),
+            Self::Node(id) => format!("/register/{id}"),
+            Self::Check(id) => format!("/auth/{id}"),
+        }
+    }
+
+    /// Returns the name in the audit log.
+    pub(super) const fn action(&self) -> &'static str {
+        match self {
+            Self::Admin(_) => "admin.sign_in",
+            Self::Node(_) => "node.login",
+            Self::Check(_) => "ssh.check",
+        }
+    }
+
+    /// Returns true if a session at the provider is not enough.
+    pub(super) const fn needs_fresh_login(&self) -> bool {
+        matches!(self, Self::Check(_))
+    }
+
+    /// Returns true if the sign-in gives access that the token refresh must be able to end.
+    pub(super) const fn gives_lasting_access(&self) -> bool {
+        !matches!(self, Self::Check(_))
+    }
+
+    /// Returns the ID if the sign-in is a test.
+    pub(super) const fn test(&self) -> Option<TestId> {
+        match self {
+            Self::Admin(AdminTask::Test(id)) => Some(*id),
+            Self::Admin(_) | Self::Node(_) | Self::Check(_) => None,
+        }
+    }
+
+    /// Returns the request if it still waits for a decision.
+    pub(super) fn pending<'a>(&self, state: &'a State) -> Result<Pending<'a>, Failure> {
+        let pending = match self {
+            Self::Admin(task) => self
+                .test()
+                .is_none_or(|id| id.is_open(state))
+                .then_some(Pending::Admin(*task)),
+            Self::Node(id) => state
+                .pending_login(id)
+                .filter(|login| !login.rejected && login.approved_node.is_none())
+                .map(|login| Pending::Node(login)),
+            Self::Check(id) => state
+                .ssh_check(id)
+                .filter(|check| check.approved.is_none())
+                .map(|check| Pending::Check(check)),
+        };
+        pending.ok_or_else(|| Reason::Expired.because("the link has expired or was used"))
+    }
+}
+
+/// Request that waits for a decision.
+#[derive(Clone, Copy)]
+pub(super) enum Pending<'a> {
+    Node(&'a PendingLogin),
+    Check(&'a SshCheck),
+    Admin(AdminTask),
+}
+
+impl Pending<'_> {
+    /// Returns the object for the audit log.
+    pub(super) fn target(self, state: &State) -> String {
+        match self {
+            Self::Admin(task) => task.target().to_owned(),
+            Self::Node(login) => {
+                let name = shorten(&login.hostinfo().hostname);
+                format!("device {} {name}", login.machine_key.short())
+            }
+            Self::Check(check) => {
+                let (src, dst) = (name(state, check.src), name(state, check.dst));
+                match check.is_for_web_client() {
+                    true => format!("web client of {dst} from {src}"),
+                    false => format!("{}@{dst} from {src}", check.local_user),
+                }
+            }
+        }
+    }
+
+    /// Returns true if an account of this provider can decide.
+    pub(super) fn accepts(self, state: &State, provider: &Provider) -> bool {
+        match self {
+            Self::Admin(_) => true,
+            Self::Node(_) => true,
+            Self::Check(check) => owner(state, check).is_some_and(|user| provider.has_user(user)),
+        }
+    }
+
+    /// Checks that this user can decide. A check ends when its source gets another owner, so the
+    /// result holds until the decision is applied.
+    pub(super) fn authorize(self, state: &State, user: &User) -> Result<(), Failure> {
+        match self {
+            Self::Admin(task) => task.authorize(user),
+            Self::Node(_) => Ok(()),
+            Self::Check(check) if owner(state, check).is_some_and(|it| it.id == user.id) => Ok(()),
+            Self::Check(_) => Err(Reason::NotOwner.because("the source node has another owner")),
+        }
+    }
+
+    /// Returns the top of the page on which the user selects a provider.
+    pub(super) fn first_page(self) -> Page {
+        match self {
+            Self::Admin(task) => task.first_page(),
+            Self::Node(_) => Page::new("Sign in").text("Sign in to connect your device."),
+            Self::Check(_) => {
+                Page::new("Confirm that it is you").text("Sign in again to continue.")
+            }
+        }
+    }
+
+    /// Returns the top of the confirmation page, and the label of its first button.
+    pub(super) fn question(self, state: &State) -> (Page, &'static str) {
+        const WARNING: &str = "Continue only if you started this yourself. If another person sent \
+                               you the link, cancel: that person would get your access.";
+        match self {
+            Self::Admin(task) => task.question(),
+            Self::Node(login) => {
+                let device = login.hostinfo();
+                let page = Page::new("Connect this device?")
+                    .warning(WARNING)
+                    .fact("Device", shorten(&device.hostname))
+                    .fact("Operating system", shorten(&device.os))
+                    .fact("Machine key", login.machine_key.short())
+                    .fact("Tags", shorten(&device.request_tags.join(", ")));
+                (page, "Connect this device")
+            }
+            Self::Check(check) => {
+                let title = match check.is_for_web_client() {
+                    true => "Approve changes to the settings of a device?",
+                    false => "Approve this SSH login?",
+                };
+                let page = Page::new(title)
+                    .warning(WARNING)
+                    .fact("From", name(state, check.src))
+                    .fact("To", name(state, check.dst))
+                    .fact("As user", &check.local_user);
+                (page, "Approve")
+            }
+        }
+    }
+
+    /// `expiry` is the end of the ID token, if nodes expire with it.
+    pub(super) async fn approval(
+        self,
+        cluster: &Cluster,
+        preview: &Preview,
+        expiry: Option<Timestamp>,
+    ) -> Result<Option<Decision>, Failure> {
+        Ok(Some(match self {
+            Self::Admin(_) => return Ok(None),
+            Self::Node(login) => Decision::ApproveLogin(ApproveLogin {
+                auth_id: login.auth_id.clone(),
+                user_id: 0,
+                method: RegisterMethod::Oidc.into(),
+                expires_at_ms: expiry.map(Timestamp::unix_ms),
+                entropy: rand::random(),
+                tag_grant: tag_grant(cluster, preview, &login.requested_tags()).await?,
+            }),
+            Self::Check(check) => decide(check, true),
+        }))
+    }
+
+    pub(super) fn rejection(self) -> Option<Decision> {
+        Some(match self {
+            Self::Admin(_) => return None,
+            Self::Node(login) => Decision::RejectLogin(RejectLogin {
+                auth_id: login.auth_id.clone(),
+            }),
+            Self::Check(check) => decide(check, false),
+        })
+    }
+
+    /// Returns the page after the approval, whose result is `id`.
+    pub(super) fn last_page(self, state: &State, id: u64) -> Page {
+        let page = match self {
+            Self::Node(_) if state.node(NodeId(id)).is_some_and(|it| it.awaits_approval) => {
+                Page::new("This device waits for approval")
+                    .text("It connects as soon as an administrator approves it.")
+            }
+            Self::Node(_) => Page::new("Device connected").fact("Device", name(state, NodeId(id))),
+            Self::Check(_) | Self::Admin(_) => Page::new("Login approved"),
+        };
+        page.text("You can close this page.")
+    }
+}
+
+fn name(state: &State, node: NodeId) -> &str {
+    state.node(node).map_or("", |node| &node.given_name)
+}
+
+fn owner<'a>(state: &'a State, check: &SshCheck) -> Option<&'a User> {
+    state
+        .user(state.node(check.src)?.user_id?)
+        .map(AsRef::as_ref)
+}
+
+fn decide(check: &SshCheck, approved: bool) -> Decision {
+    Decision::DecideSshCheck(DecideSshCheck {
+        auth_id: check.auth_id.clone(),
+        approved,
+    })
+}
+
+async fn tag_grant(
+    cluster: &Cluster,
+    preview: &Preview,
+    wanted: &[String],
+) -> Result<Option<TagGrant>, Failure> {
+    if wanted.is_empty() {
+        return Ok(None);
+    }
+    let permissions = cluster.policy(&preview.state).await.permissions();
+    let permissions = permissions.map_err(|_| Reason::Refused.because("the policy is invalid"))?;
+    Ok(Some(permissions.grant(Owner::User(&preview.user), wanted)))
+}

@@ -1,0 +1,360 @@
+//! Steps of a sign-in from its link to the answer of the provider.
+
+use std::sync::Arc;
+
+use axum::http::header;
+use axum::response::{IntoResponse, Redirect, Response};
+use bytes::Bytes;
+use data_encoding::BASE64URL_NOPAD;
+use hydrascale_core::state::{SIGN_IN_LIFE, User};
+use hydrascale_net::client_address::ClientAddress;
+use hydrascale_net::page::Page;
+use hydrascale_proto::state::v1::StartSignIn;
+use hydrascale_proto::state::v1::command::Op;
+use openidconnect::OAuth2TokenResponse;
+use serde::Deserialize;
+
+use super::attempt::{Attempt, Verified, row_id};
+use super::context::Sso;
+use super::failure::{Failure, Reason};
+use super::grant::Grant;
+use super::group_names::problem_of_account;
+use super::metrics::Limit;
+use super::offline::{Account, Offline};
+use super::provider::{Authorization, Credential, Provider};
+use super::purpose::Purpose;
+use super::visit::{OTHER_ACCOUNT, Visit};
+
+/// Query with which the provider sends the browser back.
+#[derive(Deserialize)]
+pub(super) struct Callback {
+    state: String,
+    code: Option<String>,
+    error: Option<String>,
+    iss: Option<String>,
+}
+
+impl Visit {
+    /// Returns the page with the providers; `None` if only an administrator can decide.
+    pub(super) async fn offer(
+        &mut self,
+        purpose: &Purpose,
+        other_account: bool,
+    ) -> Result<Option<Page>, Failure> {
+        let state = self.sso.cluster.linearizable().await?;
+        let pending = self.open(&state, purpose)?;
+        let (server, link) = (&self.sso.server_url, purpose.link());
+        let query = other_account.then(|| format!("?{OTHER_ACCOUNT}"));
+        let query = query.unwrap_or_default();
+        let providers = self.sso.providers();
+        let providers: Vec<_> = providers
+            .iter()
+            .filter(|it| pending.accepts(&state, it))
+            .collect();
+        let page = providers
+            .iter()
+            .fold(pending.first_page(), |page, provider| {
+                let url = format!("{server}/oidc/start/{}{link}{query}", provider.config.name);
+                page.button(
+                    format!("Sign in with {}", provider.config.display_name),
+                    url,
+                )
+            });
+        if matches!(purpose, Purpose::Admin(_)) {
+            return Ok(Some(page));
+        }
+        let page = page.qr_code(
+            "Or scan this code with your phone",
+            &format!("{server}{link}"),
+        );
+        Ok((!providers.is_empty()).then_some(page))
+    }
+
+    /// Sends the browser to the provider. Stores nothing.
+    pub(super) async fn start(
+        &mut self,
+        provider: String,
+        purpose: Purpose,
+        other_account: bool,
+    ) -> Result<Response, Failure> {
+        let state = self.sso.cluster.linearizable().await?;
+        self.open(&state, &purpose)?;
+        let attempt = Attempt {
+            provider,
+            purpose,
+            started_at: self.sso.now(),
+            offline: false,
+            seed: new_seed(),
+        };
+        match self.send_to_provider(&attempt, other_account).await {
+            Err(failure) => self.fail_attempt(&attempt, failure).await,
+            sent => sent,
+        }
+    }
+
+    /// Sends the browser back to the provider, whose session usually spares the user a second login.
+    pub(super) async fn request_offline(&self, first: &Attempt) -> Result<Response, Failure> {
+        let attempt = Attempt {
+            provider: first.provider.clone(),
+            purpose: first.purpose.clone(),
+            started_at: self.sso.now(),
+            offline: true,
+            seed: new_seed(),
+        };
+        self.send_to_provider(&attempt, false).await
+    }
+
+    async fn send_to_provider(
+        &self,
+        attempt: &Attempt,
+        other_account: bool,
+    ) -> Result<Response, Failure> {
+        let provider = self.sso.provider(&attempt.provider)?;
+        let values = self.authorization(attempt, other_account)?;
+        let url = provider.authorization_url(values).await?;
+        Ok(([(header::SET_COOKIE, self.cookie())], redirect(&url)).into_response())
+    }
+
+    fn authorization(
+        &self,
+        attempt: &Attempt,
+        other_account: bool,
+    ) -> Result<Authorization, Failure> {
+        Ok(Authorization {
+            state: BASE64URL_NOPAD.encode(&self.sso.encrypt(&self.label("state"), attempt)?),
+            nonce: attempt.nonce(),
+            verifier: attempt.verifier(),
+            fresh: attempt.purpose.needs_fresh_login(),
+            other_account,
+            offline: attempt.offline,
+        })
+    }
+
+    /// Verifies the answer of the provider, stores it, and sends the browser to the confirmation.
+    pub(super) async fn callback(&mut self, query: Callback) -> Result<Response, Failure> {
+        let attempt = self.open_attempt(&query.state).await?;
+        match Box::pin(self.accept(&attempt, query)).await {
+            Err(failure) => self.fail_attempt(&attempt, failure).await,
+            accepted => accepted,
+        }
+    }
+
+    async fn accept(&mut self, attempt: &Attempt, query: Callback) -> Result<Response, Failure> {
+        let sso = Arc::clone(&self.sso);
+        let provider = &*sso.provider(&attempt.provider)?;
+        let code = self.code(provider, attempt, query).await?;
+        let (verified, issued) = redeem_within_limits(self, provider, attempt, code).await?;
+        if let Some(id) = attempt.purpose.test() {
+            return self.test(id, (provider, attempt), &verified, issued).await;
+        }
+        let state = sso.cluster.state();
+        let preview = self.authorize(&state, &verified);
+        let user = preview
+            .map_err(|failure| with_group_advice(provider, &verified, failure))?
+            .user;
+        let account = Account::new(&sso, provider, &state, &user);
+        let offline = account.offline(attempt, issued).await;
+        match offline.inspect_err(|failure| provider.report_login(Err(failure.clone())))? {
+            Offline::Needless | Offline::Stored => {
+                self.store(attempt, verified, user, Bytes::new()).await
+            }
+            Offline::Missing => {
+                account.revoke_refused().await;
+                self.request_offline(attempt).await
+            }
+            Offline::Issued(grant) => {
+                let token = grant.encrypt(&sso, &provider.config)?;
+                let response = self.store(attempt, verified, user, token).await?;
+                account.revoke_replaced(&grant).await;
+                Ok(response)
+            }
+        }
+    }
+
+    async fn code(
+        &self,
+        provider: &Provider,
+        attempt: &Attempt,
+        query: Callback,
+    ) -> Result<String, Failure> {
+        // The code of one provider must not be sent to another (RFC 9207).
+        if query
+            .iss
+            .is_some_and(|iss| iss.trim_end_matches('/') != provider.config.issuer)
+        {
+            return Err(Reason::InvalidGrant.because("the callback names another issuer"));
+        }
+        let Some(error) = query.error else {
+            let code = query.code.filter(|code| !code.is_empty());
+            return code
+                .ok_or_else(|| Reason::Malformed.because("the parameter `code` is missing"));
+        };
+        let Some(advice) = provider.advice(&error, attempt.offline).await else {
+            return Err(Reason::Declined.because(format!("the callback reports {error:.64}")));
+        };
+        let key = format!("errors of provider {}", provider.config.name);
+        let is_confirmed = self.sso.callbacks_by_link.check_key(&key).is_ok()
+            && provider
+                .confirms_error(self.authorization(attempt, false)?, &error)
+                .await;
+        if !is_confirmed {
+            return Err(Reason::Declined.because(format!("the callback reports {advice}")));
+        }
+        let failure = Reason::ProviderError.because(advice);
+        self.sso.metrics.provider_failed(&provider.config.name);
+        provider.report_login(Err(failure.clone()));
+        Err(failure)
+    }
+
+    async fn store(
+        &self,
+        attempt: &Attempt,
+        mut verified: Verified,
+        user: User,
+        refresh_token: Bytes,
+    ) -> Result<Response, Failure> {
+        let (sso, state) = (&self.sso, self.sso.cluster.state());
+        let stored = state.user(user.id).map(|user| user.groups.clone());
+        verified.stored_groups = stored.unwrap_or_default();
+        if state.has_max_sign_ins() {
+            sso.metrics.limit_hit(Limit::SignIns);
+        }
+        let ticket = attempt.ticket();
+        let op = Op::StartSignIn(StartSignIn {
+            id: row_id(&ticket),
+            provider_id: user.provider_id,
+            details: sso.encrypt(&self.label(&ticket), &verified)?.into(),
+            refresh_token,
+        });
+        sso.cluster.propose(op).await?;
+        Ok(redirect(&format!(
+            "{}/oidc/confirm?ticket={ticket}",
+            sso.server_url
+        )))
+    }
+
+    /// Returns the attempt in the parameter `state` if it is of this browser, current and unused.
+    async fn open_attempt(&mut self, parameter: &str) -> Result<Attempt, Failure> {
+        let bytes = BASE64URL_NOPAD
+            .decode(parameter.as_bytes())
+            .unwrap_or_default();
+        let attempt: Option<Attempt> = self.sso.decrypt(&self.label("state"), &bytes)?;
+        let forged = || Reason::OtherBrowser.because("the state is forged or of another browser");
+        let attempt = attempt.ok_or_else(forged)?;
+        let state = self.sso.cluster.linearizable().await?;
+        self.open(&state, &attempt.purpose)?;
+        if self.sso.now().saturating_since(attempt.started_at) >= SIGN_IN_LIFE {
+            return Err(Reason::Expired.because("the sign-in has expired"));
+        }
+        if state.sign_in(&row_id(&attempt.ticket())).is_some() {
+            return Err(Reason::Expired.because("the callback was already used"));
+        }
+        Ok(attempt)
+    }
+}
+
+fn redirect(url: &str) -> Response {
+    ([(header::CACHE_CONTROL, "no-store")], Redirect::to(url)).into_response()
+}
+
+fn new_seed() -> String {
+    BASE64URL_NOPAD.encode(&rand::random::<[u8; 32]>())
+}
+
+/// Adds the likely cause to a refusal, and raises the alarm: a refused account becomes no user, so
+/// the check of all users does not see its groups.
+fn with_group_advice(provider: &Provider, verified: &Verified, failure: Failure) -> Failure {
+    let is_about_groups = matches!(failure.reason, Reason::NotAllowed | Reason::NoRole);
+    let advice = problem_of_account(&provider.config, verified.claims.groups());
+    let Some(advice) = advice.filter(|_| is_about_groups) else {
+        return failure;
+    };
+    let failure = failure.reason.because(format!("{failure}; {advice}"));
+    provider.report_login(Err(failure.clone()));
+    failure
+}
+
+async fn redeem_within_limits(
+    visit: &Visit,
+    provider: &Provider,
+    attempt: &Attempt,
+    code: String,
+) -> Result<(Verified, Option<Grant>), Failure> {
+    let sso = &visit.sso;
+    let busy = |limit| {
+        sso.metrics.limit_hit(limit);
+        Reason::Busy.because("too many callbacks")
+    };
+    let key = match attempt.purpose {
+        // Any host knows these links, and could use up their limit.
+        Purpose::Admin(_) => visit
+            .event
+            .source
+            .and_then(|ip| Some(ClientAddress(ip).network()?.to_string())),
+        Purpose::Node(_) | Purpose::Check(_) => Some(attempt.purpose.link()),
+    };
+    let taken = key.map_or(Ok(()), |key| sso.callbacks_by_link.check_key(&key));
+    taken.map_err(|_| busy(Limit::LinkCallbacks))?;
+    let _waiting = provider
+        .callbacks
+        .try_acquire()
+        .map_err(|_| busy(Limit::Callbacks))?;
+    let _running = provider.exchanges.acquire().await;
+    let result = Box::pin(redeem(sso, provider, attempt, code)).await;
+    match &result {
+        Ok(_) => provider.report_login(Ok(())),
+        Err(failure) if failure.reason.is_of_provider() => {
+            sso.metrics.provider_failed(&provider.config.name);
+            provider.report_login(Err(failure.clone()));
+        }
+        Err(_) => {}
+    }
+    result
+}
+
+async fn redeem(
+    sso: &Sso,
+    provider: &Provider,
+    attempt: &Attempt,
+    code: String,
+) -> Result<(Verified, Option<Grant>), Failure> {
+    let verifier = attempt.verifier();
+    let tokens = provider
+        .tokens(&Credential::Code { code, verifier })
+        .await?;
+    let missing = || Reason::InvalidToken.because("the provider issued no ID token");
+    let signed = provider.id_token(&tokens).await?.ok_or_else(missing)?;
+    let of_token = signed.claims(&provider.config.client_id, sso.now())?;
+    signed.check_nonce(&attempt.nonce())?;
+    if attempt.purpose.needs_fresh_login() {
+        signed.check_fresh(sso.now().saturating_since(attempt.started_at))?;
+    }
+    let info = provider.user_info(&tokens, &of_token.sub).await?;
+    let mut claims = info
+        .as_ref()
+        .unwrap_or(&of_token)
+        .clone()
+        .or(of_token.clone());
+    let grant = tokens.refresh_token().map(|token| Grant {
+        token: token.clone(),
+        subject: claims.sub.clone(),
+        session: signed.session(),
+        needs_id_token: info.as_ref() != Some(&claims),
+        needs_user_info: info.is_some(),
+    });
+    if claims.limit(&provider.config) {
+        sso.metrics.limit_hit(Limit::Claims);
+        tracing::warn!(
+            subject = claims.sub,
+            "too many groups or too long claims are ignored"
+        );
+    }
+    let verified = Verified {
+        provider: attempt.provider.clone(),
+        purpose: attempt.purpose.clone(),
+        claims,
+        token_expires_at: signed.expires_at(),
+        stored_groups: Default::default(),
+    };
+    Ok((verified, grant))
+}

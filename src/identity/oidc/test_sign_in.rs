@@ -1,0 +1,185 @@
+//! Test sign-ins (`hydrascale oidc test`), which change no user.
+//!
+//! The API stores an empty sign-in, without which the link is not valid. The callback stores the
+//! report as a second one. Only the API returns it, so the author of a link learns nothing about
+//! the person who opens it.
+
+use std::fmt;
+
+use axum::response::{IntoResponse, Response};
+use data_encoding::HEXLOWER;
+use hydrascale_core::state::State;
+use hydrascale_net::page::Page;
+use hydrascale_proto::state::v1::StartSignIn;
+use hydrascale_proto::state::v1::command::Op;
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+use super::attempt::{Attempt, Verified};
+use super::context::Preview;
+use super::failure::Failure;
+use super::grant::Grant;
+use super::group_names::{problem_of_account, without_groups};
+use super::offline::{Account, Offline};
+use super::provider::Provider;
+use super::visit::Visit;
+
+/// Account under which tests are stored, so that many of them replace only each other.
+const ACCOUNT: &str = "test";
+
+/// Random ID of a test.
+#[derive(Clone, Copy, Debug, Deserialize, Serialize)]
+pub struct TestId([u8; 16]);
+
+/// Result of a test sign-in.
+#[derive(Default, Deserialize, Serialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+#[schema(as = OidcTestReport)]
+pub struct TestReport {
+    provider: String,
+    /// Claims that this server reads, as a JSON object.
+    claims: String,
+    name: String,
+    email: String,
+    /// Groups, as policies write them.
+    groups: Vec<String>,
+    role: String,
+    /// `issued`, `stored`, or `not needed`.
+    refresh_token: String,
+    warnings: Vec<String>,
+    /// Reason for which a login would be refused; empty if it would succeed.
+    refusal: String,
+}
+
+impl TestId {
+    /// Returns a new ID.
+    pub fn random() -> Self {
+        Self(rand::random())
+    }
+
+    /// Parses the hexadecimal form.
+    pub fn parse(text: &str) -> Option<Self> {
+        HEXLOWER
+            .decode(text.as_bytes())
+            .ok()?
+            .try_into()
+            .ok()
+            .map(Self)
+    }
+
+    /// Returns the path of the link.
+    pub fn link(self) -> String {
+        format!("/admin/test.{self}")
+    }
+
+    /// Returns the operation that makes the link valid.
+    pub fn start(self) -> Op {
+        store(format!("test {self}"), b"open".to_vec())
+    }
+
+    /// Returns true if the test waits for its sign-in.
+    pub fn is_open(self, state: &State) -> bool {
+        state.sign_in(&format!("test {self}")).is_some()
+            && state.sign_in(&self.report_id()).is_none()
+    }
+
+    /// Returns the report; `None` until the sign-in has ended.
+    pub fn report(self, state: &State) -> Option<TestReport> {
+        serde_json::from_slice(&state.sign_in(&self.report_id())?.details).ok()
+    }
+
+    fn report_id(self) -> String {
+        format!("report of test {self}")
+    }
+}
+
+impl fmt::Display for TestId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&HEXLOWER.encode(&self.0))
+    }
+}
+
+fn store(id: String, details: Vec<u8>) -> Op {
+    Op::StartSignIn(StartSignIn {
+        id,
+        provider_id: ACCOUNT.to_owned(),
+        details: details.into(),
+        ..StartSignIn::default()
+    })
+}
+
+impl Visit {
+    /// Makes the checks of a login, and stores their result.
+    pub(super) async fn test(
+        &mut self,
+        id: TestId,
+        (provider, attempt): (&Provider, &Attempt),
+        verified: &Verified,
+        issued: Option<Grant>,
+    ) -> Result<Response, Failure> {
+        let (state, config) = (self.sso.cluster.state(), &provider.config);
+        let user = Preview::of(&state, &verified.claims.sync_user(config))?.user;
+        let refusal = self.authorize(&state, verified).err();
+        let account = Account::new(&self.sso, provider, &state, &user);
+        let refresh_token = match account.offline(attempt, issued).await? {
+            Offline::Missing if refusal.is_none() => return self.request_offline(attempt).await,
+            Offline::Missing | Offline::Needless => "not needed",
+            Offline::Stored => "stored",
+            Offline::Issued(grant) => {
+                account.discard(&grant).await;
+                "issued"
+            }
+        };
+        let groups = verified.claims.groups();
+        let warning = match groups {
+            [] => without_groups(config),
+            _ => problem_of_account(config, groups),
+        };
+        let nameless = user.email.is_empty().then_some(
+            "the user gets no e-mail address: it is missing, not verified, or that of another user",
+        );
+        let role = user.role.as_str_name().trim_start_matches("USER_ROLE_");
+        let report = TestReport {
+            provider: config.name.clone(),
+            claims: serde_json::to_string(&verified.claims).unwrap_or_default(),
+            groups: user.groups.iter().map(|it| format!("group:{it}")).collect(),
+            role: role.to_ascii_lowercase().replace('_', "-"),
+            name: user.name,
+            email: user.email,
+            refresh_token: refresh_token.to_owned(),
+            warnings: warning
+                .into_iter()
+                .chain(nameless.map(str::to_owned))
+                .collect(),
+            refusal: refusal.map(|it| it.detail).unwrap_or_default(),
+        };
+        self.finish_test(id, &report).await
+    }
+
+    /// Ends the test of an attempt with a failure. Returns the failure of any other attempt.
+    pub(super) async fn fail_attempt(
+        &self,
+        attempt: &Attempt,
+        failure: Failure,
+    ) -> Result<Response, Failure> {
+        let Some(id) = attempt.purpose.test() else {
+            return Err(failure);
+        };
+        let report = TestReport {
+            provider: attempt.provider.clone(),
+            refusal: failure.detail,
+            ..TestReport::default()
+        };
+        self.finish_test(id, &report).await
+    }
+
+    async fn finish_test(&self, id: TestId, report: &TestReport) -> Result<Response, Failure> {
+        let details = serde_json::to_vec(report).unwrap_or_default();
+        self.sso
+            .cluster
+            .propose(store(id.report_id(), details))
+            .await?;
+        let page = Page::new("Test finished").text("The terminal shows the result.");
+        Ok(page.into_response())
+    }
+}

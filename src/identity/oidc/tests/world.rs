@@ -1,0 +1,213 @@
+//! Replica with a provider and a browser.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::sync::Arc;
+
+use axum::body::{Body, to_bytes};
+use axum::http::{Request, header};
+use axum::routing::{Router, get};
+use hydrascale_cluster::{Cluster, LocalControl, plain_tailnet, raw_noise_key};
+use hydrascale_config::{Config, Environment};
+use hydrascale_core::state::User;
+use hydrascale_core::state::secret::AuthId;
+use hydrascale_core::types::Timestamp;
+use hydrascale_net::clock::Clock;
+use hydrascale_proto::state::v1::command::Op;
+use hydrascale_proto::state::v1::{self as pb};
+use parking_lot::Mutex;
+use reqwest::Url;
+use serde_json::json;
+use tower::ServiceExt;
+
+use super::provider::{self, Answers, NOW};
+use crate::oidc::Sso;
+
+pub(super) struct World {
+    pub(super) sso: Arc<Sso>,
+    pub(super) log: LocalControl,
+    pub(super) provider: Arc<Mutex<Answers>>,
+    pub(super) cookie: String,
+    /// Query of the last authorization request.
+    pub(super) asked: BTreeMap<String, String>,
+}
+
+/// Status, and the page or the target of the redirect.
+#[derive(Debug)]
+pub(super) struct Reply(u16, String);
+
+impl Reply {
+    #[track_caller]
+    pub(super) fn expect(self, status: u16, part: &str) -> String {
+        assert!(
+            self.0 == status && self.1.contains(part),
+            "{part}: {self:?}"
+        );
+        self.1
+    }
+}
+
+impl World {
+    pub(super) async fn new(keys: &str) -> Self {
+        let world = Self::before_upgrade(keys).await;
+        world.sso.cluster.finalize_upgrade().await.unwrap();
+        world
+    }
+
+    pub(super) async fn before_upgrade(keys: &str) -> Self {
+        let provider = provider::start().await;
+        let text = format!(
+            "server_url: https://hs.example\nprefixes: {{v4: 100.64.0.0/10}}\n\
+             dns: {{magic_dns: false, override_local_dns: false}}\n\
+             oidc: {{issuer: '{}', client_id: us, client_secret: hush, {keys}}}",
+            provider.lock().issuer
+        );
+        let config = Config::from_text(&Environment::default(), Path::new("c"), &text).unwrap();
+        let now = Timestamp::from_unix_ms(NOW * 1000);
+        let (cluster, log) = Cluster::local(plain_tailnet(), now).await.unwrap();
+        let clock = log.clone();
+        let clock = Clock::new(move || clock.now());
+        let sso = Arc::new(Sso::new(
+            cluster,
+            config.oidc.into(),
+            "https://hs.example".to_owned(),
+            clock,
+            Arc::new(raw_noise_key),
+        ));
+        let shared = Arc::clone(&sso);
+        tokio::spawn(async move {
+            let provider = &shared.providers()[0];
+            provider
+                .discovery
+                .run(&provider.config, &shared.metrics)
+                .await;
+        });
+        sso.providers()[0].discovery.cached().await.unwrap();
+        Self {
+            sso,
+            log,
+            provider,
+            cookie: String::new(),
+            asked: BTreeMap::new(),
+        }
+    }
+
+    pub(super) fn user(&self) -> Arc<User> {
+        self.sso.cluster.state().users().next().unwrap().clone()
+    }
+
+    pub(super) async fn alarms(&self) -> String {
+        self.sso.update_alarms().await;
+        self.sso.cluster.state().alarms().map(|it| it.1).collect()
+    }
+
+    /// Returns the login link of a new device that requests these tags.
+    pub(super) async fn link(&self, tags: &[&str]) -> String {
+        let id = AuthId::from_random(rand::random());
+        let hostinfo = json!({"Hostname": "laptop", "RequestTags": tags});
+        let op = Op::StartLogin(pb::StartLogin {
+            auth_id: id.to_string(),
+            machine_key: rand::random::<[u8; 32]>().to_vec().into(),
+            node_key: rand::random::<[u8; 32]>().to_vec().into(),
+            hostinfo_json: hostinfo.to_string().into(),
+            ..Default::default()
+        });
+        self.sso.cluster.propose(op).await.unwrap();
+        format!("/register/{id}")
+    }
+
+    pub(super) async fn get(&mut self, url: &str) -> Reply {
+        self.send("GET", url, String::new()).await
+    }
+
+    /// Starts a sign-in, and returns the URL of its callback.
+    pub(super) async fn start(&mut self, link: &str) -> String {
+        let reply = self.get(&format!("/oidc/start/default{link}")).await;
+        self.callback_after(reply)
+    }
+
+    /// Returns the callback of the authorization request to which a reply redirects.
+    pub(super) fn callback_after(&mut self, reply: Reply) -> String {
+        let url = Url::parse(&reply.expect(303, "/login?")).unwrap();
+        self.asked = url.query_pairs().into_owned().collect();
+        format!(
+            "/oidc/callback?code={}&state={}",
+            self.asked["nonce"], self.asked["state"]
+        )
+    }
+
+    pub(super) async fn sign_in(&mut self, link: &str) -> Reply {
+        let callback = self.start(link).await;
+        let reply = self.get(&callback).await;
+        if !reply.1.contains("/login?") {
+            return reply;
+        }
+        let callback = self.callback_after(reply);
+        self.get(&callback).await
+    }
+
+    /// Selects the account that signs in next, by a refresh token of the form `SUBJECT:TEXT`.
+    pub(super) fn select(&self, token: &'static str) {
+        let (name, _) = token.split_once(':').unwrap();
+        let mut provider = self.provider.lock();
+        let info = json!({
+            "sub": name, "preferred_username": name, "email": format!("{name}@example.org"),
+            "email_verified": true, "groups": ["eng"],
+        });
+        provider.accounts.insert(name.to_owned(), info);
+        (provider.id_token["sub"], provider.id_token["sid"]) = (json!(name), json!(token));
+        provider.refresh_token = Some(token);
+    }
+
+    pub(super) async fn refresh(&self) {
+        self.sso
+            .refresh_all(&self.sso.providers()[0])
+            .await
+            .unwrap();
+    }
+
+    /// Sends the form of the confirmation page at `url`.
+    pub(super) async fn decide(&mut self, url: &str, decision: &str) -> Reply {
+        let (path, ticket) = url.split_once('?').unwrap();
+        self.send("POST", path, format!("{ticket}&decision={decision}"))
+            .await
+    }
+
+    /// Signs in for a new device, and returns the URL of the confirmation page.
+    pub(super) async fn confirmation(&mut self, tags: &[&str]) -> String {
+        let link = self.link(tags).await;
+        self.sign_in(&link).await.expect(303, "/oidc/confirm")
+    }
+
+    pub(super) async fn join(&mut self) {
+        let url = self.confirmation(&[]).await;
+        self.decide(&url, "approve").await.expect(200, "connected");
+    }
+
+    pub(super) async fn send(&mut self, method: &str, url: &str, body: String) -> Reply {
+        let request = Request::builder()
+            .method(method)
+            .uri(url)
+            .header(header::COOKIE, &self.cookie)
+            .header(header::CONTENT_TYPE, "application/x-www-form-urlencoded");
+        let control = Router::new().route("/{kind}/{id}", get("Ask an administrator"));
+        let request = request.body(Body::from(body)).unwrap();
+        let (head, body) = self
+            .sso
+            .extend(control)
+            .oneshot(request)
+            .await
+            .unwrap()
+            .into_parts();
+        let text = |name| {
+            head.headers
+                .get(name)
+                .map(|it| it.to_str().unwrap().to_owned())
+        };
+        if let Some(cookie) = text(header::SET_COOKIE) {
+            self.cookie = cookie;
+        }
+        let page = String::from_utf8(to_bytes(body, 50_000).await.unwrap().into()).unwrap();
+        Reply(head.status.as_u16(), text(header::LOCATION).unwrap_or(page))
+    }
+}

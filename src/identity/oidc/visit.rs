@@ -1,0 +1,169 @@
+//! One request of a browser: its cookie, and the record and page of its failure.
+
+use std::convert::Infallible;
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::extract::FromRequestParts;
+use axum::http::request::Parts;
+use axum::http::{StatusCode, header};
+use axum::response::{IntoResponse, Response};
+use cookie::{Cookie, SameSite};
+use hydrascale_cluster::AuditEvent;
+use hydrascale_core::state::{State, SuspendedBy};
+use hydrascale_net::client_address::ClientAddress;
+use hydrascale_net::retry_after::retry_after;
+
+use super::admin_task::{AdminTask, Loopback};
+use super::attempt::Verified;
+use super::context::{Preview, Sso};
+use super::failure::{Failure, Reason, shorten};
+use super::purpose::{Pending, Purpose};
+
+/// Time after which a refused request may succeed: longer than an election.
+const RETRY_AFTER: Duration = Duration::from_secs(5);
+
+pub(super) struct Visit {
+    pub(super) sso: Arc<Sso>,
+    /// Audit record, which each step fills with the facts that it has verified.
+    pub(super) event: AuditEvent,
+    /// Secret in the cookie; a new one if the browser has none.
+    browser: String,
+    /// Path of the link, if it is still valid.
+    link: Option<String>,
+    /// Command line that waits for this sign-in.
+    loopback: Option<Loopback>,
+}
+
+impl FromRequestParts<Arc<Sso>> for Visit {
+    type Rejection = Infallible;
+
+    async fn from_request_parts(parts: &mut Parts, sso: &Arc<Sso>) -> Result<Self, Infallible> {
+        let lines = parts.headers.get_all(header::COOKIE).iter();
+        let browser = lines
+            .flat_map(|line| Cookie::split_parse(String::from_utf8_lossy(line.as_bytes())))
+            .flatten()
+            .find(|cookie| cookie.name() == cookie_name(sso))
+            .and_then(|cookie| u128::from_str_radix(cookie.value(), 16).ok());
+        Ok(Self {
+            sso: Arc::clone(sso),
+            event: AuditEvent {
+                actor: String::new(),
+                source: parts.extensions.get::<ClientAddress>().map(|it| it.0),
+                action: "sso.sign_in".to_owned(),
+                target: String::new(),
+            },
+            browser: format!("{:032x}", browser.unwrap_or_else(rand::random)),
+            link: None,
+            loopback: None,
+        })
+    }
+}
+
+impl Visit {
+    /// Returns the value of `Set-Cookie`.
+    pub(super) fn cookie(&self) -> String {
+        Cookie::build((cookie_name(&self.sso), self.browser.as_str()))
+            .path("/")
+            .http_only(true)
+            .secure(is_https(&self.sso))
+            .same_site(SameSite::Lax)
+            .to_string()
+    }
+
+    /// Returns a label with which only requests of this browser can decrypt a value.
+    pub(super) fn label(&self, name: &str) -> String {
+        format!("sign-in {name} of browser {}", self.browser)
+    }
+
+    /// Returns the request that the sign-in decides.
+    pub(super) fn open<'a>(
+        &mut self,
+        state: &'a State,
+        purpose: &Purpose,
+    ) -> Result<Pending<'a>, Failure> {
+        self.event.action = purpose.action().to_owned();
+        self.link = None;
+        let pending = purpose.pending(state)?;
+        self.event.target = pending.target(state);
+        self.link = Some(purpose.link());
+        if let Purpose::Admin(AdminTask::Loopback(to)) = purpose {
+            self.loopback = Some(*to);
+        }
+        Ok(pending)
+    }
+
+    /// Checks that the account can decide the request, and returns the user that it would be.
+    pub(super) fn authorize(
+        &mut self,
+        state: &State,
+        verified: &Verified,
+    ) -> Result<Preview, Failure> {
+        let pending = self.open(state, &verified.purpose)?;
+        let config = &self.sso.provider(&verified.provider)?.config;
+        self.event.actor = verified.claims.account(config);
+        verified.claims.check_allowed(config)?;
+        let preview = Preview::of(state, &verified.claims.sync_user(config))?;
+        let user = &preview.user;
+        let is_lifted = |by: &SuspendedBy| {
+            *by == SuspendedBy::Provider && verified.purpose.gives_lasting_access()
+        };
+        if !user.suspended_by.iter().all(is_lifted) {
+            return Err(Reason::Suspended.because(user.suspension_reason().unwrap_or_default()));
+        }
+        pending.authorize(state, user)?;
+        Ok(preview)
+    }
+
+    /// Returns the URL at which the sign-in starts again, without the provider's session.
+    pub(super) fn other_account_url(&self) -> String {
+        let link = self.link.as_deref().unwrap_or_default();
+        format!("{}{link}?{OTHER_ACCOUNT}", self.sso.server_url)
+    }
+
+    /// Records a failure, and returns its page.
+    pub(super) fn refuse(&self, failure: &Failure) -> Response {
+        self.sso.metrics.failed(failure.reason);
+        self.sso
+            .cluster
+            .audit_refusal(self.event.clone(), &failure.detail);
+        if let Some(to) = self.loopback.filter(|_| failure.reason == Reason::NoRole) {
+            let account = shorten(&self.event.actor);
+            return to.redirect(Err(&format!("{account}: {failure}")));
+        }
+        let mut page = failure.page().fact("Account", shorten(&self.event.actor));
+        if let Some(link) = &self.link {
+            page = page.button("Try again", format!("{}{link}", self.sso.server_url));
+            if !self.event.actor.is_empty() {
+                page = page.link("Use another account", self.other_account_url());
+            }
+        }
+        let mut response = page.into_response();
+        if matches!(
+            response.status(),
+            StatusCode::TOO_MANY_REQUESTS | StatusCode::SERVICE_UNAVAILABLE
+        ) {
+            let seconds = retry_after(RETRY_AFTER, rand::random());
+            response
+                .headers_mut()
+                .insert(header::RETRY_AFTER, seconds.into());
+        }
+        response
+    }
+}
+
+/// Query with which the provider asks for an account, although it has a session.
+pub(super) const OTHER_ACCOUNT: &str = "account=other";
+
+fn is_https(sso: &Sso) -> bool {
+    sso.server_url.starts_with("https:")
+}
+
+/// The prefix keeps other hosts of the domain from setting the cookie.
+fn cookie_name(sso: &Sso) -> &'static str {
+    if is_https(sso) {
+        "__Host-hydrascale_sign_in"
+    } else {
+        "hydrascale_sign_in"
+    }
+}

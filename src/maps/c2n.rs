@@ -1,0 +1,20 @@
+//! Requests from the control plane to clients ("c2n"), and the probes of subnet routers.
+//!
+//! ```text
+//! asking replica --Request--> replica with the map stream --PingRequest--> client
+//!        ^------------Answer-- any replica <--POST /machine/c2n/REPLICA/TOKEN--'
+//! ```
+//!
+//! None of these messages is in the log. Design decisions: `c2n/DESIGN.md`.
+
+mod exchange;
+mod inbox;
+mod links;
+mod metrics;
+mod pending;
+mod probes;
+
+pub use self::exchange::{ANSWER_BYTES_MAX, AnswerError, AskError, C2n, ECHO};
+pub(crate) use self::inbox::Inbox;
+pub use self::metrics::C2nMetrics;
+pub use self::probes::Prober;

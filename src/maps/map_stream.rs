@@ -1,0 +1,240 @@
+//! Map streams: long polls in which a node receives its netmap and all later changes of it.
+//!
+//! ```text
+//! Cluster --changes--> feed (one task: batches into one Delta) --shared Delta--> driver (one per
+//! stream: full map, deltas, keep-alives) --frames--> FrameSink (HTTP/2 inside Noise)
+//! registry (open streams) --> recorder (one task) --stream records--> Cluster
+//! ```
+//!
+//! The first message is a full map, and no delta precedes it: a stream subscribes to changes first
+//! and then reads its state, so that it misses none. A stream that lags too far gets a new full
+//! map.
+
+mod account_notice;
+mod compute_limit;
+mod driver;
+mod duplicates;
+mod feed;
+mod full_maps;
+mod headscale_metrics;
+mod metrics;
+mod once_map;
+mod one_shots;
+mod recorder;
+mod registry;
+mod service_state;
+mod shared_delta;
+mod stream;
+#[cfg(test)]
+mod tests;
+
+use std::sync::Arc;
+
+use hydrascale_core::netmap::{Basis, KeepAlive, NetmapConfig};
+use hydrascale_core::state::State;
+use hydrascale_core::types::Timestamp;
+use tokio::task::JoinSet;
+use tokio::time::sleep;
+
+use self::compute_limit::ComputeLimit;
+use self::driver::{Driver, StreamContext};
+
+pub use self::driver::{FrameSink, SinkError};
+use self::feed::Feed;
+use self::full_maps::FullMaps;
+pub use self::headscale_metrics::HeadscaleMetrics;
+pub use self::metrics::{Bound, MapMetrics, StreamEnd};
+use self::one_shots::OneShots;
+use self::recorder::Recorder;
+use self::registry::Registry;
+pub use self::service_state::{STALE_SERVICE_MAX, ServiceState};
+pub use self::stream::{MapKind, StreamRequest};
+use crate::c2n::C2n;
+use hydrascale_cluster::Cluster;
+use hydrascale_net::clock::Clock;
+use hydrascale_net::reloadable::Reloadable;
+use hydrascale_net::tasks::Tasks;
+
+/// All map streams of this replica. Cloning is cheap.
+#[derive(Clone)]
+pub struct MapStreams {
+    inner: Arc<Inner>,
+}
+
+struct Inner {
+    context: Arc<StreamContext>,
+    registry: Arc<Registry>,
+    one_shots: OneShots,
+    tasks: Tasks,
+}
+
+impl MapStreams {
+    /// Connects map streams to the cluster's changes. When `config` changes, each gets a full map.
+    pub fn new(
+        cluster: Cluster,
+        config: Reloadable<NetmapConfig>,
+        clock: impl Fn() -> Timestamp + Send + Sync + 'static,
+    ) -> Self {
+        let clock = Clock::new(clock);
+        let mut tasks = JoinSet::new();
+        let metrics = MapMetrics::default();
+        let feed = Feed::spawn(
+            &cluster,
+            &config,
+            clock.clone(),
+            metrics.headscale.clone(),
+            &mut tasks,
+        );
+        let registry = Arc::new(Registry::default());
+        let c2n = Arc::new(C2n::new(cluster.clone()));
+        let recorder = Recorder::new(
+            cluster.clone(),
+            Arc::clone(&registry),
+            Arc::clone(&c2n),
+            metrics.clone(),
+        );
+        tasks.spawn(recorder.run());
+        let context = StreamContext {
+            c2n,
+            cluster,
+            config,
+            clock,
+            feed,
+            full_maps: FullMaps::new(metrics.clone()),
+            delta_compute_limit: ComputeLimit::new(),
+            metrics,
+            keep_alive: KeepAlive::default(),
+        };
+        let inner = Inner {
+            context: Arc::new(context),
+            registry,
+            one_shots: OneShots::default(),
+            tasks: Tasks::new("map streams", tasks),
+        };
+        Self {
+            inner: Arc::new(inner),
+        }
+    }
+
+    /// Streams a node's netmap into `sink` until the client or this replica ends the stream, or
+    /// sends a single full map. An older request of the same kind by the same node on this replica
+    /// ends first. `found` is the state in which the node was found.
+    ///
+    /// # Cancel safety
+    /// Dropping the future ends the stream and closes its record.
+    pub async fn serve(
+        &self,
+        request: StreamRequest,
+        found: Arc<State>,
+        sink: &mut impl FrameSink,
+    ) -> StreamEnd {
+        let context = &self.inner.context;
+        let (node, kind, process) = (request.node_id, request.kind, request.process);
+        let mut driver = Driver::new(context, request, found);
+        // If the connection is lost, this future is dropped; every other end sets its reason.
+        let mut counted = CountedEnd {
+            metrics: &context.metrics,
+            reason: StreamEnd::Closed,
+        };
+        let reason = match kind {
+            MapKind::Once | MapKind::Unlock => {
+                let registration = self.inner.one_shots.enter(node);
+                tokio::select! {
+                    biased;
+                    () = registration.replaced() => StreamEnd::Replaced,
+                    sent = driver.send_full_map(sink) => sent.err().unwrap_or(StreamEnd::Sent),
+                }
+            }
+            MapKind::Stream => {
+                let known = context.cluster.newest_stream(node);
+                let registration = self.inner.registry.enter(node, known, process);
+                let _guard = context.cluster.begin_stream(node);
+                tokio::select! {
+                    biased;
+                    // Also in the middle of a frame: nothing more is sent after it.
+                    () = registration.replaced() => StreamEnd::Replaced,
+                    reason = driver.run(sink) => reason,
+                }
+            }
+        };
+        counted.reason = reason;
+        log_end(reason);
+        if reason == StreamEnd::Replaced && context.cluster.state().is_duplicated(node) {
+            // The client reconnects at once, and replaces the stream of the other one.
+            sleep(duplicates::TURN).await;
+        }
+        reason
+    }
+
+    /// Returns the input of netmaps as of this log index of a change or later; `None` when the
+    /// replica stops.
+    pub async fn basis_at(&self, index: u64) -> Option<Arc<Basis>> {
+        self.inner.context.feed.basis_at(index).await
+    }
+
+    /// Resolves when clients should move to other replicas.
+    pub async fn clients_should_move(&self) {
+        let mut service = self.inner.context.feed.service();
+        if service
+            .wait_for(|service| service.should_move_clients())
+            .await
+            .is_err()
+        {
+            // The sender is gone: this replica is stopping.
+            std::future::pending::<()>().await;
+        }
+    }
+
+    /// Resolves when a task that all streams share ends, which only a fault causes; returns the
+    /// fault.
+    pub async fn ended(&self) -> String {
+        self.inner.tasks.ended().await
+    }
+
+    /// Returns the requests to clients, which map streams carry.
+    pub fn c2n(&self) -> &Arc<C2n> {
+        &self.inner.context.c2n
+    }
+
+    /// Returns the configuration from which netmaps are built.
+    pub fn config(&self) -> Arc<NetmapConfig> {
+        self.inner.context.config.get()
+    }
+
+    /// Returns the number of open streams.
+    pub fn count(&self) -> usize {
+        self.inner.registry.count()
+    }
+
+    /// Returns the counters of map streams.
+    pub fn metrics(&self) -> &MapMetrics {
+        &self.inner.context.metrics
+    }
+}
+
+/// Counts the end of a stream, including one whose future is dropped.
+struct CountedEnd<'a> {
+    metrics: &'a MapMetrics,
+    reason: StreamEnd,
+}
+
+impl Drop for CountedEnd<'_> {
+    fn drop(&mut self) {
+        self.metrics.ended(self.reason);
+    }
+}
+
+/// Logs the end of a stream, at info level if this replica has disconnected the client.
+fn log_end(reason: StreamEnd) {
+    match reason {
+        StreamEnd::Slow | StreamEnd::Stalled => {
+            tracing::info!(?reason, "map stream ended: the client reads too slowly");
+        }
+        StreamEnd::Closed
+        | StreamEnd::Gone
+        | StreamEnd::HandedOff
+        | StreamEnd::Replaced
+        | StreamEnd::Sent
+        | StreamEnd::Stopped => tracing::debug!(?reason, "map stream ended"),
+    }
+}

@@ -1,0 +1,404 @@
+//! Driver of one map stream: one task, one `select!`; all side effects happen here.
+
+use std::ops::RangeInclusive;
+use std::pin::{Pin, pin};
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use hydrascale_cluster::Cluster;
+use hydrascale_core::netmap::{KeepAlive, NetmapConfig};
+use hydrascale_core::state::State;
+use hydrascale_core::tailcfg::PingRequest;
+use hydrascale_net::reloadable::Reloadable;
+use hydrascale_net::timers::coarse_deadline;
+use rand::Rng;
+use tokio::sync::broadcast::error::RecvError;
+use tokio::sync::{broadcast, watch};
+use tokio::time::{Instant, Sleep, sleep_until, timeout};
+
+use super::Clock;
+use super::compute_limit::ComputeLimit;
+use super::feed::{Feed, Item};
+use super::full_maps::{FullMaps, SLOT_TIME_MAX, Slot};
+use super::headscale_metrics::MessageKind;
+use super::metrics::{Bound, MapMetrics, StreamEnd};
+use super::service_state::ServiceState;
+use super::shared_delta::SharedDelta;
+use super::stream::{MapKind, MapStream, Step, StreamRequest};
+use crate::c2n::{C2n, Inbox};
+
+/// Idle time before a keep-alive, in seconds; clients give up after 120 s. It is random, so that
+/// streams opened together send keep-alives at different times.
+const KEEP_ALIVE_SECONDS: RangeInclusive<u64> = 51..=60;
+/// Period over which streams leave a cut-off or drained replica, each at a random moment.
+const HAND_OFF_SPREAD: Duration = Duration::from_secs(15);
+
+/// Destination of a stream's frames.
+pub trait FrameSink: Send {
+    /// Sends one frame and returns when the transport has accepted it; a slow client delays that.
+    ///
+    /// # Errors
+    /// If the client has disconnected or stopped reading.
+    fn send(&mut self, frame: Bytes) -> impl Future<Output = Result<(), SinkError>> + Send;
+
+    /// Resolves when the client has disconnected.
+    fn closed(&mut self) -> impl Future<Output = ()> + Send;
+}
+
+/// Reason why a frame was not sent completely.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum SinkError {
+    /// The client has disconnected.
+    #[error("the client has closed its map stream")]
+    Closed,
+    /// The client read nothing for a long time.
+    #[error("the client does not read its map stream")]
+    Stalled,
+}
+
+/// Data that all map streams of this replica share.
+pub(super) struct StreamContext {
+    pub(super) cluster: Cluster,
+    pub(super) c2n: Arc<C2n>,
+    pub(super) config: Reloadable<NetmapConfig>,
+    pub(super) clock: Clock,
+    pub(super) feed: Feed,
+    pub(super) full_maps: FullMaps,
+    /// Concurrency limit for computing heavy deltas. It is separate from that of full maps: a full
+    /// map keeps its permit while it waits for memory, and a delta that revokes access must not
+    /// wait for that.
+    pub(super) delta_compute_limit: ComputeLimit,
+    pub(super) metrics: MapMetrics,
+    pub(super) keep_alive: KeepAlive,
+}
+
+/// Map stream or single map of one client.
+pub(super) struct Driver<'a> {
+    context: &'a Arc<StreamContext>,
+    stream: MapStream,
+    items: broadcast::Receiver<Item>,
+    service: watch::Receiver<ServiceState>,
+    config: watch::Receiver<Arc<NetmapConfig>>,
+    requests: Inbox<'a>,
+    kind: MapKind,
+    /// True if the first map could not be confirmed as current: it contains the warning in any
+    /// case.
+    assume_degraded: bool,
+    keep_alive_at: Instant,
+    leave_at: Option<Instant>,
+}
+
+impl<'a> Driver<'a> {
+    /// Creates the driver of a request; `found` is the state in which its node was found.
+    pub(super) fn new(
+        context: &'a Arc<StreamContext>,
+        request: StreamRequest,
+        found: Arc<State>,
+    ) -> Self {
+        Self {
+            context,
+            // Subscribes before the state is read, so that no later change is missed.
+            items: context.feed.subscribe(),
+            service: context.feed.service(),
+            config: context.config.subscribe(),
+            requests: context.c2n.inbox(request.node_id),
+            kind: request.kind,
+            assume_degraded: request.stale,
+            stream: MapStream::new(request, found),
+            keep_alive_at: next_keep_alive(),
+            leave_at: None,
+        }
+    }
+
+    /// Sends a full map and all later changes of it until the stream ends; returns the reason.
+    pub(super) async fn run(&mut self, sink: &mut impl FrameSink) -> StreamEnd {
+        if let Err(end) = self.send_full_map(sink).await {
+            return end;
+        }
+        // Not earlier: a router that waits for its first map must not fail a probe.
+        self.requests.open();
+        // A client that connects to a cut-off replica found no other one.
+        let drained = *self.service.borrow() == ServiceState::Drained;
+        self.schedule_leave(drained);
+        let mut timer = pin!(sleep_until(self.keep_alive_at));
+        loop {
+            let event = self.next_event(sink, timer.as_mut()).await;
+            if let Err(end) = self.handle(event, sink).await {
+                return end;
+            }
+        }
+    }
+
+    /// Waits for the next event. Each delta postpones the keep-alive, so `timer` is not moved to a
+    /// later time before it has expired.
+    async fn next_event(&mut self, sink: &mut impl FrameSink, mut timer: Pin<&mut Sleep>) -> Event {
+        if self.service.has_changed().unwrap_or(false) {
+            return Event::ServiceState;
+        }
+        if self.config.has_changed().unwrap_or(false) {
+            return Event::Config;
+        }
+        if self.stream.has_new_warnings() {
+            return Event::Warnings;
+        }
+        let due = self
+            .keep_alive_at
+            .min(self.leave_at.unwrap_or(self.keep_alive_at));
+        if timer.is_elapsed() || timer.deadline() > due {
+            timer.as_mut().reset(due);
+        }
+        tokio::select! {
+            biased;
+            () = sink.closed() => Event::Closed,
+            () = timer => Event::Timer,
+            Some(request) = self.requests.next() => Event::Request(request),
+            item = self.items.recv() => Event::Item(item),
+        }
+    }
+
+    async fn handle(&mut self, event: Event, sink: &mut impl FrameSink) -> Result<(), StreamEnd> {
+        let kind = match event {
+            Event::Item(_)
+            | Event::ServiceState
+            | Event::Warnings
+            | Event::Config
+            | Event::Closed => MessageKind::Delta,
+            Event::Request(_) => MessageKind::Request,
+            Event::Timer => MessageKind::KeepAlive,
+        };
+        let step = match event {
+            Event::Item(Ok(Item::Delta(_, delta)))
+                if self.stream.has_sent(delta.basis().version()) =>
+            {
+                Step::Idle
+            }
+            Event::Item(Ok(Item::Delta(since, delta))) if self.stream.has_sent(since) => {
+                self.compute_delta_step(delta, sink).await?
+            }
+            Event::Item(Ok(Item::Reset(version))) if self.stream.has_sent(version) => Step::Idle,
+            Event::Item(Ok(Item::Delta(..) | Item::Reset(_))) => {
+                self.context.metrics.resent_full_map();
+                Step::SendFullMap(None)
+            }
+            Event::Item(Ok(Item::Wake)) => Step::Idle,
+            // The next item shows whether a delta was missed.
+            Event::Item(Err(RecvError::Lagged(_))) => {
+                self.context.metrics.bound_hit(Bound::Deltas);
+                Step::Idle
+            }
+            Event::Item(Err(RecvError::Closed)) => return Err(StreamEnd::Stopped),
+            Event::ServiceState => {
+                let service = *self.service.borrow_and_update();
+                self.schedule_leave(service.should_move_clients());
+                self.stream.service(service)
+            }
+            Event::Warnings => self.stream.warnings(),
+            Event::Config => Step::SendFullMap(None),
+            Event::Request(request) => Step::Send(self.stream.request_frame(*request)),
+            Event::Timer => self.timer_step()?,
+            Event::Closed => return Err(StreamEnd::Closed),
+        };
+        if let Step::SendFullMap(first) = step {
+            if let Some(frame) = first {
+                self.send(kind, frame, sink).await?;
+            }
+            return self.send_full_map(sink).await;
+        }
+        self.perform(kind, step, sink).await
+    }
+
+    /// Returns the step that is due now.
+    fn timer_step(&self) -> Result<Step, StreamEnd> {
+        let now = Instant::now();
+        if self.leave_at.is_some_and(|at| at <= now) {
+            return Err(StreamEnd::HandedOff);
+        }
+        if now < self.keep_alive_at {
+            return Ok(Step::Idle);
+        }
+        let encoding = self.stream.encoding();
+        Ok(Step::Send(self.context.keep_alive.frame(encoding)))
+    }
+
+    /// Computes the step that a delta requires, for a heavy delta on a blocking thread.
+    async fn compute_delta_step(
+        &mut self,
+        delta: Arc<SharedDelta>,
+        sink: &mut impl FrameSink,
+    ) -> Result<Step, StreamEnd> {
+        let context = self.context;
+        if !self.stream.is_heavy(&delta) {
+            let now = context.clock.now();
+            return Ok(self.stream.delta(&context.config.get(), &delta, now));
+        }
+        let (shared, mut stream) = (Arc::clone(context), self.stream.clone());
+        let compute = move || {
+            let step = stream.delta(&shared.config.get(), &delta, shared.clock.now());
+            (stream, step)
+        };
+        let computing = self.wait_with_keep_alives(context.delta_compute_limit.run(compute), sink);
+        let computed = Box::pin(computing).await?;
+        let ((stream, step), _permit) = computed.ok_or(StreamEnd::Stopped)?;
+        self.stream = stream;
+        Ok(step)
+    }
+
+    /// Selects the random moment at which the stream leaves this replica, if it must. A selected
+    /// moment does not change.
+    fn schedule_leave(&mut self, must: bool) {
+        let random = || Instant::now() + HAND_OFF_SPREAD.mul_f64(rand::rng().random());
+        self.leave_at = must.then(|| self.leave_at.unwrap_or_else(random));
+    }
+
+    /// Sends a full map of the newest state.
+    pub(super) async fn send_full_map(
+        &mut self,
+        sink: &mut impl FrameSink,
+    ) -> Result<(), StreamEnd> {
+        // Boxed, so that an idle stream keeps no memory for it.
+        Box::pin(self.build_and_send_full_map(sink)).await
+    }
+
+    async fn build_and_send_full_map(
+        &mut self,
+        sink: &mut impl FrameSink,
+    ) -> Result<(), StreamEnd> {
+        self.config.mark_unchanged();
+        // Changes applied after this reach the stream as items.
+        let (needed, _) = self.context.cluster.changed();
+        let context = self.context;
+        let acquiring = context.full_maps.acquire_slot();
+        let mut slot = self.wait_with_keep_alives(acquiring, sink).await?;
+        let mut service = *self.service.borrow_and_update();
+        if std::mem::take(&mut self.assume_degraded) && service == ServiceState::Normal {
+            service = ServiceState::Degraded;
+            // The next evaluation of the service state corrects this value.
+            self.service.mark_changed();
+        }
+        let building = build_full_map(context, self.stream.clone(), needed, service, &mut slot);
+        let built = self.wait_with_keep_alives(building, sink).await?;
+        let (stream, step) = built.ok_or(StreamEnd::Stopped)?;
+        self.stream = stream;
+        let mut sending = pin!(self.perform(MessageKind::Full, step, sink));
+        if let Ok(sent) = timeout(SLOT_TIME_MAX, &mut sending).await {
+            return sent;
+        }
+        let slow = slot.release().ok_or(StreamEnd::Slow)?;
+        timeout(slow.time_limit(), sending)
+            .await
+            .unwrap_or_else(|_| {
+                context.metrics.bound_hit(Bound::Rate);
+                Err(StreamEnd::Slow)
+            })
+    }
+
+    /// Waits for `preparation` of a message, and sends keep-alives meanwhile. Requests for a single
+    /// map get none: their clients take the first message as the complete answer.
+    async fn wait_with_keep_alives<T>(
+        &mut self,
+        preparation: impl Future<Output = T>,
+        sink: &mut impl FrameSink,
+    ) -> Result<T, StreamEnd> {
+        let mut preparation = pin!(preparation);
+        loop {
+            tokio::select! {
+                biased;
+                prepared = &mut preparation => return Ok(prepared),
+                () = sink.closed() => return Err(StreamEnd::Closed),
+                Some(request) = self.requests.next() => {
+                    let frame = self.stream.request_frame(*request);
+                    self.send(MessageKind::Request, frame, sink).await?;
+                }
+                () = sleep_until(self.keep_alive_at), if self.kind == MapKind::Stream => {
+                    let frame = self.context.keep_alive.frame(self.stream.encoding());
+                    self.send(MessageKind::KeepAlive, frame, sink).await?;
+                }
+            }
+        }
+    }
+
+    async fn perform(
+        &mut self,
+        kind: MessageKind,
+        step: Step,
+        sink: &mut impl FrameSink,
+    ) -> Result<(), StreamEnd> {
+        match step {
+            Step::Idle | Step::SendFullMap(_) => Ok(()),
+            Step::Send(frame) => self.send(kind, frame, sink).await,
+            Step::SendEach(frames) => {
+                for frame in frames {
+                    self.send(kind, frame, sink).await?;
+                }
+                Ok(())
+            }
+            Step::SendLast(frame) => {
+                self.send(kind, frame, sink).await?;
+                Err(StreamEnd::Gone)
+            }
+            Step::End => Err(StreamEnd::Gone),
+        }
+    }
+
+    async fn send(
+        &mut self,
+        kind: MessageKind,
+        frame: Bytes,
+        sink: &mut impl FrameSink,
+    ) -> Result<(), StreamEnd> {
+        let sent = sink.send(frame).await;
+        self.context.metrics.headscale.sent(kind, sent.is_ok());
+        sent.map_err(|error| match error {
+            SinkError::Closed => StreamEnd::Closed,
+            SinkError::Stalled => StreamEnd::Stalled,
+        })?;
+        self.keep_alive_at = next_keep_alive();
+        Ok(())
+    }
+}
+
+fn next_keep_alive() -> Instant {
+    let seconds = rand::rng().random_range(KEEP_ALIVE_SECONDS);
+    coarse_deadline(Duration::from_secs(seconds))
+}
+
+/// Builds the full map of a stream and reserves memory for it in `slot`.
+async fn build_full_map(
+    context: &Arc<StreamContext>,
+    mut stream: MapStream,
+    needed: u64,
+    service: ServiceState,
+    slot: &mut Slot<'_>,
+) -> Option<(MapStream, Step)> {
+    context.feed.basis_at(needed).await?;
+    let shared = Arc::clone(context);
+    let build = move || {
+        let now = shared.clock.now();
+        let basis = shared.feed.basis();
+        let full_map = shared
+            .full_maps
+            .newest(basis, shared.config.get(), needed, now);
+        let step = stream.full_map(&full_map, service);
+        shared.full_maps.count_unshared_pages(&full_map);
+        shared.full_maps.drop_unused_state();
+        (stream, step)
+    };
+    let (built, permit) = context.full_maps.build(build).await?;
+    // The permit is kept meanwhile, so that no more full maps wait for memory than there are
+    // builders.
+    slot.reserve_memory(built.1.len()).await;
+    drop(permit);
+    Some(built)
+}
+
+enum Event {
+    Item(Result<Item, RecvError>),
+    Request(Box<PingRequest>),
+    ServiceState,
+    Warnings,
+    Config,
+    /// A keep-alive or the end of the stream may be due.
+    Timer,
+    Closed,
+}

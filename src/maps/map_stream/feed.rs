@@ -1,0 +1,354 @@
+//! Task that turns applied changes into deltas that all streams of this replica share.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use hydrascale_cluster::{Applied, AppliedChange, Cluster};
+use hydrascale_core::netmap::{Basis, Delta, NetmapConfig};
+use hydrascale_core::state::{Change, State};
+use hydrascale_core::types::{NodeId, Timestamp};
+use hydrascale_net::reloadable::Reloadable;
+use hydrascale_net::tasks::joined;
+use hydrascale_proto::state::v1::UpdateNode;
+use tokio::sync::broadcast::error::RecvError;
+use tokio::sync::{broadcast, watch};
+use tokio::task::{JoinSet, spawn_blocking};
+use tokio::time::{Instant, sleep_until, timeout_at};
+
+use super::headscale_metrics::HeadscaleMetrics;
+use super::service_state::ServiceState;
+use super::shared_delta::SharedDelta;
+use super::{Clock, duplicates};
+
+/// Minimum time after a sent delta in which changes are batched into the next one, so that a burst
+/// costs one frame per window; a single change is sent at once.
+pub(super) const BATCH_WINDOW: Duration = Duration::from_millis(50);
+/// Maximum of that time: it delays the revocation of access, and the start of streams.
+const BATCH_WINDOW_MAX: Duration = Duration::from_millis(250);
+/// Length of the window per open stream: about three times the cost of sending it a delta.
+const WINDOW_PER_STREAM: Duration = Duration::from_micros(40);
+/// Length of the window per changed node in the last delta. Many of them indicate a storm, in
+/// which fewer states mean fewer encodings of the same peers.
+const WINDOW_PER_NODE: Duration = Duration::from_millis(2);
+/// Number of deltas that a slow stream may lag before it gets a new full map; at most one is
+/// published per [`BATCH_WINDOW`].
+pub(super) const DELTAS_KEPT: usize = 256;
+/// Interval at which the service state of this replica is evaluated.
+const SERVICE_CHECK_INTERVAL: Duration = Duration::from_millis(500);
+
+/// Step back of the cluster time from which clients need the new time. They ignore a smaller
+/// difference to their own clock.
+const TIME_STEP_MIN: Duration = Duration::from_secs(60);
+/// Interval at which the cluster time is checked for such a step.
+const TIME_CHECK_INTERVAL: Duration = Duration::from_secs(2);
+
+/// Item sent to all streams.
+#[derive(Clone, Debug)]
+pub(super) enum Item {
+    /// Changes since this [`Basis::version`], at which the previous item ended.
+    Delta(u64, Arc<SharedDelta>),
+    /// Anything may have changed up to this version: streams send a new full map.
+    Reset(u64),
+    /// The service state or the configuration has changed. Streams check both after every item,
+    /// which costs less than waiting for them.
+    Wake,
+}
+
+/// Source of the items, the basis and the service state for streams.
+pub(super) struct Feed {
+    items: broadcast::Sender<Item>,
+    basis: watch::Receiver<Arc<Basis>>,
+    service: watch::Receiver<ServiceState>,
+}
+
+impl Feed {
+    pub(super) fn spawn(
+        cluster: &Cluster,
+        config: &Reloadable<NetmapConfig>,
+        clock: Clock,
+        metrics: HeadscaleMetrics,
+        tasks: &mut JoinSet<()>,
+    ) -> Self {
+        let items = broadcast::channel(DELTAS_KEPT).0;
+        // Subscribes before the state is read, so that no later change is missed.
+        let changes = cluster.subscribe();
+        let (index, state) = cluster.changed();
+        let first = Arc::new(Basis::of(index, Arc::clone(&state)));
+        log_policy_error(&first);
+        let (published, basis) = watch::channel(Arc::clone(&first));
+        let batcher = Batcher {
+            batch: Batch::default(),
+            committed: (index, state),
+            reports: Arc::default(),
+            sent_version: index,
+            basis: first,
+            published,
+            items: items.clone(),
+            checked_time: clock.now(),
+            stepped_back: false,
+            clock,
+            metrics,
+        };
+        let (report_sender, reports) = watch::channel(Arc::default());
+        tasks.spawn(batcher.run(changes, reports));
+        let (sender, service) = watch::channel(ServiceState::Normal);
+        tasks.spawn(watch_cluster(cluster.clone(), sender, report_sender));
+        tasks.spawn(wake_on_change(service.clone(), items.clone()));
+        tasks.spawn(wake_on_change(config.subscribe(), items.clone()));
+        Self {
+            items,
+            basis,
+            service,
+        }
+    }
+
+    /// Subscribes to items sent from now on.
+    pub(super) fn subscribe(&self) -> broadcast::Receiver<Item> {
+        self.items.subscribe()
+    }
+
+    /// Returns the newest basis.
+    pub(super) fn basis(&self) -> Arc<Basis> {
+        Arc::clone(&self.basis.borrow())
+    }
+
+    /// Waits for a basis of this log index or a later one; `None` if no more will follow.
+    pub(super) async fn basis_at(&self, index: u64) -> Option<Arc<Basis>> {
+        let mut basis = self.basis.clone();
+        let basis = basis.wait_for(|basis| basis.index >= index).await;
+        basis.ok().map(|basis| Arc::clone(&basis))
+    }
+
+    /// Subscribes to the service state of this replica.
+    pub(super) fn service(&self) -> watch::Receiver<ServiceState> {
+        self.service.clone()
+    }
+}
+
+/// Collects changes and publishes the resulting basis and delta.
+struct Batcher {
+    batch: Batch,
+    /// Log index and state of the newest change.
+    committed: (u64, Arc<State>),
+    /// Uncommitted reports whose paths `basis` contains.
+    reports: Reports,
+    /// Version at which the previous item ended.
+    sent_version: u64,
+    basis: Arc<Basis>,
+    published: watch::Sender<Arc<Basis>>,
+    items: broadcast::Sender<Item>,
+    /// Cluster time at its last check.
+    checked_time: Timestamp,
+    /// True if the last check found that the cluster time was set back.
+    stepped_back: bool,
+    clock: Clock,
+    metrics: HeadscaleMetrics,
+}
+
+/// Reports of nodes that the cluster could not commit, the oldest first.
+type Reports = Arc<Vec<UpdateNode>>;
+
+/// Changes that the next item contains.
+#[derive(Default)]
+struct Batch {
+    change: Change,
+    /// True if anything may have changed.
+    reset: bool,
+}
+
+impl Batcher {
+    async fn run(
+        mut self,
+        mut changes: broadcast::Receiver<Arc<Applied>>,
+        mut reports: watch::Receiver<Reports>,
+    ) {
+        let mut quiet_until = Instant::now();
+        let mut check_at = quiet_until + TIME_CHECK_INTERVAL;
+        loop {
+            tokio::select! {
+                biased;
+                () = sleep_until(check_at) => {
+                    check_at = Instant::now() + TIME_CHECK_INTERVAL;
+                    self.check_time();
+                }
+                received = changes.recv() => if !self.take(received) {
+                    return;
+                },
+                Ok(()) = reports.changed() => {}
+            }
+            while let Ok(next) = timeout_at(quiet_until, changes.recv()).await {
+                if !self.take(next) {
+                    return;
+                }
+            }
+            let window = batch_window(self.items.receiver_count(), self.batch.change.nodes.len());
+            let reports = Arc::clone(&reports.borrow_and_update());
+            let Some(published) = self.publish(reports).await else {
+                return;
+            };
+            if published {
+                quiet_until = Instant::now() + window;
+            }
+        }
+    }
+
+    /// Adds a received change; returns false if no more will follow.
+    fn take(&mut self, received: Result<Arc<Applied>, RecvError>) -> bool {
+        match received {
+            // Already included in the first basis.
+            Ok(applied) if applied.index <= self.basis.index => true,
+            Ok(applied) => {
+                match &applied.change {
+                    AppliedChange::Change(change) => self.batch.change.merge(change.clone()),
+                    AppliedChange::Reset => self.batch.reset = true,
+                }
+                self.committed = (applied.index, Arc::clone(&applied.state));
+                true
+            }
+            // The channel keeps the newest changes, so the next one received contains a newer
+            // state.
+            Err(RecvError::Lagged(_)) => {
+                self.batch.reset = true;
+                true
+            }
+            Err(RecvError::Closed) => false,
+        }
+    }
+
+    /// Requests full maps if the cluster time was set back, because only they contain the time, and
+    /// again at the next check. The official client (1.102) judges the expiry of peers by
+    /// `tailcfg.MapResponse.ControlTime`, and may use a new value only after the peers of its message.
+    fn check_time(&mut self) {
+        let now = self.clock.now();
+        let step = std::mem::replace(&mut self.checked_time, now).saturating_since(now);
+        let repeat = std::mem::replace(&mut self.stepped_back, step >= TIME_STEP_MIN);
+        self.batch.reset |= self.stepped_back || repeat;
+    }
+
+    /// Publishes the basis that results from the collected changes, and sends streams an item if it
+    /// concerns any. Returns true if an item was sent; `None` when the replica stops.
+    async fn publish(&mut self, reports: Reports) -> Option<bool> {
+        let committed = self.committed.clone();
+        let is_same = committed.0 == self.basis.index && Arc::ptr_eq(&reports, &self.reports);
+        if is_same && !self.batch.reset {
+            return Some(false);
+        }
+        let now = self.clock.now();
+        let reports = [
+            std::mem::replace(&mut self.reports, Arc::clone(&reports)),
+            reports,
+        ];
+        let change = std::mem::take(&mut self.batch.change);
+        // Settings affect every message and change very rarely.
+        let reset = std::mem::take(&mut self.batch.reset) || change.settings;
+        let before = Arc::clone(&self.basis);
+        let (nodes, start) = (change.nodes.len(), Instant::now());
+        // On a blocking thread: a policy with many rules takes long, and heartbeats must not wait.
+        let compute = move || compute_delta(before, committed, &reports, change, reset, now);
+        let delta = joined(spawn_blocking(compute).await)?;
+        self.metrics.batch(nodes, start.elapsed());
+        if reset || delta.changes_duplicates() {
+            duplicates::log_changes(&self.basis.state, &delta.basis().state);
+        }
+        self.basis = Arc::clone(delta.basis());
+        log_policy_error(&self.basis);
+        self.published.send_replace(Arc::clone(&self.basis));
+        let concerns = reset || delta.concerns_clients();
+        if concerns {
+            let since = std::mem::replace(&mut self.sent_version, self.basis.version());
+            let item = match reset {
+                true => Item::Reset(self.sent_version),
+                false => Item::Delta(since, Arc::new(delta)),
+            };
+            // There is no receiver while no stream is open.
+            let _ = self.items.send(item);
+        }
+        Some(concerns)
+    }
+}
+
+/// Returns the time in which changes are batched after a delta of `nodes` to `streams`.
+fn batch_window(streams: usize, nodes: usize) -> Duration {
+    let times =
+        |each: Duration, count| each.saturating_mul(u32::try_from(count).unwrap_or(u32::MAX));
+    let window = times(WINDOW_PER_STREAM, streams) + times(WINDOW_PER_NODE, nodes);
+    window.clamp(BATCH_WINDOW, BATCH_WINDOW_MAX)
+}
+
+/// Sends [`Item::Wake`] after each change of a value.
+async fn wake_on_change<T>(mut value: watch::Receiver<T>, items: broadcast::Sender<Item>) {
+    while value.changed().await.is_ok() {
+        // There is no receiver while no stream is open.
+        let _ = items.send(Item::Wake);
+    }
+}
+
+/// Computes the next basis and the delta that leads to it. `before` contains the paths of the first
+/// reports, and the next basis those of the second.
+fn compute_delta(
+    before: Arc<Basis>,
+    (index, mut state): (u64, Arc<State>),
+    [old_reports, reports]: &[Reports; 2],
+    mut change: Change,
+    reset: bool,
+    now: Timestamp,
+) -> SharedDelta {
+    let reported = old_reports.iter().chain(reports.iter());
+    let reported: Vec<NodeId> = reported.map(|report| NodeId(report.node_id)).collect();
+    if !reported.is_empty() {
+        state = Arc::new(state.with_paths(reports));
+        state.add_changes(&before.state, &reported, &mut change);
+    }
+    let (mut after, change) = match reset {
+        true => (Basis::of(index, state), change),
+        false => before.follow(index, state, change),
+    };
+    after.revision = before.revision + u64::from(reset || !reported.is_empty());
+    SharedDelta::new(Delta::new(before, Arc::new(after), change, now))
+}
+
+/// Logs a policy in force that this version cannot apply: it may be from a later version, or older
+/// than a check that was added since.
+fn log_policy_error(basis: &Basis) {
+    if let Some(errors) = basis.engine.parse_errors() {
+        tracing::error!(%errors, "cannot apply the policy in force; all access is denied");
+    }
+}
+
+/// Evaluates the service state of this replica regularly and publishes its changes. Without a
+/// leader it also publishes the reports of nodes, until they are committed.
+async fn watch_cluster(
+    cluster: Cluster,
+    service: watch::Sender<ServiceState>,
+    reports: watch::Sender<Reports>,
+) {
+    loop {
+        let lacks_leader = cluster.lacks_leader();
+        let state = ServiceState::of(&cluster.status(), lacks_leader, cluster.is_drained());
+        let before = *service.borrow();
+        if before != state {
+            service.send_replace(state);
+            state.log();
+        }
+        if lacks_leader.is_some() || !reports.borrow().is_empty() {
+            let pending = cluster.pending_reports();
+            if pending != **reports.borrow() {
+                reports.send_replace(Arc::new(pending));
+            }
+        }
+        sleep_until(Instant::now() + SERVICE_CHECK_INTERVAL).await;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_batch_window_grows_with_streams_and_changes_up_to_its_maximum() {
+        assert_eq!(batch_window(500, 1), BATCH_WINDOW);
+        assert_eq!(batch_window(3000, 1), Duration::from_millis(122));
+        assert_eq!(batch_window(0, 100), Duration::from_millis(200));
+        assert_eq!(batch_window(usize::MAX, usize::MAX), BATCH_WINDOW_MAX);
+    }
+}

@@ -1,0 +1,34 @@
+//! Import of a tailnet from headscale, and export for the way back.
+//!
+//! ```text
+//! SQLite, PostgreSQL, dump ─read─> tables ─convert─> Document ─plan─> commands ─execute─> state
+//!                       headscale's files <─write─── Document <─────────export─────────── state
+//! ```
+//!
+//! Only `read`, `source`, `execute` and `write` do IO. Decisions: `migration/DESIGN.md`.
+
+mod convert;
+mod document;
+mod error;
+mod execute;
+mod export;
+mod plan;
+mod read;
+mod report;
+mod source;
+mod tables;
+mod version;
+mod write;
+
+#[cfg(any(test, feature = "testing"))]
+pub mod fuzz;
+#[cfg(test)]
+mod tests;
+
+pub use self::document::Document;
+pub use self::error::ImportError;
+pub use self::execute::{import, rehearse};
+pub use self::export::export;
+pub use self::report::Report;
+pub use self::source::{PolicySource, Source};
+pub use self::write::{create_private, write_headscale};

@@ -1,0 +1,18 @@
+//! Building blocks that all listeners and clients share: accepting connections, TLS, HTTP/2,
+//! WebSocket, web pages, the clock and background tasks.
+
+pub mod acceptor;
+pub mod certificate;
+pub mod client_address;
+pub mod clock;
+pub mod http2;
+pub mod page;
+pub mod proxy_protocol;
+pub mod reloadable;
+pub mod retry_after;
+pub mod tasks;
+pub mod timers;
+pub mod unverified_tls;
+pub mod version;
+pub mod websocket;
+pub mod write_progress;
