@@ -1,4 +1,4 @@
-//! Generates clients and servers of the services between replicas. Their messages are those of
+//! Generates clients and servers of the services between replicas. Their messages come from
 //! `hydrascale-proto`.
 
 use std::error::Error;

@@ -60,8 +60,8 @@ pub struct ReplicaConfig {
     pub non_voting: bool,
     /// Keys that seal the cluster's secrets; empty without a key file.
     pub keyring: Keyring,
-    /// Feature levels that the replica supports: those of the program, or fewer to act as an older
-    /// version.
+    /// Feature levels that the replica supports: all levels of the program, or fewer to act as an
+    /// older version.
     pub levels: Levels,
     /// Allows the leader to raise the cluster's feature level automatically; otherwise an operator
     /// must call [`crate::Replica::raise_level`]. One replica with `false` is enough to prevent the

@@ -3,7 +3,7 @@
 //!
 //! No type of openraft crosses this crate's public API.
 //!
-//! | room | contents |
+//! | module | contents |
 //! |---|---|
 //! | `trust` | identity, certificates, join tokens, sealing keys |
 //! | `log` | the stored log, state, snapshots and cluster records |
@@ -12,7 +12,7 @@
 //! | `backup` | backups, restore, recovery |
 //! | `replica` | the handle: start, serve other replicas, stop |
 //!
-//! Each room uses only the rooms above it.
+//! Each module uses only the modules above it in this table.
 
 mod backup;
 mod blocking;

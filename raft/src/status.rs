@@ -75,8 +75,8 @@ pub struct Status<M = MemberStatus> {
     pub time_state: TimeState,
     /// Longest round trip between replicas that the timing of this replica allows, milliseconds.
     pub round_trip_limit_ms: u64,
-    /// Reason and remedy if this replica has stopped serving because its state differs from that of
-    /// a majority.
+    /// Reason and remedy if this replica has stopped serving because its state differs from the
+    /// state of a majority.
     pub halted: Option<String>,
 }
 
@@ -145,7 +145,7 @@ pub struct MemberStatus {
     pub disk_size_bytes: Option<u64>,
     /// True if its state differed from this replica's at the same log index.
     pub state_differs: bool,
-    /// True if it has stopped serving because its state differs from that of a majority.
+    /// True if it has stopped serving because its state differs from the state of a majority.
     pub halted: bool,
     /// True if it is not reachable and its last start was refused, because its data folder went
     /// back in time.

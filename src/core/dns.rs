@@ -98,7 +98,7 @@ pub fn extra_records(config: &DnsConfig, state: &State) -> Vec<DnsRecord> {
     records
 }
 
-/// Returns the records of `dns.extra_records`, or those of the file `dns.extra_records_path`.
+/// Returns the records of `dns.extra_records`, or the records in the file `dns.extra_records_path`.
 pub fn configured_records(config: &DnsConfig, state: &State) -> Vec<DnsRecord> {
     if config.extra_records_in_state {
         let extra = state.extra_records();
@@ -112,8 +112,8 @@ pub fn configured_records(config: &DnsConfig, state: &State) -> Vec<DnsRecord> {
     config.extra_records.iter().map(record).collect()
 }
 
-/// Returns the split DNS routes, and the reverse zones of our prefixes that clients do not serve by
-/// default. An empty resolver list means that the client answers from the netmap.
+/// Returns the split DNS routes, and the reverse zones of the tailnet's prefixes that clients do
+/// not serve by default. An empty resolver list means that the client answers from the netmap.
 fn routes(
     config: &DnsSettings,
     settings: Option<&Settings>,

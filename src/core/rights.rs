@@ -1,6 +1,6 @@
 //! The table of permissions: people have [`Rights`] by their role, and API keys by their scopes.
 //!
-//! Roles and the names of scopes are those of Tailscale, plus two scopes for the cluster.
+//! Roles and the names of scopes are the same as in Tailscale. Two more scopes are for the cluster.
 
 use std::fmt;
 

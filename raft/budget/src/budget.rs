@@ -138,7 +138,7 @@ impl Budget {
         }
     }
 
-    /// Waits until a stranger may be read again.
+    /// Waits until an unauthenticated client may be read again.
     pub(crate) async fn wait_read_turn(self) {
         let _turn = self.0.read_turns.acquire().await;
         sleep(TURN).await;

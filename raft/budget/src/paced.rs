@@ -10,8 +10,9 @@ use tokio_util::task::AbortOnDropHandle;
 
 use crate::Permit;
 
-/// Bytes that a stranger can send before its first turn, and for each turn: enough for an upgrade
-/// and a registration. All strangers together get about 4 MiB per second and two processors.
+/// Bytes that an unauthenticated client can send before its first turn, and for each turn: enough
+/// for an upgrade and a registration. All such clients together get about 4 MiB per second and two
+/// processors.
 pub(crate) const BYTES_PER_TURN: usize = 8 * 1024;
 
 /// Transport whose reads wait for their turn while the connection is anonymous and its source is

@@ -8,7 +8,7 @@
 //!
 //! | level | features |
 //! |---|---|
-//! | 1 | those of the first version |
+//! | 1 | the formats of the first version |
 //! | 2 | the recorded level itself (`RaiseLevel`, its row, the header of a file), and new keys |
 //! | 3 | counted replica ids, labels from device models, reserved labels, DNS records from a file |
 //! | 3 | alarms, moved nodes, DNS challenges, primary routers, DERP sources, attributes, tokens, Tailnet Lock |

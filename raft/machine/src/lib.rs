@@ -58,7 +58,7 @@ pub struct Effects {
     pub set_time_ms: Option<i64>,
 }
 
-/// Error that must stop the replica: its state may differ from that of other replicas.
+/// Error that must stop the replica: its state may differ from the state of other replicas.
 #[derive(Debug, thiserror::Error)]
 #[error("state machine halted: {message}")]
 pub struct MachineError {

@@ -6,7 +6,7 @@ use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
 
-/// Id of a replica (one of our server processes): positive, assigned by the cluster, never reused.
+/// Id of a replica (a server process): positive, assigned by the cluster, never reused.
 #[derive(
     Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
 )]

@@ -48,7 +48,7 @@ struct Window {
 /// Error loading a row of the table.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum DedupError {
-    /// The key is neither that of a proposer nor that of an outcome.
+    /// The key belongs to neither a proposer nor an outcome.
     #[error("invalid row key of {0} bytes")]
     Key(usize),
     /// The proposer's row cannot be decoded.

@@ -74,8 +74,8 @@ pub(crate) struct Digest {
 pub(crate) struct Digests(Mutex<VecDeque<Digest>>);
 
 impl Digests {
-    /// Adds the digest of the newest entry. It replaces those of the same or a later index, which a
-    /// snapshot has replaced.
+    /// Adds the digest of the newest entry. It replaces the digests of the same or a later index,
+    /// which a snapshot has replaced.
     pub(crate) fn push(&self, digest: Digest) {
         let mut digests = self.0.lock();
         while digests.back().is_some_and(|it| it.index >= digest.index) {

@@ -5,9 +5,8 @@
 //! replicas and nothing else at any address, the replica with the lowest name sends a claim to all
 //! others. When all have accepted it, it creates the cluster. The others find the cluster, request
 //! a join token from it and join like any other replica. No client is served before most of the
-//! expected replicas vote. A replica accepts one claim at a time, so that of two overlapping sets
-//! of replicas only one creates a cluster. A replica that finds an existing cluster never creates
-//! one.
+//! expected replicas vote. A replica accepts one claim at a time, so only one of two overlapping
+//! sets of replicas creates a cluster. A replica that finds an existing cluster never creates one.
 //!
 //! A replica's join token is derived from the secret and its name: a repeated request, even after a
 //! crash, gets the same token, and each name gets one place.

@@ -154,7 +154,7 @@ impl Core {
     }
 
     /// Returns true if the log contains this cluster's identity and authority. A restored state may
-    /// contain those of the previous cluster.
+    /// contain the identity and authority of the previous cluster.
     fn is_recorded(&self) -> bool {
         let records = self.records.load();
         let recorded = records.cluster();

@@ -56,7 +56,8 @@ impl Core {
         keys.seal(keys.current(), AUTHORITY_KEY, &key)
     }
 
-    /// Seals the private key of the next authority with the same key as that of the current one.
+    /// Seals the private key of the next authority with the key that seals the private key of the
+    /// current authority.
     pub(super) fn seal_next_authority(&self, key: &[u8]) -> Result<Vec<u8>, UnsealError> {
         let keys = self.config.keyring.keys();
         keys.seal(self.sealing_key(), AUTHORITY_KEY, key)

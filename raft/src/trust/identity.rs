@@ -228,7 +228,7 @@ impl Folder {
         create_private(&self.path.join(TLS)).map_err(folder)
     }
 
-    /// Returns the key for a join: that of an earlier attempt, also with another token, or a new
+    /// Returns the key for a join: the key of an earlier attempt, also with another token, or a new
     /// one, stored durably.
     ///
     /// # Errors

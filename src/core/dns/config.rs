@@ -21,7 +21,7 @@ pub struct DnsConfig {
     pub search_domains: Vec<String>,
     /// Additional records, which clients answer locally (`dns.extra_records`).
     pub extra_records: Vec<ExtraRecord>,
-    /// True if the additional records are those of the state, which replicas read from their files
+    /// True if the additional records come from the state, which replicas read from their files
     /// (`dns.extra_records_path`). Serialized only if true, because earlier versions lack the field
     /// and a digest of the configuration is compared between versions.
     #[serde(skip_serializing_if = "std::ops::Not::not")]

@@ -1,4 +1,5 @@
-//! DNS settings in effect: those of the configuration file, unless the API has replaced them.
+//! DNS settings in effect: the settings of the configuration file, unless the API has replaced
+//! them.
 
 use hydrascale_proto::state::v1::{Nameserver, SplitDomain};
 

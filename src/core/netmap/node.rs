@@ -170,7 +170,7 @@ pub fn unknown_node_message(machine_key: MachineKey, key: NodeKey) -> MapRespons
 /// Time that is in the past on every client's clock. It is not zero, because zero means "never".
 const LONG_EXPIRED: Timestamp = Timestamp::from_unix_ms(123_000);
 
-/// Returns the capabilities of every node, before those of the policy.
+/// Returns the capabilities of every node, without the capabilities that the policy adds.
 fn capabilities(config: &NetmapConfig, state: &State) -> CapMap {
     let none = Vec::<Value>::new;
     let mut map = CapMap::from([

@@ -110,7 +110,7 @@ impl AddressScope {
     }
 }
 
-/// Returns the addresses without those of nodes that are not in `allowed`.
+/// Returns the addresses, except the addresses of nodes that are not in `allowed`.
 pub(super) fn without_others(
     addresses: &AddressSet,
     table: &NodeTable,

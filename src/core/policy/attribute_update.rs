@@ -7,7 +7,7 @@ use super::attributes::{DISABLE_HYBRID_HANDSHAKES, harm};
 use super::posture::{Setter, is_name_char};
 use crate::state::AttributeKind;
 
-/// Maximum length of a name: that of a capability can be a URL.
+/// Maximum length of a name. The name of a capability can be a URL.
 const NAME_BYTES_MAX: usize = 256;
 
 /// Converts names and values to the updates of a command; null deletes an attribute.

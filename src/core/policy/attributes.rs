@@ -1,4 +1,5 @@
-//! Node attributes: `nodeAttrs`, the settings of the whole tailnet, and those of single nodes.
+//! Node attributes: `nodeAttrs`, the settings of the whole tailnet, and the settings of single
+//! nodes.
 
 use super::document::{Document, NodeAttr};
 use super::node_set::NodeSet;

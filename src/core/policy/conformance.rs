@@ -1,5 +1,5 @@
 //! Comparison with captures of Tailscale's service: every policy in the folder is compiled for the
-//! tailnet in which it was captured, and the results are compared with those of the service.
+//! tailnet in which it was captured, and the results are compared with the results of the service.
 //!
 //! The folder is `HYDRASCALE_CONFORMANCE_DIR`, else `../shared/conformance` beside the checkout;
 //! without it the test compares nothing. The README in the folder describes the comparison.

@@ -2,9 +2,10 @@
 //! nearly match.
 //!
 //! The rules of the file are tried one by one for each pair of a source and a destination. The
-//! result is that of the packet filter of the destination node or, for an address that belongs to
-//! no node, of the routers that the source uses. Nothing is decided here: `filter`, `visibility`
-//! and `routing` compute the data for nodes, and tests compare the explanations with it.
+//! result is the same as the result of the packet filter of the destination node or, for an address
+//! that belongs to no node, of the routers that the source uses. Nothing is decided here: `filter`,
+//! `visibility` and `routing` compute the data for nodes, and tests compare the explanations with
+//! it.
 
 mod access;
 mod answer;

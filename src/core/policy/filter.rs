@@ -140,7 +140,7 @@ impl FilterBuilder<'_> {
         source.map_or(FilterSource::Nodes(nodes), FilterSource::List)
     }
 
-    /// Merges ports with those of rules with equal sources; ignores rules without sources.
+    /// Merges ports with the ports of rules with equal sources; ignores rules without sources.
     fn merge(
         &mut self,
         number: usize,

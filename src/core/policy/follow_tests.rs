@@ -283,7 +283,7 @@ fn small() -> RandomTailnet {
     tailnet
 }
 
-/// Follows some changes and compares the results with those of a new engine.
+/// Follows some changes and compares the results with the results of a new engine.
 fn follow(tailnet: &mut RandomTailnet, engine: &mut Arc<Engine>, steps: &[Step]) {
     let mut change = Change::default();
     for step in steps {

@@ -43,7 +43,8 @@ pub(super) struct NodeTable {
     /// Approved routes of all nodes.
     pub(super) approved_routes: Arc<ApprovedRoutes>,
     needs_hostinfo: bool,
-    /// Posture attributes that replace those of all nodes while the policy's own tests run.
+    /// Posture attributes that replace the attributes of all nodes while the policy's own tests
+    /// run.
     pub(super) test_attributes: Option<Arc<Attributes>>,
 }
 

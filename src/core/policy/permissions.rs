@@ -44,7 +44,7 @@ impl Permissions {
         self.document.is_legacy || self.document.names.tag_owners.contains_key(tag)
     }
 
-    /// Returns those of the wanted tags that an owner may assign to their nodes.
+    /// Returns the wanted tags that an owner may assign to their nodes.
     pub fn grant(&self, owner: Owner<'_>, wanted: &[String]) -> TagGrant {
         let owned = self.owned_tags(owner);
         let granted = wanted.iter().filter(|tag| owned.contains(tag.as_str()));
@@ -143,8 +143,7 @@ fn is_one_of(
     selectors.any(|selector| owner.matches(selector, &document.names, users))
 }
 
-/// Returns those of the wanted routes that are approved automatically for nodes of this owner,
-/// sorted.
+/// Returns the wanted routes that are approved automatically for nodes of this owner, sorted.
 pub(super) fn approved_routes(
     document: &Document,
     users: &PolicyUsers,

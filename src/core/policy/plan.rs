@@ -41,7 +41,7 @@ pub(super) enum SourceFormat {
 pub(super) struct ViaLink {
     pub(super) from: Vec<TermNo>,
     pub(super) to: Vec<TermNo>,
-    /// Those of [`Self::to`] that can be behind a router.
+    /// Subset of [`Self::to`] that can be behind a router.
     pub(super) targets: Vec<TermNo>,
     pub(super) via: Arc<[String]>,
 }

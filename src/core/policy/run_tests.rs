@@ -77,7 +77,7 @@ pub(super) fn run(
 }
 
 /// Runs the tests of a policy with postures. A test defines the posture attributes of its source,
-/// and those of the tailnet's nodes are ignored: the result must not depend on them.
+/// and the attributes of the tailnet's nodes are ignored: the result must not depend on them.
 fn run_with_attributes(runner: &mut TestRunner<'_>, term_entries: usize) {
     let document = runner.document;
     let tests = document

@@ -25,9 +25,9 @@ const CLASSES_SPARE: usize = 64;
 pub(super) struct Class {
     /// Terms that the nodes are in, followed by the [`Plan::via_links`] of which they are routers.
     signature: NodeSet,
-    /// Terms that rules link with those of the signature.
+    /// Terms that rules link with the terms of the signature.
     links: NodeSet,
-    /// Those of [`Self::links`] whose routes the nodes may use.
+    /// Subset of [`Self::links`] whose routes the nodes may use.
     route_terms: NodeSet,
     /// All peers; can include the viewer itself.
     pub(super) peers: NodeSet,
@@ -249,7 +249,7 @@ impl Classes {
     }
 }
 
-/// Returns the terms that rules link with a signature, and those of them whose routes it may use:
+/// Returns the terms that rules link with a signature, and the subset whose routes it may use:
 /// links of the exit nodes give no routes.
 fn links(signature: &NodeSet, plan: &Plan) -> (NodeSet, NodeSet) {
     let mut links = NodeSet::default();

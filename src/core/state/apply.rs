@@ -84,7 +84,7 @@ pub struct Applied {
 }
 
 /// Error of a command that cannot be applied. The replica must stop: without the command, its state
-/// would diverge from that of the other replicas.
+/// would diverge from the state of the other replicas.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ApplyError {
     /// The operation was proposed by a newer program and is unknown to this one.

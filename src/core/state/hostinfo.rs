@@ -11,8 +11,8 @@ use super::Node;
 use super::convert::FieldError;
 use crate::tailcfg::{self, DecodeError, Hostinfo, Location, Service};
 
-/// Maximum length of a stored Hostinfo, in bytes. Real ones take 1 to 4 KiB, those of hosts with
-/// many services somewhat more.
+/// Maximum length of a stored Hostinfo, in bytes. A real Hostinfo takes 1 to 4 KiB, or somewhat
+/// more if the host has many services.
 pub const MAX_HOSTINFO_BYTES: usize = 64 * 1024;
 /// Values of `tailcfg.Service.Proto` that belong to the peer API.
 const PEER_API: [&str; 3] = ["peerapi4", "peerapi6", "peerapi-dns-proxy"];

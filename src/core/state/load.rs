@@ -35,8 +35,8 @@ impl State {
     }
 }
 
-/// Stored row after the part of its decoding that needs no other row, which another thread than
-/// that of the [`Loader`] can do. Only nodes are decoded early: they are nearly all of the work.
+/// Stored row after the part of its decoding that needs no other row, which need not run on the
+/// thread of the [`Loader`]. Only nodes are decoded early: they are nearly all of the work.
 #[derive(Debug)]
 pub struct DecodedRow {
     row: Row,

@@ -325,8 +325,8 @@ pub struct ExtraRecords {
     pub records: Vec<DnsRecord>,
     /// Records that administrators added, oldest first. They do not count for the version.
     pub added: Vec<DnsRecord>,
-    /// Labels of the base domain that no node can get: those of these records, and of records in
-    /// the configuration.
+    /// Labels of the base domain that no node can get: the labels of these records, and of records
+    /// in the configuration.
     pub reserved_labels: BTreeSet<String>,
 }
 

@@ -78,7 +78,7 @@ impl Directory {
             .filter(|it| !it.deleted)
     }
 
-    /// Returns those of [`Self::users`] that have this key.
+    /// Returns the entries of [`Self::users`] that have this key.
     pub fn users_with(&self, key: ScimKey) -> impl Iterator<Item = &ScimUserRow> {
         self.users_by_key.get(key).filter_map(|id| self.user(*id))
     }
@@ -125,7 +125,8 @@ impl Directory {
             return Some(user);
         }
         // Once an `externalId` has been a subject, a different one belongs to another person. That
-        // cannot be told of a login with fewer subjects: imported users lack the `oid` of Entra ID.
+        // cannot be determined for a login with fewer subjects: imported users lack the `oid` of
+        // Entra ID.
         let subjects = |it: &ScimLoginRow| it.identity.as_ref().map(|it| it.subjects.len());
         let proven = self
             .linked_by_subject

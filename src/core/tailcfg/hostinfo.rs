@@ -103,7 +103,7 @@ pub struct Hostinfo {
     /// MAC addresses for wake-on-LAN.
     #[serde(rename = "WoLMACs", skip_serializing_if = "is_default")]
     pub wol_macs: Vec<String>,
-    /// Ports on which the node listens, including those of the peer API.
+    /// Ports on which the node listens, including the ports of the peer API.
     #[serde(skip_serializing_if = "is_default")]
     pub services: Vec<Service>,
     /// Result of the last network check.

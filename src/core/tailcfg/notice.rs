@@ -100,7 +100,7 @@ pub struct ControlDialPlan {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase", default)]
 pub struct ControlIpCandidate {
-    /// Address to dial; host name, port and SNI stay those of the server URL.
+    /// Address to dial; host name, port and SNI still come from the server URL.
     #[serde(rename = "IP", skip_serializing_if = "Option::is_none")]
     pub ip: Option<IpAddr>,
     /// Seconds to wait before dialling.

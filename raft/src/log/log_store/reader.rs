@@ -256,7 +256,8 @@ fn bounds(range: &impl RangeBounds<u64>) -> (u64, Option<u64>) {
     (start, end)
 }
 
-/// Maximum size in bytes of entries read at once, which is also that of an append request.
+/// Maximum size in bytes of entries read at once, which is also the maximum size of an append
+/// request.
 const READ_BYTES_MAX: usize = 1 << 20;
 
 /// Returns the log's entries after `after`, in order.

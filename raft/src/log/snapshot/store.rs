@@ -48,8 +48,9 @@ impl SnapshotStore {
         })
     }
 
-    /// Finds the current snapshot. Keeps it and its predecessor, and deletes all other files: those
-    /// of interrupted builds and transfers, and snapshots that were received but not installed.
+    /// Finds the current snapshot. Keeps it and its predecessor, and deletes all other files: the
+    /// files of interrupted builds and transfers, and snapshots that were received but not
+    /// installed.
     pub(crate) fn recover(&self) -> Result<(), SnapshotError> {
         let mut current = None;
         if let Some(name) = self.engine.value(Table::Meta, meta::SNAPSHOT)? {

@@ -126,7 +126,7 @@ fn scan(engine: &dyn Engine, purged: Option<LogId>) -> Result<Found, OpenError> 
         codec::check_row(&row)?;
         match expected {
             Some(expected) if expected != found => return Ok(Found::Gap { expected, found }),
-            // The log of a new cluster starts with entry 0, that of a joined replica with entry 1.
+            // The first entry is 0 in a new cluster, and 1 on a replica that joined.
             None if found > 1 => return Ok(Found::Gap { expected: 1, found }),
             Some(_) | None => {}
         }

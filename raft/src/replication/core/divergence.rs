@@ -1,5 +1,5 @@
-//! Compares the digest of this replica's state with those of the other replicas, and halts this
-//! replica if it differs from an agreeing majority.
+//! Compares the digest of this replica's state with the digests of the other replicas, and halts
+//! this replica if it differs from an agreeing majority.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, OnceLock};

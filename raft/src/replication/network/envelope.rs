@@ -24,7 +24,7 @@ pub(crate) struct Envelope {
     pub(crate) seen: Option<Progress>,
     /// Progress that the receiver has seen of the sender, and that the sender has checked.
     pub(crate) checked: Option<Progress>,
-    /// Feature level of the request, which is that of the sender's cluster.
+    /// Feature level of the request, which is the level of the sender's cluster.
     pub(crate) level: u32,
     /// `host:port` at which other replicas reach the sender.
     pub(crate) from_addr: String,

@@ -1,4 +1,4 @@
-//! Replacement of a folder's identity and store by those of another folder.
+//! Replacement of a folder's identity and store with the identity and store of another folder.
 
 use std::ffi::OsStr;
 use std::fs::{self, File};
@@ -67,10 +67,10 @@ impl Folder {
         self.move_away(new, kept, IDENTITY)
     }
 
-    /// Moves the identity and store of this folder to the folder `kept`, and those of `new` to this
-    /// folder; all three are on one file system. The identity is moved away first and moved in
-    /// last, so that the folder has no identity in between. A repeated call completes an
-    /// interrupted exchange.
+    /// Moves the identity and store of this folder to the folder `kept`, and the identity and store
+    /// of `new` to this folder; all three are on one file system. The identity is moved away first
+    /// and moved in last, so that the folder has no identity in between. A repeated call completes
+    /// an interrupted exchange.
     ///
     /// # Errors
     /// A file or folder cannot be moved.

@@ -123,7 +123,7 @@ impl Tls {
         Arc::clone(&self.0.load().1)
     }
 
-    /// Replaces the configurations with those of `by`.
+    /// Replaces the configurations with the configurations of `by`.
     pub(crate) fn replace(&self, by: &Self) {
         self.0.store(by.0.load_full());
     }

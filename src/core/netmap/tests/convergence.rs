@@ -296,7 +296,7 @@ impl Tailnet {
         for (id, client) in &self.streams {
             let mut fresh = Client::default();
             fresh.take(self.fresh(*id).unwrap());
-            // Clients never remove profiles; those of users without nodes are harmless.
+            // Clients never remove profiles; profiles of users without nodes are harmless.
             fresh.profiles.extend(
                 client
                     .profiles

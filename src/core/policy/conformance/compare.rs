@@ -1,4 +1,4 @@
-//! Comparison of the engine's results with those of Tailscale's service.
+//! Comparison of the engine's results with the results of Tailscale's service.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

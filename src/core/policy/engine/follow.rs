@@ -90,7 +90,7 @@ impl Engine {
     }
 
     /// Compiles another document, or the same one for another node table. Parts that are equal to
-    /// those of this engine are shared, so that a pointer comparison finds them equal.
+    /// the parts of this engine are shared, so that a pointer comparison finds them equal.
     fn recompiled(
         &self,
         document: Arc<Document>,

@@ -1,7 +1,7 @@
 //! Access that a policy gives to the present nodes and routes, and what another policy would change.
 //!
 //! Each pair of a source and a destination of a rule is one [`Region`]. A policy gains what is left
-//! of its regions after those of the other policy are subtracted. Address families are not
+//! of its regions after the regions of the other policy are subtracted. Address families are not
 //! distinguished, and SSH users are compared as written: `autogroup:nonroot` includes no other name.
 
 mod entries;

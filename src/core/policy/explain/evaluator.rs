@@ -1,8 +1,8 @@
 //! Evaluation of one rule for one pair: whether the rule allows the connection, and if not, which
 //! condition fails.
 //!
-//! The result must be that of the packet filter of the destination (`filter`). It is computed
-//! without that filter; tests compare the two.
+//! The result must equal the result of the packet filter of the destination (`filter`). It is
+//! computed without that filter; tests compare the two.
 
 use std::net::IpAddr;
 
@@ -319,7 +319,7 @@ impl Destination<'_> {
         *self.named.selector == Selector::Auto(Autogroup::SelfNodes)
     }
 
-    /// Compares the open ports and protocols with those of the connection.
+    /// Compares the open ports and protocols with the port and protocol of the connection.
     fn match_ports(&self, connection: Connection) -> RuleMatch {
         if self.open_ports.is_empty() {
             return RuleMatch::OnlyCapabilities;

@@ -1,4 +1,4 @@
-//! A tailnet of headscale 0.22: the nodes of `default` belong to the administrator, those of
+//! A tailnet of headscale 0.22: the nodes of `default` belong to the administrator, the nodes of
 //! `guest` to visitors. The policies are in YAML and name users without `@`.
 
 use super::tailnet::Tailnet;

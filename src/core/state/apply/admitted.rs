@@ -132,7 +132,7 @@ impl Txn<'_> {
     }
 
     /// Ends what the node had under its former owner. If it has lost its access, it cannot hand its
-    /// addresses and its name to somebody else either: policies and certificates refer to them.
+    /// addresses and its name to another owner either: policies and certificates refer to them.
     fn leave_owner(
         &mut self,
         old: &Node,

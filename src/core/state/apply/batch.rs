@@ -32,9 +32,9 @@ impl Txn<'_> {
         (0..).zip(commands).map(run).collect()
     }
 
-    /// Runs the operations without a savepoint between them. Returns `None` unless the result is
-    /// that of [`Self::run_separately`]: if one is refused, or if the state before each is needed
-    /// to derive events or to elect routers.
+    /// Runs the operations without a savepoint between them. Returns `None` unless the result
+    /// equals the result of [`Self::run_separately`]: if one is refused, or if the state before
+    /// each is needed to derive events or to elect routers.
     fn run_together(&mut self, commands: &[Command], before: &State) -> Option<Vec<Outcome>> {
         if !before.webhooks.rows.is_empty() {
             return None;

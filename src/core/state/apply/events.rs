@@ -207,7 +207,7 @@ fn event(kind: EventKind, object_id: u64) -> EventRow {
     }
 }
 
-/// Returns the stored name of a user. That of netmaps may change without a feature level.
+/// Returns the stored name of a user. The name in netmaps may change without a feature level.
 fn login_name(user: &User) -> String {
     let mut names = [&user.email, &user.name].into_iter();
     let name = names.find(|name| !name.is_empty());

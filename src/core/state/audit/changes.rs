@@ -189,7 +189,7 @@ fn api_key(key: &ApiKey) -> Fields {
     ])
 }
 
-/// The prefix is left out: that of an imported key can be a part of its secret.
+/// The prefix is left out: the prefix of an imported key can be a part of its secret.
 fn pre_auth_key(key: &PreAuthKey) -> Fields {
     let flags = [
         (key.reusable, "reusable"),

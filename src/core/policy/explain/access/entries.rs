@@ -216,7 +216,7 @@ impl<'a> HostResolver<'a> {
     }
 }
 
-/// Returns those of `addresses` that a selector includes.
+/// Returns the subset of `addresses` that a selector includes.
 fn named_within(named: &RuleSelector<'_>, addresses: &AddressSet) -> AddressSet {
     if named.is_any() {
         return addresses.clone();

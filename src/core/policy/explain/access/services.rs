@@ -9,7 +9,7 @@ use crate::policy::ports::{TCP, UDP, protocol_name};
 
 /// Length in characters above which a text is replaced by its start and its hash.
 const NAME_CHARS_MAX: usize = 120;
-/// Memory and effort of a name, relative to those of a range.
+/// Memory and effort of a name, relative to the memory and effort of a range.
 const NAME_RANGES: usize = 64;
 
 /// First and last port of ranges that are sorted, disjoint and not adjacent.
