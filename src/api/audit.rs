@@ -1,6 +1,7 @@
 //! Route `GET /audit`.
 
 use axum::{Json, Router, routing};
+use hydrascale_api_types::audit::{AuditRecord, AuditResult};
 use hydrascale_core::state::State;
 use hydrascale_core::types::Timestamp;
 use hydrascale_proto::state::v1::AuditRow;
@@ -11,7 +12,6 @@ use super::blocking::run_blocking;
 use super::body::Params;
 use super::error::ApiError;
 use super::state::{ApiState, ReadState};
-use crate::audit_log::{AuditRecord, AuditResult};
 
 /// Default number of records in a page.
 const LIMIT: usize = 100;

@@ -13,7 +13,7 @@ use axum::extract::{Path, State as AxumState};
 use axum::routing::{delete, get, post};
 use axum::{Json, Router};
 use data_encoding::HEXLOWER;
-use hydrascale_cluster::ClusterReport;
+use hydrascale_api_types::cluster::ClusterReport;
 use serde::Serialize;
 use utoipa::ToSchema;
 

@@ -7,8 +7,10 @@ use axum::extract::{Request, State as AxumState};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{get, post};
 use axum::{Json, Router};
+use hydrascale_api_types::migration::document::Document;
+use hydrascale_api_types::migration::report::Report;
 use hydrascale_cluster::unseal_noise_key;
-use hydrascale_migration::{Document, ImportError, Report};
+use hydrascale_migration::ImportError;
 
 use super::blocking::run_blocking;
 use super::body::Params;

@@ -4,10 +4,11 @@ use std::sync::Arc;
 
 use axum::extract::{Path, State as AxumState};
 use axum::{Extension, Json, Router, routing};
+use hydrascale_api_types::oidc::TestReport;
 use hydrascale_cluster::AuditEvent;
 use hydrascale_core::rights::Rights;
 use hydrascale_core::state::User;
-use hydrascale_identity::oidc::{TestId, TestReport};
+use hydrascale_identity::oidc::TestId;
 use hydrascale_proto::state::v1::DecideGrace;
 use hydrascale_proto::state::v1::command::Op;
 use serde::Serialize;

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use anyhow::Context as _;
 use clap::{Args, Subcommand};
-use hydrascale_api::audit_log::{AuditRecord, Verifier};
+use hydrascale_api_types::audit::{AuditRecord, Verifier};
 use hydrascale_core::types::Timestamp;
 
 use super::args::parse_duration;

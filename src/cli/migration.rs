@@ -6,8 +6,10 @@ use std::time::Duration;
 
 use anyhow::{Context as _, bail, ensure};
 use clap::{Args, Subcommand};
+use hydrascale_api_types::migration::document::Document;
+use hydrascale_api_types::migration::report::Report;
 use hydrascale_config::{Config, HeadscaleDatabase};
-use hydrascale_migration::{Document, PolicySource, Report, Source};
+use hydrascale_migration::{PolicySource, Source};
 use hydrascale_net::clock::Clock;
 
 use super::client::ApiClient;

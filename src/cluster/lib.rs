@@ -44,7 +44,6 @@ mod report;
 mod route_approval;
 mod sealing;
 mod soft;
-mod status;
 mod stopping;
 mod upgrade;
 
@@ -66,4 +65,3 @@ pub use self::noise_key::{NoiseKeyError, NoiseKeySource, raw_noise_key};
 pub use self::presence::spawn_presence;
 pub use self::route_approval::spawn_route_approval;
 pub use self::sealing::{seal_noise_key, seal_noise_key_under, unseal_noise_key};
-pub use self::status::{AnnouncedStatus, ClusterReport, MemberReport, UpgradePhase, UpgradeStatus};

@@ -1,6 +1,7 @@
 //! Cluster report for operators: the consensus status, joined with the data that the replicas have
 //! announced.
 
+use hydrascale_api_types::cluster::{AnnouncedStatus, ClusterReport, MemberReport};
 use hydrascale_core::state::State;
 use hydrascale_core::types::ReplicaId;
 use hydrascale_raft::{KeyId, Levels, MemberStatus, Status};
@@ -8,7 +9,6 @@ use hydrascale_raft::{KeyId, Levels, MemberStatus, Status};
 use super::config_report::Configs;
 use super::handle::Cluster;
 use super::health;
-use super::status::{AnnouncedStatus, ClusterReport, MemberReport};
 use super::stopping::count_home_nodes;
 use super::upgrade::upgrade_status;
 

@@ -1,9 +1,8 @@
 //! Progress of a rolling upgrade: whether the next replica can be restarted safely, and the
 //! remaining steps. Pure: computed from the status of one replica.
 
+use hydrascale_api_types::cluster::{MemberReport, UpgradePhase, UpgradeStatus};
 use hydrascale_raft::{Levels, Status};
-
-use super::status::{MemberReport, UpgradePhase, UpgradeStatus};
 
 /// Maximum number of entries behind the last committed one at which a replica counts as caught up.
 const CAUGHT_UP_ENTRIES: u64 = 100;
@@ -148,10 +147,10 @@ fn next(upgrade: &UpgradeStatus) -> String {
 
 #[cfg(test)]
 mod tests {
+    use hydrascale_api_types::cluster::AnnouncedStatus;
     use hydrascale_core::types::ReplicaId;
     use hydrascale_raft::MemberStatus;
 
-    use super::super::status::AnnouncedStatus;
     use super::*;
 
     fn member(id: u64, version: &str, max: u32) -> MemberReport {

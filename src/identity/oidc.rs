@@ -39,4 +39,4 @@ pub use self::context::Sso;
 pub use self::metrics::OidcMetrics;
 pub use self::mock::{MockProvider, MockUser};
 pub use self::provider::{check_available, check_client_secret};
-pub use self::test_sign_in::{TestId, TestReport};
+pub use self::test_sign_in::TestId;

@@ -12,11 +12,11 @@ mod users;
 use std::collections::BTreeSet;
 
 pub(super) use self::policy::stored_policy;
-use super::document::Document;
 use super::error::ImportError;
-use super::report::Report;
 use super::tables::Tables;
 use super::version::Version;
+use hydrascale_api_types::migration::document::Document;
+use hydrascale_api_types::migration::report::Report;
 
 pub(super) fn convert(
     tables: &Tables,

@@ -2,6 +2,8 @@
 
 use std::sync::Arc;
 
+use hydrascale_api_types::migration::document::Document;
+use hydrascale_api_types::migration::report::Report;
 use hydrascale_cluster::{Cluster, ProposeError};
 use hydrascale_config::Config;
 use hydrascale_core::state::{ApplyContext, State, required_level};
@@ -10,10 +12,8 @@ use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{Command, ImportRows, InitTailnet, Settings};
 use hydrascale_raft::{FEATURE_LEVELS, SealingKeys};
 
-use super::document::Document;
 use super::error::ImportError;
 use super::plan::{Plan, plan};
-use super::report::Report;
 
 /// Number of plans for one import. A plan is refused if another command changes one of its rows.
 const ATTEMPTS_MAX: usize = 5;

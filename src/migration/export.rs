@@ -1,15 +1,14 @@
 //! Conversion of a state to a [`Document`]. Restrictions that headscale lacks become expiries, so
 //! that no node or key gains access.
 
+use hydrascale_api_types::migration::document::{
+    ApiKey, Document, Format, METHODS, NEVER, Node, OauthClient, OauthToken, PreAuthKey, User,
+    plaintext_label,
+};
 use hydrascale_cluster::encryption::decrypt;
 use hydrascale_core::state::{self, State, UserRole};
 use hydrascale_core::types::{MachinePrivateKey, Timestamp};
 use hydrascale_proto::state::v1::{OauthClientRow, OauthTokenRow};
-
-use super::document::{
-    ApiKey, Document, Format, METHODS, NEVER, Node, OauthClient, OauthToken, PreAuthKey, User,
-    plaintext_label,
-};
 
 /// Returns the tailnet as a document.
 pub fn export(state: &State, noise_key: &MachinePrivateKey, now: Timestamp) -> Document {

@@ -8,13 +8,11 @@
 //! Only `read`, `source`, `execute` and `write` do IO. Decisions: `migration/DESIGN.md`.
 
 mod convert;
-mod document;
 mod error;
 mod execute;
 mod export;
 mod plan;
 mod read;
-mod report;
 mod source;
 mod tables;
 mod version;
@@ -25,10 +23,8 @@ pub mod fuzz;
 #[cfg(test)]
 mod tests;
 
-pub use self::document::Document;
 pub use self::error::ImportError;
 pub use self::execute::{import, rehearse};
 pub use self::export::export;
-pub use self::report::Report;
 pub use self::source::{PolicySource, Source};
 pub use self::write::{create_private, write_headscale};

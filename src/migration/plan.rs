@@ -6,6 +6,8 @@ mod nodes;
 mod planner;
 mod users;
 
+use hydrascale_api_types::migration::document::Document;
+use hydrascale_api_types::migration::report::Report;
 use hydrascale_cluster::{seal_noise_key_under, unseal_noise_key};
 use hydrascale_core::policy::{self, PolicyUsers};
 use hydrascale_core::state::State;
@@ -16,9 +18,7 @@ use hydrascale_raft::{KeyId, SealingKeys};
 use prost::Message;
 
 use self::planner::{Planner, digest};
-use super::document::Document;
 use super::error::ImportError;
-use super::report::Report;
 
 /// Size from which steps go into the next command; half of the limit of a log entry.
 const COMMAND_BYTES: usize = 512 * 1024;

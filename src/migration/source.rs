@@ -3,14 +3,14 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use hydrascale_api_types::migration::document::Document;
+use hydrascale_api_types::migration::report::Report;
 use hydrascale_config::{Config, HeadscaleDatabase, PolicyMode};
 use hydrascale_core::types::MachinePrivateKey;
 
 use super::convert::{convert, stored_policy};
-use super::document::Document;
 use super::error::ImportError;
 use super::read::read;
-use super::report::Report;
 
 /// Data of a headscale server.
 #[derive(Clone)]

@@ -175,7 +175,7 @@ fn parse_time(text: &str) -> Option<Timestamp> {
     };
     let at: Timestamp = format!("{date}T{time}{zone}").parse().ok()?;
     // The offset can lead into the year 10000, which has no text form.
-    Some(at.min(super::document::NEVER))
+    Some(at.min(hydrascale_api_types::migration::document::NEVER))
 }
 
 #[cfg(test)]

@@ -6,13 +6,13 @@ use std::io::{self, Write as _};
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::Path;
 
+use hydrascale_api_types::migration::document::{Document, Node, PreAuthKey, User};
 use hydrascale_core::policy::Translation;
 use hydrascale_core::types::Timestamp;
 use rusqlite::Connection;
 use rusqlite::types::Value as Sql;
 use serde_json::{Value, json};
 
-use super::document::{Document, Node, PreAuthKey, User};
 use super::export::sentences;
 use super::version::MIGRATIONS;
 

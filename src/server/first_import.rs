@@ -5,11 +5,13 @@ use std::fs;
 use std::sync::Arc;
 use std::time::Duration;
 
+use hydrascale_api_types::migration::document::Document;
+use hydrascale_api_types::migration::report::Report;
 use hydrascale_cluster::{Cluster, Machine, ProposeError};
 use hydrascale_config::Config;
 use hydrascale_core::state::State;
 use hydrascale_core::types::ReplicaId;
-use hydrascale_migration::{Document, ImportError, Report};
+use hydrascale_migration::ImportError;
 use hydrascale_net::clock::now;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{ImportRows, ImportStep, InitTailnet, OriginRow};

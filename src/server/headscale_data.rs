@@ -3,9 +3,11 @@
 use std::path::PathBuf;
 use std::{fs, io};
 
+use hydrascale_api_types::migration::document::Document;
+use hydrascale_api_types::migration::report::Report;
 use hydrascale_config::Config;
 use hydrascale_core::state::required_level;
-use hydrascale_migration::{Document, PolicySource, Report, Source};
+use hydrascale_migration::{PolicySource, Source};
 use hydrascale_proto::state::v1::ImportRows;
 use hydrascale_proto::state::v1::command::Op;
 

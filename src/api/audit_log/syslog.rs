@@ -5,13 +5,12 @@ use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::path::PathBuf;
 use std::time::Duration;
 
+use hydrascale_api_types::audit::{AuditRecord, AuditResult};
 use hydrascale_cluster::Cluster;
 use hydrascale_config::SyslogAddress;
 use tokio::io::AsyncWriteExt;
 use tokio::net::{TcpStream, UdpSocket, UnixDatagram, lookup_host};
 use tokio::time::{sleep, timeout};
-
-use super::{AuditRecord, AuditResult};
 
 /// Interval between two looks for new records; they are not part of a change.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);

@@ -2,13 +2,13 @@
 
 use std::time::Duration;
 
+use hydrascale_api_types::audit::{AuditRecord, Verifier, VerifyError};
 use hydrascale_config::{AuditRetention, SyslogAddress};
 use serde_json::{Value, json};
 use tokio::net::UnixDatagram;
 
+use super::retention;
 use super::syslog::Exporter;
-use super::verify::VerifyError;
-use super::{AuditRecord, Verifier, retention};
 use crate::testing::TestTailnet;
 
 #[tokio::test]

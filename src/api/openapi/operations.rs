@@ -1,14 +1,15 @@
 //! All routes. Where headscale has the route, the names of the operation and of its parameters are
 //! headscale's, so that generated clients keep their methods.
 
-use hydrascale_migration::{Document, Report};
+use hydrascale_api_types::migration::document::Document;
+use hydrascale_api_types::migration::report::Report;
 
-use super::super::cluster::json as admin;
+use super::super::cluster::{self, json as admin};
 use super::super::json::Empty;
-use super::super::nodes::NodeResponse;
+use super::super::nodes::{self, NodeResponse};
 use super::super::{
-    apikeys, attributes, audit, c2n, certificate, cluster, device_approval, dns, health, logins,
-    nodes, oidc, pending_logins, policy, preauthkeys, session, users,
+    apikeys, attributes, audit, c2n, certificate, device_approval, dns, health, logins, oidc,
+    pending_logins, policy, preauthkeys, session, users,
 };
 use super::foreign;
 use super::operation::Kind::{Count, Flag, Id, OneOf, Text, Time};

@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use anyhow::bail;
-use hydrascale_cluster::{ClusterReport, MemberReport};
+use hydrascale_api_types::cluster::{ClusterReport, MemberReport};
 use serde_json::json;
 
 use super::super::context::Context;

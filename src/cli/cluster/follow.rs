@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, bail};
 use clap::Args;
-use hydrascale_cluster::{ClusterReport, MemberReport};
+use hydrascale_api_types::cluster::{ClusterReport, MemberReport};
 use hydrascale_core::types::ReplicaId;
 use serde::Serialize;
 

@@ -6,7 +6,7 @@ use data_encoding::HEXLOWER;
 use hydrascale_api::cluster::json::{
     ActiveSealingKey, RenewCertificates, RotateAuthority, RotateSealingKey, RotateTokenKey,
 };
-use hydrascale_cluster::ClusterReport;
+use hydrascale_api_types::cluster::ClusterReport;
 use hydrascale_core::types::ReplicaId;
 use hydrascale_raft::{KeyId, MemberStatus};
 

@@ -1,6 +1,6 @@
 //! `cluster status`: the state of the cluster in a few lines, and a table of its members.
 
-use hydrascale_cluster::{ClusterReport, MemberReport, UpgradePhase};
+use hydrascale_api_types::cluster::{ClusterReport, MemberReport, UpgradePhase};
 
 use super::super::context::Context;
 use super::super::table::{Cell, Table};

@@ -8,12 +8,12 @@ use std::fmt;
 
 use axum::response::{IntoResponse, Response};
 use data_encoding::HEXLOWER;
+use hydrascale_api_types::oidc::TestReport;
 use hydrascale_core::state::State;
 use hydrascale_net::page::Page;
 use hydrascale_proto::state::v1::StartSignIn;
 use hydrascale_proto::state::v1::command::Op;
 use serde::{Deserialize, Serialize};
-use utoipa::ToSchema;
 
 use super::attempt::{Attempt, Verified};
 use super::context::Preview;
@@ -30,26 +30,6 @@ const ACCOUNT: &str = "test";
 /// Random ID of a test.
 #[derive(Clone, Copy, Debug, Deserialize, Serialize)]
 pub struct TestId([u8; 16]);
-
-/// Result of a test sign-in.
-#[derive(Default, Deserialize, Serialize, ToSchema)]
-#[serde(rename_all = "camelCase")]
-#[schema(as = OidcTestReport)]
-pub struct TestReport {
-    provider: String,
-    /// Claims that this server reads, as a JSON object.
-    claims: String,
-    name: String,
-    email: String,
-    /// Groups, as policies write them.
-    groups: Vec<String>,
-    role: String,
-    /// `issued`, `stored`, or `not needed`.
-    refresh_token: String,
-    warnings: Vec<String>,
-    /// Reason for which a login would be refused; empty if it would succeed.
-    refusal: String,
-}
 
 impl TestId {
     /// Returns a new ID.

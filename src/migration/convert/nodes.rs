@@ -5,16 +5,16 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::str::FromStr;
 
-use crate::version::Version;
+use hydrascale_api_types::migration::document::Node;
+use hydrascale_api_types::migration::report::{Kind, Report};
 use hydrascale_core::state::{MAX_ENDPOINTS, MAX_HOSTINFO_BYTES, free_label, storable_text};
 use hydrascale_core::tailcfg::{self, Hostinfo};
 use hydrascale_core::types::{DiscoKey, MachineKey, NodeKey};
 use ipnet::IpNet;
 
 use super::rows::convert_rows;
-use crate::document::Node;
-use crate::report::{Kind, Report};
 use crate::tables::{Row, Tables, unreadable};
+use crate::version::Version;
 
 /// Treatment of an unreadable value that comes from the client.
 const REPORTED_AGAIN: &str = "value dropped until the client reports it again";

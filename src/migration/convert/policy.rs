@@ -3,16 +3,16 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use crate::version::Version;
+use hydrascale_api_types::migration::document::{Document, User};
+use hydrascale_api_types::migration::report::Report;
 use hydrascale_core::policy::{self, Owner, Permissions, PolicyErrors, PolicyUsers, Translation};
 use hydrascale_core::state::{self, POLICY_BYTES_MAX};
 use hydrascale_core::tailcfg::{self, Hostinfo};
 use hydrascale_core::types::UserId;
 
-use crate::document::{Document, User};
 use crate::error::ImportError;
-use crate::report::Report;
 use crate::tables::Tables;
+use crate::version::Version;
 
 /// Returns the newest policy of the database. A damaged row is an error, as it may be the newest.
 pub(crate) fn stored_policy(tables: &Tables) -> Result<Option<String>, String> {

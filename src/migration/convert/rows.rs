@@ -2,7 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use crate::report::{Kind, Report};
+use hydrascale_api_types::migration::report::{Kind, Report};
+
 use crate::tables::{Row, is_unreadable};
 
 /// Converts rows, and reports those that are deleted or that `convert` refuses.

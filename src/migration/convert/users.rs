@@ -2,11 +2,11 @@
 
 use std::collections::BTreeSet;
 
+use hydrascale_api_types::migration::document::{Document, User};
+use hydrascale_api_types::migration::report::{Kind, Report};
 use hydrascale_core::state::storable_text;
 
 use super::rows::convert_rows;
-use crate::document::{Document, User};
-use crate::report::{Kind, Report};
 use crate::tables::Tables;
 
 pub(super) fn users(tables: &Tables, report: &mut Report) -> Vec<User> {

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use hydrascale_api_types::migration::report::Kind;
 use hydrascale_core::types::{NodeId, UserId};
 use hydrascale_proto::state::v1::OriginRow;
 use hydrascale_proto::state::v1::import_step::Change;
@@ -9,7 +10,6 @@ use hydrascale_proto::state::v1::import_step::Change;
 use super::nodes::origin_of;
 use super::planner::{Planner, origin_name};
 use super::users::user_origin;
-use crate::report::Kind;
 
 impl Planner<'_> {
     pub(super) fn delete_missing(&mut self) {

@@ -1,5 +1,9 @@
 //! Merge of credentials. One that was used up, expired or revoked on either side stays so.
 
+use hydrascale_api_types::migration::document::{
+    ApiKey, NEVER, OauthClient, OauthToken, PreAuthKey, plaintext_label,
+};
+use hydrascale_api_types::migration::report::Kind;
 use hydrascale_cluster::encryption::{decrypt, encrypt};
 use hydrascale_core::state;
 use hydrascale_core::state::secret::{SecretKind, SecretText, UNVERIFIED};
@@ -7,8 +11,6 @@ use hydrascale_proto::state::v1::import_step::Change;
 use hydrascale_proto::state::v1::{OauthClientRow, OauthTokenRow, OriginRow};
 
 use super::planner::{DELETED_HERE, Planner, in_order, origin_name};
-use crate::document::{ApiKey, NEVER, OauthClient, OauthToken, PreAuthKey, plaintext_label};
-use crate::report::Kind;
 
 /// Maximum length of a pre-auth key in plaintext; those of headscale have 48 bytes.
 const PLAINTEXT_BYTES_MAX: usize = 255;

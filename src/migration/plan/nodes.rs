@@ -3,6 +3,8 @@
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
+use hydrascale_api_types::migration::document::{METHODS, Node};
+use hydrascale_api_types::migration::report::Kind;
 use hydrascale_core::state::{free_label, node_origin};
 use hydrascale_core::tailcfg::{self, Hostinfo};
 use hydrascale_core::types::{NodeId, Timestamp};
@@ -11,9 +13,7 @@ use hydrascale_proto::state::v1::{Endpoints, NodeRow, OriginRow};
 use prost::Message;
 
 use super::planner::{DELETED_HERE, Planner, changed, digest, in_order};
-use crate::document::{METHODS, Node};
 use crate::error::ImportError;
-use crate::report::Kind;
 
 pub(super) fn origin_of(node: &Node) -> String {
     node_origin(node.machine_key, node.id)

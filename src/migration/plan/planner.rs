@@ -4,6 +4,8 @@
 use std::collections::BTreeMap;
 use std::fmt::Display;
 
+use hydrascale_api_types::migration::document::Document;
+use hydrascale_api_types::migration::report::{Kind, Report};
 use hydrascale_core::state::{ApplyContext, State};
 use hydrascale_core::types::{MachinePrivateKey, Timestamp, UserId};
 use hydrascale_proto::state::v1::command::Op;
@@ -11,9 +13,6 @@ use hydrascale_proto::state::v1::import_step::Change;
 use hydrascale_proto::state::v1::{Command, ImportRows, ImportStep, OriginRow, Tick, outcome};
 use hydrascale_raft::FEATURE_LEVELS;
 use serde::Serialize;
-
-use crate::document::Document;
-use crate::report::{Kind, Report};
 
 /// Reason for skipping an object that has an origin but no row.
 pub(super) const DELETED_HERE: &str = "deleted here after an earlier import";

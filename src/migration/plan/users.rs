@@ -2,15 +2,15 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use hydrascale_api_types::migration::document::User;
+use hydrascale_api_types::migration::report::Kind;
 use hydrascale_core::state;
 use hydrascale_core::types::UserId;
 use hydrascale_proto::state::v1::OriginRow;
 use hydrascale_proto::state::v1::import_step::Change;
 
 use super::planner::{DELETED_HERE, Planner, changed, digest, in_order, origin_name};
-use crate::document::User;
 use crate::error::ImportError;
-use crate::report::Kind;
 
 /// The time is part of the name because SQLite databases of older versions reuse IDs.
 pub(super) fn user_origin(user: &User) -> String {

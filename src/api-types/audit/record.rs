@@ -62,10 +62,10 @@ pub enum AuditResult {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct FieldChange {
-    object: String,
-    field: String,
-    before: String,
-    after: String,
+    pub object: String,
+    pub field: String,
+    pub before: String,
+    pub after: String,
 }
 
 impl AuditRecord {

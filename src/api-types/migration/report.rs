@@ -14,23 +14,23 @@ const TEXT_CHARS_MAX: usize = 400;
 #[serde(rename_all = "camelCase")]
 pub struct Report {
     /// Version of headscale, as far as the database shows it.
-    pub(super) version: String,
+    pub version: String,
     #[schema(value_type = BTreeMap<String, Count>)]
-    pub(super) counts: BTreeMap<Kind, Count>,
-    pub(super) approved_routes: usize,
-    pub(super) policy: String,
-    pub(super) noise_key: String,
-    pub(super) findings: Vec<Finding>,
+    pub counts: BTreeMap<Kind, Count>,
+    pub approved_routes: usize,
+    pub policy: String,
+    pub noise_key: String,
+    pub findings: Vec<Finding>,
     /// Text of the policy, if it differs from that of headscale.
     pub translated_policy: Option<String>,
     /// Rows that were skipped because of a damaged value, until the document takes them.
     #[serde(skip)]
-    pub(super) unreadable: BTreeSet<(Kind, u64)>,
+    pub unreadable: BTreeSet<(Kind, u64)>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub(super) enum Kind {
+pub enum Kind {
     Users,
     Nodes,
     PreAuthKeys,
@@ -40,7 +40,7 @@ pub(super) enum Kind {
 
 impl Kind {
     /// Returns the name of one object. It is also the start of the stored name of its origin.
-    pub(super) const fn noun(self) -> &'static str {
+    pub const fn noun(self) -> &'static str {
         match self {
             Self::Users => "user",
             Self::Nodes => "node",
@@ -53,24 +53,24 @@ impl Kind {
 
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize, ToSchema)]
 #[schema(as = ImportCount)]
-pub(super) struct Count {
-    pub(super) new: usize,
-    pub(super) changed: usize,
-    pub(super) unchanged: usize,
-    pub(super) deleted: usize,
-    pub(super) skipped: usize,
+pub struct Count {
+    pub new: usize,
+    pub changed: usize,
+    pub unchanged: usize,
+    pub deleted: usize,
+    pub skipped: usize,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 #[schema(as = ImportFinding)]
-pub(super) struct Finding {
+pub struct Finding {
     subject: String,
     problem: String,
     treatment: String,
 }
 
 impl Report {
-    pub(super) fn note(&mut self, subject: &str, problem: impl ToString, treatment: impl ToString) {
+    pub fn note(&mut self, subject: &str, problem: impl ToString, treatment: impl ToString) {
         let shown = |text: &str| {
             let text = text.replace(char::is_control, " ");
             text.chars().take(TEXT_CHARS_MAX).collect()
@@ -82,12 +82,12 @@ impl Report {
         });
     }
 
-    pub(super) fn skip(&mut self, kind: Kind, subject: &str, problem: impl ToString) {
+    pub fn skip(&mut self, kind: Kind, subject: &str, problem: impl ToString) {
         self.count(kind).skipped += 1;
         self.note(subject, problem, "skipped");
     }
 
-    pub(super) fn count(&mut self, kind: Kind) -> &mut Count {
+    pub fn count(&mut self, kind: Kind) -> &mut Count {
         self.counts.entry(kind).or_default()
     }
 

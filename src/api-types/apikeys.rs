@@ -1,0 +1,70 @@
+//! API keys.
+
+use std::collections::BTreeSet;
+
+use hydrascale_core::rights::Area::ApiKeys;
+use hydrascale_core::types::Timestamp;
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+use crate::Method::{Delete, Get, Post};
+use crate::Permission::{Read, Write};
+use crate::parameter::Kind::Text;
+use crate::parameter::path;
+use crate::schema::Time;
+use crate::{ApiKeyJson, Empty, Endpoint, IdText, NoBody};
+
+pub const LIST_API_KEYS: Endpoint<NoBody, KeysResponse> =
+    Endpoint::v1(Get, "/apikey", Read(ApiKeys), "apikey.list")
+        .openapi("listApiKeys", "List API keys")
+        .grpc("ListApiKeys");
+
+pub const CREATE_API_KEY: Endpoint<CreateRequest, KeyResponse> =
+    Endpoint::v1(Post, "/apikey", Write(ApiKeys), "apikey.create")
+        .openapi("createApiKey", "Create an API key, valid until expiration")
+        .grpc("CreateApiKey");
+
+pub const CREATE_SCOPED_API_KEY: Endpoint<CreateRequest, KeyResponse> =
+    Endpoint::v1(Post, "/apikey/scoped", Write(ApiKeys), "apikey.create")
+        .openapi("createScopedApiKey", "Create an API key; needs scopes");
+
+pub const EXPIRE_API_KEY: Endpoint<ExpireRequest, Empty> =
+    Endpoint::v1(Post, "/apikey/expire", Write(ApiKeys), "apikey.expire")
+        .openapi("expireApiKey", "Expire an API key by prefix or id")
+        .grpc("ExpireApiKey")
+        .validated_field("body.id");
+
+pub const DELETE_API_KEY: Endpoint<NoBody, Empty, 1> =
+    Endpoint::v1(Delete, "/apikey/{prefix}", Write(ApiKeys), "apikey.delete")
+        .openapi("deleteApiKey", "Delete an API key")
+        .grpc("DeleteApiKey")
+        .parameters(&[path("prefix", Text, "")])
+        .validated_field("query.id");
+
+#[derive(Clone, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct KeyResponse {
+    pub api_key: String,
+}
+
+#[derive(Clone, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct KeysResponse {
+    pub api_keys: Vec<ApiKeyJson>,
+}
+
+#[derive(Clone, Default, Serialize, Deserialize, ToSchema)]
+pub struct CreateRequest {
+    #[schema(value_type = Option<Time>)]
+    pub expiration: Option<Timestamp>,
+    /// Lifetime in milliseconds, in place of `expiration`. It does not depend on the caller's clock.
+    #[serde(rename = "lifetimeMs")]
+    pub lifetime_ms: Option<u64>,
+    pub scopes: Option<BTreeSet<String>>,
+}
+
+#[derive(Clone, Default, Serialize, Deserialize, ToSchema)]
+pub struct ExpireRequest {
+    pub prefix: Option<String>,
+    pub id: Option<IdText>,
+}

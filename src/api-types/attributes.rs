@@ -1,0 +1,75 @@
+//! Posture attributes and capabilities of a node.
+
+use hydrascale_core::rights::Area::{Policy, Posture};
+use serde::{Deserialize, Serialize};
+use serde_json::{Map, Value};
+use utoipa::ToSchema;
+
+use crate::Method::{Get, Post};
+use crate::Permission::{Read, Write};
+use crate::nodes::NODE_ID;
+use crate::{Empty, Endpoint, NoBody};
+
+pub const GET_NODE_POSTURE: Endpoint<NoBody, ListResponse, 1> =
+    Endpoint::v1(Get, "/node/{id}/posture", Read(Posture), "node.get_posture")
+        .openapi("getNodePosture", "List posture attributes")
+        .parameters(&[NODE_ID]);
+
+pub const SET_NODE_POSTURE: Endpoint<SetRequest, Empty, 1> = Endpoint::v1(
+    Post,
+    "/node/{id}/posture",
+    Write(Posture),
+    "node.set_posture",
+)
+.openapi("setNodePosture", "Set attributes; null deletes")
+.parameters(&[NODE_ID])
+.validated_field("body.attributes");
+
+pub const GET_NODE_ATTRIBUTES: Endpoint<NoBody, ListResponse, 1> = Endpoint::v1(
+    Get,
+    "/node/{id}/attributes",
+    Read(Policy),
+    "node.get_attributes",
+)
+.openapi("getNodeAttributes", "List capabilities")
+.parameters(&[NODE_ID]);
+
+pub const SET_NODE_ATTRIBUTES: Endpoint<SetRequest, Empty, 1> = Endpoint::v1(
+    Post,
+    "/node/{id}/attributes",
+    Write(Policy),
+    "node.set_attributes",
+)
+.openapi("setNodeAttributes", "Set capabilities")
+.parameters(&[NODE_ID])
+.validated_field("body.attributes");
+
+#[derive(Clone, Default, Serialize, Deserialize, ToSchema)]
+pub struct SetRequest {
+    #[schema(value_type = Object)]
+    pub attributes: Map<String, Value>,
+}
+
+#[derive(Clone, Default, Serialize, Deserialize, ToSchema)]
+pub struct ListResponse {
+    pub attributes: Vec<AttributeJson>,
+}
+
+impl ListResponse {
+    pub fn add<'a>(&mut self, source: &str, values: impl Iterator<Item = (&'a str, Value)>) {
+        let json = values.map(|(name, value)| AttributeJson {
+            name: name.to_owned(),
+            value,
+            source: source.to_owned(),
+        });
+        self.attributes.extend(json);
+    }
+}
+
+#[derive(Clone, Serialize, Deserialize, ToSchema)]
+#[schema(as = Attribute)]
+pub struct AttributeJson {
+    pub name: String,
+    pub value: Value,
+    pub source: String,
+}

@@ -1,0 +1,50 @@
+//! Audit log: its records, and the verification of their hash chains.
+
+mod record;
+mod verify;
+
+use hydrascale_core::rights::Area::Audit;
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+use crate::Method::Get;
+use crate::Permission::Read;
+use crate::parameter::Kind::{Count, DateTime, Id, OneOf, Text};
+use crate::parameter::query;
+use crate::{Endpoint, NoBody};
+
+pub use self::record::{AuditRecord, AuditResult, FieldChange};
+pub use self::verify::{ChainSummary, Verifier, VerifyError};
+
+pub const LIST_AUDIT_RECORDS: Endpoint<NoBody, RecordsResponse> =
+    Endpoint::v1(Get, "/audit", Read(Audit), "audit.list")
+        .openapi("listAuditRecords", "List audit records, newest first")
+        .parameters(&[
+            query("actor", Text, "Part of the actor."),
+            query("action", Text, "Part of the action."),
+            query("target", Text, "Part of the target."),
+            query("result", OneOf(&["done", "requested", "refused"]), ""),
+            query("since", DateTime, "Time of the oldest record."),
+            query("until", DateTime, "Time of the newest record."),
+            query("source", Text, "IP address of the caller."),
+            query("before", Id, "Value of next in the previous page."),
+            query(
+                "after",
+                Id,
+                "Lists the records after this id instead, oldest first.",
+            ),
+            query(
+                "limit",
+                Count,
+                "Size of the page: 100 by default, at most 1000.",
+            ),
+        ])
+        .expensive();
+
+#[derive(Clone, Serialize, Deserialize, ToSchema)]
+pub struct RecordsResponse {
+    pub records: Vec<AuditRecord>,
+    /// Value of `before` or `after` for the next page; absent on the last one.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub next: Option<String>,
+}

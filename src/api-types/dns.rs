@@ -1,0 +1,76 @@
+//! Additional DNS records.
+
+use hydrascale_core::rights::Area::Dns;
+use hydrascale_core::tailcfg::DnsRecord;
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+use crate::Method::{Delete, Get, Post};
+use crate::Permission::{Read, Write};
+use crate::parameter::Kind::Text;
+use crate::parameter::{path, query};
+use crate::{Empty, Endpoint, NoBody};
+
+pub const LIST_DNS_RECORDS: Endpoint<NoBody, RecordsResponse> =
+    Endpoint::v1(Get, "/dns/record", Read(Dns), "dns.list")
+        .openapi("listDnsRecords", "List additional DNS records");
+
+pub const CREATE_DNS_RECORD: Endpoint<CreateRequest, RecordResponse> =
+    Endpoint::v1(Post, "/dns/record", Write(Dns), "dns.create")
+        .openapi("createDnsRecord", "Add an A or AAAA record");
+
+pub const DELETE_DNS_RECORDS: Endpoint<NoBody, Empty, 1> =
+    Endpoint::v1(Delete, "/dns/record/{name}", Write(Dns), "dns.delete")
+        .openapi("deleteDnsRecords", "Delete the records of a name")
+        .parameters(&[
+            path("name", Text, ""),
+            query("value", Text, "Address of the only record to delete."),
+        ]);
+
+/// Place in which a record is defined and can be changed.
+#[derive(Clone, Copy, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "lowercase")]
+#[schema(as = DnsRecordSource)]
+pub enum Source {
+    Config,
+    File,
+    Api,
+}
+
+#[derive(Clone, Serialize, Deserialize, ToSchema)]
+#[schema(as = DnsRecord)]
+pub struct RecordJson {
+    pub name: String,
+    pub r#type: String,
+    pub value: String,
+    pub source: Source,
+}
+
+impl RecordJson {
+    pub fn new(record: DnsRecord, source: Source) -> Self {
+        Self {
+            name: record.name,
+            r#type: record.r#type,
+            value: record.value,
+            source,
+        }
+    }
+}
+
+#[derive(Clone, Serialize, Deserialize, ToSchema)]
+pub struct RecordResponse {
+    pub record: RecordJson,
+}
+
+#[derive(Clone, Serialize, Deserialize, ToSchema)]
+pub struct RecordsResponse {
+    pub records: Vec<RecordJson>,
+}
+
+#[derive(Clone, Default, Serialize, Deserialize, ToSchema)]
+#[serde(default)]
+pub struct CreateRequest {
+    pub name: String,
+    pub r#type: Option<String>,
+    pub value: String,
+}

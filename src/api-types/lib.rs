@@ -1,0 +1,43 @@
+//! Endpoints of the REST APIs, with their requests and responses.
+//!
+//! Each [`Endpoint`] is one constant. The server derives its router, authorisation, limits, audit
+//! actions, OpenAPI document and gRPC service from them, and a client its requests ([`Call`]).
+
+#![expect(
+    missing_docs,
+    reason = "an endpoint has a summary, and the comment of a field is its text in OpenAPI"
+)]
+
+pub mod apikeys;
+pub mod attributes;
+pub mod audit;
+pub mod c2n;
+mod call;
+pub mod certificate;
+pub mod cluster;
+pub mod device_approval;
+pub mod dns;
+mod endpoint;
+pub mod health;
+mod id;
+mod json;
+pub mod logins;
+pub mod migration;
+pub mod nodes;
+pub mod oidc;
+pub mod parameter;
+mod permission;
+pub mod policy;
+pub mod preauthkeys;
+mod schema;
+pub mod session;
+pub mod users;
+pub mod v2;
+
+pub use self::call::Call;
+pub use self::endpoint::{BodySchema, Endpoint, File, Method, NoBody, Operation, Route, V1, V2};
+pub use self::id::IdText;
+pub use self::json::{
+    ApiKeyJson, Empty, NodeJson, NodeView, PreAuthKeyJson, ROLES, UserJson, role_name,
+};
+pub use self::permission::Permission;

@@ -1,0 +1,141 @@
+//! Nodes.
+
+use hydrascale_core::rights::Area::{Devices, Routes};
+use hydrascale_core::types::Timestamp;
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+use crate::Method::{Delete, Get, Post};
+use crate::Permission::{Read, Write};
+use crate::parameter::Kind::{DateTime, Flag, Id, Text};
+use crate::parameter::{Parameter, path, query};
+use crate::schema::Time;
+use crate::{Empty, Endpoint, IdText, NoBody, NodeJson};
+
+pub(crate) const NODE_ID: Parameter = path("nodeId", Id, "");
+
+pub const LIST_NODES: Endpoint<NoBody, NodesResponse> =
+    Endpoint::v1(Get, "/node", Read(Devices), "node.list")
+        .openapi("listNodes", "List nodes")
+        .grpc("ListNodes")
+        .parameters(&[
+            query("user", Text, "Filter by the name of the owner."),
+            query("waiting", Flag, "Filter by awaitsApproval."),
+        ])
+        .for_limited_keys();
+
+pub const GET_NODE: Endpoint<NoBody, NodeResponse, 1> =
+    Endpoint::v1(Get, "/node/{id}", Read(Devices), "node.get")
+        .openapi("getNode", "Show a node")
+        .grpc("GetNode")
+        .parameters(&[NODE_ID])
+        .for_limited_keys();
+
+pub const DELETE_NODE: Endpoint<NoBody, Empty, 1> =
+    Endpoint::v1(Delete, "/node/{id}", Write(Devices), "node.delete")
+        .openapi("deleteNode", "Delete a node")
+        .grpc("DeleteNode")
+        .parameters(&[NODE_ID])
+        .for_limited_keys();
+
+pub const APPROVE_NODE: Endpoint<NoBody, NodeResponse, 1> =
+    Endpoint::v1(Post, "/node/{id}/approve", Write(Devices), "node.approve")
+        .openapi("approveNode", "Approve a waiting node")
+        .parameters(&[NODE_ID]);
+
+pub const EXPIRE_NODE: Endpoint<ExpireRequest, NodeResponse, 1> =
+    Endpoint::v1(Post, "/node/{id}/expire", Write(Devices), "node.expire")
+        .openapi("expireNode", "Set the key expiry, by default to now")
+        .grpc("ExpireNode")
+        .parameters(&[
+            NODE_ID,
+            query("expiry", DateTime, "Overrides the body."),
+            query("disableExpiry", Flag, "Overrides the body."),
+        ])
+        .validated_field("body.expiry")
+        .for_limited_keys();
+
+pub const RENAME_NODE: Endpoint<NoBody, NodeResponse, 2> = Endpoint::v1(
+    Post,
+    "/node/{id}/rename/{name}",
+    Write(Devices),
+    "node.rename",
+)
+.openapi("renameNode", "Rename a node")
+.grpc("RenameNode")
+.parameters(&[NODE_ID, path("newName", Text, "")])
+.validated_field("path.newName")
+.for_limited_keys();
+
+pub const MOVE_NODE: Endpoint<MoveRequest, NodeResponse, 1> =
+    Endpoint::v1(Post, "/node/{id}/user", Write(Devices), "node.move")
+        .openapi("moveNode", "Give a node to another user")
+        .parameters(&[NODE_ID]);
+
+pub const SET_TAGS: Endpoint<TagsRequest, NodeResponse, 1> =
+    Endpoint::v1(Post, "/node/{id}/tags", Write(Devices), "node.set_tags")
+        .openapi("setTags", "Replace the tags of a node")
+        .grpc("SetTags")
+        .parameters(&[NODE_ID])
+        .validated_field("body.tags")
+        .for_limited_keys();
+
+pub const SET_APPROVED_ROUTES: Endpoint<RoutesRequest, NodeResponse, 1> = Endpoint::v1(
+    Post,
+    "/node/{id}/approve_routes",
+    Write(Routes),
+    "node.set_routes",
+)
+.openapi("setApprovedRoutes", "Set approved routes")
+.grpc("SetApprovedRoutes")
+.parameters(&[NODE_ID])
+.validated_field("body.routes");
+
+pub const BACKFILL_NODE_IPS: Endpoint<NoBody, BackfillResponse> = Endpoint::v1(
+    Post,
+    "/node/backfillips",
+    Write(Devices),
+    "addresses.backfill",
+)
+.openapi("backfillNodeIPs", "Adapt addresses to the prefixes")
+.grpc("BackfillNodeIPs")
+.parameters(&[query("confirmed", Flag, "Must be true.").required()]);
+
+#[derive(Clone, Serialize, Deserialize, ToSchema)]
+pub struct NodeResponse {
+    pub node: NodeJson,
+}
+
+#[derive(Clone, Serialize, Deserialize, ToSchema)]
+pub struct NodesResponse {
+    pub nodes: Vec<NodeJson>,
+}
+
+#[derive(Clone, Serialize, Deserialize, ToSchema)]
+pub struct BackfillResponse {
+    pub changes: Vec<String>,
+}
+
+#[derive(Clone, Default, Serialize, Deserialize, ToSchema)]
+pub struct MoveRequest {
+    pub user: Option<IdText>,
+}
+
+#[derive(Clone, Default, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct ExpireRequest {
+    #[schema(value_type = Option<Time>)]
+    pub expiry: Option<Timestamp>,
+    #[serde(alias = "disable_expiry")]
+    pub disable_expiry: Option<bool>,
+}
+
+#[derive(Clone, Default, Serialize, Deserialize, ToSchema)]
+pub struct TagsRequest {
+    pub tags: Option<Vec<String>>,
+}
+
+#[derive(Clone, Default, Serialize, Deserialize, ToSchema)]
+pub struct RoutesRequest {
+    pub routes: Option<Vec<String>>,
+}

@@ -1,0 +1,55 @@
+//! Permission of a route.
+
+use hydrascale_core::rights::Area::AuthKeys;
+use hydrascale_core::rights::{Area, Rights};
+
+use self::Permission::{Any, Operate, Read, Write};
+
+/// Permission that a route needs, and the way in which it is recorded.
+#[derive(Clone, Copy, Debug)]
+pub enum Permission {
+    /// Any valid key is enough.
+    Any,
+    /// The route changes nothing.
+    Read(Area),
+    /// The route proposes commands, each of which contains its audit record.
+    Write(Area),
+    /// The effect is not a command, so the request is recorded before it is executed.
+    Operate(Area),
+    /// Like `Read` of pre-auth keys or of OAuth clients; the handler requires the one that applies.
+    ReadKeys,
+    /// The same for `Write`.
+    WriteKeys,
+}
+
+impl Permission {
+    /// Returns the rights that the route needs.
+    pub const fn rights(self) -> Rights {
+        match self {
+            Any => Rights::NONE,
+            Read(area) => Rights::read(area),
+            Write(area) | Operate(area) => Rights::write(area),
+            Self::ReadKeys => Rights::read(AuthKeys),
+            Self::WriteKeys => Rights::write(AuthKeys),
+        }
+    }
+
+    /// Returns the rights that the route needs from a caller who has `held`.
+    pub fn rights_for(self, held: Rights) -> Rights {
+        let other = match self {
+            Self::ReadKeys => Rights::read(Area::OauthKeys),
+            Self::WriteKeys => Rights::write(Area::OauthKeys),
+            Any | Read(_) | Write(_) | Operate(_) => return self.rights(),
+        };
+        if held.covers(other) {
+            other
+        } else {
+            self.rights()
+        }
+    }
+
+    /// Returns true if the route changes something or reveals secrets.
+    pub const fn has_effect(self) -> bool {
+        matches!(self, Write(_) | Operate(_) | Self::WriteKeys)
+    }
+}

@@ -1,0 +1,133 @@
+//! The policy, its earlier versions and its effects.
+
+use hydrascale_core::policy::explain::{AccessList, Explanation};
+use hydrascale_core::rights::Area::Policy;
+use hydrascale_core::types::Timestamp;
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+use crate::Method::{Get, Post, Put};
+use crate::Permission::{Read, Write};
+use crate::parameter::Kind::{Id, Text};
+use crate::parameter::{Parameter, header, path, query};
+use crate::schema::Time;
+use crate::{Endpoint, IdText, NoBody};
+
+const IF_MATCH: Parameter = header("If-Match", Text, "ETag of the version to replace.");
+
+pub const GET_POLICY: Endpoint<NoBody, PolicyResponse> =
+    Endpoint::v1(Get, "/policy", Read(Policy), "policy.get")
+        .openapi("getPolicy", "Show the policy, with the header ETag")
+        .grpc("GetPolicy");
+
+pub const SET_POLICY: Endpoint<PolicyRequest, PolicyResponse> =
+    Endpoint::v1(Put, "/policy", Write(Policy), "policy.set")
+        .openapi("setPolicy", "Replace the policy")
+        .grpc("SetPolicy")
+        .parameters(&[IF_MATCH])
+        .expensive();
+
+pub const CHECK_POLICY: Endpoint<PolicyRequest, CheckResponse> =
+    Endpoint::v1(Post, "/policy/check", Read(Policy), "policy.check")
+        .openapi("checkPolicy", "Validate a policy and run its tests")
+        .grpc("CheckPolicy")
+        .expensive();
+
+pub const EXPLAIN_POLICY: Endpoint<NoBody, ExplainResponse> =
+    Endpoint::v1(Get, "/policy/explain", Read(Policy), "policy.explain")
+        .openapi("explainPolicy", "Explain the verdict on a connection")
+        .parameters(&[
+            query("src", Text, "Source.").required(),
+            query("dst", Text, "Destination, with or without a port.").required(),
+            query("proto", Text, "IP protocol."),
+        ])
+        .expensive();
+
+pub const LIST_ACCESS: Endpoint<NoBody, AccessResponse> =
+    Endpoint::v1(Get, "/policy/access", Read(Policy), "policy.access")
+        .openapi("listAccess", "List who can reach whom")
+        .expensive();
+
+pub const PREVIEW_POLICY: Endpoint<PolicyRequest, Preview> =
+    Endpoint::v1(Post, "/policy/preview", Read(Policy), "policy.preview")
+        .openapi("previewPolicy", "Validate a policy and compare its access")
+        .expensive();
+
+pub const LIST_POLICY_VERSIONS: Endpoint<NoBody, HistoryResponse> =
+    Endpoint::v1(Get, "/policy/history", Read(Policy), "policy.list")
+        .openapi("listPolicyVersions", "List stored versions, newest first");
+
+pub const GET_POLICY_VERSION: Endpoint<NoBody, PolicyResponse, 1> =
+    Endpoint::v1(Get, "/policy/history/{version}", Read(Policy), "policy.get")
+        .openapi("getPolicyVersion", "Show a stored version")
+        .parameters(&[path("version", Id, "")]);
+
+pub const ROLL_BACK_POLICY: Endpoint<RollbackRequest, PolicyResponse> =
+    Endpoint::v1(Post, "/policy/rollback", Write(Policy), "policy.roll_back")
+        .openapi("rollBackPolicy", "Set a stored version again")
+        .parameters(&[IF_MATCH])
+        .expensive();
+
+#[derive(Clone, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct PolicyResponse {
+    pub policy: String,
+    #[schema(value_type = Time)]
+    pub updated_at: Timestamp,
+    /// Parts of the policy that have no effect.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<String>,
+}
+
+#[derive(Clone, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+#[schema(as = PolicyVersion)]
+pub struct PolicyVersionJson {
+    pub version: u64,
+    pub author: String,
+    #[schema(value_type = Time)]
+    pub updated_at: Timestamp,
+    pub bytes: usize,
+    pub etag: String,
+}
+
+#[derive(Clone, Serialize, Deserialize, ToSchema)]
+pub struct HistoryResponse {
+    pub versions: Vec<PolicyVersionJson>,
+}
+
+#[derive(Clone, Default, Serialize, Deserialize, ToSchema)]
+pub struct PolicyRequest {
+    #[serde(default)]
+    pub policy: String,
+    /// Name of the author, as given by the caller.
+    pub author: Option<String>,
+}
+
+#[derive(Clone, Serialize, Deserialize, ToSchema)]
+pub struct CheckResponse {
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<String>,
+}
+
+#[derive(Clone, Default, Serialize, Deserialize, ToSchema)]
+pub struct RollbackRequest {
+    pub version: IdText,
+    pub author: Option<String>,
+}
+
+/// Verdict on a connection, with the rules that lead to it.
+#[derive(Serialize)]
+pub struct ExplainResponse(pub Explanation);
+
+/// Who can reach whom.
+#[derive(Serialize)]
+pub struct AccessResponse(pub AccessList);
+
+/// Effect of a policy, compared with the one in force.
+#[derive(Serialize)]
+pub struct Preview {
+    pub gained: AccessList,
+    pub lost: AccessList,
+    pub warnings: Vec<String>,
+}

@@ -1,0 +1,210 @@
+//! Schemas of values whose types are in packages without a dependency on utoipa. They name the
+//! fields for scripts; the responses have further ones for diagnosis.
+
+#![expect(dead_code, reason = "only the schemas of these types are used")]
+
+use utoipa::openapi::{RefOr, Schema};
+use utoipa::{PartialSchema, ToSchema};
+
+use crate::{cluster, policy};
+
+/// Gives a response the schema of a type in this file.
+macro_rules! described_by {
+    ($response:ty, $schema:ty) => {
+        impl PartialSchema for $response {
+            fn schema() -> RefOr<Schema> {
+                <$schema>::schema()
+            }
+        }
+
+        impl ToSchema for $response {
+            fn schemas(schemas: &mut Vec<(String, RefOr<Schema>)>) {
+                <$schema>::schemas(schemas);
+            }
+        }
+    };
+}
+
+described_by!(cluster::ClusterReport, ClusterStatus);
+described_by!(cluster::JoinTokens, JoinTokens);
+described_by!(policy::ExplainResponse, Explanation);
+described_by!(policy::AccessResponse, AccessList);
+described_by!(policy::Preview, Preview);
+
+/// Time in RFC 3339.
+#[derive(ToSchema)]
+#[schema(value_type = String, format = DateTime)]
+pub(crate) struct Time(String);
+
+/// Status as one replica knows it.
+#[derive(ToSchema)]
+#[schema(rename_all = "camelCase")]
+struct ClusterStatus {
+    cluster_id: String,
+    replica_id: u64,
+    role: String,
+    leader: Option<u64>,
+    term: u64,
+    committed_index: u64,
+    applied_index: u64,
+    /// True if enough voters are reachable to commit.
+    quorum: bool,
+    tolerated_failures: u64,
+    /// Value for `expectedMembership`.
+    membership_index: u64,
+    members: Vec<Member>,
+    removed: Vec<u64>,
+    sealing_key: Option<String>,
+    authority: Option<Authority>,
+    feature_level: Option<u32>,
+    /// Cluster time, by which expiries are judged.
+    time: Time,
+    /// `confirmed`, `unconfirmed`, `ahead`, or `unknown` without a quorum.
+    time_state: String,
+    round_trip_limit_ms: u64,
+    /// Reason for which this replica has stopped serving.
+    halted: Option<String>,
+    upgrade: Upgrade,
+    warnings: Vec<String>,
+    /// Configuration keys that have no effect or another name.
+    notices: Vec<String>,
+}
+
+#[derive(ToSchema)]
+#[schema(rename_all = "camelCase")]
+struct Member {
+    id: u64,
+    name: String,
+    addr: String,
+    voter: bool,
+    non_voting: bool,
+    leaving: bool,
+    reachable: bool,
+    applied_index: Option<u64>,
+    announced: Option<Announcement>,
+    round_trip_ms: Option<u64>,
+    /// Negative if the clock is behind.
+    clock_offset_ms: Option<i64>,
+    disk_free_bytes: Option<u64>,
+    disk_size_bytes: Option<u64>,
+    /// True if its state differs from the state of the responding replica.
+    state_differs: bool,
+    /// True if it has stopped serving, because its state differs from the state of a majority.
+    halted: bool,
+    /// True if its last start was refused, because its data folder went back in time.
+    went_back: bool,
+}
+
+#[derive(ToSchema)]
+#[schema(rename_all = "camelCase")]
+struct Announcement {
+    version: String,
+    config_digest: String,
+    streams: u64,
+    drained: bool,
+    dead: bool,
+}
+
+#[derive(ToSchema)]
+struct Authority {
+    id: String,
+}
+
+#[derive(ToSchema)]
+#[schema(rename_all = "camelCase")]
+struct Upgrade {
+    phase: String,
+    /// True if any one replica can be restarted now.
+    safe: bool,
+    waits_for: Vec<String>,
+    /// Next step for the operator.
+    next: String,
+}
+
+#[derive(ToSchema)]
+#[schema(rename_all = "camelCase")]
+struct JoinTokens {
+    join_tokens: Vec<JoinToken>,
+}
+
+#[derive(ToSchema)]
+#[schema(rename_all = "camelCase")]
+struct JoinToken {
+    id: String,
+    expiration: Time,
+    revoked: bool,
+    used_by: Option<u64>,
+    used_at: Option<Time>,
+    replaces: Option<u64>,
+}
+
+#[derive(ToSchema)]
+#[schema(rename_all = "camelCase")]
+struct Explanation {
+    src: String,
+    dst: String,
+    port: Option<u16>,
+    protocol: Option<String>,
+    policy_version: Option<u64>,
+    /// `allowed`, `denied` or `mixed`.
+    verdict: String,
+    pairs: u64,
+    allowed_pairs: u64,
+    answers: Vec<ExplainedPairs>,
+    more_answers: u64,
+}
+
+#[derive(ToSchema)]
+struct ExplainedPairs {
+    allowed: bool,
+    pairs: Vec<serde_json::Value>,
+    /// Rules that allow the connection.
+    rules: Vec<serde_json::Value>,
+    /// Rules that fail one condition only.
+    close: Vec<serde_json::Value>,
+    notes: Vec<String>,
+}
+
+/// Effect of a policy, compared with the one in force.
+#[derive(ToSchema)]
+struct Preview {
+    gained: AccessList,
+    lost: AccessList,
+    warnings: Vec<String>,
+}
+
+#[derive(ToSchema)]
+struct AccessList {
+    entries: Vec<AccessEntry>,
+    hosts: Vec<Hosts>,
+    /// False if the policy is too large to be evaluated or listed completely.
+    complete: bool,
+}
+
+#[derive(ToSchema)]
+struct AccessEntry {
+    /// `default`, `acl`, `grant` or `ssh`.
+    kind: String,
+    line: u32,
+    src: AccessEnd,
+    dst: AccessEnd,
+    /// Ports as in the `ip` of a grant, `ssh:USER`, `ssh:USER (check)` and `app:NAME VALUE`.
+    services: Vec<String>,
+    /// Pairs that count: `any`, the pairs of the `same` user, or all `other` ones.
+    owners: String,
+}
+
+#[derive(ToSchema)]
+struct AccessEnd {
+    selector: String,
+    /// Index in `hosts` of the list.
+    hosts: u64,
+}
+
+#[derive(ToSchema)]
+struct Hosts {
+    /// Ids.
+    nodes: Vec<String>,
+    /// Addresses behind routers, and `autogroup:internet`.
+    networks: Vec<String>,
+}

@@ -1,0 +1,31 @@
+//! The caller's own key.
+
+use hydrascale_core::types::Timestamp;
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+use crate::Method::{Delete, Get};
+use crate::Permission::Any;
+use crate::schema::Time;
+use crate::{Empty, Endpoint, NoBody, UserJson};
+
+pub const GET_SESSION: Endpoint<NoBody, SessionResponse> =
+    Endpoint::v1(Get, "/session", Any, "session.get")
+        .openapi("getSession", "Show the caller and its permissions")
+        .for_limited_keys();
+
+pub const DELETE_SESSION: Endpoint<NoBody, Empty> =
+    Endpoint::v1(Delete, "/session", Any, "session.delete")
+        .openapi("deleteSession", "Delete the caller's key")
+        .for_limited_keys();
+
+#[derive(Clone, Serialize, Deserialize, ToSchema)]
+pub struct SessionResponse {
+    pub actor: String,
+    pub user: Option<UserJson>,
+    pub role: Option<String>,
+    /// Current rights, as scopes.
+    pub permissions: Vec<String>,
+    #[schema(value_type = Option<Time>)]
+    pub expiration: Option<Timestamp>,
+}

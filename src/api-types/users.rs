@@ -1,0 +1,105 @@
+//! Users.
+
+use hydrascale_core::rights::Area::Users;
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+use crate::Method::{Delete, Get, Post};
+use crate::Permission::{Read, Write};
+use crate::parameter::Kind::{Id, OneOf, Text};
+use crate::parameter::{path, query};
+use crate::{Endpoint, NoBody, UserJson};
+
+const ROLE_NAMES: &[&str] = &[
+    "member",
+    "owner",
+    "admin",
+    "network-admin",
+    "it-admin",
+    "billing-admin",
+    "auditor",
+];
+
+pub const LIST_USERS: Endpoint<NoBody, UsersResponse> =
+    Endpoint::v1(Get, "/user", Read(Users), "user.list")
+        .openapi("listUsers", "List users")
+        .grpc("ListUsers")
+        .parameters(&[
+            query("name", Text, "Filter; overrides email and id."),
+            query("email", Text, "Filter; overrides id."),
+            query("id", Id, "Filter."),
+        ]);
+
+pub const CREATE_USER: Endpoint<CreateRequest, UserResponse> =
+    Endpoint::v1(Post, "/user", Write(Users), "user.create")
+        .openapi("createUser", "Create a user")
+        .grpc("CreateUser")
+        .validated_field("body.name");
+
+pub const DELETE_USER: Endpoint<NoBody, DestroyResponse, 1> =
+    Endpoint::v1(Delete, "/user/{id}", Write(Users), "user.delete")
+        .openapi("deleteUser", "Delete a user without nodes")
+        .grpc("DeleteUser")
+        .parameters(&[path("id", Id, "")]);
+
+pub const RENAME_USER: Endpoint<NoBody, UserResponse, 2> = Endpoint::v1(
+    Post,
+    "/user/{id}/rename/{name}",
+    Write(Users),
+    "user.rename",
+)
+.openapi("renameUser", "Rename a user")
+.grpc("RenameUser")
+.parameters(&[path("oldId", Id, ""), path("newName", Text, "")])
+.validated_field("path.newName");
+
+pub const SET_USER_ROLE: Endpoint<NoBody, UserResponse, 2> = Endpoint::v1(
+    Post,
+    "/user/{id}/role/{role}",
+    Write(Users),
+    "user.set_role",
+)
+.openapi("setUserRole", "Set the role of a user")
+.parameters(&[path("id", Id, ""), path("role", OneOf(ROLE_NAMES), "")]);
+
+pub const SUSPEND_USER: Endpoint<NoBody, UserResponse, 1> =
+    Endpoint::v1(Post, "/user/{id}/suspend", Write(Users), "user.suspend")
+        .openapi("suspendUser", "Suspend a user")
+        .parameters(&[path("id", Id, "")]);
+
+pub const RESTORE_USER: Endpoint<NoBody, UserResponse, 1> =
+    Endpoint::v1(Post, "/user/{id}/restore", Write(Users), "user.restore")
+        .openapi("restoreUser", "Lift an administrator's suspension")
+        .parameters(&[path("id", Id, "")]);
+
+#[derive(Clone, Serialize, Deserialize, ToSchema)]
+pub struct UserResponse {
+    pub user: UserJson,
+    /// Parts of the policy that lost their effect through this change.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<String>,
+}
+
+#[derive(Clone, Serialize, Deserialize, ToSchema)]
+pub struct DestroyResponse {
+    /// Parts of the policy that lost their effect through this change.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<String>,
+}
+
+#[derive(Clone, Serialize, Deserialize, ToSchema)]
+pub struct UsersResponse {
+    pub users: Vec<UserJson>,
+}
+
+#[derive(Clone, Default, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct CreateRequest {
+    #[schema(value_type = String, required = true)]
+    pub name: Option<String>,
+    #[serde(alias = "display_name")]
+    pub display_name: Option<String>,
+    pub email: Option<String>,
+    #[serde(alias = "picture_url")]
+    pub picture_url: Option<String>,
+}

@@ -1,0 +1,11 @@
+//! API v2, compatible with Tailscale's public API. The value for `{tailnet}` in a path is `-`.
+
+pub mod devices;
+pub mod dns;
+pub mod keys;
+pub mod policy;
+pub mod posture;
+pub mod services;
+pub mod settings;
+pub mod users;
+pub mod webhooks;

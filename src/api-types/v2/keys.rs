@@ -1,0 +1,147 @@
+//! Pre-auth keys and OAuth clients.
+
+use hydrascale_core::rights::Area::OauthKeys;
+use hydrascale_core::state::PreAuthKey;
+use hydrascale_core::types::Timestamp;
+use hydrascale_proto::state::v1::OauthClientRow;
+use serde::{Deserialize, Serialize};
+
+use crate::Method::{Delete, Get, Post, Put};
+use crate::Permission::{ReadKeys, Write, WriteKeys};
+use crate::{Empty, Endpoint, NoBody};
+
+pub const LIST_KEYS: Endpoint<NoBody, KeysResponse, 1> =
+    Endpoint::v2(Get, "/tailnet/{tailnet}/keys", ReadKeys, "key.list");
+
+pub const CREATE_KEY: Endpoint<KeyRequest, KeyJson, 1> =
+    Endpoint::v2(Post, "/tailnet/{tailnet}/keys", WriteKeys, "key.create");
+
+pub const GET_KEY: Endpoint<NoBody, KeyJson, 2> =
+    Endpoint::v2(Get, "/tailnet/{tailnet}/keys/{id}", ReadKeys, "key.get");
+
+pub const UPDATE_KEY: Endpoint<KeyRequest, KeyJson, 2> = Endpoint::v2(
+    Put,
+    "/tailnet/{tailnet}/keys/{id}",
+    Write(OauthKeys),
+    "key.update",
+);
+
+pub const DELETE_KEY: Endpoint<NoBody, Empty, 2> = Endpoint::v2(
+    Delete,
+    "/tailnet/{tailnet}/keys/{id}",
+    WriteKeys,
+    "key.delete",
+);
+
+#[derive(Clone, Serialize, Deserialize)]
+pub struct KeysResponse {
+    pub keys: Vec<KeyJson>,
+}
+
+#[derive(Clone, Default, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct KeyRequest {
+    pub key_type: Option<String>,
+    pub description: Option<String>,
+    pub capabilities: Option<Capabilities>,
+    pub expiry_seconds: Option<u32>,
+    pub scopes: Option<Vec<String>>,
+    pub tags: Option<Vec<String>>,
+}
+
+#[derive(Clone, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Capabilities {
+    pub devices: DeviceCapabilities,
+}
+
+#[derive(Clone, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct DeviceCapabilities {
+    pub create: NewDevices,
+}
+
+#[derive(Clone, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct NewDevices {
+    pub ephemeral: bool,
+    pub preauthorized: bool,
+    pub reusable: bool,
+    pub tags: Option<Vec<String>>,
+}
+
+/// Pre-auth key or OAuth client, with the fields in the order of headscale's command line.
+#[derive(Clone, Default, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct KeyJson {
+    pub capabilities: Capabilities,
+    pub created: Timestamp,
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub description: String,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub expires: Option<Timestamp>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub expiry_seconds: Option<i64>,
+    pub id: String,
+    pub invalid: bool,
+    /// Secret, only in the response that creates it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub key: Option<String>,
+    pub key_type: String,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub revoked: Option<Timestamp>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub scopes: Vec<String>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub tags: Vec<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub updated: Option<Timestamp>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub user_id: Option<String>,
+}
+
+impl KeyJson {
+    pub fn of_auth_key(key: &PreAuthKey, now: Timestamp) -> Self {
+        let create = NewDevices {
+            ephemeral: key.ephemeral,
+            preauthorized: key.preapproved,
+            reusable: key.reusable,
+            tags: Some(key.tags.clone()),
+        };
+        let lifetime_ms = |end: Timestamp| end.unix_ms().saturating_sub(key.created_at.unix_ms());
+        let rounded_seconds = |ms: i64| ms.max(0).saturating_add(500) / 1000;
+        Self {
+            capabilities: Capabilities {
+                devices: DeviceCapabilities { create },
+            },
+            created: key.created_at,
+            description: key.description.clone(),
+            expires: key.expires_at,
+            expiry_seconds: key.expires_at.map(lifetime_ms).map(rounded_seconds),
+            id: key.id.to_string(),
+            invalid: key.revoked || key.is_expired(now) || (key.used && !key.reusable),
+            key_type: "auth".to_owned(),
+            revoked: key.revoked_at,
+            tags: key.tags.clone(),
+            user_id: key
+                .user_id
+                .filter(|_| !key.is_tagged())
+                .map(|id| id.to_string()),
+            ..Default::default()
+        }
+    }
+
+    pub fn of_client(client: &OauthClientRow) -> Self {
+        Self {
+            created: Timestamp::from_unix_ms(client.created_at_ms),
+            description: client.description.clone(),
+            id: client.id.clone(),
+            key_type: "client".to_owned(),
+            scopes: client.scopes.clone(),
+            tags: client.tags.clone(),
+            updated: client.updated_at_ms.map(Timestamp::from_unix_ms),
+            user_id: client.creator_id.map(|id| id.to_string()),
+            ..Default::default()
+        }
+    }
+}
