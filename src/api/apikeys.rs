@@ -3,7 +3,11 @@
 use std::collections::BTreeSet;
 
 use axum::extract::{Path, State as AxumState};
-use axum::{Extension, Json, Router, routing};
+use axum::{Extension, Json};
+use hydrascale_api_types::apikeys::{
+    self as endpoints, CreateRequest, ExpireRequest, KeyResponse, KeysResponse,
+};
+use hydrascale_api_types::{ApiKeyJson, Empty};
 use hydrascale_cluster::AuditEvent;
 use hydrascale_core::rights::{OwnerLimit, Rights};
 use hydrascale_core::state::State;
@@ -11,54 +15,24 @@ use hydrascale_core::state::secret::{PREFIX_DIGITS, SecretKind, SecretText};
 use hydrascale_core::types::{Timestamp, UserId};
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{CreateApiKey, DeleteApiKey, ExpireApiKey};
-use serde::{Deserialize, Serialize};
-use utoipa::ToSchema;
 
-use super::body::{IdText, JsonBody, Params, parse_id};
+use super::body::{JsonBody, Params, parse_id};
 use super::caller::Caller;
 use super::error::{ApiError, ErrorKind};
 use super::expiry::expiry;
-use super::json::{ApiKeyJson, Empty};
-use super::schema::Time;
+use super::routes::Routes;
 use super::state::{ApiState, ReadState};
 
 /// Maximum length of the name of a tag in a scope.
 const TAG_BYTES_MAX: usize = 128;
 
-pub(super) fn routes() -> Router<ApiState> {
-    Router::new()
-        .route("/apikey", routing::get(list).post(create))
-        .route("/apikey/scoped", routing::post(create_scoped))
-        .route("/apikey/expire", routing::post(expire))
-        .route("/apikey/{prefix}", routing::delete(delete))
-}
-
-#[derive(Serialize, ToSchema)]
-#[serde(rename_all = "camelCase")]
-pub(super) struct KeyResponse {
-    api_key: String,
-}
-
-#[derive(Serialize, ToSchema)]
-#[serde(rename_all = "camelCase")]
-pub(super) struct KeysResponse {
-    api_keys: Vec<ApiKeyJson>,
-}
-
-#[derive(Deserialize, ToSchema)]
-pub(super) struct CreateRequest {
-    #[schema(value_type = Option<Time>)]
-    expiration: Option<Timestamp>,
-    /// Lifetime in milliseconds, in place of `expiration`. It does not depend on the caller's clock.
-    #[serde(rename = "lifetimeMs")]
-    lifetime_ms: Option<u64>,
-    scopes: Option<BTreeSet<String>>,
-}
-
-#[derive(Deserialize, ToSchema)]
-pub(super) struct ExpireRequest {
-    prefix: Option<String>,
-    id: Option<IdText>,
+pub(super) fn routes() -> Routes {
+    Routes::default()
+        .serve(endpoints::LIST_API_KEYS, list)
+        .serve(endpoints::CREATE_API_KEY, create)
+        .serve(endpoints::CREATE_SCOPED_API_KEY, create_scoped)
+        .serve(endpoints::EXPIRE_API_KEY, expire)
+        .serve(endpoints::DELETE_API_KEY, delete)
 }
 
 async fn list(ReadState(state): ReadState) -> Json<KeysResponse> {
@@ -151,7 +125,7 @@ async fn delete(
     Ok(Json(Empty {}))
 }
 
-/// Returns the scopes of a new key, which are by default those of the caller's key.
+/// Returns the scopes of a new key, by default the scopes of the caller's key.
 fn new_scopes(
     caller: &Caller,
     state: &State,

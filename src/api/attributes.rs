@@ -1,58 +1,27 @@
 //! Routes `/node/{id}/posture` (posture attributes) and `/node/{id}/attributes` (entries of the
 //! node's `CapMap`). POST changes the attributes that it names; null deletes one.
 
+use axum::Json;
 use axum::extract::{Path, State as AxumState};
-use axum::{Json, Router, routing};
+use hydrascale_api_types::Empty;
+use hydrascale_api_types::attributes::{self as endpoints, ListResponse, SetRequest};
 use hydrascale_core::policy::{attribute_updates, built_in_attributes};
 use hydrascale_core::state::AttributeKind::{self, Assigned, Capability, Reported};
 use hydrascale_proto::state::v1::SetNodeAttributes;
 use hydrascale_proto::state::v1::command::Op;
-use serde::{Deserialize, Serialize};
-use serde_json::{Map, Value};
-use utoipa::ToSchema;
 
 use super::body::{JsonBody, parse_id};
 use super::error::{ApiError, ErrorKind};
-use super::json::Empty;
 use super::nodes::find;
+use super::routes::Routes;
 use super::state::{ApiState, ReadState};
 
-pub(super) fn routes() -> Router<ApiState> {
-    let posture = routing::get(list_posture).post(|api, id, body| set(Assigned, api, id, body));
-    let attributes = routing::get(list).post(|api, id, body| set(Capability, api, id, body));
-    Router::new()
-        .route("/node/{id}/posture", posture)
-        .route("/node/{id}/attributes", attributes)
-}
-
-#[derive(Deserialize, ToSchema)]
-pub(super) struct SetRequest {
-    #[schema(value_type = Object)]
-    attributes: Map<String, Value>,
-}
-
-#[derive(Default, Serialize, ToSchema)]
-pub(super) struct ListResponse {
-    attributes: Vec<AttributeJson>,
-}
-
-#[derive(Serialize, ToSchema)]
-#[schema(as = Attribute)]
-struct AttributeJson {
-    name: String,
-    value: Value,
-    source: &'static str,
-}
-
-impl ListResponse {
-    fn add<'a>(&mut self, source: &'static str, values: impl Iterator<Item = (&'a str, Value)>) {
-        let json = values.map(|(name, value)| AttributeJson {
-            name: name.to_owned(),
-            value,
-            source,
-        });
-        self.attributes.extend(json);
-    }
+pub(super) fn routes() -> Routes {
+    Routes::default()
+        .serve(endpoints::GET_NODE_POSTURE, list_posture)
+        .serve(endpoints::SET_NODE_POSTURE, set_posture)
+        .serve(endpoints::GET_NODE_ATTRIBUTES, list)
+        .serve(endpoints::SET_NODE_ATTRIBUTES, set_capabilities)
 }
 
 async fn list_posture(
@@ -89,6 +58,22 @@ async fn list(
     response.add("policy", values);
     response.add("administrator", node.attributes.of_kind(Capability));
     Ok(Json(response))
+}
+
+async fn set_posture(
+    api: AxumState<ApiState>,
+    id: Path<String>,
+    body: JsonBody<SetRequest>,
+) -> Result<Json<Empty>, ApiError> {
+    set(Assigned, api, id, body).await
+}
+
+async fn set_capabilities(
+    api: AxumState<ApiState>,
+    id: Path<String>,
+    body: JsonBody<SetRequest>,
+) -> Result<Json<Empty>, ApiError> {
+    set(Capability, api, id, body).await
 }
 
 async fn set(

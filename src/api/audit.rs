@@ -1,33 +1,24 @@
 //! Route `GET /audit`.
 
-use axum::{Json, Router, routing};
-use hydrascale_api_types::audit::{AuditRecord, AuditResult};
+use axum::Json;
+use hydrascale_api_types::audit::{self as endpoints, AuditRecord, AuditResult, RecordsResponse};
 use hydrascale_core::state::State;
 use hydrascale_core::types::Timestamp;
 use hydrascale_proto::state::v1::AuditRow;
-use serde::Serialize;
-use utoipa::ToSchema;
 
 use super::blocking::run_blocking;
 use super::body::Params;
 use super::error::ApiError;
-use super::state::{ApiState, ReadState};
+use super::routes::Routes;
+use super::state::ReadState;
 
 /// Default number of records in a page.
 const LIMIT: usize = 100;
 /// Maximum number of records in a page, which then usually has less than 1 MB.
 const LIMIT_MAX: usize = 1000;
 
-pub(super) fn routes() -> Router<ApiState> {
-    Router::new().route("/audit", routing::get(list))
-}
-
-#[derive(Serialize, ToSchema)]
-pub(super) struct RecordsResponse {
-    records: Vec<AuditRecord>,
-    /// Value of `before` or `after` for the next page; absent on the last one.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    next: Option<String>,
+pub(super) fn routes() -> Routes {
+    Routes::default().serve(endpoints::LIST_AUDIT_RECORDS, list)
 }
 
 /// Lists records, the newest first; with `after`, the oldest first.

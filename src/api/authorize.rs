@@ -5,6 +5,8 @@ use axum::extract::{RawPathParams, Request};
 use axum::http::StatusCode;
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
+use hydrascale_api_types::Permission::{Any, Operate, Read, ReadKeys, Write, WriteKeys};
+use hydrascale_api_types::Route;
 use hydrascale_cluster::{AuditEvent, Cluster, audit_name, with_limit};
 use hydrascale_core::rights::Rights;
 use hydrascale_core::state::State;
@@ -14,10 +16,8 @@ use hydrascale_net::client_address::ClientAddress;
 
 use super::caller::Caller;
 use super::error::ApiError;
-use super::fields::name_field;
-use super::route_table::{FOR_LIMITED_KEYS, Need, Route};
 
-/// Maximum length of a recorded path parameter, that of a DNS label. A longer one may be a secret.
+/// Maximum length of a recorded path parameter, as for a DNS label. A longer one may be a secret.
 const PARAMETER_BYTES_MAX: usize = 63;
 
 /// Passes a request to its handler if the caller has the route's permission.
@@ -25,10 +25,11 @@ pub(super) async fn run(
     cluster: &Cluster,
     state: &State,
     caller: &Caller,
-    (_, path, action, need): Route,
+    route: &Route,
     mut request: Request,
     next: Next,
 ) -> Response {
+    let (action, permission) = (route.action, route.permission);
     let parameters = request.extract_parts::<RawPathParams>().await.ok();
     let (target, target_rights) = find_target(state, action, parameters.as_ref());
     let source = request.extensions().get::<ClientAddress>();
@@ -38,23 +39,22 @@ pub(super) async fn run(
         action: action.to_owned(),
         target,
     };
-    let mut allowed = caller.require(need.rights_for(caller.rights), action);
-    if allowed.is_ok() && need.has_effect() {
+    let mut allowed = caller.require(permission.rights_for(caller.rights), action);
+    if allowed.is_ok() && permission.has_effect() {
         allowed = caller.require_authority(target_rights, "changing a user with this role");
     }
-    allowed =
-        allowed.and_then(|()| check_owner(state, caller, (path, action), parameters.as_ref()));
+    allowed = allowed.and_then(|()| check_owner(state, caller, route, parameters.as_ref()));
     if allowed.is_ok() && parameters.is_none() {
         allowed = Err(ApiError::bad_request("the path is not encoded in UTF-8").at("path"));
     }
-    let response = match (allowed, need) {
+    let response = match (allowed, permission) {
         (Err(error), _) => error.into_response(),
-        (Ok(()), Need::Operate(_)) => {
+        (Ok(()), Operate(_)) => {
             cluster.audit_request(&event).await;
             next.run(request).await
         }
-        (Ok(()), Need::Any | Need::Read(_) | Need::Write(_) | Need::ReadKeys | Need::WriteKeys) => {
-            let limit = match need.has_effect() {
+        (Ok(()), Any | Read(_) | Write(_) | ReadKeys | WriteKeys) => {
+            let limit = match permission.has_effect() {
                 true => caller.limit(cluster, state).await,
                 false => None,
             };
@@ -67,19 +67,32 @@ pub(super) async fn run(
         Some(error) if status == StatusCode::FORBIDDEN => {
             cluster.audit_refusal(event, &error.to_string());
         }
-        _ if need.has_effect() && status == StatusCode::NOT_FOUND && caller.owners.is_some() => {
+        _ if permission.has_effect()
+            && status == StatusCode::NOT_FOUND
+            && caller.owners.is_some() =>
+        {
             cluster.audit_refusal(
                 event,
                 "not among the nodes and keys to which the key is limited",
             );
         }
         // The text of another error repeats the input, which may be a secret.
-        _ if need.has_effect() && status.is_client_error() => {
+        _ if permission.has_effect() && status.is_client_error() => {
             cluster.audit_refusal(event, &status.to_string());
         }
         _ => {}
     }
-    name_field(path, response)
+    name_field(route, response)
+}
+
+/// Adds the field to a response about an invalid value, unless the handler has named one.
+fn name_field(route: &Route, response: Response) -> Response {
+    let error = response.extensions().get::<ApiError>();
+    let error = error.filter(|error| error.lacks_field());
+    match error.zip(route.validated_field) {
+        Some((error, field)) => error.clone().at(field).into_response(),
+        None => response,
+    }
 }
 
 /// Refuses a key that is limited to users or tags, unless the route supports the limit and its node
@@ -87,10 +100,10 @@ pub(super) async fn run(
 fn check_owner(
     state: &State,
     caller: &Caller,
-    (path, action): (&str, &str),
+    route: &Route,
     parameters: Option<&RawPathParams>,
 ) -> Result<(), ApiError> {
-    caller.require_within_limit(FOR_LIMITED_KEYS.contains(&path), action)?;
+    caller.require_within_limit(route.is_for_limited_keys, route.action)?;
     let id = parameters
         .into_iter()
         .flatten()
@@ -119,7 +132,7 @@ fn find_target(state: &State, action: &str, path: Option<&RawPathParams>) -> (St
         } else if let Some(node) = id("node").and_then(|id| state.node(NodeId(id))) {
             parts.push(format!("node {} ({})", node.id, node.given_name));
         } else if name == "prefix" {
-            // The value may be a whole key. Those of headscale have their secret after a dot.
+            // The value may be a whole key. Keys of headscale have their secret after a dot.
             let prefix = value.split('.').next().unwrap_or_default();
             parts.extend((prefix.len() <= PREFIX_DIGITS).then(|| format!("prefix {prefix}")));
         } else if name != "tailnet" && value.len() <= PARAMETER_BYTES_MAX {

@@ -4,21 +4,20 @@
 //! both.
 
 use std::collections::BTreeMap;
-use std::fmt;
 use std::str::FromStr;
 use std::time::Duration;
 
 use axum::body::{Body, Bytes, to_bytes};
 use axum::extract::{FromRequest, FromRequestParts, Query, Request};
 use axum::http::request::Parts;
-use hydrascale_core::state::POLICY_BYTES_MAX;
-use serde::de::{Deserialize, DeserializeOwned, Deserializer, Error, Visitor};
+use hydrascale_api_types::ROLES;
+use hydrascale_core::state::{POLICY_BYTES_MAX, UserRole};
+use serde::de::DeserializeOwned;
 use tokio::time::timeout;
-use utoipa::ToSchema;
 
 use super::error::{ApiError, ErrorKind};
 
-/// Time limit for receiving a body. It is below that of the request, whose error leaves open
+/// Time limit for receiving a body. It is below the timeout of the request, whose error leaves open
 /// whether a change was made.
 const BODY_TIMEOUT: Duration = Duration::from_secs(20);
 
@@ -172,41 +171,13 @@ pub(super) fn parse_id(text: &str, location: &str) -> Result<u64, ApiError> {
     })
 }
 
-/// Id in a body: text, or a number as sent by older clients. [`parse_id`] validates it.
-#[derive(Clone, Debug, Default, PartialEq, Eq, ToSchema)]
-#[schema(as = Id, description = "Whole number as text.", pattern = "^[0-9]+$", examples("1"))]
-pub(super) struct IdText(String);
-
-impl IdText {
-    pub(super) fn as_str(&self) -> &str {
-        &self.0
-    }
-}
-
-impl<'de> Deserialize<'de> for IdText {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        struct IdVisitor;
-
-        impl Visitor<'_> for IdVisitor {
-            type Value = IdText;
-
-            fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-                f.write_str("an id as text or number")
-            }
-
-            fn visit_str<E: Error>(self, text: &str) -> Result<IdText, E> {
-                Ok(IdText(text.to_owned()))
-            }
-
-            fn visit_u64<E: Error>(self, id: u64) -> Result<IdText, E> {
-                Ok(IdText(id.to_string()))
-            }
-
-            fn visit_i64<E: Error>(self, id: i64) -> Result<IdText, E> {
-                Ok(IdText(id.to_string()))
-            }
-        }
-
-        deserializer.deserialize_any(IdVisitor)
-    }
+/// Parses the name of a role.
+pub(super) fn parse_role(text: &str, location: &str) -> Result<UserRole, ApiError> {
+    let found = ROLES.iter().find(|(name, _)| *name == text);
+    found.map(|(_, role)| *role).ok_or_else(|| {
+        let shown: String = text.chars().take(64).collect();
+        let names = ROLES.map(|(name, _)| name).join(", ");
+        ApiError::bad_request(format!("invalid role {shown:?}: must be one of {names}"))
+            .at(location)
+    })
 }

@@ -2,17 +2,17 @@
 
 use std::time::Duration;
 
+use axum::Json;
 use axum::extract::{Path, State as AxumState};
-use axum::{Json, Router, routing};
+use hydrascale_api_types::c2n::{self as endpoints, ClientAnswer, LogRequest};
 use hydrascale_core::state::{Node, State};
 use hydrascale_maps::c2n::{AskError, ECHO};
-use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use tokio::time::Instant;
-use utoipa::ToSchema;
 
 use super::body::JsonBody;
 use super::error::{ApiError, ErrorKind};
+use super::routes::Routes;
 use super::state::{ApiState, ReadState};
 
 /// Time that a client has to answer: less than the default timeout of the command line.
@@ -22,7 +22,7 @@ const HEADERS_MAX: usize = 32;
 /// Maximum length of a client's text in an error, in characters: errors are logged.
 const QUOTED_CHARS_MAX: usize = 200;
 
-pub(super) fn routes() -> Router<ApiState> {
+pub(super) fn routes() -> Routes {
     let fixed = |line: &'static str| {
         move |AxumState(api): AxumState<ApiState>,
               ReadState(state): ReadState,
@@ -30,34 +30,11 @@ pub(super) fn routes() -> Router<ApiState> {
             ask(&api, find(&state, &id)?, line).await.map(Json)
         }
     };
-    Router::new()
-        .route("/node/{id}/debug/ping", routing::post(fixed(ECHO)))
-        .route(
-            "/node/{id}/debug/prefs",
-            routing::get(fixed("GET /debug/prefs")),
-        )
-        .route(
-            "/node/{id}/debug/sockstats",
-            routing::post(fixed("POST /sockstats")),
-        )
-        .route("/node/{id}/debug/log", routing::post(set_log))
-}
-
-#[derive(Serialize, ToSchema)]
-#[serde(rename_all = "camelCase")]
-pub(super) struct ClientAnswer {
-    node_id: String,
-    name: String,
-    latency_ms: u64,
-    /// Body of the client's response, safe to print on a terminal.
-    text: String,
-}
-
-#[derive(Deserialize, ToSchema)]
-pub(super) struct LogRequest {
-    component: String,
-    /// Duration of the verbose log; 0 ends it.
-    seconds: u32,
+    Routes::default()
+        .serve(endpoints::PING_NODE, fixed(ECHO))
+        .serve(endpoints::GET_NODE_PREFS, fixed("GET /debug/prefs"))
+        .serve(endpoints::NODE_SOCKSTATS, fixed("POST /sockstats"))
+        .serve(endpoints::SET_NODE_LOG, set_log)
 }
 
 async fn set_log(
@@ -111,22 +88,31 @@ async fn ask(api: &ApiState, node: &Node, line: &str) -> Result<ClientAnswer, Ap
         node_id: node.id.to_string(),
         name: node.given_name.clone(),
         latency_ms: start.elapsed().as_millis().try_into().unwrap_or(u64::MAX),
-        text: body(&answer).map_err(|text| refused(node, &text))?,
+        text: body(&answer).map_err(|error| refused(node, &error.to_string()))?,
     })
 }
 
-/// Returns the printable body of an HTTP response, as the error unless the status is 200.
-fn body(http: &[u8]) -> Result<String, String> {
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+enum AnswerError {
+    #[error("the answer is not an HTTP response")]
+    NotHttp,
+    /// The status is not 200; the text is the printable body.
+    #[error("{0}")]
+    Failed(String),
+}
+
+/// Returns the printable body of a successful HTTP response.
+fn body(http: &[u8]) -> Result<String, AnswerError> {
     let mut headers = [httparse::EMPTY_HEADER; HEADERS_MAX];
     let mut response = httparse::Response::new(&mut headers);
     let Ok(httparse::Status::Complete(head)) = response.parse(http) else {
-        return Err("the answer is not an HTTP response".to_owned());
+        return Err(AnswerError::NotHttp);
     };
     let text = printable(&String::from_utf8_lossy(&http[head..]));
     if response.code == Some(200) {
         Ok(text)
     } else {
-        Err(text)
+        Err(AnswerError::Failed(text))
     }
 }
 
@@ -158,7 +144,10 @@ mod tests {
         let answer = "HTTP/1.1 200 OK\r\n\r\n\"é\" \u{1b}[2J\r\u{9b}\u{202e}\n";
         let text = body(answer.as_bytes()).unwrap();
         assert_eq!(text.replace('\u{fffd}', "?"), "\"é\" ?[2J???\n");
-        assert_eq!(body(b"HTTP/1.1 500 X\r\n\r\nno"), Err("no".to_owned()));
+        assert_eq!(
+            body(b"HTTP/1.1 500 X\r\n\r\nno"),
+            Err(AnswerError::Failed("no".to_owned()))
+        );
         assert!(body(b"\xff").is_err() && body(b"").is_err());
     }
 

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use axum::extract::ConnectInfo;
+use hydrascale_api_types::role_name;
 use hydrascale_cluster::{Cluster, audit_name};
 use hydrascale_core::policy::Owner;
 use hydrascale_core::rights::{OwnerLimit, Rights};
@@ -11,7 +12,6 @@ use hydrascale_core::types::UserId;
 use hydrascale_proto::state::v1::OauthTokenRow;
 
 use super::error::{ApiError, ErrorKind};
-use super::json::role_name;
 
 /// User ID of the process that has connected to the local socket; its requests have it as
 /// `ConnectInfo`.
@@ -141,7 +141,7 @@ impl Caller {
         Ok(())
     }
 
-    /// Returns true unless the key is limited to other users or tags than those of an object.
+    /// Returns true unless the key is limited to other users or tags than the owners of an object.
     pub(super) fn sees(&self, user: Option<UserId>, tags: &[String]) -> bool {
         self.owners
             .as_ref()

@@ -1,53 +1,24 @@
 //! Routes of the cluster's certificate from an ACME authority.
 
+use axum::Json;
 use axum::extract::State as AxumState;
-use axum::routing::{get, post};
-use axum::{Json, Router};
+use hydrascale_api_types::certificate::{self as endpoints, EnableRequest, StatusJson};
 use hydrascale_core::state::State;
 use hydrascale_core::types::Timestamp;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{AcmeChallengeType, AcmeMode, RenewAcmeCertificate, SetAcmeMode};
-use serde::{Deserialize, Serialize};
-use utoipa::ToSchema;
 
 use super::body::JsonBody;
 use super::error::ApiError;
-use super::schema::Time;
+use super::routes::Routes;
 use super::state::{ApiState, ReadState};
 
-pub(super) fn routes() -> Router<ApiState> {
-    Router::new()
-        .route("/certificate", get(status))
-        .route("/certificate/enable", post(enable))
-        .route("/certificate/disable", post(disable))
-        .route("/certificate/renew", post(renew))
-}
-
-#[derive(Default, Deserialize, ToSchema)]
-#[serde(default, rename_all = "camelCase")]
-pub(super) struct EnableRequest {
-    tls_only: bool,
-}
-
-#[derive(Serialize, ToSchema)]
-#[serde(rename_all = "camelCase")]
-pub(super) struct StatusJson {
-    mode: &'static str,
-    hostname: Option<String>,
-    directory_url: Option<String>,
-    profile: Option<String>,
-    challenge_type: Option<&'static str>,
-    account_url: Option<String>,
-    order_url: Option<String>,
-    #[schema(value_type = Option<Time>)]
-    not_after: Option<Timestamp>,
-    #[schema(value_type = Option<Time>)]
-    renew_at: Option<Timestamp>,
-    #[schema(value_type = Option<Time>)]
-    next_attempt: Option<Timestamp>,
-    /// Certificate chain in PEM.
-    chain: Option<String>,
-    warnings: Vec<String>,
+pub(super) fn routes() -> Routes {
+    Routes::default()
+        .serve(endpoints::GET_CERTIFICATE, status)
+        .serve(endpoints::ENABLE_CERTIFICATE, enable)
+        .serve(endpoints::DISABLE_CERTIFICATE, disable)
+        .serve(endpoints::RENEW_CERTIFICATE, renew)
 }
 
 type Answer = Result<Json<StatusJson>, ApiError>;
@@ -107,15 +78,18 @@ fn status_json(api: &ApiState, state: &State) -> StatusJson {
             AcmeMode::Off => "off",
             AcmeMode::TlsAndPlain => "tls-and-plain",
             AcmeMode::TlsOnly => "tls-only",
-        },
+        }
+        .to_owned(),
         hostname: settings.map(|it| it.hostname.clone()),
         directory_url: settings.map(|it| it.directory_url.clone()),
         profile: settings.map(|it| it.profile.clone()),
-        challenge_type: settings.map(|it| match it.challenge_type() {
-            AcmeChallengeType::Http => "HTTP-01",
-            AcmeChallengeType::TlsAlpn => "TLS-ALPN-01",
-            AcmeChallengeType::Dns => "DNS-01",
-        }),
+        challenge_type: settings
+            .map(|it| match it.challenge_type() {
+                AcmeChallengeType::Http => "HTTP-01",
+                AcmeChallengeType::TlsAlpn => "TLS-ALPN-01",
+                AcmeChallengeType::Dns => "DNS-01",
+            })
+            .map(str::to_owned),
         account_url: progress.account.map(|it| it.url),
         order_url: progress.order.map(|it| it.url),
         not_after: certificate.map(|it| Timestamp::from_unix_ms(it.not_after_ms)),

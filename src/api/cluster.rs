@@ -1,7 +1,6 @@
 //! Routes for cluster administration: status, join tokens, members, keys and upgrades.
 
 mod backup;
-pub mod json;
 mod keys;
 mod members;
 mod time;
@@ -9,20 +8,19 @@ mod upgrade;
 
 use std::time::Duration;
 
+use axum::Json;
 use axum::extract::{Path, State as AxumState};
-use axum::routing::{delete, get, post};
-use axum::{Json, Router};
 use data_encoding::HEXLOWER;
-use hydrascale_api_types::cluster::ClusterReport;
-use serde::Serialize;
-use utoipa::ToSchema;
+use hydrascale_api_types::Empty;
+use hydrascale_api_types::cluster::{
+    self as endpoints, ClusterReport, CreateJoinToken, CreatedJoinToken, Digest, JoinTokens,
+};
 
-use self::json::{CreateJoinToken, CreatedJoinToken, JoinTokens};
 use super::blocking::run_blocking;
 use super::body::JsonBody;
 use super::error::ApiError;
 use super::expiry::expiry;
-use super::json::Empty;
+use super::routes::Routes;
 use super::state::{ApiState, ReadState};
 
 /// Default lifetime of a join token.
@@ -30,37 +28,33 @@ const TOKEN_TTL: Duration = Duration::from_secs(3600);
 /// Maximum lifetime of a join token, which gives a host access to all data of the cluster.
 const TOKEN_TTL_MAX: Duration = Duration::from_secs(7 * 24 * 3600);
 
-pub(super) fn routes() -> Router<ApiState> {
-    let tokens = get(list_join_tokens).post(create_join_token);
-    Router::new()
-        .route("/cluster/status", get(status))
-        .route("/cluster/digest", get(digest))
-        .route("/cluster/backup", get(backup::get))
-        .route("/cluster/join-token", tokens)
-        .route("/cluster/join-token/{id}", delete(revoke_join_token))
-        .route("/cluster/sealing-key", post(keys::reseal))
-        .route("/cluster/token-key", post(keys::rotate_token_key))
-        .route("/cluster/certificates", post(keys::renew_certificates))
-        .route("/cluster/authority", post(keys::rotate_authority))
-        .route("/cluster/time", get(time::preview).post(time::reset))
-        .route("/cluster/leader", post(members::lead))
-        .route("/cluster/upgrade/finalize", post(upgrade::finalize))
-        .route("/cluster/replica/{id}/promote", post(members::promote))
-        .route("/cluster/replica/{id}/demote", post(members::demote))
-        .route("/cluster/replica/{id}/remove", post(members::remove))
-        .route("/cluster/replica/{id}/replace", post(members::replace))
-        .route("/cluster/replica/{id}/drain", post(members::drain))
-        .route("/cluster/replica/{id}/undrain", post(members::undrain))
+pub(super) fn routes() -> Routes {
+    Routes::default()
+        .serve(endpoints::GET_CLUSTER_STATUS, status)
+        .serve(endpoints::GET_CLUSTER_DIGEST, digest)
+        .serve(endpoints::GET_BACKUP, backup::get)
+        .serve(endpoints::LIST_JOIN_TOKENS, list_join_tokens)
+        .serve(endpoints::CREATE_JOIN_TOKEN, create_join_token)
+        .serve(endpoints::REVOKE_JOIN_TOKEN, revoke_join_token)
+        .serve(endpoints::ROTATE_SEALING_KEY, keys::reseal)
+        .serve(endpoints::ROTATE_TOKEN_KEY, keys::rotate_token_key)
+        .serve(endpoints::PREVIEW_TIME_RESET, time::preview)
+        .serve(endpoints::RESET_TIME, time::reset)
+        .serve(endpoints::RENEW_PEER_CERTIFICATES, keys::renew_certificates)
+        .serve(endpoints::ROTATE_AUTHORITY, keys::rotate_authority)
+        .serve(endpoints::TRANSFER_LEADERSHIP, members::lead)
+        .serve(endpoints::FINALIZE_UPGRADE, upgrade::finalize)
+        .serve(endpoints::PROMOTE_REPLICA, members::promote)
+        .serve(endpoints::DEMOTE_REPLICA, members::demote)
+        .serve(endpoints::REMOVE_REPLICA, members::remove)
+        .serve(endpoints::REPLACE_REPLICA, members::replace)
+        .serve(endpoints::DRAIN_REPLICA, members::drain)
+        .serve(endpoints::UNDRAIN_REPLICA, members::undrain)
 }
 
 /// Returns the cluster status as known by this replica, which need not be the leader.
 async fn status(AxumState(api): AxumState<ApiState>) -> Json<ClusterReport> {
     Json(api.cluster.report())
-}
-
-#[derive(Serialize, ToSchema)]
-pub(super) struct Digest {
-    digest: String,
 }
 
 /// Returns a hash of the whole state, to compare replicas: equal if they have applied the same

@@ -1,29 +1,25 @@
 //! Routes of device approval.
 
+use axum::Json;
 use axum::extract::{Path, State as AxumState};
-use axum::{Json, Router, routing};
+use hydrascale_api_types::NodeView;
+use hydrascale_api_types::device_approval::{self as endpoints, Setting};
+use hydrascale_api_types::nodes::NodeResponse;
 use hydrascale_cluster::AuditEvent;
 use hydrascale_core::types::NodeId;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{ApproveNode, SetDeviceApproval};
-use serde::{Deserialize, Serialize};
-use utoipa::ToSchema;
 
 use super::body::{JsonBody, parse_id};
 use super::error::ApiError;
-use super::json::NodeView;
-use super::nodes::NodeResponse;
+use super::nodes::node_after;
+use super::routes::Routes;
 use super::state::{ApiState, ReadState};
 
-pub(super) fn routes() -> Router<ApiState> {
-    Router::new()
-        .route("/device-approval", routing::get(get).put(set))
-        .route("/node/{id}/approve", routing::post(approve))
-}
-
-#[derive(Deserialize, Serialize, ToSchema)]
-pub(super) struct Setting {
-    required: bool,
+pub(super) fn routes() -> Routes {
+    Routes::default()
+        .serve(endpoints::GET_DEVICE_APPROVAL, get)
+        .serve(endpoints::SET_DEVICE_APPROVAL, set)
 }
 
 async fn get(ReadState(state): ReadState) -> Json<Setting> {
@@ -41,14 +37,14 @@ async fn set(
     Ok(Json(Setting { required }))
 }
 
-async fn approve(
+pub(super) async fn approve(
     AxumState(api): AxumState<ApiState>,
     Path(id): Path<String>,
 ) -> Result<Json<NodeResponse>, ApiError> {
     let node_id = parse_id(&id, "path.nodeId")?;
     let op = Op::ApproveNode(ApproveNode { node_id });
     api.cluster.propose(op).await?;
-    NodeResponse::after(&api, NodeId(node_id), NodeView::Single)
+    node_after(&api, NodeId(node_id), NodeView::Single)
 }
 
 #[cfg(test)]

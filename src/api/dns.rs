@@ -2,74 +2,29 @@
 
 use std::net::IpAddr;
 
+use axum::Json;
 use axum::extract::{Path, State as AxumState};
-use axum::{Json, Router, routing};
+use hydrascale_api_types::Empty;
+use hydrascale_api_types::dns::{
+    self as endpoints, CreateRequest, RecordJson, RecordResponse, RecordsResponse, Source,
+};
 use hydrascale_cluster::AuditEvent;
 use hydrascale_config::parse_ascii_domain;
 use hydrascale_core::dns::{configured_records, node_by_name};
 use hydrascale_core::tailcfg::DnsRecord;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{AddDnsRecord, DeleteDnsRecords};
-use serde::{Deserialize, Serialize};
-use utoipa::ToSchema;
 
 use super::body::{JsonBody, Params};
 use super::error::{ApiError, ErrorKind};
-use super::json::Empty;
+use super::routes::Routes;
 use super::state::{ApiState, ReadState};
 
-pub(super) fn routes() -> Router<ApiState> {
-    Router::new()
-        .route("/dns/record", routing::get(list).post(create))
-        .route("/dns/record/{name}", routing::delete(delete))
-}
-
-/// Place in which a record is defined and can be changed.
-#[derive(Clone, Copy, Serialize, ToSchema)]
-#[serde(rename_all = "lowercase")]
-#[schema(as = DnsRecordSource)]
-enum Source {
-    Config,
-    File,
-    Api,
-}
-
-#[derive(Serialize, ToSchema)]
-#[schema(as = DnsRecord)]
-struct RecordJson {
-    name: String,
-    r#type: String,
-    value: String,
-    source: Source,
-}
-
-impl RecordJson {
-    fn new(record: DnsRecord, source: Source) -> Self {
-        Self {
-            name: record.name,
-            r#type: record.r#type,
-            value: record.value,
-            source,
-        }
-    }
-}
-
-#[derive(Serialize, ToSchema)]
-pub(super) struct RecordResponse {
-    record: RecordJson,
-}
-
-#[derive(Serialize, ToSchema)]
-pub(super) struct RecordsResponse {
-    records: Vec<RecordJson>,
-}
-
-#[derive(Default, Deserialize, ToSchema)]
-#[serde(default)]
-pub(super) struct CreateRequest {
-    name: String,
-    r#type: Option<String>,
-    value: String,
+pub(super) fn routes() -> Routes {
+    Routes::default()
+        .serve(endpoints::LIST_DNS_RECORDS, list)
+        .serve(endpoints::CREATE_DNS_RECORD, create)
+        .serve(endpoints::DELETE_DNS_RECORDS, delete)
 }
 
 async fn list(

@@ -19,6 +19,9 @@ use axum::http::request::Parts;
 use axum::response::{IntoResponse, Response};
 use axum::routing::post;
 use bytes::Bytes;
+use hydrascale_api_types::Route;
+use hydrascale_api_types::apikeys::{KeysResponse, LIST_API_KEYS};
+use hydrascale_api_types::session::GET_SESSION;
 use hydrascale_net::acceptor::Connection;
 use hydrascale_net::client_address::ClientAddress;
 use hydrascale_proto::HEADSCALE_DESCRIPTORS;
@@ -32,7 +35,7 @@ use tokio::sync::Semaphore;
 use tonic::Code;
 use tower::ServiceExt;
 
-use self::methods::{Fields, METHODS, build_request};
+use self::methods::{Fields, build_request, find_route};
 use super::blocking::run_blocking;
 use super::error::{ApiError, ErrorKind};
 use super::limits::Admission;
@@ -117,10 +120,10 @@ async fn handle(
             (status.code(), status.into_http())
         }
     };
-    let known = METHODS.iter().find(|entry| entry.0 == name);
+    let known = find_route(&name).and_then(|route| route.grpc);
     service
         .metrics
-        .calls(known.map_or("unknown", |entry| entry.0), code)
+        .calls(known.unwrap_or("unknown"), code)
         .inc();
     response
 }
@@ -133,18 +136,16 @@ fn copy_extension<T: Clone + Send + Sync + 'static>(from: &Parts, to: &mut Reque
 
 impl Service {
     async fn call(&self, name: &str, request: Request) -> Result<Response, Refused> {
-        let entry = METHODS.iter().find(|entry| entry.0 == name);
         let method = self.descriptor.methods().find(|it| it.name() == name);
-        let Some(((_, verb, path), method)) = entry.zip(method) else {
+        let Some((route, method)) = find_route(name).zip(method) else {
             let detail = "there is no such method: this server has the gRPC API of headscale 0.29";
             return Err(ApiError::new(ErrorKind::MethodNotAllowed, detail).into());
         };
         let (call, body) = request.into_parts();
         // Before the message is read, so that unknown callers occupy no memory. The unread response
         // counts as an open request of the caller.
-        let session = self
-            .start(&call, "GET", "/session?consistency=stale", Fields::new())
-            .await?;
+        let stale = Fields::from_iter([("consistency".to_owned(), "stale".into())]);
+        let session = self.start(&call, &GET_SESSION.route, stale).await?;
         let mut fields = wire::read(method.input(), body).await?;
         drop(session);
         if name == "DeleteApiKey"
@@ -153,7 +154,7 @@ impl Service {
         {
             fields.insert("prefix".to_owned(), self.key_prefix(&call, &id).await?);
         }
-        let (head, body) = self.start(&call, verb, path, fields).await?.into_parts();
+        let (head, body) = self.start(&call, route, fields).await?.into_parts();
         // Not earlier: a call that waits for a limit of its caller must not delay other callers.
         let _slot = self.calls.acquire().await;
         let mut message = self
@@ -173,11 +174,10 @@ impl Service {
     async fn start(
         &self,
         call: &Parts,
-        verb: &str,
-        path: &str,
+        route: &Route,
         fields: Fields,
     ) -> Result<Response, Refused> {
-        let mut request = build_request(verb, path, fields)?;
+        let mut request = build_request(route, fields)?;
         let headers = request.headers_mut();
         headers.clone_from(&call.headers);
         headers.remove(CONTENT_LENGTH);
@@ -194,12 +194,15 @@ impl Service {
 
     /// Returns the prefix of an API key: REST cannot delete a key by its id.
     async fn key_prefix(&self, call: &Parts, id: &Value) -> Result<Value, Refused> {
-        let list = self.start(call, "GET", "/apikey", Fields::new()).await?;
+        let list = self
+            .start(call, &LIST_API_KEYS.route, Fields::new())
+            .await?;
         let list = read_json(list.into_body()).await?;
-        let list: Value = serde_json::from_slice(&list).map_err(wire::internal)?;
-        let mut keys = list["apiKeys"].as_array().into_iter().flatten();
+        let list: KeysResponse = serde_json::from_slice(&list).map_err(wire::internal)?;
+        let wanted = id.as_str().and_then(|id| id.parse::<u64>().ok());
+        let key = list.api_keys.into_iter().find(|key| Some(key.id) == wanted);
         let unknown = || ApiError::not_found(format!("API key not found: no id {id}"));
-        Ok(keys.find(|key| key["id"] == *id).ok_or_else(unknown)?["prefix"].clone())
+        Ok(key.ok_or_else(unknown)?.prefix.into())
     }
 
     async fn convert(&self, kind: MessageDescriptor, json: Bytes) -> Result<Bytes, ApiError> {

@@ -1,21 +1,14 @@
 //! Route `GET /health`.
 
-use axum::{Json, Router, routing};
-use serde::Serialize;
-use utoipa::ToSchema;
+use axum::Json;
+use hydrascale_api_types::health::{self as endpoints, HealthResponse};
 
 use super::error::{ApiError, ErrorKind};
-use super::state::{ApiState, ReadState};
+use super::routes::Routes;
+use super::state::ReadState;
 
-pub(super) fn routes() -> Router<ApiState> {
-    Router::new().route("/health", routing::get(get))
-}
-
-#[derive(Serialize, ToSchema)]
-#[serde(rename_all = "camelCase")]
-pub(super) struct HealthResponse {
-    /// True if the state can be read; the name is headscale's.
-    database_connectivity: bool,
+pub(super) fn routes() -> Routes {
+    Routes::default().serve(endpoints::HEALTH, get)
 }
 
 /// Succeeds if the state could be read with the requested consistency, and a tailnet exists.

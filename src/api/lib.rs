@@ -19,17 +19,15 @@ mod body;
 mod c2n;
 mod caller;
 mod certificate;
-pub mod cluster;
+mod cluster;
 mod credential;
 pub mod debug;
 mod device_approval;
 mod dns;
 mod error;
 mod expiry;
-mod fields;
 pub mod grpc;
 mod health;
-mod json;
 mod limits;
 mod logins;
 mod migration;
@@ -41,8 +39,7 @@ mod pending_logins;
 mod policy;
 mod preauthkeys;
 mod recheck;
-mod route_table;
-mod schema;
+mod routes;
 mod session;
 mod state;
 mod users;
@@ -68,6 +65,7 @@ use axum::http::{HeaderMap, HeaderName, HeaderValue, Uri};
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 use axum::{Extension, Router, middleware};
+use hydrascale_api_types::{Route, V1, V2};
 use hydrascale_core::state::State;
 use tracing::Instrument;
 
@@ -77,7 +75,7 @@ pub use self::caller::LocalUser;
 use self::credential::{AcceptsOauth, Credential};
 use self::error::{ApiError, ErrorKind};
 pub use self::limits::ApiLimits;
-use self::route_table::Route;
+use self::routes::Routes;
 use self::state::ReadState;
 pub use self::state::{Access, ApiState};
 use hydrascale_cluster::Cluster;
@@ -94,9 +92,6 @@ const MIN_INDEX_WAIT: Duration = Duration::from_secs(5);
 /// Maximum duration of a request (headscale's `HTTPTimeout`).
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Routes that respond from local state, because they must work without a leader.
-const LOCAL_ROUTES: [&str; 1] = ["/cluster/status"];
-
 /// Returns the routes under `/api`, to be merged into a listener's router.
 pub fn router(api: ApiState) -> Router {
     let authentication = middleware::from_fn_with_state(api.clone(), authenticate);
@@ -106,32 +101,32 @@ pub fn router(api: ApiState) -> Router {
             .fallback(|| async { error::no_such_route() })
             .layer(authentication.clone())
     };
-    let routes = Router::new()
-        .merge(health::routes())
-        .merge(audit::routes())
-        .merge(session::routes())
-        .merge(users::routes())
-        .merge(preauthkeys::routes())
-        .merge(apikeys::routes())
-        .merge(dns::routes())
-        .merge(c2n::routes())
-        .merge(certificate::routes())
-        .merge(nodes::routes())
-        .merge(device_approval::routes())
-        .merge(oidc::routes())
-        .merge(attributes::routes())
-        .merge(logins::routes())
-        .merge(pending_logins::routes())
-        .merge(policy::routes())
-        .merge(migration::routes())
-        .merge(cluster::routes());
-    let routes_v2 = protect(v2::routes(&api)).layer(middleware::map_response(v2::render_error));
+    let routes_v2 = protect(v2::router(&api)).layer(middleware::map_response(v2::render_error));
     Router::new()
-        .nest("/api/v1", protect(routes))
-        .nest(v2::PREFIX, routes_v2.layer(Extension(AcceptsOauth)))
+        .nest(V1, protect(v1_routes().into_router()))
+        .nest(V2, routes_v2.layer(Extension(AcceptsOauth)))
         .merge(v2::oauth_token::routes())
         .with_state(api)
         .merge(openapi::routes())
+}
+
+fn v1_routes() -> Routes {
+    Routes::default()
+        .merge(health::routes())
+        .merge(session::routes())
+        .merge(audit::routes())
+        .merge(users::routes())
+        .merge(oidc::routes())
+        .merge(preauthkeys::routes())
+        .merge(apikeys::routes())
+        .merge(nodes::routes())
+        .merge(logins::routes())
+        .merge(device_approval::routes())
+        .merge(dns::routes())
+        .merge(policy::routes())
+        .merge(migration::routes())
+        .merge(certificate::routes())
+        .merge(cluster::routes())
 }
 
 /// Authenticates a request and passes it to its handler, or responds with an error.
@@ -147,10 +142,7 @@ async fn authenticate(
         http.method = %request.method(),
         http.route = route.map(MatchedPath::as_str),
     );
-    let route = match route.and_then(|path| path.as_str().strip_prefix(v2::PREFIX)) {
-        Some(path) => v2::route_table::find(request.method(), path),
-        None => route_table::find(request.method(), route.map(MatchedPath::as_str)),
-    };
+    let route = routes::find(request.method().as_str(), route.map(MatchedPath::as_str));
     if let Some(parent) = trusted_parent(&api, request.headers()) {
         continue_trace(&span, parent);
     }
@@ -171,13 +163,12 @@ async fn authenticate(
 /// with valid credentials learns that a route does not exist.
 async fn respond(
     api: &ApiState,
-    route: Result<Route, ApiError>,
+    route: Result<&Route, ApiError>,
     request: Request,
     next: Next,
 ) -> Response {
-    let has_effect = route.as_ref().is_ok_and(|(.., need)| need.has_effect());
     let (mut parts, body) = request.into_parts();
-    let (state, caller) = match identify(api, &parts, has_effect).await {
+    let (state, caller) = match identify(api, &parts, route.as_ref().ok().copied()).await {
         Ok(identified) => identified,
         Err(error) => {
             api.record_refusal(&parts.extensions, &error);
@@ -196,9 +187,7 @@ async fn respond(
             let handle =
                 |request| authorize::run(&api.cluster, &state, &caller, route, request, next);
             let run = Box::pin(recheck::run(api, &caller, request, handle));
-            api.limits
-                .run(&caller.name, limits::is_expensive(route), run)
-                .await
+            api.limits.run(&caller.name, route.is_expensive, run).await
         }
         Err(error) => error.into_response(),
     };
@@ -218,8 +207,8 @@ fn record_use(api: &ApiState, request: &Parts, caller: &Caller) {
     }
 }
 
-/// Returns the parent span in the headers of an authenticated request. That of other callers is
-/// ignored, because it decides which traces are exported.
+/// Returns the parent span in the headers of an authenticated request. The header of other callers
+/// is ignored, because it decides which traces are exported.
 fn trusted_parent<'a>(api: &ApiState, headers: &'a HeaderMap) -> Option<&'a str> {
     let parent = headers.get(TRACEPARENT)?.to_str().ok()?;
     let is_known = match api.access {
@@ -238,15 +227,16 @@ fn trusted_parent<'a>(api: &ApiState, headers: &'a HeaderMap) -> Option<&'a str>
 async fn identify(
     api: &ApiState,
     request: &Parts,
-    has_effect: bool,
+    route: Option<&Route>,
 ) -> Result<(Arc<State>, Caller), ApiError> {
     let key = match api.access {
         Access::ApiKey => Some(Credential::read(&request.headers, &request.extensions)?),
         Access::LocalTrust => None,
     };
     // A write or a backup with a revoked key must fail on a replica that is cut off, too.
+    let has_effect = route.is_some_and(|route| route.permission.has_effect());
     let is_write = has_effect && (key.is_some() || !request.method.is_safe());
-    let stale = is_stale_read(&request.uri)? && !is_write;
+    let stale = is_stale_read(&request.uri, route)? && !is_write;
     let now = api.clock.now();
     let verify = |state: &State| match &key {
         Some(key) => key.verify(state, now),
@@ -276,7 +266,7 @@ async fn identify(
     Ok((state, caller))
 }
 
-fn is_stale_read(uri: &Uri) -> Result<bool, ApiError> {
+fn is_stale_read(uri: &Uri, route: Option<&Route>) -> Result<bool, ApiError> {
     let query = uri.query().unwrap_or("");
     let value = query
         .split('&')
@@ -284,7 +274,7 @@ fn is_stale_read(uri: &Uri) -> Result<bool, ApiError> {
     match value {
         Some("stale") => Ok(true),
         Some("linearizable") => Ok(false),
-        None => Ok(LOCAL_ROUTES.iter().any(|route| uri.path().ends_with(route))),
+        None => Ok(route.is_some_and(|route| route.works_without_leader)),
         Some(_) => {
             let detail = "consistency must be linearizable (the default) or stale";
             Err(ApiError::bad_request(detail).at("query.consistency"))

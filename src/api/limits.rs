@@ -1,5 +1,5 @@
-//! Limits that result in status 429. Those of valid credentials apply to each caller alone, so that
-//! no caller can lock out another.
+//! Limits that result in status 429. With valid credentials, each caller has separate limits, so
+//! that no caller can lock out another.
 
 use std::collections::HashMap;
 use std::net::IpAddr;
@@ -26,41 +26,20 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::timeout;
 
 use super::error::{ApiError, ErrorKind};
-use super::route_table::Route;
 
 /// Maximum number of unfinished requests of a caller, each of which holds a body in memory.
 /// Terraform sends 10 at once.
 pub(super) const REQUESTS_MAX: usize = 256;
-/// Maximum number of running [`EXPENSIVE`] requests of a caller, each of which occupies a core.
+/// Maximum number of running expensive requests of a caller, each of which occupies a core.
 pub(super) const EXPENSIVE_MAX: usize = 4;
 /// Maximum time for which a further one waits: a third of the time limit of a request.
 const EXPENSIVE_WAIT: Duration = Duration::from_secs(10);
-/// Actions or paths of the route tables that evaluate a policy or read the whole state.
-pub(super) const EXPENSIVE: &[&str] = &[
-    "audit.list",
-    "auth.list",
-    "cluster.backup",
-    "cluster.digest",
-    "policy.access",
-    "policy.check",
-    "policy.explain",
-    "policy.preview",
-    "policy.roll_back",
-    "policy.set",
-    "tailnet.export",
-    "tailnet.import",
-    "/tailnet/{tailnet}/devices",
-];
 /// Rate and burst of the requests of a source with a credential that this replica does not know.
 /// Each causes a request to the leader, because the credential may be new.
 const UNKNOWN_CREDENTIALS: Quota = Quota::per_second(NonZeroU32::new(10).expect("not zero"))
     .allow_burst(NonZeroU32::new(200).expect("not zero"));
 /// Maximum number of sources with a rate of their own; further ones share one.
 const SOURCES_MAX: usize = 4096;
-
-pub(super) fn is_expensive((_, path, action, _): Route) -> bool {
-    EXPENSIVE.contains(&action) || EXPENSIVE.contains(&path)
-}
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, EncodeLabelValue)]
 enum Limit {
@@ -91,7 +70,8 @@ tokio::task_local! {
 }
 
 impl Admission {
-    /// Returns that of the running request, for work that continues if the caller disconnects.
+    /// Returns the admission of the running request, for work that continues if the caller
+    /// disconnects.
     pub(super) fn current() -> Option<Arc<Self>> {
         ADMISSION.try_with(Arc::clone).ok()
     }

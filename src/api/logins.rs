@@ -3,8 +3,13 @@
 
 use std::sync::Arc;
 
+use axum::Json;
 use axum::extract::State as AxumState;
-use axum::{Json, Router, routing};
+use hydrascale_api_types::logins::{
+    self as endpoints, DebugNodeRequest, DebugNodeResponse, DecisionRequest, RegisterRequest,
+};
+use hydrascale_api_types::nodes::NodeResponse;
+use hydrascale_api_types::{Empty, NodeView, UserJson};
 use hydrascale_cluster::{AuditEvent, Cluster};
 use hydrascale_core::policy::Owner;
 use hydrascale_core::state::secret::{AuthId, AuthIdParseError};
@@ -14,49 +19,26 @@ use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{
     ApproveLogin, DecideSshCheck, RegisterMethod, RejectLogin, StartLogin, TagGrant,
 };
-use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
-use utoipa::ToSchema;
+use serde_json::json;
 
 use super::body::{JsonBody, Params};
 use super::error::ApiError;
-use super::json::{Empty, NodeView, UserJson};
-use super::nodes::{NodeResponse, unreadable_policy};
+use super::nodes::{node_after, unreadable_policy};
+use super::pending_logins;
+use super::routes::Routes;
 use super::state::{ApiState, ReadState};
 
 /// Capability version of a debug login: one that is certainly supported.
 const DEBUG_CAPVER: u32 = 113;
 
-pub(super) fn routes() -> Router<ApiState> {
-    Router::new()
-        .route("/node/register", routing::post(register_by_query))
-        .route("/auth/register", routing::post(register))
-        .route("/auth/approve", routing::post(approve))
-        .route("/auth/reject", routing::post(reject))
-        .route("/debug/node", routing::post(debug_node))
-}
-
-#[derive(Deserialize, ToSchema)]
-#[serde(rename_all = "camelCase")]
-pub(super) struct RegisterRequest {
-    user: Option<String>,
-    #[serde(alias = "auth_id")]
-    auth_id: Option<String>,
-}
-
-#[derive(Deserialize, ToSchema)]
-#[serde(rename_all = "camelCase")]
-pub(super) struct DecisionRequest {
-    #[serde(alias = "auth_id")]
-    auth_id: Option<String>,
-}
-
-#[derive(Deserialize, ToSchema)]
-pub(super) struct DebugNodeRequest {
-    user: Option<String>,
-    key: Option<String>,
-    name: Option<String>,
-    routes: Option<Vec<String>>,
+pub(super) fn routes() -> Routes {
+    Routes::default()
+        .serve(endpoints::REGISTER_NODE, register_by_query)
+        .serve(endpoints::LIST_PENDING_LOGINS, pending_logins::list)
+        .serve(endpoints::AUTH_REGISTER, register)
+        .serve(endpoints::AUTH_APPROVE, approve)
+        .serve(endpoints::AUTH_REJECT, reject)
+        .serve(endpoints::DEBUG_CREATE_NODE, debug_node)
 }
 
 async fn register(
@@ -94,7 +76,7 @@ async fn approve_for(
         tag_grant: tag_grant(&api.cluster, state, user_id, auth_id).await?,
     });
     let done = api.cluster.propose(op).await?;
-    NodeResponse::after(api, NodeId(done.id), NodeView::Single)
+    node_after(api, NodeId(done.id), NodeView::Single)
 }
 
 /// Returns the requested tags of a login that the policy grants to the user.
@@ -163,13 +145,6 @@ async fn decide_ssh_check(
         .await?;
     tracing::info!(src, dst, approved, "ssh check decided");
     Ok(Json(Empty {}))
-}
-
-#[derive(Serialize, ToSchema)]
-pub(super) struct DebugNodeResponse {
-    /// Fields of a node; the id is 0 and the times are null.
-    #[schema(value_type = Object)]
-    node: Value,
 }
 
 /// Starts a login of a fictitious node, to test its approval.

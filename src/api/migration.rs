@@ -2,11 +2,11 @@
 
 use std::sync::Arc;
 
+use axum::Json;
 use axum::body::to_bytes;
 use axum::extract::{Request, State as AxumState};
 use axum::response::{IntoResponse, Response};
-use axum::routing::{get, post};
-use axum::{Json, Router};
+use hydrascale_api_types::migration as endpoints;
 use hydrascale_api_types::migration::document::Document;
 use hydrascale_api_types::migration::report::Report;
 use hydrascale_cluster::unseal_noise_key;
@@ -15,15 +15,16 @@ use hydrascale_migration::ImportError;
 use super::blocking::run_blocking;
 use super::body::Params;
 use super::error::{ApiError, ErrorKind};
+use super::routes::Routes;
 use super::state::{ApiState, ReadState};
 
 /// Maximum size of an imported tailnet; 10,000 nodes take 20 to 50 MB.
 const DOCUMENT_BYTES_MAX: usize = 256 << 20;
 
-pub(super) fn routes() -> Router<ApiState> {
-    Router::new()
-        .route("/import", post(import))
-        .route("/export", get(export))
+pub(super) fn routes() -> Routes {
+    Routes::default()
+        .serve(endpoints::IMPORT_TAILNET, import)
+        .serve(endpoints::EXPORT_TAILNET, export)
 }
 
 async fn import(

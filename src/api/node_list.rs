@@ -15,6 +15,7 @@ use axum::body::Body;
 use axum::http::header::{CONTENT_LENGTH, CONTENT_TYPE};
 use axum::response::{IntoResponse, Response};
 use bytes::{Bytes, BytesMut};
+use hydrascale_api_types::{NodeJson, NodeView};
 use hydrascale_cluster::Cluster;
 use hydrascale_core::netmap::RouteTable;
 use hydrascale_core::state::State;
@@ -24,7 +25,6 @@ use tokio::sync::Mutex;
 
 use super::blocking::run_blocking;
 use super::error::{ApiError, ErrorKind};
-use super::json::{NodeJson, NodeView};
 
 /// Number of consecutive ids in a chunk. About 120 kB: cheap to copy, and worth a system call.
 const CHUNK_IDS: u64 = 128;
@@ -74,7 +74,7 @@ struct Encoded {
 }
 
 impl Encoded {
-    /// Updates the list; after a failure it is that of the empty state.
+    /// Updates the list; after a failure the list is empty.
     fn update(&mut self, state: Arc<State>, second: Timestamp) -> serde_json::Result<()> {
         let old = std::mem::take(self);
         let routes = RouteTable::of(&state);

@@ -4,7 +4,12 @@ use std::sync::Arc;
 
 use axum::extract::{Path, State as AxumState};
 use axum::response::{IntoResponse, Response};
-use axum::{Extension, Json, Router, routing};
+use axum::{Extension, Json};
+use hydrascale_api_types::nodes::{
+    self as endpoints, BackfillResponse, ExpireRequest, MoveRequest, NodeResponse, NodesResponse,
+    RoutesRequest, TagsRequest,
+};
+use hydrascale_api_types::{Empty, NodeJson, NodeView};
 use hydrascale_cluster::AuditEvent;
 use hydrascale_core::netmap::RouteTable;
 use hydrascale_core::policy::{Permissions, PolicyErrors};
@@ -15,87 +20,48 @@ use hydrascale_proto::state::v1::{
     BackfillAddresses, DeleteNode, MoveNode, RenameNode, SetApprovedRoutes, SetNodeExpiry,
     SetNodeTags,
 };
-use serde::{Deserialize, Serialize};
-use utoipa::ToSchema;
 
 use super::blocking::run_blocking;
-use super::body::{IdText, JsonBody, Params, parse_id};
+use super::body::{JsonBody, Params, parse_id};
 use super::caller::Caller;
 use super::error::{ApiError, ErrorKind};
-use super::json::{Empty, NodeJson, NodeView};
-use super::schema::Time;
+use super::routes::Routes;
 use super::state::{ApiState, ReadState};
+use super::{attributes, c2n, device_approval};
 
-pub(super) fn routes() -> Router<ApiState> {
-    Router::new()
-        .route("/node", routing::get(list))
-        .route("/node/{id}", routing::get(get).delete(delete))
-        .route("/node/{id}/expire", routing::post(expire))
-        .route("/node/{id}/rename/{name}", routing::post(rename))
-        .route("/node/{id}/user", routing::post(move_to_user))
-        .route("/node/{id}/tags", routing::post(set_tags))
-        .route("/node/{id}/approve_routes", routing::post(approve_routes))
-        .route("/node/backfillips", routing::post(backfill_addresses))
+pub(super) fn routes() -> Routes {
+    Routes::default()
+        .serve(endpoints::LIST_NODES, list)
+        .serve(endpoints::GET_NODE, get)
+        .serve(endpoints::DELETE_NODE, delete)
+        .serve(endpoints::APPROVE_NODE, device_approval::approve)
+        .serve(endpoints::EXPIRE_NODE, expire)
+        .serve(endpoints::RENAME_NODE, rename)
+        .serve(endpoints::MOVE_NODE, move_to_user)
+        .serve(endpoints::SET_TAGS, set_tags)
+        .serve(endpoints::SET_APPROVED_ROUTES, set_approved_routes)
+        .merge(attributes::routes())
+        .merge(c2n::routes())
+        .serve(endpoints::BACKFILL_NODE_IPS, backfill_addresses)
 }
 
-#[derive(Serialize, ToSchema)]
-pub(super) struct NodeResponse {
-    node: NodeJson,
-}
-
-impl NodeResponse {
-    /// Returns the node after an operation on it.
-    pub(super) fn after(
-        api: &ApiState,
-        id: NodeId,
-        view: NodeView<'_>,
-    ) -> Result<Json<Self>, ApiError> {
-        let gone = |id| {
-            ApiError::new(
-                ErrorKind::Conflict,
-                format!("node {id} has just been deleted"),
-            )
-        };
-        let state = api.cluster.state();
-        let node = state.node(id).ok_or_else(|| gone(id))?;
-        Ok(Json(Self {
-            node: NodeJson::new(&state, node, view, api.clock.now()),
-        }))
-    }
-}
-
-#[derive(Serialize, ToSchema)]
-pub(super) struct NodesResponse {
-    nodes: Vec<NodeJson>,
-}
-
-#[derive(Serialize, ToSchema)]
-pub(super) struct BackfillResponse {
-    changes: Vec<String>,
-}
-
-#[derive(Deserialize, ToSchema)]
-pub(super) struct MoveRequest {
-    user: Option<IdText>,
-}
-
-#[derive(Deserialize, ToSchema)]
-#[serde(rename_all = "camelCase")]
-pub(super) struct ExpireRequest {
-    #[schema(value_type = Option<Time>)]
-    expiry: Option<Timestamp>,
-    #[serde(alias = "disable_expiry")]
-    disable_expiry: Option<bool>,
-}
-
-#[derive(Deserialize, ToSchema)]
-pub(super) struct TagsRequest {
-    tags: Option<Vec<String>>,
-}
-
-#[derive(Deserialize, ToSchema)]
-pub(super) struct RoutesRequest {
-    routes: Option<Vec<String>>,
+/// Returns the node after an operation on it.
+pub(super) fn node_after(
+    api: &ApiState,
+    id: NodeId,
+    view: NodeView<'_>,
+) -> Result<Json<NodeResponse>, ApiError> {
+    let gone = || {
+        ApiError::new(
+            ErrorKind::Conflict,
+            format!("node {id} has just been deleted"),
+        )
+    };
+    let state = api.cluster.state();
+    let node = state.node(id).ok_or_else(gone)?;
+    Ok(Json(NodeResponse {
+        node: NodeJson::new(&state, node, view, api.clock.now()),
+    }))
 }
 
 async fn list(
@@ -155,7 +121,7 @@ async fn delete(
 }
 
 /// Sets the expiry of a node key; without parameters, the key expires now. Clients of headscale up
-/// to 0.29 send the parameters in the query, those of later versions in the body.
+/// to 0.29 send the parameters in the query, later clients in the body.
 async fn expire(
     AxumState(api): AxumState<ApiState>,
     Path(id): Path<String>,
@@ -177,7 +143,7 @@ async fn expire(
         (None, false) => Some(AT_ONCE),
     };
     propose_expiry(&api, node_id, expires_at).await?;
-    NodeResponse::after(&api, NodeId(node_id), NodeView::Single)
+    node_after(&api, NodeId(node_id), NodeView::Single)
 }
 
 /// Expiry that is in the past on every clock, so that the key expires when the command is applied.
@@ -219,7 +185,7 @@ async fn rename(
         .map_err(|error| {
             ApiError::from(error).with_kind(ErrorKind::Conflict, ErrorKind::BadRequest)
         })?;
-    NodeResponse::after(&api, NodeId(node_id), NodeView::Single)
+    node_after(&api, NodeId(node_id), NodeView::Single)
 }
 
 /// Gives a node to the user with this id, as in headscale up to 0.27.
@@ -234,7 +200,7 @@ async fn move_to_user(
     api.cluster
         .propose(Op::MoveNode(MoveNode { node_id, user_id }))
         .await?;
-    NodeResponse::after(&api, NodeId(node_id), NodeView::Single)
+    node_after(&api, NodeId(node_id), NodeView::Single)
 }
 
 /// Sets the tags of a node. An administrator may set any tag in the policy's `tagOwners`; without a
@@ -249,7 +215,7 @@ async fn set_tags(
     let (node_id, tags) = (find(&state, &id)?.id, body.tags.unwrap_or_default());
     caller.require_within_limit(caller.sees(None, &tags), "setting these tags")?;
     propose_tags(&api, &state, node_id, tags).await?;
-    NodeResponse::after(&api, node_id, NodeView::Single)
+    node_after(&api, node_id, NodeView::Single)
 }
 
 pub(super) async fn propose_tags(
@@ -294,7 +260,7 @@ pub(super) fn unreadable_policy(errors: &PolicyErrors) -> ApiError {
     ApiError::new(ErrorKind::Internal, detail)
 }
 
-async fn approve_routes(
+async fn set_approved_routes(
     AxumState(api): AxumState<ApiState>,
     Path(id): Path<String>,
     JsonBody(body): JsonBody<RoutesRequest>,
@@ -308,7 +274,7 @@ async fn approve_routes(
         .collect();
     propose_routes(&api, node_id, routes).await?;
     let routes = RouteTable::of(&api.cluster.state());
-    NodeResponse::after(&api, NodeId(node_id), NodeView::ApprovedRoutes(&routes))
+    node_after(&api, NodeId(node_id), NodeView::ApprovedRoutes(&routes))
 }
 
 pub(super) async fn propose_routes(

@@ -3,55 +3,30 @@
 use std::sync::Arc;
 
 use axum::extract::{Path, State as AxumState};
-use axum::{Extension, Json, Router, routing};
-use hydrascale_api_types::oidc::TestReport;
+use axum::{Extension, Json};
+use hydrascale_api_types::UserJson;
+use hydrascale_api_types::oidc::{
+    self as endpoints, GraceDecision, GraceUsers, TestLink, TestResult,
+};
 use hydrascale_cluster::AuditEvent;
 use hydrascale_core::rights::Rights;
 use hydrascale_core::state::User;
 use hydrascale_identity::oidc::TestId;
 use hydrascale_proto::state::v1::DecideGrace;
 use hydrascale_proto::state::v1::command::Op;
-use serde::Serialize;
-use utoipa::ToSchema;
 
 use super::caller::Caller;
 use super::error::ApiError;
-use super::json::UserJson;
+use super::routes::Routes;
 use super::state::{ApiState, ReadState};
 
-pub(super) fn routes() -> Router<ApiState> {
-    Router::new()
-        .route("/oidc/grace", routing::get(list))
-        .route("/oidc/grace/end", routing::post(decide::<false>))
-        .route("/oidc/grace/lift", routing::post(decide::<true>))
-        .route("/oidc/test", routing::post(start_test))
-        .route("/oidc/test/{id}", routing::get(test_result))
-}
-
-#[derive(Serialize, ToSchema)]
-pub(super) struct GraceUsers {
-    /// Users in a grace period, and those whom its end has suspended.
-    users: Vec<UserJson>,
-}
-
-#[derive(Serialize, ToSchema)]
-pub(super) struct GraceDecision {
-    /// Number of users that were suspended or restored.
-    changed: u64,
-}
-
-#[derive(Serialize, ToSchema)]
-pub(super) struct TestLink {
-    id: String,
-    /// Link to open in a browser within 15 minutes.
-    url: String,
-}
-
-#[derive(Serialize, ToSchema)]
-pub(super) struct TestResult {
-    /// Absent until the sign-in has ended.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    report: Option<TestReport>,
+pub(super) fn routes() -> Routes {
+    Routes::default()
+        .serve(endpoints::GET_GRACE_PERIOD, list)
+        .serve(endpoints::END_GRACE_PERIOD, decide::<false>)
+        .serve(endpoints::LIFT_GRACE_PERIOD, decide::<true>)
+        .serve(endpoints::START_OIDC_TEST, start_test)
+        .serve(endpoints::GET_OIDC_TEST, test_result)
 }
 
 async fn list(ReadState(state): ReadState) -> Json<GraceUsers> {

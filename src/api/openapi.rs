@@ -1,11 +1,8 @@
 //! OpenAPI 3.1 document of the REST API v1, and its page. Both are public, as in headscale.
 //!
-//! [`operations`] lists the routes. The schemas are derived from the types of the handlers, and the
-//! permissions come from the route table.
+//! The operations and their schemas are derived from the endpoints that the router serves.
 
-mod foreign;
 mod operation;
-mod operations;
 mod page;
 #[cfg(test)]
 mod tests;
@@ -16,10 +13,12 @@ use axum::Router;
 use axum::http::header::CONTENT_TYPE;
 use axum::response::{IntoResponse, Redirect, Response};
 use axum::routing::get;
+use hydrascale_api_types::BodySchema;
 use serde_json::{Value, json};
 
 use self::operation::{ERRORS, Schemas};
 use super::error::{ApiError, ErrorKind, Problem};
+use super::routes::SERVED;
 
 const DESCRIPTION: &str = "headscale's REST API v1, and the administration of the cluster. Any \
     replica answers. Send an API key as \"Authorization: Bearer KEY\". In requests, unknown fields \
@@ -52,10 +51,10 @@ async fn yaml() -> Response {
 
 fn document() -> Value {
     let mut schemas = Schemas::default();
-    let problem = schemas.add::<Problem>("Problem");
+    let problem = BodySchema::of::<Problem>().map(|it| schemas.add("Problem", it));
     let mut paths = json!({});
-    for operation in operations::all() {
-        operation.add_to(&mut paths, &mut schemas);
+    for route in SERVED.iter() {
+        operation::add(route, &mut paths, &mut schemas);
     }
     let mut responses = json!({});
     for (status, name, description) in ERRORS {

@@ -1,61 +1,21 @@
 //! Route `GET /auth`: registrations and SSH logins that wait for a decision.
 
-use axum::{Extension, Json, Router, routing};
+use axum::{Extension, Json};
+use hydrascale_api_types::logins::{PendingLogins, PendingRegistration, PendingSshLogin};
 use hydrascale_core::rights::{Area, Rights};
-use hydrascale_core::types::Timestamp;
-use serde::Serialize;
-use utoipa::ToSchema;
 
 use super::blocking::run_blocking;
 use super::caller::Caller;
 use super::error::ApiError;
-use super::schema::Time;
-use super::state::{ApiState, ReadState};
+use super::state::ReadState;
 
-/// Maximum length of a text that a client has reported, that of a DNS label. Any host can start a
+/// Maximum length of a text that a client has reported, as for a DNS label. Any host can start a
 /// login.
 const REPORTED_CHARS_MAX: usize = 63;
 /// Maximum number of requested tags that are listed.
 const TAGS_MAX: usize = 16;
 
-pub(super) fn routes() -> Router<ApiState> {
-    Router::new().route("/auth", routing::get(list))
-}
-
-#[derive(Serialize, ToSchema)]
-#[serde(rename_all = "camelCase")]
-pub(super) struct PendingLogins {
-    registrations: Vec<PendingRegistration>,
-    ssh_logins: Vec<PendingSshLogin>,
-}
-
-#[derive(Serialize, ToSchema)]
-#[serde(rename_all = "camelCase")]
-struct PendingRegistration {
-    /// Null for a caller who cannot decide: whoever knows the id can sign in as the owner.
-    auth_id: Option<String>,
-    /// As reported by the client, like `os` and `requestedTags`.
-    hostname: String,
-    os: String,
-    requested_tags: Vec<String>,
-    #[schema(value_type = Time)]
-    created_at: Timestamp,
-}
-
-#[derive(Serialize, ToSchema)]
-#[serde(rename_all = "camelCase")]
-struct PendingSshLogin {
-    /// Null for a caller who cannot decide.
-    auth_id: Option<String>,
-    src_node_id: String,
-    dst_node_id: String,
-    /// Empty for a sign-in to the web client of the destination.
-    local_user: String,
-    #[schema(value_type = Time)]
-    created_at: Timestamp,
-}
-
-async fn list(
+pub(super) async fn list(
     ReadState(state): ReadState,
     Extension(caller): Extension<Caller>,
 ) -> Result<Json<PendingLogins>, ApiError> {

@@ -11,25 +11,25 @@ use std::sync::Arc;
 use axum::extract::{Path, State as AxumState};
 use axum::http::header::{ETAG, IF_MATCH};
 use axum::http::{HeaderMap, HeaderName};
-use axum::routing::{get, post};
-use axum::{Extension, Json, Router};
+use axum::{Extension, Json};
 use data_encoding::HEXLOWER;
+use hydrascale_api_types::policy::{
+    self as endpoints, CheckResponse, HistoryResponse, PolicyRequest, PolicyResponse,
+    PolicyVersionJson, RollbackRequest,
+};
 use hydrascale_cluster::{Cluster, ProposeError};
 use hydrascale_config::PolicyMode;
 use hydrascale_core::policy;
 use hydrascale_core::state::{POLICY_BYTES_MAX, PolicyVersion, State};
-use hydrascale_core::types::Timestamp;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{RefusalCode, SetPolicy};
-use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
-use utoipa::ToSchema;
 
 use super::blocking::run_blocking;
-use super::body::{IdText, JsonBody, LargeJsonBody, parse_id};
+use super::body::{JsonBody, LargeJsonBody, parse_id};
 use super::caller::Caller;
 use super::error::{ApiError, ErrorKind};
-use super::schema::Time;
+use super::routes::Routes;
 use super::state::{ApiState, ReadState};
 
 /// Maximum length of the author name that a caller gives; the stored name is also limited.
@@ -44,27 +44,17 @@ pub(super) const DEFAULT_POLICY: &str = r#"{
 }
 "#;
 
-pub(super) fn routes() -> Router<ApiState> {
-    Router::new()
-        .route("/policy", get(current).put(replace))
-        .route("/policy/check", post(check))
-        .route("/policy/history", get(history))
-        .route("/policy/history/{version}", get(version))
-        .route("/policy/rollback", post(roll_back))
-        .route("/policy/explain", get(explain::explain))
-        .route("/policy/access", get(access::list))
-        .route("/policy/preview", post(access::preview))
-}
-
-#[derive(Serialize, ToSchema)]
-#[serde(rename_all = "camelCase")]
-pub(super) struct PolicyResponse {
-    policy: String,
-    #[schema(value_type = Time)]
-    updated_at: Timestamp,
-    /// Parts of the policy that have no effect.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    warnings: Vec<String>,
+pub(super) fn routes() -> Routes {
+    Routes::default()
+        .serve(endpoints::GET_POLICY, current)
+        .serve(endpoints::SET_POLICY, replace)
+        .serve(endpoints::CHECK_POLICY, check)
+        .serve(endpoints::EXPLAIN_POLICY, explain::explain)
+        .serve(endpoints::LIST_ACCESS, access::list)
+        .serve(endpoints::PREVIEW_POLICY, access::preview)
+        .serve(endpoints::LIST_POLICY_VERSIONS, history)
+        .serve(endpoints::GET_POLICY_VERSION, version)
+        .serve(endpoints::ROLL_BACK_POLICY, roll_back)
 }
 
 type PolicyWithEtag = ([(HeaderName, String); 1], Json<PolicyResponse>);
@@ -106,42 +96,20 @@ async fn current(
     Ok(with_etag(policy, warnings))
 }
 
-#[derive(Serialize, ToSchema)]
-#[serde(rename_all = "camelCase")]
-#[schema(as = PolicyVersion)]
-struct PolicyVersionJson {
-    version: u64,
-    author: String,
-    #[schema(value_type = Time)]
-    updated_at: Timestamp,
-    bytes: usize,
-    etag: String,
-}
-
-impl PolicyVersionJson {
-    fn new(policy: &PolicyVersion) -> Self {
-        Self {
+/// Lists the stored versions, newest first.
+async fn history(ReadState(state): ReadState) -> Json<HistoryResponse> {
+    let versions = state
+        .policy_versions()
+        .rev()
+        .map(|policy| PolicyVersionJson {
             version: policy.version,
             author: policy.author.clone(),
             updated_at: policy.created_at,
             bytes: policy.text.len(),
             etag: etag(&policy.text),
-        }
-    }
-}
-
-#[derive(Serialize, ToSchema)]
-pub(super) struct HistoryResponse {
-    versions: Vec<PolicyVersionJson>,
-}
-
-/// Lists the stored versions, newest first.
-async fn history(ReadState(state): ReadState) -> Json<HistoryResponse> {
-    let versions = state.policy_versions().rev();
+        });
     Json(HistoryResponse {
-        versions: versions
-            .map(|policy| PolicyVersionJson::new(policy))
-            .collect(),
+        versions: versions.collect(),
     })
 }
 
@@ -166,20 +134,6 @@ fn find_version<'a>(
         .at(location)
     };
     state.policy_version(number).ok_or_else(missing)
-}
-
-#[derive(Deserialize, ToSchema)]
-pub(super) struct PolicyRequest {
-    #[serde(default)]
-    policy: String,
-    /// Name of the author, as given by the caller.
-    author: Option<String>,
-}
-
-#[derive(Serialize, ToSchema)]
-pub(super) struct CheckResponse {
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    warnings: Vec<String>,
 }
 
 async fn check(
@@ -225,12 +179,6 @@ async fn replace(
     let author = author(body.author.as_deref(), &caller);
     let (policy, warnings) = set_policy(&api, state, &headers, body.policy, author).await?;
     Ok(with_etag(&policy, warnings))
-}
-
-#[derive(Deserialize, ToSchema)]
-pub(super) struct RollbackRequest {
-    version: IdText,
-    author: Option<String>,
 }
 
 /// Sets the text of a stored version as the current policy, as a new version.

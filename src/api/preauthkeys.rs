@@ -1,63 +1,31 @@
 //! Routes under `/preauthkey`.
 
 use axum::extract::State as AxumState;
-use axum::{Extension, Json, Router, routing};
+use axum::{Extension, Json};
+use hydrascale_api_types::preauthkeys::{
+    self as endpoints, CreateRequest, ExpireRequest, KeyResponse, KeysResponse,
+};
+use hydrascale_api_types::{Empty, IdText, PreAuthKeyJson};
 use hydrascale_cluster::AuditEvent;
 use hydrascale_core::state::State;
 use hydrascale_core::state::secret::{SecretKind, SecretText};
 use hydrascale_core::types::{Timestamp, UserId};
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{CreatePreAuthKey, DeletePreAuthKey, ExpirePreAuthKey};
-use serde::{Deserialize, Serialize};
-use utoipa::ToSchema;
 
-use super::body::{IdText, JsonBody, Params, parse_id};
+use super::body::{JsonBody, Params, parse_id};
 use super::caller::Caller;
 use super::error::{ApiError, ErrorKind};
 use super::expiry::expiry;
-use super::json::{Empty, PreAuthKeyJson};
-use super::schema::Time;
+use super::routes::Routes;
 use super::state::{ApiState, ReadState};
 
-pub(super) fn routes() -> Router<ApiState> {
-    Router::new()
-        .route(
-            "/preauthkey",
-            routing::get(list).post(create).delete(delete),
-        )
-        .route("/preauthkey/expire", routing::post(expire))
-}
-
-#[derive(Serialize, ToSchema)]
-#[serde(rename_all = "camelCase")]
-pub(super) struct KeyResponse {
-    pre_auth_key: PreAuthKeyJson,
-}
-
-#[derive(Serialize, ToSchema)]
-#[serde(rename_all = "camelCase")]
-pub(super) struct KeysResponse {
-    pre_auth_keys: Vec<PreAuthKeyJson>,
-}
-
-#[derive(Deserialize, ToSchema)]
-#[serde(rename_all = "camelCase")]
-pub(super) struct CreateRequest {
-    user: Option<IdText>,
-    reusable: Option<bool>,
-    ephemeral: Option<bool>,
-    preapproved: Option<bool>,
-    #[schema(value_type = Option<Time>)]
-    expiration: Option<Timestamp>,
-    /// Lifetime in milliseconds, in place of `expiration`. It does not depend on the caller's clock.
-    lifetime_ms: Option<u64>,
-    #[serde(alias = "acl_tags")]
-    acl_tags: Option<Vec<String>>,
-}
-
-#[derive(Deserialize, ToSchema)]
-pub(super) struct ExpireRequest {
-    id: Option<IdText>,
+pub(super) fn routes() -> Routes {
+    Routes::default()
+        .serve(endpoints::LIST_PRE_AUTH_KEYS, list)
+        .serve(endpoints::CREATE_PRE_AUTH_KEY, create)
+        .serve(endpoints::DELETE_PRE_AUTH_KEY, delete)
+        .serve(endpoints::EXPIRE_PRE_AUTH_KEY, expire)
 }
 
 /// Lists pre-auth keys. Clients of headscale up to 0.27 send the filter `?user=<id>`.
@@ -166,7 +134,7 @@ async fn delete(
     Ok(Json(Empty {}))
 }
 
-/// Refuses a caller that is limited to other users or tags than those of the key.
+/// Refuses a caller that is limited to other users or tags than the owners of the key.
 fn check_owner(caller: &Caller, state: &State, key_id: u64) -> Result<(), ApiError> {
     let key = state.pre_auth_key(key_id);
     if caller.owners.is_none() || key.is_some_and(|key| caller.sees(key.user_id, &key.tags)) {

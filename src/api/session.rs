@@ -1,39 +1,28 @@
 //! Routes under `/session`, about the caller's own key.
 
 use axum::extract::State as AxumState;
-use axum::{Extension, Json, Router, routing};
-use hydrascale_core::types::Timestamp;
+use axum::{Extension, Json};
+use hydrascale_api_types::session::{self as endpoints, SessionResponse};
+use hydrascale_api_types::{Empty, UserJson, role_name};
 use hydrascale_proto::state::v1::DeleteApiKey;
 use hydrascale_proto::state::v1::command::Op;
-use serde::Serialize;
-use utoipa::ToSchema;
 
 use super::caller::Caller;
 use super::error::ApiError;
-use super::json::{Empty, UserJson, role_name};
-use super::schema::Time;
+use super::routes::Routes;
 use super::state::ApiState;
 
-pub(super) fn routes() -> Router<ApiState> {
-    Router::new().route("/session", routing::get(get).delete(delete))
-}
-
-#[derive(Serialize, ToSchema)]
-pub(super) struct SessionResponse {
-    actor: String,
-    user: Option<UserJson>,
-    role: Option<&'static str>,
-    /// Current rights, as scopes.
-    permissions: Vec<String>,
-    #[schema(value_type = Option<Time>)]
-    expiration: Option<Timestamp>,
+pub(super) fn routes() -> Routes {
+    Routes::default()
+        .serve(endpoints::GET_SESSION, get)
+        .serve(endpoints::DELETE_SESSION, delete)
 }
 
 async fn get(Extension(caller): Extension<Caller>) -> Json<SessionResponse> {
     Json(SessionResponse {
         actor: caller.name,
         user: caller.user.as_deref().map(UserJson::new),
-        role: caller.user.map(|user| role_name(user.role)),
+        role: caller.user.map(|user| role_name(user.role).to_owned()),
         permissions: caller.rights.scopes(),
         expiration: caller.key.and_then(|key| key.expires_at),
     })

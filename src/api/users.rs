@@ -1,7 +1,11 @@
 //! Routes under `/user`.
 
 use axum::extract::{Path, State as AxumState};
-use axum::{Extension, Json, Router, routing};
+use axum::{Extension, Json};
+use hydrascale_api_types::UserJson;
+use hydrascale_api_types::users::{
+    self as endpoints, CreateRequest, DestroyResponse, UserResponse, UsersResponse,
+};
 use hydrascale_core::rights::{Area, Rights};
 use hydrascale_core::state::{State, UserRole, profile_text_problem};
 use hydrascale_core::types::UserId;
@@ -9,57 +13,24 @@ use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{
     CreateUser, DestroyUser, RenameUser, SetUserRole, SetUserSuspended, SuspendedBy,
 };
-use serde::{Deserialize, Serialize};
-use utoipa::ToSchema;
 
-use super::body::{JsonBody, Params, parse_id};
+use super::body::{JsonBody, Params, parse_id, parse_role};
 use super::caller::Caller;
 use super::error::{ApiError, ErrorKind};
-use super::json::{UserJson, parse_role};
 use super::nodes::permissions;
 use super::policy::new_policy_warnings;
+use super::routes::Routes;
 use super::state::{ApiState, ReadState};
 
-pub(super) fn routes() -> Router<ApiState> {
-    Router::new()
-        .route("/user", routing::get(list).post(create))
-        .route("/user/{id}", routing::delete(destroy))
-        .route("/user/{id}/rename/{name}", routing::post(rename))
-        .route("/user/{id}/role/{role}", routing::post(set_role))
-        .route("/user/{id}/suspend", routing::post(set_suspended::<true>))
-        .route("/user/{id}/restore", routing::post(set_suspended::<false>))
-}
-
-#[derive(Serialize, ToSchema)]
-pub(super) struct UserResponse {
-    user: UserJson,
-    /// Parts of the policy that lost their effect through this change.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    warnings: Vec<String>,
-}
-
-#[derive(Serialize, ToSchema)]
-pub(super) struct DestroyResponse {
-    /// Parts of the policy that lost their effect through this change.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    warnings: Vec<String>,
-}
-
-#[derive(Serialize, ToSchema)]
-pub(super) struct UsersResponse {
-    users: Vec<UserJson>,
-}
-
-#[derive(Deserialize, ToSchema)]
-#[serde(rename_all = "camelCase")]
-pub(super) struct CreateRequest {
-    #[schema(value_type = String, required = true)]
-    name: Option<String>,
-    #[serde(alias = "display_name")]
-    display_name: Option<String>,
-    email: Option<String>,
-    #[serde(alias = "picture_url")]
-    picture_url: Option<String>,
+pub(super) fn routes() -> Routes {
+    Routes::default()
+        .serve(endpoints::LIST_USERS, list)
+        .serve(endpoints::CREATE_USER, create)
+        .serve(endpoints::DELETE_USER, destroy)
+        .serve(endpoints::RENAME_USER, rename)
+        .serve(endpoints::SET_USER_ROLE, set_role)
+        .serve(endpoints::SUSPEND_USER, set_suspended::<true>)
+        .serve(endpoints::RESTORE_USER, set_suspended::<false>)
 }
 
 /// Lists users. Of several filters, only the first of name, e-mail and id is used.
@@ -189,7 +160,7 @@ pub(super) async fn propose_role(
     Ok(())
 }
 
-/// Sets or lifts the suspension by an administrator; those of other sources stay.
+/// Sets or lifts the suspension by an administrator; suspensions by other sources stay.
 async fn set_suspended<const SUSPENDED: bool>(
     AxumState(api): AxumState<ApiState>,
     Path(id): Path<String>,

@@ -21,7 +21,7 @@ pub struct Report {
     pub policy: String,
     pub noise_key: String,
     pub findings: Vec<Finding>,
-    /// Text of the policy, if it differs from that of headscale.
+    /// Text of the policy, if it differs from headscale's policy.
     pub translated_policy: Option<String>,
     /// Rows that were skipped because of a damaged value, until the document takes them.
     #[serde(skip)]
@@ -91,7 +91,7 @@ impl Report {
         self.counts.entry(kind).or_default()
     }
 
-    /// Combines this report about a database with that of the plan for its content.
+    /// Combines this report about a database with the report of the plan for its content.
     pub fn with_plan(&self, mut plan: Self) -> Self {
         for (kind, count) in &self.counts {
             plan.count(*kind).skipped += count.skipped;

@@ -4,16 +4,16 @@
 use axum::Json;
 use axum::extract::State as AxumState;
 use data_encoding::HEXLOWER_PERMISSIVE;
+use hydrascale_api_types::Empty;
+use hydrascale_api_types::cluster::{
+    ActiveSealingKey, RenewCertificates, RotateAuthority, RotateSealingKey, RotateTokenKey,
+};
 use hydrascale_proto::state::v1::RetireTokenKey;
 use hydrascale_proto::state::v1::command::Op;
 
 use super::super::body::JsonBody;
 use super::super::error::ApiError;
-use super::super::json::Empty;
 use super::super::state::ApiState;
-use super::json::{
-    ActiveSealingKey, RenewCertificates, RotateAuthority, RotateSealingKey, RotateTokenKey,
-};
 
 /// Seals the secrets with the first key of this replica's key file.
 pub(super) async fn reseal(

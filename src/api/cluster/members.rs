@@ -2,13 +2,15 @@
 
 use axum::Json;
 use axum::extract::{Path, State as AxumState};
+use hydrascale_api_types::cluster::{
+    ChangeMember, MembershipChanged, ReplaceMember, TransferLeadership,
+};
 use hydrascale_cluster::MemberChange;
 use hydrascale_core::types::ReplicaId;
 
 use super::super::body::{JsonBody, parse_id};
 use super::super::error::ApiError;
 use super::super::state::ApiState;
-use super::json::{ChangeMember, MembershipChanged, ReplaceMember, TransferLeadership};
 
 fn changed(api: &ApiState, leader: ReplicaId) -> Json<MembershipChanged> {
     Json(MembershipChanged {

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use axum::Json;
 use axum::extract::State as AxumState;
+use hydrascale_api_types::cluster::{AffectedKey, ResetTime, TimeReset};
 use hydrascale_cluster::AuditEvent;
 use hydrascale_core::state::{ExpiryChange, KeyKind, State};
 use hydrascale_proto::state::v1 as pb;
@@ -15,7 +16,6 @@ use super::super::blocking::run_blocking;
 use super::super::body::JsonBody;
 use super::super::error::ApiError;
 use super::super::state::{ApiState, ReadState};
-use super::json::{AffectedKey, ResetTime, TimeReset};
 
 /// Returns the effect that [`reset`] would have now.
 pub(super) async fn preview(

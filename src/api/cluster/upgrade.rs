@@ -2,10 +2,10 @@
 
 use axum::Json;
 use axum::extract::State as AxumState;
+use hydrascale_api_types::cluster::UpgradeFinalized;
 
 use super::super::error::ApiError;
 use super::super::state::ApiState;
-use super::json::UpgradeFinalized;
 
 /// Raises the cluster's feature level to the highest that all replicas support; may be repeated.
 pub(super) async fn finalize(

@@ -60,7 +60,7 @@ pub(super) struct View {
 }
 
 impl View {
-    /// Concatenates the texts of all nodes, or returns that of the selected one.
+    /// Concatenates the texts of all nodes, or returns the text of the selected node.
     pub(super) fn for_nodes(
         &self,
         mut render: impl FnMut(&Node) -> serde_json::Result<String>,

@@ -1,77 +1,43 @@
-//! REST route of each gRPC method.
+//! Translation of a gRPC call into a request to its REST route.
 
 use axum::body::Body;
 use axum::extract::Request;
+use hydrascale_api_types::Route;
+use hydrascale_api_types::parameter::Place;
 use serde_json::{Map, Value};
 
 use crate::error::ApiError;
+use crate::routes::SERVED;
 
-/// Fields of a request by their JSON names, without those that have the default value.
+/// Fields of a request by their JSON names, without the fields that have the default value.
 pub(super) type Fields = Map<String, Value>;
 
-/// Name, HTTP method and path. Fields that the path does not name become the query if the path ends
-/// with `?`, and else the body.
-#[rustfmt::skip]
-pub(super) const METHODS: &[(&str, &str, &str)] = &[
-    ("CreateUser", "POST", "/user"),
-    ("RenameUser", "POST", "/user/{oldId}/rename/{newName}"),
-    ("DeleteUser", "DELETE", "/user/{id}"),
-    ("ListUsers", "GET", "/user?"),
-    ("CreatePreAuthKey", "POST", "/preauthkey"),
-    ("ExpirePreAuthKey", "POST", "/preauthkey/expire"),
-    ("DeletePreAuthKey", "DELETE", "/preauthkey?"),
-    ("ListPreAuthKeys", "GET", "/preauthkey"),
-    ("DebugCreateNode", "POST", "/debug/node"),
-    ("GetNode", "GET", "/node/{nodeId}"),
-    ("SetTags", "POST", "/node/{nodeId}/tags"),
-    ("SetApprovedRoutes", "POST", "/node/{nodeId}/approve_routes"),
-    ("RegisterNode", "POST", "/node/register?"),
-    ("DeleteNode", "DELETE", "/node/{nodeId}"),
-    ("ExpireNode", "POST", "/node/{nodeId}/expire"),
-    ("RenameNode", "POST", "/node/{nodeId}/rename/{newName}"),
-    ("ListNodes", "GET", "/node?"),
-    ("BackfillNodeIPs", "POST", "/node/backfillips?"),
-    ("AuthRegister", "POST", "/auth/register"),
-    ("AuthApprove", "POST", "/auth/approve"),
-    ("AuthReject", "POST", "/auth/reject"),
-    ("CreateApiKey", "POST", "/apikey"),
-    ("ExpireApiKey", "POST", "/apikey/expire"),
-    ("ListApiKeys", "GET", "/apikey"),
-    ("DeleteApiKey", "DELETE", "/apikey/{prefix}?"),
-    ("GetPolicy", "GET", "/policy"),
-    ("SetPolicy", "PUT", "/policy"),
-    ("CheckPolicy", "POST", "/policy/check"),
-    ("Health", "GET", "/health"),
-];
+/// Returns the route of a gRPC method.
+pub(super) fn find_route(method: &str) -> Option<&'static Route> {
+    SERVED.iter().find(|route| route.grpc == Some(method))
+}
 
-/// Builds the REST request for an entry of [`METHODS`].
-pub(super) fn build_request(
-    verb: &str,
-    path: &str,
-    mut fields: Fields,
-) -> Result<Request, ApiError> {
-    let mut uri = "/api/v1".to_owned();
-    for segment in path.trim_end_matches('?').split('/').skip(1) {
-        uri.push('/');
-        if segment.starts_with('{') {
-            let name = segment.trim_matches(['{', '}']);
-            let missing = || ApiError::bad_request(format!("{name} is missing"));
-            uri.push_str(&escape(&fields.remove(name).ok_or_else(missing)?));
-        } else {
-            uri.push_str(segment);
-        }
+/// Builds the REST request. Fields that the path does not name become the body, or the query if the
+/// route has no body.
+pub(super) fn build_request(route: &Route, mut fields: Fields) -> Result<Request, ApiError> {
+    let mut values = Vec::new();
+    for name in route.parameter_names(Place::Path) {
+        let missing = || ApiError::bad_request(format!("{name} is missing"));
+        values.push(escape(&fields.remove(name).ok_or_else(missing)?));
     }
-    let body = if path.ends_with('?') {
+    let mut uri = route.fill(values);
+    let body = if route.openapi.is_some_and(|it| (it.request)().is_some()) {
+        Body::from(Value::Object(fields).to_string())
+    } else {
         let pairs = fields
             .iter()
             .map(|(name, value)| format!("{name}={}", escape(value)));
         uri = format!("{uri}?{}", pairs.collect::<Vec<_>>().join("&"));
         Body::empty()
-    } else {
-        Body::from(Value::Object(fields).to_string())
     };
-    let request = Request::builder().method(verb).uri(uri).body(body);
-    request.map_err(|_| ApiError::bad_request("a name or key in the request is too long"))
+    let request = Request::builder().method(route.method.as_str()).uri(uri);
+    let too_long = |_| ApiError::bad_request("a name or key in the request is too long");
+    request.body(body).map_err(too_long)
 }
 
 /// Encodes letters too, so that no value selects another route, as `expire` would in `/apikey/`.

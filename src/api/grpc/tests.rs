@@ -1,18 +1,23 @@
 mod same_refusal;
 
+use std::collections::BTreeSet;
+
 use axum::body::Body;
 use serde_json::json;
 use tonic::Status;
 
 use super::*;
 use crate::Access;
+use crate::routes::SERVED;
 use crate::testing::TestTailnet;
 
 #[test]
 fn every_method_has_a_route() {
     let service = descriptor();
-    let names: Vec<_> = service.methods().map(|it| it.name().to_owned()).collect();
-    assert_eq!(names, METHODS.iter().map(|it| it.0).collect::<Vec<_>>());
+    let methods: BTreeSet<_> = service.methods().map(|it| it.name().to_owned()).collect();
+    let served: Vec<_> = SERVED.iter().filter_map(|route| route.grpc).collect();
+    assert_eq!(served.len(), methods.len());
+    assert_eq!(methods, served.into_iter().map(str::to_owned).collect());
 }
 
 #[tokio::test]

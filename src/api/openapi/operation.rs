@@ -1,11 +1,11 @@
 //! Description of one route.
 
 use std::collections::BTreeMap;
+use std::iter::once;
 
+use hydrascale_api_types::parameter::{Kind, Parameter, Place};
+use hydrascale_api_types::{BodySchema, Method, Operation, Route};
 use serde_json::{Value, json};
-use utoipa::ToSchema;
-
-use super::super::route_table::{ROUTES, Route};
 
 /// Status, name and description of the error responses.
 #[rustfmt::skip]
@@ -29,11 +29,9 @@ pub(super) const ERRORS: [(u16, &str, &str); 12] = [
 pub(super) struct Schemas(pub(super) BTreeMap<String, Value>);
 
 impl Schemas {
-    /// Adds the schema of a type and those that it contains, and returns a reference to it.
-    pub(super) fn add<T: ToSchema>(&mut self, name: &str) -> Value {
-        let mut all = vec![(name.to_owned(), T::schema())];
-        T::schemas(&mut all);
-        for (name, schema) in all {
+    /// Adds the schema of a body and its parts, and returns a reference to it.
+    pub(super) fn add(&mut self, name: &str, schema: BodySchema) -> Value {
+        for (name, schema) in once((name.to_owned(), schema.body)).chain(schema.parts) {
             let schema = json!(schema);
             debug_assert!(
                 self.0.get(&name).is_none_or(|known| *known == schema),
@@ -45,163 +43,83 @@ impl Schemas {
     }
 }
 
-type AddSchema = fn(&mut Schemas, &str) -> Value;
-
-/// Type of a parameter.
-#[derive(Clone, Copy)]
-pub(super) enum Kind {
-    Text,
-    Id,
-    Flag,
-    Time,
-    Count,
-    OneOf(&'static [&'static str]),
-}
-
-impl Kind {
-    fn schema(self) -> Value {
-        match self {
-            Self::Text => json!({"type": "string"}),
-            Self::Id => json!({"type": "string", "pattern": "^[0-9]+$", "examples": ["1"]}),
-            Self::Flag => json!({"type": "boolean"}),
-            Self::Time => json!({"type": "string", "format": "date-time"}),
-            Self::Count => json!({"type": "integer", "minimum": 1}),
-            Self::OneOf(values) => json!({"type": "string", "enum": values}),
-        }
-    }
-}
-
-#[must_use]
-pub(super) struct Operation {
-    pub(super) id: &'static str,
-    method: &'static str,
-    path: &'static str,
-    summary: &'static str,
-    parameters: Vec<Value>,
-    body: Option<AddSchema>,
-    /// `None` for a file.
-    response: Option<AddSchema>,
-    is_deprecated: bool,
-}
-
-impl Operation {
-    /// Describes a route such as `GET /node/{nodeId}`. Path parameters are ids if their name says so.
-    pub(super) fn new(route: &'static str, id: &'static str, summary: &'static str) -> Self {
-        let (method, path) = route.split_once(' ').unwrap_or_default();
-        let operation = Self {
-            id,
-            method,
-            path,
-            summary,
-            parameters: Vec::new(),
-            body: None,
-            response: None,
-            is_deprecated: false,
-        };
-        let names = path
-            .split('/')
-            .filter_map(|part| part.strip_prefix('{')?.strip_suffix('}'));
-        names.fold(operation, |operation, name| {
-            let is_id = name == "id" || name.ends_with("Id");
-            operation.path(name, if is_id { Kind::Id } else { Kind::Text }, "")
-        })
-    }
-
-    pub(super) fn path(self, name: &str, kind: Kind, text: &str) -> Self {
-        self.parameter("path", name, kind, text).required()
-    }
-
-    pub(super) fn query(self, name: &str, kind: Kind, text: &str) -> Self {
-        self.parameter("query", name, kind, text)
-    }
-
-    pub(super) fn if_match(self) -> Self {
-        self.parameter(
-            "header",
-            "If-Match",
-            Kind::Text,
-            "ETag of the version to replace.",
-        )
-    }
-
-    /// Makes the last parameter mandatory.
-    pub(super) fn required(mut self) -> Self {
-        if let Some(parameter) = self.parameters.last_mut() {
-            parameter["required"] = true.into();
-        }
-        self
-    }
-
-    pub(super) const fn deprecated(mut self) -> Self {
-        self.is_deprecated = true;
-        self
-    }
-
-    pub(super) fn takes<T: ToSchema>(mut self) -> Self {
-        self.body = Some(Schemas::add::<T>);
-        self
-    }
-
-    pub(super) fn returns<T: ToSchema>(mut self) -> Self {
-        self.response = Some(Schemas::add::<T>);
-        self
-    }
-
-    fn parameter(mut self, place: &str, name: &str, kind: Kind, text: &str) -> Self {
-        let parameter =
-            json!({"name": name, "in": place, "description": text, "schema": kind.schema()});
-        self.parameters
-            .retain(|known| known["name"] != name || known["in"] != place);
-        self.parameters.push(parameter);
-        self
-    }
-
-    /// Returns the entry of the route table, whose path parameters have other names.
-    pub(super) fn route(&self) -> Option<&'static Route> {
-        let parts = |path: &'static str| path.split('/').map(|part| part.split('{').next());
-        ROUTES
-            .iter()
-            .find(|route| route.0 == self.method && parts(route.1).eq(parts(self.path)))
-    }
-
-    fn can_fail_with(&self, status: u16) -> bool {
-        match status {
-            412 => self.parameters.iter().any(|it| it["name"] == "If-Match"),
-            413 => self.body.is_some(),
-            502 => self.path.contains("}/debug/"),
-            _ => true,
-        }
-    }
-
-    pub(super) fn add_to(mut self, paths: &mut Value, schemas: &mut Schemas) {
-        let name = self.id[..1].to_uppercase() + &self.id[1..];
-        let mut content = |add: AddSchema, suffix: &str| json!({"application/json": {"schema": add(schemas, &format!("{name}{suffix}"))}});
-        let success = match self.response {
-            Some(add) => content(add, "Response"),
-            None => json!({"application/octet-stream": {}}),
-        };
-        let mut responses = json!({"200": {"description": "Success.", "content": success}});
-        for (status, name, _) in ERRORS.iter().filter(|error| self.can_fail_with(error.0)) {
+/// Adds a route to the paths of the document, if it has an OpenAPI operation.
+pub(super) fn add(route: &Route, paths: &mut Value, schemas: &mut Schemas) {
+    let Some(Operation {
+        id,
+        summary,
+        request,
+        response,
+    }) = route.openapi
+    else {
+        return;
+    };
+    let name = id[..1].to_uppercase() + &id[1..];
+    let mut content = |schema, suffix: &str| {
+        let schema = schemas.add(&format!("{name}{suffix}"), schema);
+        json!({"application/json": {"schema": schema}})
+    };
+    let request = request().map(|schema| content(schema, "Request"));
+    let success = match response() {
+        Some(schema) => content(schema, "Response"),
+        None => json!({"application/octet-stream": {}}),
+    };
+    let mut responses = json!({"200": {"description": "Success.", "content": success}});
+    for (status, name, _) in ERRORS {
+        if can_fail_with(route, request.is_some(), status) {
             responses[status.to_string()]["$ref"] = format!("#/components/responses/{name}").into();
         }
-        if self.method == "GET" {
-            let common = |name| json!({"$ref": format!("#/components/parameters/{name}")});
-            self.parameters
-                .extend(["Consistency", "MinIndex"].map(common));
-        }
-        let scopes = self.route().map(|(.., need)| need.rights().scopes());
-        let description = match scopes.unwrap_or_default().as_slice() {
-            [] => "Any valid key is enough.".to_owned(),
-            scopes => format!("Needs the permission {}.", scopes.join(", ")),
-        };
-        let mut operation = json!({
-            "operationId": self.id, "summary": self.summary, "description": description,
-            "tags": [self.path.split('/').nth(1)], "deprecated": self.is_deprecated,
-            "parameters": self.parameters, "responses": responses,
-        });
-        if let Some(add) = self.body {
-            operation["requestBody"]["content"] = content(add, "Request");
-        }
-        paths[format!("/api/v1{}", self.path)][self.method.to_lowercase()] = operation;
     }
+    let description = match route.permission.rights().scopes().as_slice() {
+        [] => "Any valid key is enough.".to_owned(),
+        scopes => format!("Needs the permission {}.", scopes.join(", ")),
+    };
+    let mut operation = json!({
+        "operationId": id, "summary": summary, "description": description,
+        "tags": [route.path.split('/').nth(1)], "deprecated": route.is_deprecated,
+        "parameters": parameters(route), "responses": responses,
+    });
+    if let Some(content) = request {
+        operation["requestBody"]["content"] = content;
+    }
+    let names = route.parameter_names(Place::Path);
+    let path = route.fill(names.map(|name| format!("{{{name}}}")));
+    paths[path][route.method.as_str().to_lowercase()] = operation;
+}
+
+fn can_fail_with(route: &Route, has_body: bool, status: u16) -> bool {
+    match status {
+        412 => route.parameters.iter().any(|it| it.name == "If-Match"),
+        413 => has_body,
+        502 => route.path.contains("}/debug/"),
+        _ => true,
+    }
+}
+
+fn parameters(route: &Route) -> Vec<Value> {
+    let mut all: Vec<Value> = route.parameters.iter().map(parameter).collect();
+    if route.method == Method::Get {
+        let common = |name| json!({"$ref": format!("#/components/parameters/{name}")});
+        all.extend(["Consistency", "MinIndex"].map(common));
+    }
+    all
+}
+
+fn parameter(parameter: &Parameter) -> Value {
+    let schema = match parameter.kind {
+        Kind::Text => json!({"type": "string"}),
+        Kind::Id => json!({"type": "string", "pattern": "^[0-9]+$", "examples": ["1"]}),
+        Kind::Flag => json!({"type": "boolean"}),
+        Kind::DateTime => json!({"type": "string", "format": "date-time"}),
+        Kind::Count => json!({"type": "integer", "minimum": 1}),
+        Kind::OneOf(values) => json!({"type": "string", "enum": values}),
+    };
+    let mut json = json!({
+        "name": parameter.name, "in": parameter.place, "description": parameter.description,
+        "schema": schema,
+    });
+    if parameter.is_required {
+        json["required"] = true.into();
+    }
+    json
 }

@@ -1,24 +1,24 @@
 use std::collections::BTreeSet;
 
 use axum::body::to_bytes;
+use hydrascale_api_types::V1;
+use hydrascale_api_types::parameter::Place;
 
-use super::super::route_table::ROUTES;
 use super::super::state::Access;
 use super::super::testing::TestTailnet;
 use super::*;
 
 #[test]
-fn the_document_has_exactly_the_routes_of_the_table() {
-    let mut missing: BTreeSet<_> = ROUTES.iter().map(|route| (route.0, route.1)).collect();
+fn the_document_has_exactly_the_routes_of_v1() {
+    let routes = || SERVED.iter().filter(|route| route.prefix == V1);
     let mut ids = BTreeSet::new();
-    for operation in operations::all() {
-        let is_new = operation
-            .route()
-            .is_some_and(|route| missing.remove(&(route.0, route.1)));
-        assert!(is_new && ids.insert(operation.id), "{}", operation.id);
+    for route in routes() {
+        let is_new = route.openapi.is_some_and(|it| ids.insert(it.id));
+        assert!(is_new, "{} needs an operation id of its own", route.path);
+        let described = route.parameter_names(Place::Path).count();
+        assert_eq!(described, route.path.matches('{').count(), "{}", route.path);
     }
-    assert!(missing.is_empty(), "add to operations.rs: {missing:?}");
-    let paths: BTreeSet<_> = ROUTES.iter().map(|route| route.1).collect();
+    let paths: BTreeSet<_> = routes().map(|route| route.path).collect();
     assert_eq!(DOCUMENT["paths"].as_object().unwrap().len(), paths.len());
 }
 

@@ -4,24 +4,18 @@ use std::sync::Arc;
 
 use axum::Json;
 use axum::extract::State as AxumState;
-use hydrascale_core::policy::explain::{self, AccessList};
-use serde::Serialize;
+use hydrascale_api_types::policy::{AccessResponse, PolicyRequest, Preview};
+use hydrascale_core::policy::explain;
 
 use super::super::blocking::run_blocking;
 use super::super::body::LargeJsonBody;
 use super::super::error::ApiError;
 use super::super::state::{ApiState, ReadState};
-use super::{PolicyRequest, invalid_policy, validate};
+use super::{invalid_policy, validate};
 
-pub(super) async fn list(ReadState(state): ReadState) -> Result<Json<AccessList>, ApiError> {
-    Ok(Json(run_blocking(move || explain::access(&state)).await?))
-}
-
-#[derive(Serialize)]
-pub(super) struct Preview {
-    gained: AccessList,
-    lost: AccessList,
-    warnings: Vec<String>,
+pub(super) async fn list(ReadState(state): ReadState) -> Result<Json<AccessResponse>, ApiError> {
+    let list = run_blocking(move || explain::access(&state)).await?;
+    Ok(Json(AccessResponse(list)))
 }
 
 /// Validates a policy like `/policy/check`, and compares it with the one in force.

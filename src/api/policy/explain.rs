@@ -3,6 +3,7 @@
 
 use axum::Json;
 use axum::extract::State as AxumState;
+use hydrascale_api_types::policy::ExplainResponse;
 use hydrascale_core::netmap::{Basis, RouteTable};
 use hydrascale_core::policy::explain::{ExplainContext, ExplainError, Explanation, Question};
 
@@ -14,7 +15,7 @@ use super::super::state::ApiState;
 pub(super) async fn explain(
     AxumState(api): AxumState<ApiState>,
     params: Params,
-) -> Result<Json<Explanation>, ApiError> {
+) -> Result<Json<ExplainResponse>, ApiError> {
     let text = |name| params.text(name).unwrap_or_default();
     let question = Question::parse(text("src"), text("dst"), params.text("proto"))?;
     // The current state, which is not older than the one that authenticated the request.
@@ -29,7 +30,7 @@ pub(super) async fn explain(
     let basis = basis.ok_or_else(stops)?;
     // Evaluating all rules may take longer than other requests should wait.
     let explained = run_blocking(move || evaluate(&basis, &question)).await?;
-    Ok(Json(explained?))
+    Ok(Json(ExplainResponse(explained?)))
 }
 
 fn evaluate(basis: &Basis, question: &Question) -> Result<Explanation, ExplainError> {

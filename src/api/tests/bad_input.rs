@@ -2,9 +2,7 @@
 
 use serde_json::json;
 
-use crate::fields::FIELDS;
 use crate::testing::TestTailnet;
-use crate::{route_table, v2};
 
 #[tokio::test]
 async fn an_invalid_value_gets_400_with_its_field_and_changes_nothing() {
@@ -46,13 +44,5 @@ async fn a_time_outside_the_years_of_rfc_3339_leaves_the_lists_readable() {
             .await;
         let (_, list) = tailnet.call("GET", "/apikey", None).await;
         assert_eq!(list["apiKeys"][0]["expiration"], shown);
-    }
-}
-
-#[test]
-fn all_fields_belong_to_routes() {
-    let routes = [route_table::ROUTES, v2::route_table::ROUTES].concat();
-    for (path, _) in FIELDS {
-        assert!(routes.iter().any(|route| route.1 == *path), "{path}");
     }
 }

@@ -6,10 +6,9 @@ use axum::response::Response;
 use http_body_util::BodyExt;
 use tower::ServiceExt;
 
-use crate::limits::{EXPENSIVE, EXPENSIVE_MAX, REQUESTS_MAX};
+use crate::limits::{EXPENSIVE_MAX, REQUESTS_MAX};
 use crate::state::Access;
 use crate::testing::TestTailnet;
-use crate::{route_table, v2};
 
 /// Returns a function that sends a GET with a key and leaves the body of the response unread.
 fn client(tailnet: &TestTailnet) -> impl AsyncFn(&str, &str) -> Response {
@@ -71,17 +70,4 @@ async fn guesses_are_limited_and_do_not_lock_out_the_guessed_key() {
         assert_eq!(get("/health", &key).await.status(), 200);
     }
     assert!(statuses[0] == 401 && statuses.contains(&429));
-}
-
-#[test]
-fn all_expensive_actions_belong_to_routes() {
-    let routes = [route_table::ROUTES, v2::route_table::ROUTES].concat();
-    for action in EXPENSIVE {
-        assert!(
-            routes
-                .iter()
-                .any(|route| [route.1, route.2].contains(action)),
-            "{action}"
-        );
-    }
 }

@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use axum::http::Method;
 use hydrascale_core::rights::Rights;
 use hydrascale_core::state::secret::{SecretKind, SecretText};
 use hydrascale_proto::state::v1::CreateApiKey;
@@ -10,19 +9,21 @@ use hydrascale_proto::state::v1::command::Op;
 use serde_json::{Value, json};
 
 use super::scopes::local_key;
-use crate::route_table::{ROUTES, find};
+use crate::Access;
+use crate::routes::{SERVED, find};
 use crate::testing::TestTailnet;
-use crate::{Access, v2};
 
 #[tokio::test]
 async fn every_route_needs_exactly_its_permission() {
     let tailnet = start().await;
     let member = person(&tailnet, "member").await;
     let auditor = person(&tailnet, "auditor").await;
-    let routes_v2 = v2::route_table::ROUTES.iter().map(|it| (v2::PREFIX, it));
-    let routes = ROUTES.iter().map(|it| ("", it)).chain(routes_v2);
-    for (prefix, (method, path, _, need)) in routes.filter(|it| it.1.3.rights() != Rights::NONE) {
-        let path = path.replace("{tailnet}", "-").replace(['{', '}'], "");
+    for route in SERVED
+        .iter()
+        .filter(|it| it.permission.rights() != Rights::NONE)
+    {
+        let (method, prefix, need) = (route.method.as_str(), route.prefix, route.permission);
+        let path = route.path.replace("{tailnet}", "-").replace(['{', '}'], "");
         let request = format!("{method} {prefix}{path}");
         let scoped = local_key(&tailnet, json!(need.rights().scopes())).await;
         assert_eq!(status(&tailnet, &member, &request).await, 403, "{request}");
@@ -32,8 +33,8 @@ async fn every_route_needs_exactly_its_permission() {
         let exists = !body.to_string().contains("API route");
         assert!(status != 403 && exists, "{request}: {body}");
     }
-    assert!(find(&Method::GET, Some("/api/v1/unlisted")).is_err());
-    assert!(find(&Method::PUT, Some("/api/v1/node")).is_err());
+    assert!(find("GET", Some("/api/v1/unlisted")).is_err());
+    assert!(find("PUT", Some("/api/v1/node")).is_err());
 }
 
 #[tokio::test]

@@ -13,9 +13,9 @@ use serde_json::{Value, json};
 use tower::ServiceExt;
 
 use super::permissions::{call, create, person, start, status};
-use crate::route_table::ROUTES;
+use crate::Access;
+use crate::routes::SERVED;
 use crate::testing::TestTailnet;
-use crate::{Access, v2};
 
 const TABLE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../deploy/SCOPES.md");
 const HEAD: &str = "# Scopes and routes
@@ -35,25 +35,21 @@ async fn every_scope_reaches_exactly_the_routes_in_the_table() {
         keys_of_all_scopes(&tailnet).await,
         tailnet.router(Access::ApiKey),
     );
-    let routes_v2 = v2::route_table::ROUTES.iter().map(|it| (v2::PREFIX, it));
-    let mut routes: Vec<_> = ROUTES
-        .iter()
-        .map(|it| ("/api/v1", it))
-        .chain(routes_v2)
-        .collect();
+    let mut routes: Vec<_> = SERVED.iter().collect();
     // This one deletes the key.
-    routes.sort_by_key(|(_, route)| route.2 == "session.delete");
+    routes.sort_by_key(|route| route.action == "session.delete");
     let mut table = HEAD.to_owned();
-    for (prefix, (method, path, _, need)) in routes {
+    for route in routes {
+        let (method, prefix, path) = (route.method.as_str(), route.prefix, route.path);
         let uri = path.replace("{tailnet}", "-").replace(['{', '}'], "");
-        let body = match *path {
+        let body = match path {
             "/preauthkey" => r#"{"aclTags": ["tag:ci"]}"#,
             _ => "{}",
         };
         let mut accepted = Vec::new();
         for (name, rights, key) in &keys {
             let request = Request::builder()
-                .method(*method)
+                .method(method)
                 .uri(format!("{prefix}{uri}"));
             let request = request.header("authorization", format!("Bearer {key}"));
             let request = request.body(Body::from(body)).unwrap();
@@ -61,7 +57,7 @@ async fn every_scope_reaches_exactly_the_routes_in_the_table() {
             assert!(status != 401 && status != 429, "{method} {path}, {name}");
             if status != 403 {
                 assert!(
-                    rights.covers(need.rights_for(*rights)),
+                    rights.covers(route.permission.rights_for(*rights)),
                     "{method} {path}, {name}"
                 );
                 accepted.push(name.as_str());

@@ -6,7 +6,12 @@ use std::time::Duration;
 
 use axum::extract::{Path, Query, State as AxumState};
 use axum::response::{IntoResponse, Response};
-use axum::{Extension, Json, Router, routing};
+use axum::{Extension, Json};
+use hydrascale_api_types::Empty;
+use hydrascale_api_types::v2::devices::{
+    self as endpoints, AddressRequest, AuthorizedRequest, KeyRequest, NameRequest, RoutesRequest,
+    TagsRequest,
+};
 use hydrascale_cluster::AuditEvent;
 use hydrascale_core::dns::extra_records;
 use hydrascale_core::rights::{Area, Rights};
@@ -16,7 +21,7 @@ use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{
     ApproveNode, DeleteNode, RenameNode, RevokeNodeApproval, SetNodeIpv4,
 };
-use serde::{Deserialize, Serialize, Serializer};
+use serde::{Serialize, Serializer};
 use serde_json::{Value, json};
 
 use super::device_json::{DeviceView, add_routes};
@@ -24,27 +29,26 @@ use crate::blocking::run_blocking;
 use crate::body::JsonBody;
 use crate::caller::Caller;
 use crate::error::{ApiError, ErrorKind};
-use crate::json::Empty;
 use crate::nodes;
+use crate::routes::Routes;
 use crate::state::{ApiState, ReadState};
 
 /// Lifetime of a key whose expiry is enabled in a tailnet without `node.expiry`: Tailscale's default.
 const KEY_LIFE: Duration = Duration::from_secs(180 * 24 * 3600);
 
-pub(super) fn routes() -> Router<ApiState> {
-    Router::new()
-        .route("/tailnet/{tailnet}/devices", routing::get(list))
-        .route("/device/{id}", routing::get(get).delete(delete))
-        .route("/device/{id}/authorized", routing::post(set_authorized))
-        .route("/device/{id}/name", routing::post(set_name))
-        .route("/device/{id}/tags", routing::post(set_tags))
-        .route("/device/{id}/key", routing::post(set_key))
-        .route("/device/{id}/expire", routing::post(expire))
-        .route("/device/{id}/ip", routing::post(set_ipv4))
-        .route(
-            "/device/{id}/routes",
-            routing::get(get_routes).post(set_routes),
-        )
+pub(super) fn routes() -> Routes {
+    Routes::default()
+        .serve(endpoints::LIST_DEVICES, list)
+        .serve(endpoints::GET_DEVICE, get)
+        .serve(endpoints::DELETE_DEVICE, delete)
+        .serve(endpoints::SET_AUTHORIZED, set_authorized)
+        .serve(endpoints::SET_NAME, set_name)
+        .serve(endpoints::SET_TAGS, set_tags)
+        .serve(endpoints::SET_KEY, set_key)
+        .serve(endpoints::EXPIRE_DEVICE, expire)
+        .serve(endpoints::SET_IPV4, set_ipv4)
+        .serve(endpoints::GET_ROUTES, get_routes)
+        .serve(endpoints::SET_ROUTES, set_routes)
 }
 
 /// Returns the device with this `id` or `nodeId`, which are equal.
@@ -104,11 +108,6 @@ async fn delete(
     Ok(Json(Empty {}))
 }
 
-#[derive(Deserialize)]
-struct AuthorizedRequest {
-    authorized: bool,
-}
-
 async fn set_authorized(
     AxumState(api): AxumState<ApiState>,
     ReadState(state): ReadState,
@@ -123,12 +122,6 @@ async fn set_authorized(
     };
     api.cluster.propose(op).await?;
     Ok(Json(Empty {}))
-}
-
-#[derive(Deserialize)]
-struct NameRequest {
-    /// Label or full name; if it is empty, the label follows from the host name.
-    name: String,
 }
 
 async fn set_name(
@@ -154,13 +147,6 @@ async fn set_name(
     Ok(Json(Empty {}))
 }
 
-#[derive(Deserialize)]
-struct TagsRequest {
-    /// Required, but Go encodes an empty list as null.
-    #[serde(deserialize_with = "Option::deserialize")]
-    tags: Option<Vec<String>>,
-}
-
 async fn set_tags(
     AxumState(api): AxumState<ApiState>,
     ReadState(state): ReadState,
@@ -176,12 +162,6 @@ async fn set_tags(
         nodes::propose_tags(&api, &state, node.id, tags).await?;
     }
     Ok(Json(Empty {}))
-}
-
-#[derive(Deserialize)]
-#[serde(rename_all = "camelCase")]
-struct KeyRequest {
-    key_expiry_disabled: bool,
 }
 
 async fn set_key(
@@ -206,11 +186,6 @@ async fn expire(
 ) -> Result<Json<Empty>, ApiError> {
     nodes::propose_expiry(&api, find(&state, &id)?.id.0, Some(nodes::AT_ONCE)).await?;
     Ok(Json(Empty {}))
-}
-
-#[derive(Deserialize)]
-struct AddressRequest {
-    ipv4: Ipv4Addr,
 }
 
 /// Sets the address of a device. A caller that is limited to tags cannot choose one with which the
@@ -251,12 +226,6 @@ async fn get_routes(
     let mut routes = json!({});
     add_routes(&mut routes, find(&state, &id)?);
     Ok(Json(routes))
-}
-
-#[derive(Deserialize)]
-struct RoutesRequest {
-    #[serde(deserialize_with = "Option::deserialize")]
-    routes: Option<Vec<String>>,
 }
 
 async fn set_routes(

@@ -3,8 +3,12 @@
 
 use std::collections::BTreeMap;
 
+use axum::Json;
 use axum::extract::State as AxumState;
-use axum::{Json, Router, routing};
+use hydrascale_api_types::v2::dns::{
+    self as endpoints, Configuration, GlobalRequest, List, MagicDnsRequest, Resolver,
+    SearchRequest, SplitRequest,
+};
 use hydrascale_cluster::AuditEvent;
 use hydrascale_config::{parse_ascii_domain, parse_nameserver};
 use hydrascale_core::dns::DnsSettings;
@@ -14,38 +18,32 @@ use hydrascale_proto::state::v1::{
     DnsOverrides, Nameserver, Nameservers, OverrideDns, PatchSplitDns, SearchDomains, SplitDns,
     SplitDomain,
 };
-use serde::Deserialize;
 use serde_json::{Value, json};
 
 use crate::body::{JsonBody, RequiredJsonBody};
 use crate::error::ApiError;
+use crate::routes::Routes;
 use crate::state::{ApiState, ReadState};
 
-pub(super) fn routes() -> Router<ApiState> {
+pub(super) fn routes() -> Routes {
     let get = |show: fn(&DnsSettings) -> Value| {
-        routing::get(
-            move |AxumState(api): AxumState<ApiState>, ReadState(state): ReadState| async move {
-                Json(show(&settings(&api, &state)))
-            },
-        )
+        move |AxumState(api): AxumState<ApiState>, ReadState(state): ReadState| async move {
+            Json(show(&settings(&api, &state)))
+        }
     };
-    let split = get(show_split).put(set_split).patch(patch_split);
-    let configuration = get(show_all).post(set_all).delete(reset);
-    Router::new()
-        .route(
-            "/tailnet/{tailnet}/dns/nameservers",
-            get(show_global).post(set_global),
-        )
-        .route(
-            "/tailnet/{tailnet}/dns/searchpaths",
-            get(show_search).post(set_search),
-        )
-        .route(
-            "/tailnet/{tailnet}/dns/preferences",
-            get(show_magic_dns).post(set_magic_dns),
-        )
-        .route("/tailnet/{tailnet}/dns/split-dns", split)
-        .route("/tailnet/{tailnet}/dns/configuration", configuration)
+    Routes::default()
+        .serve(endpoints::GET_NAMESERVERS, get(show_global))
+        .serve(endpoints::SET_NAMESERVERS, set_global)
+        .serve(endpoints::GET_SEARCH_PATHS, get(show_search))
+        .serve(endpoints::SET_SEARCH_PATHS, set_search)
+        .serve(endpoints::GET_PREFERENCES, get(show_magic_dns))
+        .serve(endpoints::SET_PREFERENCES, set_magic_dns)
+        .serve(endpoints::GET_CONFIGURATION, get(show_all))
+        .serve(endpoints::SET_CONFIGURATION, set_all)
+        .serve(endpoints::RESET_CONFIGURATION, reset)
+        .serve(endpoints::GET_SPLIT_DNS, get(show_split))
+        .serve(endpoints::SET_SPLIT_DNS, set_split)
+        .serve(endpoints::UPDATE_SPLIT_DNS, patch_split)
 }
 
 fn settings(api: &ApiState, state: &State) -> DnsSettings {
@@ -91,66 +89,6 @@ fn resolvers(servers: &[Nameserver]) -> Value {
         |it: &Nameserver| json!({"address": it.address, "useWithExitNode": it.use_with_exit_node});
     servers.iter().map(resolver).collect()
 }
-
-/// List in a request. Go encodes an empty one as null.
-type List<T> = Option<Vec<T>>;
-
-#[derive(Deserialize)]
-struct GlobalRequest {
-    #[serde(deserialize_with = "Option::deserialize")]
-    dns: List<String>,
-}
-
-#[derive(Deserialize)]
-struct SearchRequest {
-    #[serde(rename = "searchPaths", deserialize_with = "Option::deserialize")]
-    domains: List<String>,
-}
-
-#[derive(Deserialize)]
-struct MagicDnsRequest {
-    #[serde(rename = "magicDNS")]
-    magic_dns: bool,
-}
-
-/// All settings. An absent field is empty or false, so a misspelt one must be refused.
-#[derive(Deserialize)]
-#[serde(rename_all = "camelCase", deny_unknown_fields)]
-struct Configuration {
-    nameservers: List<Resolver>,
-    #[serde(rename = "splitDNS")]
-    split: Option<BTreeMap<String, List<Resolver>>>,
-    search_paths: List<String>,
-    preferences: Option<Preferences>,
-}
-
-#[derive(Default, Deserialize)]
-#[serde(default, deny_unknown_fields)]
-struct Preferences {
-    #[serde(rename = "overrideLocalDNS")]
-    override_local_dns: bool,
-    #[serde(rename = "magicDNS")]
-    magic_dns: bool,
-}
-
-#[derive(Deserialize)]
-#[serde(rename_all = "camelCase")]
-struct Resolver {
-    address: String,
-    #[serde(default)]
-    use_with_exit_node: bool,
-}
-
-impl From<String> for Resolver {
-    fn from(address: String) -> Self {
-        Self {
-            address,
-            use_with_exit_node: false,
-        }
-    }
-}
-
-type SplitRequest = Option<BTreeMap<String, List<String>>>;
 
 async fn set_global(
     AxumState(api): AxumState<ApiState>,

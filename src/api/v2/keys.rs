@@ -1,17 +1,17 @@
 //! Routes under `/tailnet/-/keys`: pre-auth keys and OAuth clients, which have separate scopes.
 
-mod json;
-
 #[cfg(test)]
 mod tests;
 
 use std::collections::BTreeSet;
 
 use axum::extract::{Path, State as AxumState};
-use axum::{Extension, Json, Router, routing};
+use axum::{Extension, Json};
+use hydrascale_api_types::Empty;
+use hydrascale_api_types::v2::keys::{self as endpoints, KeyJson, KeyRequest, KeysResponse};
 use hydrascale_cluster::AuditEvent;
-use hydrascale_core::rights::Area::{AuthKeys, OauthKeys};
-use hydrascale_core::rights::{Area, Rights};
+use hydrascale_core::rights::Area::{self, AuthKeys, OauthKeys};
+use hydrascale_core::rights::Rights;
 use hydrascale_core::state::secret::SecretKind;
 use hydrascale_core::state::{PreAuthKey, State};
 use hydrascale_proto::state::v1::command::Op;
@@ -19,16 +19,14 @@ use hydrascale_proto::state::v1::{
     CreateOauthClient, CreatePreAuthKey, DeleteOauthClient, ExpirePreAuthKey, OauthClientRow,
     UpdateOauthClient,
 };
-use serde::Serialize;
 
-use self::json::{KeyJson, KeyRequest};
 use super::error::unsupported;
 use crate::body::JsonBody;
 use crate::caller::Caller;
 use crate::credential::new_secret;
 use crate::error::{ApiError, ErrorKind};
-use crate::json::Empty;
 use crate::preauthkeys::describe;
+use crate::routes::Routes;
 use crate::state::{ApiState, ReadState};
 
 /// Default lifetime of a pre-auth key, as in Tailscale's API.
@@ -36,18 +34,13 @@ const EXPIRY_SECONDS: u32 = 90 * 24 * 3600;
 /// Maximum length of a description, as in Tailscale's API.
 const DESCRIPTION_CHARS_MAX: usize = 50;
 
-pub(super) fn routes() -> Router<ApiState> {
-    Router::new()
-        .route("/tailnet/{tailnet}/keys", routing::get(list).post(create))
-        .route(
-            "/tailnet/{tailnet}/keys/{id}",
-            routing::get(get).put(update).delete(delete),
-        )
-}
-
-#[derive(Serialize)]
-struct KeysResponse {
-    keys: Vec<KeyJson>,
+pub(super) fn routes() -> Routes {
+    Routes::default()
+        .serve(endpoints::LIST_KEYS, list)
+        .serve(endpoints::CREATE_KEY, create)
+        .serve(endpoints::GET_KEY, get)
+        .serve(endpoints::UPDATE_KEY, update)
+        .serve(endpoints::DELETE_KEY, delete)
 }
 
 /// Lists the kinds of keys that the caller may read.

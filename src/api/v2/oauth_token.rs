@@ -135,7 +135,7 @@ async fn read(request: Request) -> Result<(TokenRequest, SecretText), TokenError
     Ok((form, secret))
 }
 
-/// Returns the requested scopes and tags, by default those of the client.
+/// Returns the requested scopes and tags, by default all that the client has.
 fn narrow(
     client: &OauthClientRow,
     form: &TokenRequest,

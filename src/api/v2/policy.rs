@@ -7,8 +7,9 @@ use axum::extract::State as AxumState;
 use axum::http::HeaderMap;
 use axum::http::header::{ACCEPT, CONTENT_TYPE, ETAG, IF_MATCH};
 use axum::response::{IntoResponse, Response};
-use axum::{Extension, Json, Router, routing};
+use axum::{Extension, Json};
 use data_encoding::BASE64;
+use hydrascale_api_types::v2::policy as endpoints;
 use hydrascale_core::policy::{PolicyError, Translation, is_yaml, to_json, with_tests};
 use hydrascale_core::state::{POLICY_BYTES_MAX, State};
 use serde_json::{Value, json};
@@ -18,17 +19,18 @@ use crate::body::{Params, read_bytes};
 use crate::caller::Caller;
 use crate::error::ApiError;
 use crate::nodes::unreadable_policy;
-use crate::policy;
-use crate::policy::{DEFAULT_POLICY, current_text, etag};
+use crate::policy::{self, DEFAULT_POLICY, current_text, etag};
+use crate::routes::Routes;
 use crate::state::{ApiState, ReadState};
 
 const JSON: &str = "application/json";
 const HUJSON: &str = "application/hujson";
 
-pub(super) fn routes() -> Router<ApiState> {
-    Router::new()
-        .route("/tailnet/{tailnet}/acl", routing::get(get).post(set))
-        .route("/tailnet/{tailnet}/acl/validate", routing::post(validate))
+pub(super) fn routes() -> Routes {
+    Routes::default()
+        .serve(endpoints::GET_POLICY, get)
+        .serve(endpoints::SET_POLICY, set)
+        .serve(endpoints::VALIDATE_POLICY, validate)
 }
 
 async fn get(

@@ -2,31 +2,30 @@
 
 use std::collections::BTreeMap;
 
+use axum::Json;
 use axum::extract::{Path, State as AxumState};
-use axum::{Json, Router, routing};
+use hydrascale_api_types::Empty;
+use hydrascale_api_types::v2::posture::{self as endpoints, SetRequest};
 use hydrascale_cluster::AuditEvent;
 use hydrascale_core::policy::{attribute_updates, built_in_attributes};
 use hydrascale_core::state::AttributeKind::{Assigned, Reported};
 use hydrascale_core::types::{NodeId, Timestamp};
 use hydrascale_proto::state::v1::SetNodeAttributes;
 use hydrascale_proto::state::v1::command::Op;
-use serde::Deserialize;
 use serde_json::{Map, Value, json};
 
 use super::device_json::ZERO_TIME;
 use super::devices::find;
 use crate::body::JsonBody;
 use crate::error::ApiError;
-use crate::json::Empty;
+use crate::routes::Routes;
 use crate::state::{ApiState, ReadState};
 
-pub(super) fn routes() -> Router<ApiState> {
-    Router::new()
-        .route("/device/{id}/attributes", routing::get(list))
-        .route(
-            "/device/{id}/attributes/{attribute}",
-            routing::post(set).delete(delete),
-        )
+pub(super) fn routes() -> Routes {
+    Routes::default()
+        .serve(endpoints::LIST_ATTRIBUTES, list)
+        .serve(endpoints::SET_ATTRIBUTE, set)
+        .serve(endpoints::DELETE_ATTRIBUTE, delete)
 }
 
 async fn list(
@@ -41,14 +40,6 @@ async fn list(
     Ok(Json(
         json!({"attributes": attributes, "expiries": expiries}),
     ))
-}
-
-#[derive(Deserialize)]
-struct SetRequest {
-    value: Option<Value>,
-    expiry: Option<String>,
-    /// Reason for the change, for the audit log.
-    comment: Option<String>,
 }
 
 async fn set(

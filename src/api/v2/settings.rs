@@ -1,26 +1,30 @@
 //! Route `/settings`. Three settings can be changed; the others accept only their current value.
 
+use axum::Json;
 use axum::extract::State as AxumState;
-use axum::{Json, Router, routing};
+use hydrascale_api_types::v2::settings::{self as endpoints, UpdateRequest};
 use hydrascale_cluster::AuditEvent;
 use hydrascale_config::PolicyMode;
 use hydrascale_core::state::State;
 use hydrascale_proto::state::v1::OverrideSettings;
 use hydrascale_proto::state::v1::command::Op;
-use serde_json::{Map, Value, json};
+use serde_json::{Value, json};
 
 use super::error::unsupported;
 use crate::body::JsonBody;
 use crate::error::ApiError;
+use crate::routes::Routes;
 use crate::state::{ApiState, ReadState};
 
 const DAY_SECONDS: u64 = 24 * 3600;
 /// Maximum lifetime of node keys. A longer one is a mistake in the unit.
 const KEY_DAYS_MAX: u64 = 3650;
 
-pub(super) fn routes() -> Router<ApiState> {
-    let methods = routing::get(get).patch(update).delete(reset);
-    Router::new().route("/tailnet/{tailnet}/settings", methods)
+pub(super) fn routes() -> Routes {
+    Routes::default()
+        .serve(endpoints::GET_SETTINGS, get)
+        .serve(endpoints::UPDATE_SETTINGS, update)
+        .serve(endpoints::RESET_SETTINGS, reset)
 }
 
 async fn get(AxumState(api): AxumState<ApiState>, ReadState(state): ReadState) -> Json<Value> {
@@ -49,7 +53,7 @@ fn show(api: &ApiState, state: &State) -> Value {
 async fn update(
     AxumState(api): AxumState<ApiState>,
     ReadState(state): ReadState,
-    JsonBody(mut body): JsonBody<Map<String, Value>>,
+    JsonBody(mut body): JsonBody<UpdateRequest>,
 ) -> Result<Json<Value>, ApiError> {
     let current = show(&api, &state);
     // A client that sends back what it has read overrides nothing.

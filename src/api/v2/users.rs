@@ -3,31 +3,32 @@
 use std::sync::Arc;
 
 use axum::extract::{Path, State as AxumState};
-use axum::{Extension, Json, Router, routing};
+use axum::{Extension, Json};
+use hydrascale_api_types::v2::users::{self as endpoints, RoleRequest};
+use hydrascale_api_types::{Empty, role_name};
 use hydrascale_cluster::AuditEvent;
 use hydrascale_core::netmap::user_profile;
 use hydrascale_core::state::{State, User};
 use hydrascale_core::types::{Timestamp, UserId};
-use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::tailnet::TAILNET_ID;
 use crate::blocking::run_blocking;
-use crate::body::{JsonBody, Params};
+use crate::body::{JsonBody, Params, parse_role};
 use crate::caller::Caller;
 use crate::error::ApiError;
-use crate::json::{Empty, parse_role, role_name};
+use crate::routes::Routes;
 use crate::state::{ApiState, ReadState};
 use crate::users;
 
-pub(super) fn routes() -> Router<ApiState> {
-    Router::new()
-        .route("/tailnet/{tailnet}/users", routing::get(list))
-        .route("/users/{id}", routing::get(get))
-        .route("/users/{id}/role", routing::post(set_role))
-        .route("/users/{id}/suspend", routing::post(set_suspended::<true>))
-        .route("/users/{id}/restore", routing::post(set_suspended::<false>))
-        .route("/users/{id}/delete", routing::post(delete))
+pub(super) fn routes() -> Routes {
+    Routes::default()
+        .serve(endpoints::LIST_USERS, list)
+        .serve(endpoints::GET_USER, get)
+        .serve(endpoints::SET_USER_ROLE, set_role)
+        .serve(endpoints::SUSPEND_USER, set_suspended::<true>)
+        .serve(endpoints::RESTORE_USER, set_suspended::<false>)
+        .serve(endpoints::DELETE_USER, delete)
 }
 
 async fn list(
@@ -61,11 +62,6 @@ async fn get(
     Path(id): Path<String>,
 ) -> Result<Json<Value>, ApiError> {
     Ok(Json(user_json(&state, find(&state, &id)?, api.clock.now())))
-}
-
-#[derive(Deserialize)]
-struct RoleRequest {
-    role: String,
 }
 
 async fn set_role(

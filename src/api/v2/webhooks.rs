@@ -2,8 +2,12 @@
 
 use axum::extract::{Path, State as AxumState};
 use axum::http::StatusCode;
-use axum::{Extension, Json, Router, routing};
+use axum::{Extension, Json};
 use data_encoding::HEXLOWER;
+use hydrascale_api_types::Empty;
+use hydrascale_api_types::v2::webhooks::{
+    self as endpoints, CreateRequest, UpdateRequest, WebhookJson, WebhooksResponse,
+};
 use hydrascale_cluster::AuditEvent;
 use hydrascale_core::netmap::user_profile;
 use hydrascale_core::rights::{Area, Rights};
@@ -14,12 +18,11 @@ use hydrascale_proto::state::v1::{
     CreateWebhook, DeleteWebhook, TestWebhook, UpdateWebhook, WebhookProvider, WebhookRow,
 };
 use reqwest::Url;
-use serde::{Deserialize, Serialize};
 
 use crate::body::JsonBody;
 use crate::caller::Caller;
 use crate::error::{ApiError, ErrorKind};
-use crate::json::Empty;
+use crate::routes::Routes;
 use crate::state::{ApiState, ReadState};
 use crate::webhooks::{Field, SecretError, revealed_area};
 
@@ -31,52 +34,15 @@ const PROVIDERS: [(&str, WebhookProvider); 5] = [
     ("discord", WebhookProvider::Discord),
 ];
 
-pub(super) fn routes() -> Router<ApiState> {
-    Router::new()
-        .route(
-            "/tailnet/{tailnet}/webhooks",
-            routing::get(list).post(create),
-        )
-        .route(
-            "/webhooks/{id}",
-            routing::get(get).patch(update).delete(delete),
-        )
-        .route("/webhooks/{id}/test", routing::post(test))
-        .route("/webhooks/{id}/rotate", routing::post(rotate))
-}
-
-#[derive(Serialize)]
-#[serde(rename_all = "camelCase")]
-struct WebhookJson {
-    endpoint_id: String,
-    endpoint_url: String,
-    provider_type: &'static str,
-    creator_login_name: String,
-    created: Timestamp,
-    last_modified: Timestamp,
-    subscriptions: Vec<String>,
-    /// Not part of Tailscale's API.
-    queued_events: usize,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    secret: Option<String>,
-}
-
-#[derive(Serialize)]
-struct WebhooksResponse {
-    webhooks: Vec<WebhookJson>,
-}
-
-#[derive(Deserialize)]
-#[serde(rename_all = "camelCase")]
-struct CreateRequest {
-    endpoint_url: Option<String>,
-    provider_type: Option<String>,
-    subscriptions: Option<Vec<String>>,
-}
-
-#[derive(Deserialize)]
-struct UpdateRequest {
-    subscriptions: Option<Vec<String>>,
+pub(super) fn routes() -> Routes {
+    Routes::default()
+        .serve(endpoints::LIST_WEBHOOKS, list)
+        .serve(endpoints::CREATE_WEBHOOK, create)
+        .serve(endpoints::GET_WEBHOOK, get)
+        .serve(endpoints::UPDATE_WEBHOOK, update)
+        .serve(endpoints::DELETE_WEBHOOK, delete)
+        .serve(endpoints::TEST_WEBHOOK, test)
+        .serve(endpoints::ROTATE_SECRET, rotate)
 }
 
 async fn list(
@@ -207,7 +173,7 @@ fn render(
             Ok(()) => url.to_string(),
             Err(_) => redacted(&url),
         },
-        provider_type: provider.map_or("", |it| it.0),
+        provider_type: provider.map_or("", |it| it.0).to_owned(),
         creator_login_name: webhook.creator.clone(),
         created: Timestamp::from_unix_ms(webhook.created_at_ms),
         last_modified: Timestamp::from_unix_ms(webhook.modified_at_ms),

@@ -8,7 +8,7 @@ use hydrascale_net::reloadable::Reloadable;
 use ipnet::IpNet;
 use reqwest::Url;
 
-/// Maximum length of a URL, in bytes. Those of chat services have up to 400.
+/// Maximum length of a URL, in bytes. URLs of chat services have up to 400.
 const URL_BYTES_MAX: usize = 2048;
 
 /// Networks that are not part of the internet (RFC 6890), or that tunnel to IPv4 addresses.

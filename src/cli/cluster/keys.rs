@@ -3,10 +3,10 @@
 
 use clap::Args;
 use data_encoding::HEXLOWER;
-use hydrascale_api::cluster::json::{
-    ActiveSealingKey, RenewCertificates, RotateAuthority, RotateSealingKey, RotateTokenKey,
+use hydrascale_api_types::cluster::{
+    ActiveSealingKey, ClusterReport, RenewCertificates, RotateAuthority, RotateSealingKey,
+    RotateTokenKey,
 };
-use hydrascale_api_types::cluster::ClusterReport;
 use hydrascale_core::types::ReplicaId;
 use hydrascale_raft::{KeyId, MemberStatus};
 

@@ -3,8 +3,9 @@
 
 use anyhow::Context as _;
 use clap::Args;
-use hydrascale_api::cluster::json::{ChangeMember, MembershipChanged, TransferLeadership};
-use hydrascale_api_types::cluster::{ClusterReport, MemberReport};
+use hydrascale_api_types::cluster::{
+    ChangeMember, ClusterReport, MemberReport, MembershipChanged, TransferLeadership,
+};
 use hydrascale_core::types::ReplicaId;
 use serde_json::json;
 

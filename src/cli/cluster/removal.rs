@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::bail;
 use clap::Args;
-use hydrascale_api::cluster::json::{ChangeMember, ReplaceMember};
+use hydrascale_api_types::cluster::{ChangeMember, ReplaceMember};
 use hydrascale_core::types::ReplicaId;
 use serde_json::json;
 

@@ -1,7 +1,7 @@
 //! `cluster reset-time`: lists what a reset of the cluster time changes, and then makes it.
 
 use clap::Args;
-use hydrascale_api::cluster::json::{AffectedKey, ResetTime, TimeReset};
+use hydrascale_api_types::cluster::{AffectedKey, ResetTime, TimeReset};
 
 use super::super::context::Context;
 use super::super::table::Table;

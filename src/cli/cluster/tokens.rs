@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use clap::Subcommand;
-use hydrascale_api::cluster::json::{CreateJoinToken, JoinTokens};
+use hydrascale_api_types::cluster::{CreateJoinToken, JoinTokens};
 use hydrascale_core::types::{ReplicaId, Timestamp};
 use hydrascale_raft::JoinTokenStatus;
 

@@ -5,8 +5,7 @@ use std::time::Duration;
 
 use anyhow::bail;
 use clap::{Args, Subcommand};
-use hydrascale_api::cluster::json::UpgradeFinalized;
-use hydrascale_api_types::cluster::{ClusterReport, UpgradeStatus};
+use hydrascale_api_types::cluster::{ClusterReport, UpgradeFinalized, UpgradeStatus};
 use hydrascale_raft::Levels;
 use serde_json::json;
 

@@ -1,7 +1,9 @@
 //! An OAuth client with tags changes only the nodes and keys of those tags.
 
+use hydrascale_api_types::Route;
+
 use super::*;
-use crate::v2::route_table::ROUTES;
+use crate::routes::SERVED;
 
 const SCOPES: &[&str] = &[
     "devices:core",
@@ -30,16 +32,21 @@ async fn no_route_changes_a_foreign_node() {
         "authorized": true, "name": "taken", "tags": ["tag:own"], "keyExpiryDisabled": false,
         "ipv4": "100.64.0.99", "routes": ["10.0.0.0/8"], "value": true,
     });
-    let routes = ROUTES
+    let routes = SERVED
         .iter()
-        .filter(|it| it.1.starts_with("/device/") && it.3.has_effect());
+        .filter(|it| it.path.starts_with("/device/") && it.permission.has_effect());
     let mut routes: Vec<_> = routes.collect();
-    routes.sort_by_key(|it| (it.2 == "node.delete", it.1.ends_with("expire")));
-    for (method, path, ..) in routes {
+    routes.sort_by_key(|it| (it.action == "node.delete", it.path.ends_with("expire")));
+    for Route { method, path, .. } in routes {
         for (id, status) in [("1", 403), ("2", 403), ("3", 200)] {
             let path = path.replace("{id}", id).replace("{attribute}", "custom:a");
             world
-                .expect(status, method, &format!("/api/v2{path}"), body.clone())
+                .expect(
+                    status,
+                    method.as_str(),
+                    &format!("/api/v2{path}"),
+                    body.clone(),
+                )
                 .await;
         }
     }

@@ -1,0 +1,49 @@
+//! Paths of Tailscale's API that respond with 501.
+
+use axum::Router;
+use axum::routing::MethodRouter;
+use hydrascale_api_types::V2;
+
+use super::error::unsupported;
+use crate::error::ApiError;
+use crate::state::ApiState;
+
+/// Paths and their features.
+#[rustfmt::skip]
+const UNSUPPORTED: &[(&str, &str)] = &[
+    ("/organizations/{*rest}", "several tailnets"),
+    ("/tailnet/{tailnet}", "deleting the tailnet"),
+    ("/tailnet/{tailnet}/contacts", "contacts: it sends no e-mail"),
+    ("/tailnet/{tailnet}/contacts/{*rest}", "contacts: it sends no e-mail"),
+    ("/tailnet/{tailnet}/posture/integrations", "posture integrations; set posture attributes"),
+    ("/posture/integrations/{id}", "posture integrations; set posture attributes"),
+    ("/tailnet/{tailnet}/device-attributes", "batches of posture attributes; set each one"),
+    ("/tailnet/{tailnet}/logging/configuration", "this format of the audit log; use /api/v1/audit"),
+    ("/tailnet/{tailnet}/logging/network", "network flow logs"),
+    ("/tailnet/{tailnet}/logging/network/{*rest}", "network flow logs"),
+    ("/tailnet/{tailnet}/logging/configuration/{*rest}", "log streaming"),
+    ("/tailnet/{tailnet}/aws-external-id", "log streaming"),
+    ("/tailnet/{tailnet}/aws-external-id/{*rest}", "log streaming"),
+    ("/tailnet/{tailnet}/acl/preview", "previews of rules; use `hydrascale policy explain`"),
+    ("/tailnet/{tailnet}/user-invites", "invitations"),
+    ("/user-invites/{*rest}", "invitations"),
+    ("/users/{id}/approve", "approval of users"),
+    ("/device/{id}/device-invites", "sharing devices"),
+    ("/device-invites/{*rest}", "sharing devices"),
+];
+
+/// Adds the paths without a handler: [`check`] refuses them once the router has matched them.
+pub(super) fn add(router: Router<ApiState>) -> Router<ApiState> {
+    let add =
+        |router: Router<ApiState>, (path, _): &(&str, _)| router.route(path, MethodRouter::new());
+    UNSUPPORTED.iter().fold(router, add)
+}
+
+/// Refuses the path that the router has matched if it is one of these.
+pub(crate) fn check(matched: &str) -> Result<(), ApiError> {
+    let path = matched.strip_prefix(V2);
+    match UNSUPPORTED.iter().find(|(known, _)| Some(*known) == path) {
+        Some((_, feature)) => Err(unsupported(feature)),
+        None => Ok(()),
+    }
+}
