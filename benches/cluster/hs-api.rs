@@ -16,7 +16,7 @@ use hydrascale_benches::load::{millis, quantile};
 use hydrascale_chaos_tests::cluster::{Cluster, Options};
 use hydrascale_chaos_tests::program::Program;
 use hydrascale_chaos_tests::rest::Rest;
-use hydrascale_chaos_tests::{Context, runner, scenarios};
+use hydrascale_chaos_tests::{Context, Group, runner, scenarios};
 use serde_json::{Value, json};
 use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _};
 use tokio::time::sleep;
@@ -35,10 +35,8 @@ const SHORT_PAUSE: Duration = Duration::from_millis(50);
 const LONG_PAUSE: Duration = Duration::from_secs(1);
 
 fn main() -> ExitCode {
-    runner::main(
-        "api",
-        &scenarios! { LIMIT, &[Program::Server]; "the list of nodes" => measure, },
-    )
+    let scenarios = scenarios! { LIMIT, &[Program::Server]; "the list of nodes" => measure, };
+    runner::main([Group::new("api").alone(scenarios)])
 }
 
 async fn measure(context: Context) -> Result<()> {

@@ -19,7 +19,7 @@ use hydrascale_chaos_tests::http::Endpoint;
 use hydrascale_chaos_tests::process::Signal;
 use hydrascale_chaos_tests::program::Program;
 use hydrascale_chaos_tests::writes::{Api, Writer};
-use hydrascale_chaos_tests::{Context, Scenario, runner, wait};
+use hydrascale_chaos_tests::{Context, Group, Scenario, runner, wait};
 use tokio::time::sleep;
 
 const LIMIT: Duration = Duration::from_secs(1800);
@@ -48,29 +48,27 @@ const USER: Api = Api {
 };
 
 fn main() -> ExitCode {
-    runner::main(
-        "failover figures",
-        &[
-            Scenario::new("leader kills", LIMIT, &[Program::Server], |context| {
-                leader_kills(context).boxed_local()
-            }),
-            Scenario::new("leader kills of etcd", LIMIT, &[Program::Etcd], |context| {
-                leader_kills_of_etcd(context).boxed_local()
-            }),
-            Scenario::new("leader freezes", LIMIT, &[Program::Server], |context| {
-                leader_freezes(context).boxed_local()
-            }),
-            Scenario::new("planned transfers", LIMIT, &[Program::Server], |context| {
-                transfers(context).boxed_local()
-            }),
-            Scenario::new("follower kills", LIMIT, &[Program::Server], |context| {
-                follower_kills(context).boxed_local()
-            }),
-            Scenario::new("steady load", LIMIT, &[Program::Server], |context| {
-                steady(context).boxed_local()
-            }),
-        ],
-    )
+    let scenarios = [
+        Scenario::new("leader kills", LIMIT, &[Program::Server], |context| {
+            leader_kills(context).boxed_local()
+        }),
+        Scenario::new("leader kills of etcd", LIMIT, &[Program::Etcd], |context| {
+            leader_kills_of_etcd(context).boxed_local()
+        }),
+        Scenario::new("leader freezes", LIMIT, &[Program::Server], |context| {
+            leader_freezes(context).boxed_local()
+        }),
+        Scenario::new("planned transfers", LIMIT, &[Program::Server], |context| {
+            transfers(context).boxed_local()
+        }),
+        Scenario::new("follower kills", LIMIT, &[Program::Server], |context| {
+            follower_kills(context).boxed_local()
+        }),
+        Scenario::new("steady load", LIMIT, &[Program::Server], |context| {
+            steady(context).boxed_local()
+        }),
+    ];
+    runner::main([Group::new("failover").alone(scenarios)])
 }
 
 async fn leader_kills(context: Context) -> Result<()> {

@@ -18,7 +18,7 @@ use hydrascale_benches::load::Registrations;
 use hydrascale_chaos_tests::cluster::{Cluster, Options};
 use hydrascale_chaos_tests::log::Mark;
 use hydrascale_chaos_tests::program::Program;
-use hydrascale_chaos_tests::{Context, Scenario, netns, runner};
+use hydrascale_chaos_tests::{Context, Group, Scenario, netns, runner};
 
 const LIMIT: Duration = Duration::from_secs(3600);
 /// Environment variable for the number of nodes in the tailnet; default [`NODES`].
@@ -32,15 +32,13 @@ const SNAPSHOT_EVERY: u64 = 200;
 const BUILD_LIMIT: Duration = Duration::from_secs(60);
 
 fn main() -> ExitCode {
-    runner::main(
-        "snapshot figures",
-        &[Scenario::new(
-            "a snapshot of a large tailnet",
-            LIMIT,
-            &[Program::Server],
-            |context| snapshot(context).boxed_local(),
-        )],
-    )
+    let scenarios = [Scenario::new(
+        "a snapshot of a large tailnet",
+        LIMIT,
+        &[Program::Server],
+        |context| snapshot(context).boxed_local(),
+    )];
+    runner::main([Group::new("snapshot").alone(scenarios)])
 }
 
 async fn snapshot(context: Context) -> Result<()> {

@@ -1,9 +1,8 @@
 //! Tests with real processes: replicas, a balancer and official clients in a private network
 //! namespace.
 //!
-//! A test file passes a list of [`Scenario`]s to [`runner::main`], which starts the process again
-//! in a separate namespace and runs the scenarios one after another. `DESIGN.md` defines how
-//! outcomes are interpreted.
+//! `tests/main.rs` passes [`Group`]s of [`Scenario`]s to [`runner::main`], which runs each scenario
+//! as a process in its own namespace. `DESIGN.md` defines how outcomes are interpreted.
 
 #![allow(
     clippy::print_stdout,
@@ -49,4 +48,4 @@ pub mod wait;
 pub mod workload;
 pub mod writes;
 
-pub use runner::{Context, Scenario};
+pub use runner::{Context, Group, Scenario};

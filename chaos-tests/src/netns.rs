@@ -12,7 +12,7 @@
 
 use std::{
     env,
-    ffi::{OsStr, OsString},
+    ffi::OsStr,
     fs,
     path::Path,
     process::{Command, ExitCode, Stdio},
@@ -71,11 +71,8 @@ pub fn run_inside() -> Result<ExitCode> {
         .build()?;
     let _runtime = runtime.enter();
     let _ctrl_c = signal(SignalKind::interrupt())?;
-    let arguments: Vec<OsString> = env::args_os().skip(1).collect();
-    let status = unshare()
-        .arg(env::current_exe()?)
-        .args(arguments)
-        .env(INSIDE, "1")
+    let status = command_inside()?
+        .args(env::args_os().skip(1))
         .status()
         .context("start the harness inside the namespace")?;
     let code = status
@@ -83,6 +80,13 @@ pub fn run_inside() -> Result<ExitCode> {
         .and_then(|code| u8::try_from(code).ok())
         .unwrap_or(1);
     Ok(ExitCode::from(code))
+}
+
+/// Returns a command that runs this executable in a new namespace.
+pub(crate) fn command_inside() -> Result<Command> {
+    let mut command = unshare();
+    command.arg(env::current_exe()?).env(INSIDE, "1");
+    Ok(command)
 }
 
 /// Returns a command whose process the kernel kills when this process ends, for whatever reason.

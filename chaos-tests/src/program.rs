@@ -151,26 +151,41 @@ impl Program {
         if path.exists() {
             return None;
         }
-        let remedy = match self {
-            Self::Server => "cargo build --bin hydrascale",
-            Self::Haproxy | Self::Ssh | Self::PyJwt | Self::Postgres => ".ci/packages test",
-            Self::Python | Self::Rsyslog | Self::Nginx | Self::CaddyProxy => ".ci/packages test",
+        let remedy = self.installer().unwrap_or("make build");
+        Some(format!("{}: run `{remedy}` to install it", path.display()))
+    }
+
+    /// Returns the command that installs the program; none for the server, which cargo builds.
+    pub(crate) const fn installer(self) -> Option<&'static str> {
+        Some(match self {
+            Self::Server => return None,
+            Self::Haproxy => ".ci/packages haproxy",
+            Self::Nginx => ".ci/packages nginx",
+            Self::CaddyProxy => ".ci/packages caddy",
+            Self::Rsyslog => ".ci/packages rsyslog",
+            Self::Curl => ".ci/packages curl",
+            Self::Knot | Self::Kdig => ".ci/packages knot",
+            Self::Postgres => ".ci/packages postgresql",
+            Self::Python => ".ci/packages python",
+            Self::PyJwt => ".ci/packages python-jwt",
+            Self::Faketime => ".ci/packages faketime",
+            Self::Ssh => ".ci/packages ssh",
             Self::Chromium => ".ci/packages browser",
-            Self::Curl | Self::Knot | Self::Kdig | Self::Faketime => ".ci/packages test",
+            Self::Etcd => ".ci/packages etcd",
             Self::GrpcTools => ".ci/grpc-tools",
             Self::Traefik => ".ci/traefik",
             Self::Promtool => ".ci/promtool",
             Self::Schemathesis => ".ci/schemathesis",
             Self::Pebble => ".ci/pebble",
-            Self::Tailscale | Self::TailscaleOldest | Self::Derper => ".ci/tailscale",
-            Self::Etcd => ".ci/packages bench",
+            Self::Tailscale => ".ci/tailscale",
+            Self::TailscaleOldest => ".ci/tailscale oldest",
+            Self::Derper => ".ci/tailscale derper",
             Self::Kubernetes => ".ci/kubernetes",
             Self::Caddy | Self::Forwarder | Self::ForwarderOld | Self::Ark => ".ci/clients",
             Self::NodePackages | Self::Zitadel => ".ci/providers",
             Self::Keycloak => ".ci/keycloak",
             Self::ApiClient(_) => ".ci/api-clients",
-        };
-        Some(format!("{}: run `{remedy}` to install it", path.display()))
+        })
     }
 }
 

@@ -1,17 +1,16 @@
-//! Runner for the scenarios of one test file, one after another inside a namespace.
+//! Runner of scenarios. Each scenario is a process in its own namespace.
+
+mod suite;
 
 use std::{
-    any::Any,
     env, fs,
     path::{Path, PathBuf},
-    pin::pin,
     process::ExitCode,
-    sync::{Arc, Mutex, PoisonError},
-    time::{Duration, Instant},
+    time::Duration,
 };
 
-use anyhow::{Context as _, Result, anyhow, bail};
-use futures::{FutureExt as _, future::LocalBoxFuture};
+use anyhow::{Context as _, Result, anyhow, ensure};
+use futures::future::LocalBoxFuture;
 use tempfile::TempDir;
 
 use crate::{
@@ -27,12 +26,20 @@ const END_LIMIT: Duration = Duration::from_secs(10);
 const SEED: &str = "HYDRASCALE_CHAOS_SEED";
 /// Environment variable that keeps the scratch folder of a run, also after success.
 const KEEP: &str = "HYDRASCALE_CHAOS_KEEP";
+/// Environment variable that tells the process in the namespace the name of its scenario.
+const SCENARIO: &str = "HYDRASCALE_CHAOS_SCENARIO";
+/// Environment variable that tells the process in the namespace its scratch folder.
+const SCRATCH: &str = "HYDRASCALE_CHAOS_SCRATCH";
+/// Start of an output line with a measured value.
+const MEASURED: &str = "measured ";
 
 /// Claim about the product, and the test that proves it.
+#[derive(Clone, Copy)]
 pub struct Scenario {
     claim: &'static str,
     limit: Duration,
     needs: &'static [Program],
+    input: Option<&'static str>,
     run: fn(Context) -> LocalBoxFuture<'static, Result<()>>,
 }
 
@@ -48,8 +55,93 @@ impl Scenario {
             claim,
             limit,
             needs,
+            input: None,
             run,
         }
+    }
+
+    /// Names the environment variable of an input that is not part of the repository. Without that
+    /// variable the scenario is reported as skipped, and CI passes.
+    #[must_use]
+    pub const fn with_input(mut self, variable: &'static str) -> Self {
+        self.input = Some(variable);
+        self
+    }
+
+    fn missing_input(&self) -> Option<&'static str> {
+        self.input.filter(|name| suite::variable(name).is_none())
+    }
+
+    fn check_runnable(&self) -> Result<()> {
+        let missing: Vec<String> = self.needs.iter().filter_map(|it| it.missing()).collect();
+        ensure!(missing.is_empty(), "missing: {}", missing.join(", "));
+        netns::check_available()
+    }
+}
+
+/// Scenarios with a common subject. The name of a test is `group::claim`.
+pub struct Group {
+    name: &'static str,
+    entries: Vec<Entry>,
+}
+
+/// Scenario of a group.
+#[derive(Clone, Copy)]
+struct Entry {
+    group: &'static str,
+    mode: Mode,
+    scenario: Scenario,
+}
+
+/// How a scenario is scheduled, in the order of a run.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Mode {
+    Parallel,
+    Alone,
+    Ignored,
+}
+
+impl Entry {
+    fn name(&self) -> String {
+        format!("{}::{}", self.group, self.scenario.claim)
+    }
+}
+
+impl Group {
+    /// Creates an empty group.
+    pub const fn new(name: &'static str) -> Self {
+        Self {
+            name,
+            entries: Vec::new(),
+        }
+    }
+
+    /// Adds scenarios that mostly wait and have generous time limits. They run beside each other.
+    #[must_use]
+    pub fn parallel(self, scenarios: impl IntoIterator<Item = Scenario>) -> Self {
+        self.with(Mode::Parallel, scenarios)
+    }
+
+    /// Adds scenarios that check durations or load the CPU. No other scenario runs meanwhile.
+    #[must_use]
+    pub fn alone(self, scenarios: impl IntoIterator<Item = Scenario>) -> Self {
+        self.with(Mode::Alone, scenarios)
+    }
+
+    /// Adds variants and slow scenarios. They need `--ignored` or `--include-ignored`, and run alone.
+    #[must_use]
+    pub fn ignored(self, scenarios: impl IntoIterator<Item = Scenario>) -> Self {
+        self.with(Mode::Ignored, scenarios)
+    }
+
+    fn with(mut self, mode: Mode, scenarios: impl IntoIterator<Item = Scenario>) -> Self {
+        let entries = scenarios.into_iter().map(|scenario| Entry {
+            group: self.name,
+            mode,
+            scenario,
+        });
+        self.entries.extend(entries);
+        self
     }
 }
 
@@ -61,15 +153,11 @@ macro_rules! scenarios {
     };
 }
 
-/// Measured values of all scenarios, for the end of the run.
-type Figures = Arc<Mutex<Vec<String>>>;
-
 /// Context of a running scenario.
 #[derive(Clone)]
 pub struct Context {
     scratch: PathBuf,
     seed: u64,
-    figures: Figures,
 }
 
 impl Context {
@@ -103,63 +191,39 @@ impl Context {
 
     /// Prints a measured value, now and again at the end of the run.
     pub fn measured(&self, what: &str, value: impl std::fmt::Display) {
-        let figure = format!("{what}: {value}");
-        println!("     measured {figure}");
-        self.figures
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .push(figure);
+        println!("     {MEASURED}{what}: {value}");
     }
 }
 
-/// Number of scenarios by result.
-#[derive(Clone, Copy, Default)]
-struct Counts {
-    passed: usize,
-    failed: usize,
-    skipped: usize,
-}
-
-/// Entry point of a test file without libtest. Arguments that are not options select the scenarios
-/// whose claim contains one of them.
-pub fn main(file: &str, scenarios: &[Scenario]) -> ExitCode {
-    let arguments: Vec<String> = env::args().skip(1).collect();
-    if arguments.iter().any(|argument| argument == "--list") {
-        for scenario in scenarios {
-            println!("{}: test", scenario.claim);
-        }
-        return ExitCode::SUCCESS;
-    }
-    let filters: Vec<&String> = arguments
-        .iter()
-        .filter(|text| !text.starts_with('-'))
-        .collect();
-    let selected: Vec<&Scenario> = scenarios
-        .iter()
-        .filter(|one| filters.is_empty() || filters.iter().any(|text| one.claim.contains(*text)))
-        .collect();
-    let outcome = if netns::is_inside() {
-        inside(file, &selected)
+/// Entry point of an executable with scenarios. It takes the arguments of libtest.
+pub fn main(groups: impl Into<Vec<Group>>) -> ExitCode {
+    let done = if netns::is_inside() {
+        inside(&groups.into()).map(|()| ExitCode::SUCCESS)
     } else {
-        outside(file, &selected)
+        suite::run(groups.into())
     };
-    outcome.unwrap_or_else(|error| {
-        eprintln!("{file}: {error:#}");
+    done.unwrap_or_else(|error| {
+        eprintln!("error: {error:#}");
         ExitCode::FAILURE
     })
 }
 
-/// Like [`main`], with `further` scenarios that run only if an argument selects them.
-pub fn main_with_further(
-    file: &str,
-    mut scenarios: Vec<Scenario>,
-    further: Vec<Scenario>,
-) -> ExitCode {
-    let is_selection = |word: String| word == "--list" || !word.starts_with('-');
-    if env::args().skip(1).any(is_selection) {
-        scenarios.extend(further);
-    }
-    main(file, &scenarios)
+/// Runs the scenario that the process outside the namespace has chosen.
+fn inside(groups: &[Group]) -> Result<()> {
+    let name = env::var(SCENARIO).context(SCENARIO)?;
+    let mut entries = groups.iter().flat_map(|group| &group.entries);
+    let entry = entries.find(|entry| entry.name() == name);
+    let scenario = entry.context("unknown scenario")?.scenario;
+    let context = Context {
+        scratch: env::var_os(SCRATCH).context(SCRATCH)?.into(),
+        seed: seed()?,
+    };
+    netns::set_up(context.scratch(), &client_folder()).context("set up the namespace")?;
+    let context = context.in_subfolder("run")?;
+    block_on(async {
+        let done = tokio::time::timeout(scenario.limit, (scenario.run)(context)).await;
+        done.map_err(|_| anyhow!("did not finish within {:?}", scenario.limit))?
+    })
 }
 
 /// Entry point of a program that performs one task inside a namespace, with a given seed. Keeps the
@@ -188,19 +252,11 @@ fn alone_inside(
     let scratch = new_scratch()?;
     netns::set_up(scratch.path(), &client_folder()).context("set up the namespace")?;
     println!("{name}: seed {seed}");
-    let runtime = new_runtime()?;
     let context = Context {
         scratch: scratch.path().to_owned(),
         seed,
-        figures: Arc::default(),
     };
-    let done = runtime.block_on(async {
-        tokio::select! {
-            done = work(context) => done,
-            _ = tokio::signal::ctrl_c() => Err(anyhow!("interrupted")),
-        }
-    });
-    runtime.shutdown_timeout(Duration::from_secs(1));
+    let done = block_on(async { work(context).await });
     let succeeded = done.as_ref().is_ok_and(|code| *code == ExitCode::SUCCESS);
     keep_unless(succeeded, scratch);
     done
@@ -214,77 +270,17 @@ fn new_scratch() -> Result<TempDir> {
     Ok(scratch)
 }
 
-fn new_runtime() -> Result<tokio::runtime::Runtime> {
-    let mut builder = tokio::runtime::Builder::new_multi_thread();
-    Ok(builder.enable_all().build()?)
-}
-
-fn outside(file: &str, selected: &[&Scenario]) -> Result<ExitCode> {
-    if let Err(reason) = netns::check_available() {
-        let counts = Counts {
-            skipped: selected.len(),
-            ..Counts::default()
-        };
-        println!("SKIPPED all scenarios of {file}: {reason:#}");
-        return Ok(conclude(file, counts));
-    }
-    netns::run_inside()
-}
-
-fn inside(file: &str, selected: &[&Scenario]) -> Result<ExitCode> {
-    let scratch = new_scratch()?;
-    netns::set_up(scratch.path(), &client_folder()).context("set up the namespace")?;
-    let seed = seed()?;
-    println!("\n{file}: {} scenarios, {SEED}={seed}", selected.len());
-    let figures = Figures::default();
-    let done = run_all(selected, scratch, seed, &figures, tokio::signal::ctrl_c());
-    for figure in figures
-        .lock()
-        .unwrap_or_else(PoisonError::into_inner)
-        .iter()
-    {
-        println!("{file}: {figure}");
-    }
-    Ok(conclude(file, done?))
-}
-
-/// Runs scenarios one after another, each with its own subfolder of `scratch`. Stops with an error
-/// when `interrupted` resolves. Keeps the subfolders of those that did not succeed.
-fn run_all(
-    selected: &[&Scenario],
-    scratch: TempDir,
-    seed: u64,
-    figures: &Figures,
-    interrupted: impl Future,
-) -> Result<Counts> {
-    let runtime = new_runtime()?;
-    let done: Result<Counts> = runtime.block_on(async {
-        let mut interrupted = pin!(interrupted);
-        let mut counts = Counts::default();
-        for (index, scenario) in selected.iter().enumerate() {
-            let folder = scratch.path().join(index.to_string());
-            fs::create_dir(&folder)?;
-            let context = Context {
-                scratch: folder.clone(),
-                seed,
-                figures: Arc::clone(figures),
-            };
-            let failed_before = counts.failed;
-            // Process 1 of a namespace has no default action for Ctrl-C.
-            tokio::select! {
-                () = run_one(scenario, context, &mut counts) => {}
-                _ = &mut interrupted => bail!("interrupted"),
-            }
-            if counts.failed == failed_before && env::var_os(KEEP).is_none() {
-                // A folder takes 400 MB. One with a mount in it stays until the end.
-                let _ = fs::remove_dir_all(folder);
-            }
+/// Runs `work` until it ends or the user interrupts it.
+fn block_on<T>(work: impl Future<Output = Result<T>>) -> Result<T> {
+    let runtime = tokio::runtime::Runtime::new()?;
+    let done = runtime.block_on(async {
+        // Process 1 of a namespace has no default action for Ctrl-C.
+        tokio::select! {
+            done = work => done,
+            _ = tokio::signal::ctrl_c() => Err(anyhow!("interrupted")),
         }
-        Ok(counts)
     });
     runtime.shutdown_timeout(Duration::from_secs(1));
-    let succeeded = done.as_ref().is_ok_and(|counts| counts.failed == 0);
-    keep_unless(succeeded, scratch);
     done
 }
 
@@ -318,52 +314,6 @@ fn has_exited(status: &str) -> bool {
     status.contains("\nState:\tZ") && status.contains("\nThreads:\t1\n")
 }
 
-async fn run_one(scenario: &Scenario, context: Context, counts: &mut Counts) {
-    let missing: Vec<String> = scenario
-        .needs
-        .iter()
-        .filter_map(|one| one.missing())
-        .collect();
-    if !missing.is_empty() {
-        println!(
-            "SKIPPED {}: missing: {}",
-            scenario.claim,
-            missing.join(", ")
-        );
-        counts.skipped += 1;
-        return;
-    }
-    println!("---- {}", scenario.claim);
-    let begin = Instant::now();
-    let run = std::panic::AssertUnwindSafe((scenario.run)(context)).catch_unwind();
-    let verdict = match tokio::time::timeout(scenario.limit, run).await {
-        Ok(Ok(verdict)) => verdict,
-        Ok(Err(panic)) => Err(anyhow!("panicked: {}", panic_text(panic.as_ref()))),
-        Err(_) => Err(anyhow!("did not finish within {:?}", scenario.limit)),
-    };
-    let took = begin.elapsed().as_secs_f64();
-    // The next scenario uses the same addresses.
-    if let Err(error) = wait_until_alone().await {
-        println!("{error:#}");
-    }
-    match verdict {
-        Ok(()) => {
-            println!("ok   {} ({took:.1} s)", scenario.claim);
-            counts.passed += 1;
-        }
-        Err(error) => {
-            println!("FAIL {} ({took:.1} s): {error:#}", scenario.claim);
-            counts.failed += 1;
-        }
-    }
-}
-
-fn panic_text(panic: &(dyn Any + Send)) -> &str {
-    let text = panic.downcast_ref::<String>().map(String::as_str);
-    text.or_else(|| panic.downcast_ref::<&str>().copied())
-        .unwrap_or("panic without a message")
-}
-
 fn seed() -> Result<u64> {
     match env::var(SEED) {
         Ok(text) => text
@@ -387,41 +337,16 @@ fn keep_unless(succeeded: bool, scratch: TempDir) {
     }
 }
 
-/// Prints the summary and returns the exit code. With `CI=true`, where all programs are installed,
-/// skipped scenarios are a failure.
-fn conclude(file: &str, counts: Counts) -> ExitCode {
-    let Counts {
-        passed,
-        failed,
-        skipped,
-    } = counts;
-    println!("{file}: {passed} passed, {failed} failed, {skipped} SKIPPED");
-    let on_ci = env::var("CI").is_ok_and(|ci| ci == "true");
-    if failed > 0 || (on_ci && skipped > 0) {
-        ExitCode::FAILURE
-    } else {
-        ExitCode::SUCCESS
-    }
-}
-
 #[cfg(test)]
 mod tests {
-    use std::future;
-
     use super::*;
 
     #[test]
-    fn an_interrupted_run_keeps_its_logs() {
+    fn a_run_that_did_not_succeed_keeps_its_logs() {
         let scratch = new_scratch().unwrap();
         let folder = scratch.path().to_owned();
-        let endless = Scenario::new("a scenario without an end", END_LIMIT, &[], |_| {
-            future::pending().boxed_local()
-        });
-        let figures = Figures::default();
-        let ended = run_all(&[&endless], scratch, 7, &figures, future::ready(()));
-        assert!(ended.is_err());
-        assert!(folder.join("0").is_dir());
-        fs::remove_dir_all(folder).unwrap();
+        keep_unless(false, scratch);
+        fs::remove_dir(folder).unwrap();
     }
 
     #[test]

@@ -2,9 +2,6 @@
 //! with TLS terminated at either place that its comments describe: an official client joins through
 //! it, every replica passes its health checks, and port 80 does not delay clients that use TLS.
 
-#![allow(missing_docs, reason = "a test")]
-
-use std::process::ExitCode;
 use std::time::Duration;
 
 use anyhow::Result;
@@ -13,37 +10,34 @@ use hydrascale_chaos_tests::balancer::Balancer;
 use hydrascale_chaos_tests::clients::{Caddy, ClientOptions};
 use hydrascale_chaos_tests::cluster::{Cluster, Options, Tls};
 use hydrascale_chaos_tests::program::Program;
-use hydrascale_chaos_tests::{Context, Scenario, runner, wait};
+use hydrascale_chaos_tests::{Context, Group, Scenario, wait};
 
 const LIMIT: Duration = Duration::from_secs(120);
 const FAST_LIMIT: Duration = Duration::from_secs(30);
 const NEEDS: &[Program] = &[Program::Server, Program::Haproxy, Program::Caddy];
 const USER: u32 = 2001;
 
-fn main() -> ExitCode {
-    runner::main(
-        "balancer",
-        &[
-            Scenario::new(
-                "a client joins over plain HTTP with the shipped configuration",
-                LIMIT,
-                NEEDS,
-                |context| join(context, Tls::Off).boxed_local(),
-            ),
-            Scenario::new(
-                "a client joins over TLS terminated by the replicas",
-                LIMIT,
-                NEEDS,
-                |context| join(context, Tls::Replicas).boxed_local(),
-            ),
-            Scenario::new(
-                "a client joins over TLS terminated by the balancer",
-                LIMIT,
-                NEEDS,
-                |context| join(context, Tls::Balancer).boxed_local(),
-            ),
-        ],
-    )
+pub(crate) fn group() -> Group {
+    Group::new("balancer").parallel([
+        Scenario::new(
+            "a client joins over plain HTTP with the shipped configuration",
+            LIMIT,
+            NEEDS,
+            |context| join(context, Tls::Off).boxed_local(),
+        ),
+        Scenario::new(
+            "a client joins over TLS terminated by the replicas",
+            LIMIT,
+            NEEDS,
+            |context| join(context, Tls::Replicas).boxed_local(),
+        ),
+        Scenario::new(
+            "a client joins over TLS terminated by the balancer",
+            LIMIT,
+            NEEDS,
+            |context| join(context, Tls::Balancer).boxed_local(),
+        ),
+    ])
 }
 
 async fn join(context: Context, tls: Tls) -> Result<()> {

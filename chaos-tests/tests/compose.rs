@@ -4,12 +4,9 @@
 //! Containers are simulated by a root folder in a mount namespace, with the entrypoint, the command
 //! names and the paths of `deploy/Containerfile`.
 
-#![allow(missing_docs, reason = "a test")]
-
 use std::fs;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::Path;
-use std::process::ExitCode;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
@@ -19,7 +16,7 @@ use hydrascale_chaos_tests::log::Mark;
 use hydrascale_chaos_tests::observer::Observer;
 use hydrascale_chaos_tests::process::Process;
 use hydrascale_chaos_tests::program::Program;
-use hydrascale_chaos_tests::{Context, Scenario, http, runner, wait};
+use hydrascale_chaos_tests::{Context, Group, Scenario, http, wait};
 use serde_json::Value;
 use tokio::process::Command;
 
@@ -102,16 +99,13 @@ mount --bind "$volumes/lib" "$root/var/lib/headscale"
 exec chroot "$root" sh -c "$links"' && exec "$@"' sh "$@"
 "#;
 
-fn main() -> ExitCode {
-    runner::main(
-        "compose",
-        &[Scenario::new(
-            "a tailnet survives `down` and `up` of headscale's compose file",
-            LIMIT,
-            &[Program::Server],
-            |context| down_and_up(context).boxed_local(),
-        )],
-    )
+pub(crate) fn group() -> Group {
+    Group::new("compose").parallel([Scenario::new(
+        "a tailnet survives `down` and `up` of headscale's compose file",
+        LIMIT,
+        &[Program::Server],
+        |context| down_and_up(context).boxed_local(),
+    )])
 }
 
 async fn down_and_up(context: Context) -> Result<()> {

@@ -3,11 +3,8 @@
 //! The steps and checks are in `node/console`. This file starts the processes, and executes the
 //! script's requests for clients and faults.
 
-#![allow(missing_docs, reason = "a test")]
-
 use std::collections::HashMap;
 use std::path::Path;
-use std::process::ExitCode;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail};
@@ -19,7 +16,7 @@ use hydrascale_chaos_tests::program::Program;
 use hydrascale_chaos_tests::rest::Rest;
 use hydrascale_chaos_tests::sso::{Provider, node_command};
 use hydrascale_chaos_tests::tailnet::Tailnet;
-use hydrascale_chaos_tests::{Context, Scenario, runner};
+use hydrascale_chaos_tests::{Context, Group, Scenario};
 use serde::Deserialize;
 use serde_json::{Value, json};
 use tokio::io::AsyncWriteExt as _;
@@ -36,7 +33,7 @@ const NEEDS: &[Program] = &[
     Program::NodePackages,
 ];
 
-fn main() -> ExitCode {
+pub(crate) fn group() -> Group {
     let scenario = |claim, run| Scenario::new(claim, LIMIT, NEEDS, run);
     let short = vec![
         scenario("the common tasks work, also after kills", |it| {
@@ -49,7 +46,7 @@ fn main() -> ExitCode {
             Box::pin(run(it, "faults", Tls::Off))
         }),
     ];
-    let further = vec![
+    let ignored = vec![
         scenario("measure 1,000 and 5,000 machines", |it| {
             Box::pin(run(it, "scale", Tls::Off))
         }),
@@ -57,7 +54,7 @@ fn main() -> ExitCode {
             Box::pin(run(it, "lighthouse", Tls::Balancer))
         }),
     ];
-    runner::main_with_further("console", short, further)
+    Group::new("console").alone(short).ignored(ignored)
 }
 
 /// Line of the script. Replicas count from 0.

@@ -1,12 +1,9 @@
 //! Replicas are killed at random times while nodes register: no acknowledged registration is lost,
 //! no address is assigned twice, and all replicas have the same state at the end.
 
-#![allow(missing_docs, reason = "a test")]
-
 use std::collections::BTreeMap;
 use std::env;
 use std::net::SocketAddr;
-use std::process::ExitCode;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
@@ -16,7 +13,7 @@ use futures::FutureExt as _;
 use hydrascale_benches::client::{CAPVER, Connection, Identity, Registration, fetch_server_key};
 use hydrascale_chaos_tests::cluster::{self, Cluster, Node};
 use hydrascale_chaos_tests::program::Program;
-use hydrascale_chaos_tests::{Context, Scenario, runner};
+use hydrascale_chaos_tests::{Context, Group, Scenario};
 use rand::rngs::StdRng;
 use rand::seq::SliceRandom as _;
 use rand::{Rng as _, SeedableRng as _};
@@ -42,17 +39,14 @@ const EQUAL_LIMIT: Duration = Duration::from_secs(30);
 /// Minimum number of registrations per round; a run with fewer proves nothing.
 const REGISTERED_PER_ROUND_MIN: usize = 3;
 
-fn main() -> ExitCode {
+pub(crate) fn group() -> Group {
     let limit = ROUND_LIMIT * u32::try_from(rounds().unwrap_or(ROUNDS_DEFAULT)).unwrap_or(u32::MAX);
-    runner::main(
-        "crash",
-        &[Scenario::new(
-            "no acknowledged registration is lost when replicas are killed",
-            limit,
-            &[Program::Server],
-            |context| crashes(context).boxed_local(),
-        )],
-    )
+    Group::new("crash").alone([Scenario::new(
+        "no acknowledged registration is lost when replicas are killed",
+        limit,
+        &[Program::Server],
+        |context| crashes(context).boxed_local(),
+    )])
 }
 
 fn rounds() -> Result<usize> {

@@ -1,11 +1,8 @@
 //! Replicas are killed while clients exchange traffic: established paths never fail, clients move
 //! to another replica without registering again, and no node is shown as offline.
 
-#![allow(missing_docs, reason = "a test")]
-
 use std::collections::BTreeMap;
 use std::net::IpAddr;
-use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, bail, ensure};
@@ -21,7 +18,7 @@ use hydrascale_chaos_tests::log::{Log, Mark};
 use hydrascale_chaos_tests::observer::{Observer, PeerChangeKind};
 use hydrascale_chaos_tests::program::Program;
 use hydrascale_chaos_tests::requests::{RequestLoop, Samples};
-use hydrascale_chaos_tests::{Context, Scenario, fleet, homes, runner, wait};
+use hydrascale_chaos_tests::{Context, Group, Scenario, fleet, homes, wait};
 
 const LIMIT: Duration = Duration::from_secs(420);
 const EVERYTHING: &[Program] = &[
@@ -59,36 +56,33 @@ const MAP_STREAMS: &str = "hydrascale_map_streams";
 const LAST_LOG_INDEX: &str = "hydrascale_raft_last_log_index";
 const PURGED_INDEX: &str = "hydrascale_raft_purged_index";
 
-fn main() -> ExitCode {
-    runner::main(
-        "failover",
-        &[
-            Scenario::new(
-                "killing replicas one after another under traffic interrupts no client",
-                LIMIT,
-                EVERYTHING,
-                |context| kills(context).boxed_local(),
-            ),
-            Scenario::new(
-                "a replica that was down for longer than the log is retained catches up",
-                LIMIT,
-                &[Program::Server],
-                |context| snapshot(context).boxed_local(),
-            ),
-            Scenario::new(
-                "a killed replica refuses reconnecting clients and never accepts and drops them",
-                LIMIT,
-                &[Program::Server],
-                |context| refuse(context).boxed_local(),
-            ),
-            Scenario::new(
-                "simulated clients follow the model over a kill, and hs-load reports every failure",
-                LIMIT,
-                &[Program::Server],
-                |context| simulated_clients(context).boxed_local(),
-            ),
-        ],
-    )
+pub(crate) fn group() -> Group {
+    Group::new("failover").alone([
+        Scenario::new(
+            "killing replicas one after another under traffic interrupts no client",
+            LIMIT,
+            EVERYTHING,
+            |context| kills(context).boxed_local(),
+        ),
+        Scenario::new(
+            "a replica that was down for longer than the log is retained catches up",
+            LIMIT,
+            &[Program::Server],
+            |context| snapshot(context).boxed_local(),
+        ),
+        Scenario::new(
+            "a killed replica refuses reconnecting clients and never accepts and drops them",
+            LIMIT,
+            &[Program::Server],
+            |context| refuse(context).boxed_local(),
+        ),
+        Scenario::new(
+            "simulated clients follow the model over a kill, and hs-load reports every failure",
+            LIMIT,
+            &[Program::Server],
+            |context| simulated_clients(context).boxed_local(),
+        ),
+    ])
 }
 
 struct Tailnet {

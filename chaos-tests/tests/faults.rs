@@ -3,8 +3,6 @@
 //!
 //! Each scenario first checks what users would notice, and then what operators are told.
 
-#![allow(missing_docs, reason = "a test")]
-
 mod checks;
 mod disk;
 mod folder;
@@ -14,17 +12,18 @@ mod leader_clock;
 mod logs;
 mod poison;
 
-use std::process::ExitCode;
 use std::time::Duration;
 
 use hydrascale_chaos_tests::program::Program;
-use hydrascale_chaos_tests::{Scenario, runner, scenarios};
+use hydrascale_chaos_tests::{Group, Scenario, scenarios};
 
 const LIMIT: Duration = Duration::from_secs(240);
 const LONG_LIMIT: Duration = Duration::from_secs(900);
 
-fn main() -> ExitCode {
-    runner::main_with_further("faults", short_scenarios(), further_scenarios())
+pub(crate) fn group() -> Group {
+    Group::new("faults")
+        .alone(short_scenarios())
+        .ignored(ignored_scenarios())
 }
 
 fn short_scenarios() -> Vec<Scenario> {
@@ -59,7 +58,7 @@ fn short_scenarios() -> Vec<Scenario> {
 }
 
 /// Returns slow scenarios, and those that need the build of `make planted`.
-fn further_scenarios() -> Vec<Scenario> {
+fn ignored_scenarios() -> Vec<Scenario> {
     scenarios! {
         LONG_LIMIT, &[Program::Server];
         "slow: three regions have no election and no failed write in 10 minutes" => latency::regions_long,

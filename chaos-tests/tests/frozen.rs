@@ -1,23 +1,20 @@
 //! Official clients get revocations and keep their relayed paths when a replica freezes, its host
 //! disappears, the quorum is lost or a backup is restored. All clusters have production timing.
 
-#![allow(missing_docs, reason = "a test")]
-
 mod connections;
 mod minority;
 mod observe;
 mod restore;
 mod silent;
 
-use std::process::ExitCode;
 use std::time::Duration;
 
 use hydrascale_chaos_tests::program::Program;
 use hydrascale_chaos_tests::reverse_proxy::ReverseProxy::{Caddy, Nginx, Traefik};
-use hydrascale_chaos_tests::{Scenario, runner, scenarios};
+use hydrascale_chaos_tests::{Group, Scenario, scenarios};
 
-use crate::silent::Fault::{DeadHost, Frozen};
-use crate::silent::Front::{Direct, Haproxy, Proxy};
+use self::silent::Fault::{DeadHost, Frozen};
+use self::silent::Front::{Direct, Haproxy, Proxy};
 
 const LIMIT: Duration = Duration::from_secs(360);
 const LONG_LIMIT: Duration = Duration::from_secs(25 * 60);
@@ -35,8 +32,10 @@ macro_rules! table {
     };
 }
 
-fn main() -> ExitCode {
-    runner::main_with_further("frozen", short_scenarios(), further_scenarios())
+pub(crate) fn group() -> Group {
+    Group::new("frozen")
+        .alone(short_scenarios())
+        .ignored(ignored_scenarios())
 }
 
 fn short_scenarios() -> Vec<Scenario> {
@@ -56,7 +55,7 @@ fn short_scenarios() -> Vec<Scenario> {
 }
 
 /// Returns variants and slow scenarios. `make frozen` runs those that start with "clients leave".
-fn further_scenarios() -> Vec<Scenario> {
+fn ignored_scenarios() -> Vec<Scenario> {
     let mut all = scenarios! {
         LONG_LIMIT, NEEDS;
         "a replica that was frozen gives no access back without a quorum" => minority::thawed,

@@ -1,17 +1,14 @@
 //! Tests of the harness itself: the namespace has no route to the internet, routing rules match a
 //! single user, and each driver starts its client, which sends the expected capability version.
 
-#![allow(missing_docs, reason = "a test")]
-
 use std::net::{Ipv4Addr, SocketAddr};
-use std::process::ExitCode;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail, ensure};
 use futures::FutureExt as _;
 use hydrascale_chaos_tests::clients::{Ark, Caddy, ClientOptions, Forwarder};
 use hydrascale_chaos_tests::program::Program;
-use hydrascale_chaos_tests::{Context, Scenario, address, homes, runner};
+use hydrascale_chaos_tests::{Context, Group, Scenario, address, homes};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::process::Command;
@@ -20,35 +17,32 @@ use tokio::time::timeout;
 const LIMIT: Duration = Duration::from_secs(60);
 const USER: u32 = 2001;
 
-fn main() -> ExitCode {
-    runner::main(
-        "harness",
-        &[
-            Scenario::new(
-                "the namespace has no route to the internet",
-                LIMIT,
-                &[],
-                |_| no_way_out().boxed_local(),
-            ),
-            Scenario::new(
-                "a pinned client can measure only one relay",
-                LIMIT,
-                &[],
-                |_| pinned().boxed_local(),
-            ),
-            Scenario::new(
-                "every client sends the expected capability version",
-                LIMIT,
-                &[
-                    Program::Caddy,
-                    Program::Forwarder,
-                    Program::ForwarderOld,
-                    Program::Ark,
-                ],
-                |context| capability_versions(context).boxed_local(),
-            ),
-        ],
-    )
+pub(crate) fn group() -> Group {
+    Group::new("harness").parallel([
+        Scenario::new(
+            "the namespace has no route to the internet",
+            LIMIT,
+            &[],
+            |_| no_way_out().boxed_local(),
+        ),
+        Scenario::new(
+            "a pinned client can measure only one relay",
+            LIMIT,
+            &[],
+            |_| pinned().boxed_local(),
+        ),
+        Scenario::new(
+            "every client sends the expected capability version",
+            LIMIT,
+            &[
+                Program::Caddy,
+                Program::Forwarder,
+                Program::ForwarderOld,
+                Program::Ark,
+            ],
+            |context| capability_versions(context).boxed_local(),
+        ),
+    ])
 }
 
 async fn no_way_out() -> Result<()> {

@@ -2,8 +2,6 @@
 //!
 //! Each file returns its scenarios, because each needs other programs.
 
-#![allow(missing_docs, reason = "a test")]
-
 mod conformance;
 mod go_client;
 mod grpc;
@@ -15,35 +13,20 @@ mod schemathesis;
 mod walkthrough;
 mod webhooks;
 
-use std::process::ExitCode;
+use hydrascale_chaos_tests::Group;
 
-use hydrascale_chaos_tests::{Scenario, runner};
-
-type Tables = &'static [fn() -> Vec<Scenario>];
-
-/// One scenario of each kind.
-#[rustfmt::skip]
-const SHORT: Tables = &[
-    import::scenarios,
-    walkthrough::scenarios,
-    oauth::scenarios,
-    webhooks::scenarios,
-    go_client::short,
-    grpc::short,
-    monitoring::short,
-    schemathesis::scenarios,
-];
-
-/// Variants and slow scenarios. They run only when selected.
-#[rustfmt::skip]
-const FURTHER: Tables = &[
-    import::further_scenarios,
-    kubernetes::further_scenarios,
-    conformance::further_scenarios,
-    schemathesis::further_scenarios,
-];
-
-fn main() -> ExitCode {
-    let collect = |tables: Tables| tables.iter().flat_map(|table| table()).collect();
-    runner::main_with_further("headscale", collect(SHORT), collect(FURTHER))
+pub(crate) fn group() -> Group {
+    Group::new("headscale")
+        .parallel(walkthrough::scenarios())
+        .parallel(oauth::scenarios())
+        .parallel(webhooks::scenarios())
+        .parallel(go_client::scenarios())
+        .parallel(grpc::scenarios())
+        .parallel(monitoring::scenarios())
+        .alone(import::scenarios())
+        .alone(schemathesis::scenarios())
+        .ignored(import::ignored_scenarios())
+        .ignored(kubernetes::ignored_scenarios())
+        .ignored(conformance::ignored_scenarios())
+        .ignored(schemathesis::ignored_scenarios())
 }

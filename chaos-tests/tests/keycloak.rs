@@ -1,18 +1,15 @@
 //! Single sign-on with Keycloak, set up as in `deploy/LOGINS.md`: `make test-keycloak`.
 
-#![allow(missing_docs, reason = "a test")]
-
 mod realm;
 mod site;
 
-use std::process::ExitCode;
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
 use hydrascale_chaos_tests::balancer::Balancer;
 use hydrascale_chaos_tests::clients::Tailscaled;
 use hydrascale_chaos_tests::program::Program;
-use hydrascale_chaos_tests::{Context, runner, scenarios};
+use hydrascale_chaos_tests::{Context, Group, scenarios};
 
 use self::site::Site;
 
@@ -26,12 +23,12 @@ const NEEDS: &[Program] = &[
     Program::Keycloak,
 ];
 
-fn main() -> ExitCode {
-    let further = scenarios! {
+pub(crate) fn group() -> Group {
+    let ignored = scenarios! {
         LIMIT, NEEDS;
         "access follows Keycloak, and each fault names its cause" => all,
     };
-    runner::main_with_further("keycloak", Vec::new(), further)
+    Group::new("keycloak").ignored(ignored)
 }
 
 /// The steps share one Keycloak, whose start takes a minute.

@@ -3,10 +3,7 @@
 //! offline, and commands that would cost the quorum are refused. Another scenario tests a
 //! non-voting replica.
 
-#![allow(missing_docs, reason = "a test")]
-
 use std::net::SocketAddr;
-use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
@@ -16,7 +13,7 @@ use hydrascale_chaos_tests::load::{Load, check_kept};
 use hydrascale_chaos_tests::log::Mark;
 use hydrascale_chaos_tests::observer::{Observer, PeerChangeKind};
 use hydrascale_chaos_tests::program::Program;
-use hydrascale_chaos_tests::{Context, Scenario, http, runner, wait};
+use hydrascale_chaos_tests::{Context, Group, Scenario, http, wait};
 use serde_json::Value;
 
 const LIMIT: Duration = Duration::from_secs(420);
@@ -38,30 +35,27 @@ const OBSERVERS: [&str; 3] = ["watcher0", "watcher1", "watcher2"];
 /// Minimum number of registrations; a run with fewer proves nothing.
 const REGISTERED_MIN: usize = 50;
 
-fn main() -> ExitCode {
-    runner::main(
-        "membership",
-        &[
-            Scenario::new(
-                "a cluster grows, shrinks, replaces a dead replica and drains under load",
-                LIMIT,
-                &[Program::Server],
-                |context| drill(context).boxed_local(),
-            ),
-            Scenario::new(
-                "three empty replicas form a cluster by themselves",
-                LIMIT,
-                &[Program::Server],
-                |context| form(context).boxed_local(),
-            ),
-            Scenario::new(
-                "a non-voting replica serves like any other, and no change waits for it",
-                LIMIT,
-                &[Program::Server],
-                |context| serve_without_vote(context).boxed_local(),
-            ),
-        ],
-    )
+pub(crate) fn group() -> Group {
+    Group::new("membership").alone([
+        Scenario::new(
+            "a cluster grows, shrinks, replaces a dead replica and drains under load",
+            LIMIT,
+            &[Program::Server],
+            |context| drill(context).boxed_local(),
+        ),
+        Scenario::new(
+            "three empty replicas form a cluster by themselves",
+            LIMIT,
+            &[Program::Server],
+            |context| form(context).boxed_local(),
+        ),
+        Scenario::new(
+            "a non-voting replica serves like any other, and no change waits for it",
+            LIMIT,
+            &[Program::Server],
+            |context| serve_without_vote(context).boxed_local(),
+        ),
+    ])
 }
 
 /// All replicas start at once, with the same configuration except for names and addresses. A

@@ -1,10 +1,7 @@
 //! A policy that is set on one replica opens and closes ports between real clients with map streams
 //! at the other replicas. The test measures how long that takes.
 
-#![allow(missing_docs, reason = "a test")]
-
 use std::net::SocketAddr;
-use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
@@ -13,7 +10,7 @@ use hydrascale_chaos_tests::balancer::Balancer;
 use hydrascale_chaos_tests::clients::{Caddy, ClientOptions, SINGLE_PORT};
 use hydrascale_chaos_tests::cluster::Cluster;
 use hydrascale_chaos_tests::program::Program;
-use hydrascale_chaos_tests::{Context, Scenario, homes, http, runner};
+use hydrascale_chaos_tests::{Context, Group, Scenario, homes, http};
 use tokio::time::timeout;
 
 const LIMIT: Duration = Duration::from_secs(180);
@@ -47,24 +44,21 @@ const FAILS_ITS_TEST: &str = r#"{
     "tests": [{"src": "people@", "accept": ["100.64.0.1:81"]}],
 }"#;
 
-fn main() -> ExitCode {
-    runner::main(
-        "policy",
-        &[
-            Scenario::new(
-                "a policy set on one replica opens and closes a port between nodes on the others",
-                LIMIT,
-                NEEDS,
-                |context| ports(context, PORT_SHUT).boxed_local(),
-            ),
-            Scenario::new(
-                "a policy set on one replica hides and unhides nodes on the others",
-                LIMIT,
-                NEEDS,
-                |context| ports(context, ALL_SHUT).boxed_local(),
-            ),
-        ],
-    )
+pub(crate) fn group() -> Group {
+    Group::new("policy").alone([
+        Scenario::new(
+            "a policy set on one replica opens and closes a port between nodes on the others",
+            LIMIT,
+            NEEDS,
+            |context| ports(context, PORT_SHUT).boxed_local(),
+        ),
+        Scenario::new(
+            "a policy set on one replica hides and unhides nodes on the others",
+            LIMIT,
+            NEEDS,
+            |context| ports(context, ALL_SHUT).boxed_local(),
+        ),
+    ])
 }
 
 /// Two nodes with map streams at two replicas, of which one sends requests to the other. Policies

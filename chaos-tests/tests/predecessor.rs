@@ -4,19 +4,12 @@
 //! feature level is raised and another replica joins.
 //!
 //! The environment variable `HYDRASCALE_PREDECESSOR` contains the path of the previous executable.
-//! Without it the test is skipped and passes, also on CI.
-
-#![allow(
-    missing_docs,
-    clippy::print_stdout,
-    reason = "a test that prints that it is skipped"
-)]
+//! Without it the scenario is reported as skipped, and CI passes.
 
 use std::collections::BTreeSet;
 use std::env;
 use std::net::SocketAddr;
 use std::path::PathBuf;
-use std::process::ExitCode;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -31,7 +24,7 @@ use hydrascale_chaos_tests::observer::Observer;
 use hydrascale_chaos_tests::program::Program;
 use hydrascale_chaos_tests::sso::{Browser, Provider, Sso};
 use hydrascale_chaos_tests::tailnet::Tailnet;
-use hydrascale_chaos_tests::{Context, Scenario, http, netns, pebble, runner, wait};
+use hydrascale_chaos_tests::{Context, Group, Scenario, http, netns, pebble, wait};
 use serde_json::{Value, json};
 use tokio::task::JoinHandle;
 use tokio::time::sleep;
@@ -63,48 +56,41 @@ const LISTS: [[&str; 2]; 4] = [
     ["policy", "history"],
 ];
 
-fn main() -> ExitCode {
-    if predecessor().is_none() {
-        println!(
-            "\nSKIPPED predecessor: {PREDECESSOR} is not set; set it to the path of the previous \
-             version's executable"
-        );
-        return ExitCode::SUCCESS;
-    }
-    runner::main(
-        "predecessor",
-        &[
-            Scenario::new(
-                "the data of the previous version is kept in an upgrade under load",
-                LIMIT,
-                &[Program::Server],
-                |context| drill(context).boxed_local(),
-            ),
-            Scenario::new(
-                "a cluster that ignored the keys of ACME turns them on by a command",
-                LIMIT,
-                &[
-                    Program::Server,
-                    Program::Pebble,
-                    Program::Haproxy,
-                    Program::Curl,
-                ],
-                |context| ignored_acme(context).boxed_local(),
-            ),
-            Scenario::new(
-                "a login that began before the upgrade ends by single sign-on",
-                LIMIT,
-                &[
-                    Program::Server,
-                    Program::Haproxy,
-                    Program::Tailscale,
-                    Program::Chromium,
-                    Program::NodePackages,
-                ],
-                |context| ignored_oidc(context).boxed_local(),
-            ),
-        ],
-    )
+pub(crate) fn group() -> Group {
+    Group::new("predecessor").alone([
+        Scenario::new(
+            "the data of the previous version is kept in an upgrade under load",
+            LIMIT,
+            &[Program::Server],
+            |context| drill(context).boxed_local(),
+        )
+        .with_input(PREDECESSOR),
+        Scenario::new(
+            "a cluster that ignored the keys of ACME turns them on by a command",
+            LIMIT,
+            &[
+                Program::Server,
+                Program::Pebble,
+                Program::Haproxy,
+                Program::Curl,
+            ],
+            |context| ignored_acme(context).boxed_local(),
+        )
+        .with_input(PREDECESSOR),
+        Scenario::new(
+            "a login that began before the upgrade ends by single sign-on",
+            LIMIT,
+            &[
+                Program::Server,
+                Program::Haproxy,
+                Program::Tailscale,
+                Program::Chromium,
+                Program::NodePackages,
+            ],
+            |context| ignored_oidc(context).boxed_local(),
+        )
+        .with_input(PREDECESSOR),
+    ])
 }
 
 fn predecessor() -> Option<PathBuf> {

@@ -1,9 +1,6 @@
 //! The configurations for nginx, Caddy and Traefik in `deploy/` work with official clients: while a
 //! replica is dead, without a quorum, and with the client's own address in the audit log.
 
-#![allow(missing_docs, reason = "a test")]
-
-use std::process::ExitCode;
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
@@ -11,7 +8,7 @@ use hydrascale_chaos_tests::clients::{ClientOptions, Tailscaled};
 use hydrascale_chaos_tests::cluster::{Cluster, Options, Tls};
 use hydrascale_chaos_tests::program::Program;
 use hydrascale_chaos_tests::reverse_proxy::ReverseProxy;
-use hydrascale_chaos_tests::{Context, runner, scenarios, wait};
+use hydrascale_chaos_tests::{Context, Group, scenarios, wait};
 use tokio::process::Command;
 
 const LIMIT: Duration = Duration::from_secs(180);
@@ -30,17 +27,17 @@ const NEEDS_TRAEFIK: &[Program] = &[
     Program::Traefik,
 ];
 
-fn main() -> ExitCode {
+pub(crate) fn group() -> Group {
     let short = scenarios! {
         LIMIT, NEEDS;
         "clients join through nginx" => through_nginx,
         "clients join through Caddy" => through_caddy,
     };
-    let further = scenarios! {
+    let ignored = scenarios! {
         LIMIT, NEEDS_TRAEFIK;
         "clients join through Traefik" => through_traefik,
     };
-    runner::main_with_further("proxies", short, further)
+    Group::new("proxies").parallel(short).ignored(ignored)
 }
 
 async fn through_nginx(context: Context) -> Result<()> {

@@ -1,10 +1,7 @@
 //! Two of three replicas are killed: changes are refused, clients get a warning, and everything
 //! that needs no change still works.
 
-#![allow(missing_docs, reason = "a test")]
-
 use std::collections::BTreeMap;
-use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
@@ -15,7 +12,7 @@ use hydrascale_chaos_tests::cluster::Cluster;
 use hydrascale_chaos_tests::observer::{Observer, Peer};
 use hydrascale_chaos_tests::program::Program;
 use hydrascale_chaos_tests::requests::{RequestLoop, Samples};
-use hydrascale_chaos_tests::{Context, Scenario, homes, runner, wait};
+use hydrascale_chaos_tests::{Context, Group, Scenario, homes, wait};
 
 const LIMIT: Duration = Duration::from_secs(240);
 const NEEDED: &[Program] = &[Program::Server, Program::Haproxy, Program::Caddy];
@@ -44,16 +41,13 @@ const STUN_ANSWERS: &str = "stun_addrfamily_total";
 /// Index of the replica that keeps running.
 const SURVIVOR: usize = 2;
 
-fn main() -> ExitCode {
-    runner::main(
-        "quorum",
-        &[Scenario::new(
-            "the last of three replicas still relays and answers STUN, and refuses changes",
-            LIMIT,
-            NEEDED,
-            |context| alone(context).boxed_local(),
-        )],
-    )
+pub(crate) fn group() -> Group {
+    Group::new("quorum").alone([Scenario::new(
+        "the last of three replicas still relays and answers STUN, and refuses changes",
+        LIMIT,
+        NEEDED,
+        |context| alone(context).boxed_local(),
+    )])
 }
 
 async fn alone(context: Context) -> Result<()> {

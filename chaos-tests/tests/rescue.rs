@@ -2,9 +2,6 @@
 //! three. No registration that was acknowledged before is lost, and clients continue without a new
 //! registration.
 
-#![allow(missing_docs, reason = "a test")]
-
-use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
@@ -12,7 +9,7 @@ use futures::FutureExt as _;
 use hydrascale_benches::client::{CAPVER, Connection, Identity, Registration, fetch_server_key};
 use hydrascale_chaos_tests::cluster::{Cluster, Options, check_addresses};
 use hydrascale_chaos_tests::program::Program;
-use hydrascale_chaos_tests::{Context, Scenario, runner, wait};
+use hydrascale_chaos_tests::{Context, Group, Scenario, wait};
 
 const LIMIT: Duration = Duration::from_secs(300);
 const SETTLE_LIMIT: Duration = Duration::from_secs(60);
@@ -22,24 +19,21 @@ const EQUAL_LIMIT: Duration = Duration::from_secs(30);
 const REGISTERED: usize = 30;
 const BACKUPS_FAILED: &str = "hydrascale_backups_failed_total";
 
-fn main() -> ExitCode {
+pub(crate) fn group() -> Group {
     let scenario = |name, run| Scenario::new(name, LIMIT, &[Program::Server], run);
-    runner::main(
-        "rescue",
-        &[
-            scenario("a lost cluster is restored from its backup", |context| {
-                restored(context).boxed_local()
-            }),
-            scenario(
-                "a cluster is recovered from one of three replicas after the loss of the quorum",
-                |context| recovered(context).boxed_local(),
-            ),
-            scenario(
-                "a scheduled backup is an alarm if it fails, and an audit record if it is written",
-                |context| scheduled(context).boxed_local(),
-            ),
-        ],
-    )
+    Group::new("rescue").parallel([
+        scenario("a lost cluster is restored from its backup", |context| {
+            restored(context).boxed_local()
+        }),
+        scenario(
+            "a cluster is recovered from one of three replicas after the loss of the quorum",
+            |context| recovered(context).boxed_local(),
+        ),
+        scenario(
+            "a scheduled backup is an alarm if it fails, and an audit record if it is written",
+            |context| scheduled(context).boxed_local(),
+        ),
+    ])
 }
 
 /// Registers a node through replica `index` and returns its identity.

@@ -3,10 +3,7 @@
 //! No request fails, no client registers again or is shown as offline, and each step delays relayed
 //! traffic for less than a second.
 
-#![allow(missing_docs, reason = "a test")]
-
 use std::ops::Range;
-use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
@@ -18,7 +15,7 @@ use hydrascale_chaos_tests::log::{Log, Mark};
 use hydrascale_chaos_tests::observer::{Observer, PeerChangeKind};
 use hydrascale_chaos_tests::program::Program;
 use hydrascale_chaos_tests::requests::{RequestLoop, Samples};
-use hydrascale_chaos_tests::{Context, Scenario, homes, runner, wait};
+use hydrascale_chaos_tests::{Context, Group, Scenario, homes, wait};
 use serde_json::Value;
 
 const LIMIT: Duration = Duration::from_secs(300);
@@ -51,16 +48,13 @@ const LINKS: f64 = 2.0;
 const CLIENTS: f64 = 4.0;
 const FIRST_USER: u32 = 2001;
 
-fn main() -> ExitCode {
-    runner::main(
-        "rolling",
-        &[Scenario::new(
-            "a rolling drain and a rolling upgrade interrupt no client",
-            LIMIT,
-            PROGRAMS,
-            |context| roll(context).boxed_local(),
-        )],
-    )
+pub(crate) fn group() -> Group {
+    Group::new("rolling").alone([Scenario::new(
+        "a rolling drain and a rolling upgrade interrupt no client",
+        LIMIT,
+        PROGRAMS,
+        |context| roll(context).boxed_local(),
+    )])
 }
 
 async fn roll(context: Context) -> Result<()> {

@@ -2,9 +2,6 @@
 //! with another key, and gets new certificates and a new certificate authority. No write fails, no
 //! election happens, and afterwards the old key file is useless.
 
-#![allow(missing_docs, reason = "a test")]
-
-use std::process::ExitCode;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
@@ -14,7 +11,7 @@ use futures::FutureExt as _;
 use hydrascale_chaos_tests::cluster::{Cluster, Options, Replica};
 use hydrascale_chaos_tests::process::Signal;
 use hydrascale_chaos_tests::program::Program;
-use hydrascale_chaos_tests::{Context, Scenario, runner, wait};
+use hydrascale_chaos_tests::{Context, Group, Scenario, wait};
 use serde_json::Value;
 
 const LIMIT: Duration = Duration::from_secs(180);
@@ -26,16 +23,13 @@ const KEY_FILE: &str = "sealing.key";
 /// Minimum number of writes; a run with fewer proves nothing.
 const WRITES_MIN: usize = 20;
 
-fn main() -> ExitCode {
-    runner::main(
-        "rotation",
-        &[Scenario::new(
-            "sealing key, certificates and authority rotate under writes",
-            LIMIT,
-            &[Program::Server],
-            |context| drill(context).boxed_local(),
-        )],
-    )
+pub(crate) fn group() -> Group {
+    Group::new("rotation").alone([Scenario::new(
+        "sealing key, certificates and authority rotate under writes",
+        LIMIT,
+        &[Program::Server],
+        |context| drill(context).boxed_local(),
+    )])
 }
 
 async fn drill(context: Context) -> Result<()> {

@@ -1,12 +1,9 @@
 //! Strangers at the ports of a replica, and the audit log under faults. `make attack` runs all
 //! attacks, and `make audit-kills` 100 kills.
 
-#![allow(missing_docs, reason = "a test")]
-
 use std::cell::Cell;
 use std::collections::BTreeSet;
 use std::net::IpAddr;
-use std::process::ExitCode;
 use std::time::Duration;
 use std::{env, fs};
 
@@ -20,7 +17,7 @@ use hydrascale_chaos_tests::log::Mark;
 use hydrascale_chaos_tests::process::Process;
 use hydrascale_chaos_tests::program::Program;
 use hydrascale_chaos_tests::rest::Rest;
-use hydrascale_chaos_tests::{Context, Scenario, runner, wait};
+use hydrascale_chaos_tests::{Context, Group, Scenario, wait};
 use serde_json::{Value, json};
 use tokio::process::Command;
 use tokio::time::sleep;
@@ -33,30 +30,27 @@ const KILLS: usize = 3;
 const WRITERS: usize = 4;
 const WRITE_PAUSE: Duration = Duration::from_millis(60);
 
-fn main() -> ExitCode {
-    runner::main(
-        "security",
-        &[
-            Scenario::new(
-                "registered clients are served during a flood of half-open handshakes",
-                LIMIT,
-                &[Program::Server],
-                |context| flood(context).boxed_local(),
-            ),
-            Scenario::new(
-                "log and audit log show the client behind the balancer",
-                LIMIT,
-                &[Program::Server, Program::Haproxy],
-                |context| real_source(context).boxed_local(),
-            ),
-            Scenario::new(
-                "every change has one audit record despite leader kills",
-                LIMIT,
-                &[Program::Server, Program::Rsyslog],
-                |context| audit_under_kills(context).boxed_local(),
-            ),
-        ],
-    )
+pub(crate) fn group() -> Group {
+    Group::new("security").alone([
+        Scenario::new(
+            "registered clients are served during a flood of half-open handshakes",
+            LIMIT,
+            &[Program::Server],
+            |context| flood(context).boxed_local(),
+        ),
+        Scenario::new(
+            "log and audit log show the client behind the balancer",
+            LIMIT,
+            &[Program::Server, Program::Haproxy],
+            |context| real_source(context).boxed_local(),
+        ),
+        Scenario::new(
+            "every change has one audit record despite leader kills",
+            LIMIT,
+            &[Program::Server, Program::Rsyslog],
+            |context| audit_under_kills(context).boxed_local(),
+        ),
+    ])
 }
 
 async fn flood(context: Context) -> Result<()> {

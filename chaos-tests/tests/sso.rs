@@ -1,8 +1,6 @@
 //! Single sign-on with real providers, Chromium and the official client, on three replicas behind a
 //! balancer.
 
-#![allow(missing_docs, reason = "a test")]
-
 mod administrators;
 mod checks;
 mod logins;
@@ -14,11 +12,10 @@ mod reload;
 mod scim;
 mod ssh;
 
-use std::process::ExitCode;
 use std::time::Duration;
 
 use hydrascale_chaos_tests::program::Program;
-use hydrascale_chaos_tests::{Scenario, runner, scenarios};
+use hydrascale_chaos_tests::{Group, Scenario, scenarios};
 
 const LIMIT: Duration = Duration::from_secs(300);
 const NEEDS: &[Program] = &[
@@ -31,12 +28,14 @@ const NEEDS: &[Program] = &[
     Program::Zitadel,
 ];
 
-fn main() -> ExitCode {
-    runner::main_with_further("sso", short_table(), further_scenarios())
+pub(crate) fn group() -> Group {
+    Group::new("sso")
+        .alone(short_scenarios())
+        .ignored(ignored_scenarios())
 }
 
 /// Returns one scenario of each kind.
-fn short_table() -> Vec<Scenario> {
+fn short_scenarios() -> Vec<Scenario> {
     scenarios! {
         LIMIT, NEEDS;
         "an administrator's command line follows the role" => administrators::browser_login,
@@ -54,8 +53,8 @@ fn short_table() -> Vec<Scenario> {
     }
 }
 
-/// Returns variants and slow scenarios. They run only when selected, as by `make scenarios`.
-fn further_scenarios() -> Vec<Scenario> {
+/// Returns variants and slow scenarios. `make scenarios` runs them.
+fn ignored_scenarios() -> Vec<Scenario> {
     scenarios! {
         LIMIT, NEEDS;
         "SCIM reaches the clients of a replica that is cut off" => scim::partition,

@@ -2,9 +2,6 @@
 //! other, directly and through relays. All nodes see a new node soon, and clients that are too old
 //! get an error that says so.
 
-#![allow(missing_docs, reason = "a test")]
-
-use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, bail, ensure};
@@ -17,7 +14,7 @@ use hydrascale_chaos_tests::cluster::{Cluster, Options};
 use hydrascale_chaos_tests::log::{Log, Mark};
 use hydrascale_chaos_tests::observer::Observer;
 use hydrascale_chaos_tests::program::Program;
-use hydrascale_chaos_tests::{Context, Scenario, homes, runner, wait};
+use hydrascale_chaos_tests::{Context, Group, Scenario, homes, wait};
 use serde_json::json;
 
 const LIMIT: Duration = Duration::from_secs(240);
@@ -41,10 +38,9 @@ const MAP_STREAMS: &str = "hydrascale_map_streams";
 /// First user id of the clients.
 const FIRST_USER: u32 = 2001;
 
-fn main() -> ExitCode {
-    runner::main(
-        "tailnet",
-        &[
+pub(crate) fn group() -> Group {
+    Group::new("tailnet")
+        .parallel([
             Scenario::new(
                 "every pair of clients of which one has an HTTP server communicates directly",
                 LIMIT,
@@ -56,12 +52,6 @@ fn main() -> ExitCode {
                 LIMIT,
                 EVERYTHING,
                 |context| pairs(context, Paths::Relayed).boxed_local(),
-            ),
-            Scenario::new(
-                "a node that joins through one replica is visible at the others within a second",
-                LIMIT,
-                &[Program::Server],
-                |context| seen_soon(context).boxed_local(),
             ),
             Scenario::new(
                 "a changed file of DNS records on one replica reaches the nodes at the others",
@@ -81,8 +71,13 @@ fn main() -> ExitCode {
                 &[Program::Server, Program::ForwarderOld],
                 |context| too_old(context).boxed_local(),
             ),
-        ],
-    )
+        ])
+        .alone([Scenario::new(
+            "a node that joins through one replica is visible at the others within a second",
+            LIMIT,
+            &[Program::Server],
+            |context| seen_soon(context).boxed_local(),
+        )])
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]

@@ -1,8 +1,6 @@
 //! What people do with the official client works on three replicas behind a balancer, although a
 //! replica is killed in each scenario.
 
-#![allow(missing_docs, reason = "a test")]
-
 mod access;
 mod acme;
 mod attributes;
@@ -24,11 +22,10 @@ mod services;
 mod ssh;
 mod tls_probe;
 
-use std::process::ExitCode;
 use std::time::Duration;
 
 use hydrascale_chaos_tests::program::Program;
-use hydrascale_chaos_tests::{Scenario, runner, scenarios, tailnet};
+use hydrascale_chaos_tests::{Group, Scenario, scenarios, tailnet};
 
 const LIMIT: Duration = Duration::from_secs(240);
 const NEEDS: &[Program] = &[
@@ -45,12 +42,15 @@ const NEEDS: &[Program] = &[
     Program::TailscaleOldest,
 ];
 
-fn main() -> ExitCode {
-    runner::main_with_further("tailscaled", short_table(), further_scenarios())
+pub(crate) fn group() -> Group {
+    Group::new("tailscaled")
+        .parallel(short_scenarios())
+        .alone(timed_scenarios())
+        .ignored(ignored_scenarios())
 }
 
 /// Returns one scenario of each kind.
-fn short_table() -> Vec<Scenario> {
+fn short_scenarios() -> Vec<Scenario> {
     scenarios! {
         LIMIT, NEEDS;
         "clients join by key, by web login and by tag" => logins::join,
@@ -65,9 +65,7 @@ fn short_table() -> Vec<Scenario> {
         "a locked tailnet admits only signed nodes until it is unlocked" => lock::lock_and_unlock,
         "a client keeps its tailnet over a restart without the control server" => outages::restart_without_replicas,
         "a certificate is renewed by SIGHUP" => outages::renewed_certificate,
-        "ACME: one order outlasts its leader, and a renewal closes no connection" => acme::one_order,
         "a client without direct paths uses the relays" => outages::relay_only,
-        "a frozen subnet router is replaced and takes nothing back" => routes::frozen_router,
         "a host is reached by its 4via6 address" => routes::via6,
         "an app connector learns routes from DNS queries" => routes::app_connector,
         "a client answers requests from every replica" => routes::requests,
@@ -92,8 +90,17 @@ fn short_table() -> Vec<Scenario> {
     }
 }
 
-/// Returns variants and slow scenarios. They run only when selected, as by `make scenarios`.
-fn further_scenarios() -> Vec<Scenario> {
+/// Returns scenarios that check how long something takes.
+fn timed_scenarios() -> Vec<Scenario> {
+    scenarios! {
+        LIMIT, NEEDS;
+        "ACME: one order outlasts its leader, and a renewal closes no connection" => acme::one_order,
+        "a frozen subnet router is replaced and takes nothing back" => routes::frozen_router,
+    }
+}
+
+/// Returns variants and slow scenarios. `make scenarios` runs them.
+fn ignored_scenarios() -> Vec<Scenario> {
     scenarios! {
         LIMIT, NEEDS;
         "ephemeral nodes are deleted after a logout and after a crash" => lifecycle::ephemeral,

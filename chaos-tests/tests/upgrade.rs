@@ -2,9 +2,6 @@
 //! register. No acknowledged registration is lost. One replica can be downgraded before the feature
 //! level is raised; after that, the previous version refuses to start and logs the reason.
 
-#![allow(missing_docs, reason = "a test")]
-
-use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
@@ -12,7 +9,7 @@ use futures::FutureExt as _;
 use hydrascale_chaos_tests::cluster::{Cluster, Options, check_addresses};
 use hydrascale_chaos_tests::load::{Load, check_kept};
 use hydrascale_chaos_tests::program::Program;
-use hydrascale_chaos_tests::{Context, Scenario, runner, wait};
+use hydrascale_chaos_tests::{Context, Group, Scenario, wait};
 
 const LIMIT: Duration = Duration::from_secs(240);
 /// Time limit for an expected cluster status.
@@ -25,16 +22,13 @@ const REGISTERED_MIN: usize = 50;
 const OLD: &str = "\n  auto_upgrade: false\n  feature_level_max: 2";
 const NEW: &str = "\n  auto_upgrade: false";
 
-fn main() -> ExitCode {
-    runner::main(
-        "upgrade",
-        &[Scenario::new(
-            "replicas are upgraded one by one under load, and one is downgraded in between",
-            LIMIT,
-            &[Program::Server],
-            |context| drill(context).boxed_local(),
-        )],
-    )
+pub(crate) fn group() -> Group {
+    Group::new("upgrade").alone([Scenario::new(
+        "replicas are upgraded one by one under load, and one is downgraded in between",
+        LIMIT,
+        &[Program::Server],
+        |context| drill(context).boxed_local(),
+    )])
 }
 
 async fn drill(context: Context) -> Result<()> {

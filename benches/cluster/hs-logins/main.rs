@@ -17,7 +17,7 @@ use hydrascale_chaos_tests::cluster::{Cluster, Options};
 use hydrascale_chaos_tests::process::Process;
 use hydrascale_chaos_tests::program::Program;
 use hydrascale_chaos_tests::sso::Provider;
-use hydrascale_chaos_tests::{Context, runner, scenarios, wait};
+use hydrascale_chaos_tests::{Context, Group, runner, scenarios, wait};
 use tokio::net::TcpStream;
 use tokio::process::Command;
 use tokio::task::JoinSet;
@@ -38,10 +38,8 @@ const SINK_SOURCE: &str = "const [host, port] = process.argv[1].split(':');
         .listen({ host, port, backlog: 4096 })";
 
 fn main() -> ExitCode {
-    runner::main(
-        "logins",
-        &scenarios! { LIMIT, NEEDS; "500 logins at once" => measure, },
-    )
+    let scenarios = scenarios! { LIMIT, NEEDS; "500 logins at once" => measure, };
+    runner::main([Group::new("logins").alone(scenarios)])
 }
 
 async fn measure(context: Context) -> Result<()> {

@@ -9,7 +9,7 @@ use hydrascale_chaos_tests::Context;
 use hydrascale_chaos_tests::cluster::{Cluster, Exit, Options};
 use tokio::process::Command;
 
-use crate::checks::{
+use crate::faults::checks::{
     EFFECT_LIMIT, eventually, follower, items, member, replace, run, start_writes, text,
     wait_metric, wait_no_warning, wait_warning,
 };

@@ -10,7 +10,7 @@ use hydrascale_chaos_tests::Context;
 use hydrascale_chaos_tests::cluster::{Cluster, CopyOf, Exit, Options};
 use hydrascale_chaos_tests::observer::Observer;
 
-use crate::checks::{
+use crate::faults::checks::{
     ApiKey, EFFECT_LIMIT, eventually, member, replace, run, text, wait_metric, wait_not_ready,
     wait_warning,
 };

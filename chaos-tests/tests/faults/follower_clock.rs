@@ -12,7 +12,7 @@ use hydrascale_chaos_tests::tailnet::Tailnet;
 use time::OffsetDateTime;
 use tokio::time::sleep;
 
-use crate::checks::{
+use crate::faults::checks::{
     ApiKey, EFFECT_LIMIT, HOUR_MS, OWN_CLOCKS, YEAR_MS, check_ahead, eventually, follower, member,
     node_named, run, start_with_clocks, text, wait_metric, wait_no_warning, wait_not_ready,
     wait_status_time, wait_warning,

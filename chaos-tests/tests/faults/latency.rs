@@ -12,7 +12,7 @@ use hydrascale_chaos_tests::proxy::{Flow, Latency, Modes};
 use hydrascale_chaos_tests::writes::{Writer, Writes};
 use tokio::time::sleep;
 
-use crate::checks::{
+use crate::faults::checks::{
     eventually, follower, member, start_writes, start_writes_every, wait_metric, wait_no_warning,
     wait_warning,
 };

@@ -11,7 +11,7 @@ use hydrascale_chaos_tests::writes::Writes;
 use serde_json::Value;
 use tokio::time::sleep;
 
-use crate::checks::{
+use crate::faults::checks::{
     ApiKey, EFFECT_LIMIT, YEAR_MS, check_ahead, items, node_named, run, start_with_clocks,
     start_writes, text, wait_metric, wait_no_warning, wait_status_time, wait_warning,
 };

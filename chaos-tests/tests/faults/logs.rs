@@ -8,7 +8,7 @@ use hydrascale_chaos_tests::cluster::{Cluster, Options};
 use hydrascale_chaos_tests::log::{Log, Mark};
 use tokio::time::sleep;
 
-use crate::checks::{EFFECT_LIMIT, follower};
+use crate::faults::checks::{EFFECT_LIMIT, follower};
 
 const LOST: &str = "replica unreachable";
 const STILL_LOST: &str = "replica still unreachable";

@@ -6,7 +6,7 @@ use hydrascale_chaos_tests::Context;
 use hydrascale_chaos_tests::cluster::{Cluster, Exit, Options};
 use hydrascale_chaos_tests::log::Mark;
 
-use crate::checks::{ApiKey, EFFECT_LIMIT, items, run};
+use crate::faults::checks::{ApiKey, EFFECT_LIMIT, items, run};
 
 const OPTION: &str = "--before-index ";
 

@@ -12,7 +12,7 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
-use crate::observe::{STEP_LIMIT, until};
+use crate::frozen::observe::{STEP_LIMIT, until};
 
 /// Replica whose connections are observed.
 const OBSERVED: usize = 2;

@@ -15,7 +15,7 @@ use hydrascale_chaos_tests::{Context, homes};
 use serde_json::{Value, json};
 use tokio::time::sleep;
 
-use crate::observe::{lacks_peer, reach_each_other, reaches, time_until, until, wait_home};
+use crate::frozen::observe::{lacks_peer, reach_each_other, reaches, time_until, until, wait_home};
 
 /// Replica that is left.
 const LAST: usize = 2;

@@ -9,7 +9,7 @@ use hydrascale_chaos_tests::cluster::Options;
 use hydrascale_chaos_tests::tailnet::Tailnet;
 use serde_json::Value;
 
-use crate::observe::{reach_each_other, until};
+use crate::frozen::observe::{reach_each_other, until};
 
 pub(crate) async fn lost_node(context: Context) -> Result<()> {
     let mut tailnet = Tailnet::start_with(&context, Options::PRODUCTION).await?;

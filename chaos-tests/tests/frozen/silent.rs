@@ -17,7 +17,7 @@ use hydrascale_chaos_tests::reverse_proxy::ReverseProxy;
 use hydrascale_chaos_tests::{Context, homes, netns};
 use tokio::time::{sleep, timeout};
 
-use crate::observe::{lacks_peer, peer, reach_each_other, time_until, until, wait_home};
+use crate::frozen::observe::{lacks_peer, peer, reach_each_other, time_until, until, wait_home};
 
 /// Time after which a measurement ends without a result. It is longer than the client's watchdog
 /// (120 s) and than its TCP keep-alives (150 s).

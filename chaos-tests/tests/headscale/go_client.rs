@@ -19,7 +19,7 @@ const NEEDS: &[Program] = &[
     CLIENT,
 ];
 
-pub(crate) fn short() -> Vec<Scenario> {
+pub(crate) fn scenarios() -> Vec<Scenario> {
     scenarios! {
         Duration::from_secs(240), NEEDS;
         "every method of the Go client is served or refused as unsupported" => every_method,

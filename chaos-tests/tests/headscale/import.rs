@@ -51,7 +51,7 @@ pub(crate) fn scenarios() -> Vec<Scenario> {
     ]
 }
 
-pub(crate) fn further_scenarios() -> Vec<Scenario> {
+pub(crate) fn ignored_scenarios() -> Vec<Scenario> {
     vec![Scenario::new(
         "import: 10,000 nodes arrive although the first start is killed, and by command",
         LIMIT,

@@ -15,7 +15,7 @@ use hydrascale_chaos_tests::tailnet::Tailnet;
 use hydrascale_chaos_tests::wait::until;
 use tokio::process::Command;
 
-use crate::realm::{PASSWORD, Realm, from_guide};
+use crate::keycloak::realm::{PASSWORD, Realm, from_guide};
 
 const LIMIT: Duration = Duration::from_secs(60);
 

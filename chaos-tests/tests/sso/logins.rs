@@ -9,7 +9,7 @@ use hydrascale_chaos_tests::{Context, wait};
 use serde_json::json;
 use time::OffsetDateTime;
 
-use crate::checks::{EXPIRY, LIFETIME, audited, online, parse_time};
+use crate::sso::checks::{EXPIRY, LIFETIME, audited, online, parse_time};
 
 /// Promised time from a login without a group to the loss of the group's access.
 const CUT_LIMIT: Duration = Duration::from_secs(1);

@@ -11,7 +11,7 @@ use hydrascale_chaos_tests::{Context, wait};
 use tokio::net::TcpStream;
 use tokio::process::Command;
 
-use crate::checks::{EXPIRY, LIFETIME, alarm, audited, online};
+use crate::sso::checks::{EXPIRY, LIFETIME, alarm, audited, online};
 
 /// Unlike the first provider, this one has no PKCE and an issuer that ends in a slash.
 const ZITADEL: &str = "

@@ -11,7 +11,7 @@ use hydrascale_chaos_tests::sso::Sso;
 use hydrascale_chaos_tests::wait;
 use tokio::time::sleep;
 
-use crate::checks::{EXPIRY, LIFETIME, audited, online, users_and_nodes};
+use crate::sso::checks::{EXPIRY, LIFETIME, audited, online, users_and_nodes};
 
 pub(crate) async fn not_allowed(context: Context) -> Result<()> {
     let lines = format!("{EXPIRY}\n  allowed_domains: [example.com]\n  allowed_groups: [staff]");

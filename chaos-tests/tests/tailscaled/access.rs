@@ -8,8 +8,8 @@ use hydrascale_chaos_tests::program::{Program, is_tailscale_at_least};
 use hydrascale_chaos_tests::wait::until;
 use serde_json::json;
 
-use crate::routes::{GREETING, Host, approve, join};
-use crate::tailnet::Tailnet;
+use crate::tailscaled::routes::{GREETING, Host, approve, join};
+use crate::tailscaled::tailnet::Tailnet;
 
 const PATIENCE: Duration = Duration::from_secs(60);
 

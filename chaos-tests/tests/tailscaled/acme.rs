@@ -16,9 +16,9 @@ use hydrascale_chaos_tests::{Context, homes, http, netns, wait};
 use serde_json::{Value, json};
 use tokio::time::sleep;
 
-use crate::tailnet::Tailnet;
-use crate::tls_probe::{self, wait_served};
-use crate::{dns, knot};
+use crate::tailscaled::tailnet::Tailnet;
+use crate::tailscaled::tls_probe::{self, wait_served};
+use crate::tailscaled::{dns, knot};
 
 const LIMIT: Duration = Duration::from_secs(60);
 /// Time from the issue of a certificate until every listener serves it.

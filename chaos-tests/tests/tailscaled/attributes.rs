@@ -8,8 +8,8 @@ use hydrascale_chaos_tests::{Context, wait};
 use serde_json::json;
 use tokio::time::sleep;
 
-use crate::local_api::set_device_attributes;
-use crate::tailnet::Tailnet;
+use crate::tailscaled::local_api::set_device_attributes;
+use crate::tailscaled::tailnet::Tailnet;
 
 const LIMIT: Duration = Duration::from_secs(60);
 /// Unlike a TSMP ping, this one passes the packet filter.

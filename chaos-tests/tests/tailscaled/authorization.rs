@@ -5,7 +5,7 @@ use hydrascale_chaos_tests::Context;
 use hydrascale_chaos_tests::clients::Tailscaled;
 use hydrascale_chaos_tests::program::Program;
 
-use crate::tailnet::Tailnet;
+use crate::tailscaled::tailnet::Tailnet;
 
 pub(crate) async fn approval(context: Context) -> Result<()> {
     let mut tailnet = Tailnet::start(&context).await?;

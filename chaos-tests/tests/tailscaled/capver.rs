@@ -7,7 +7,7 @@ use hydrascale_benches::client::{
 use hydrascale_chaos_tests::Context;
 use serde_json::Value;
 
-use crate::tailnet::Tailnet;
+use crate::tailscaled::tailnet::Tailnet;
 
 pub(crate) async fn newest(context: Context) -> Result<()> {
     let mut tailnet = Tailnet::start(&context).await?;

@@ -9,7 +9,7 @@ use hydrascale_chaos_tests::cluster::{Cluster, Options};
 use hydrascale_chaos_tests::log::Mark;
 use tokio::time::sleep;
 
-use crate::tailnet::Tailnet;
+use crate::tailscaled::tailnet::Tailnet;
 
 /// Time for which the requests of idle clients are counted.
 const MINUTE: Duration = Duration::from_secs(60);

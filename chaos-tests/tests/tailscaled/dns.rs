@@ -12,8 +12,8 @@ use hydrascale_chaos_tests::pebble::{self, Settings};
 use hydrascale_chaos_tests::program::is_tailscale_at_least;
 use serde_json::json;
 
-use crate::knot;
-use crate::tailnet::Tailnet;
+use crate::tailscaled::knot;
+use crate::tailscaled::tailnet::Tailnet;
 
 pub(crate) const BUILTIN: &str = "
   certificates:

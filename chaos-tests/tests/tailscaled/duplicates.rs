@@ -12,7 +12,7 @@ use hydrascale_chaos_tests::wait::until;
 use tokio::process::Command;
 use tokio::time::sleep;
 
-use crate::tailnet::Tailnet;
+use crate::tailscaled::tailnet::Tailnet;
 
 const CLIENT_WARNING: &str = "Another device runs with a copy";
 const SERVER_WARNING: &str = "runs on several devices";

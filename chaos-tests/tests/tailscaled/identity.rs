@@ -13,8 +13,8 @@ use serde_json::Value;
 use tokio::process::Command;
 use tokio::time::timeout;
 
-use crate::local_api::browse;
-use crate::tailnet::Tailnet;
+use crate::tailscaled::local_api::browse;
+use crate::tailscaled::tailnet::Tailnet;
 
 const LIMIT: Duration = Duration::from_secs(60);
 const AUDIENCE: &str = "sts.example.com";

@@ -8,7 +8,7 @@ use hydrascale_chaos_tests::cluster::Options;
 use hydrascale_chaos_tests::program::Program;
 use hydrascale_chaos_tests::{Context, wait};
 
-use crate::tailnet::Tailnet;
+use crate::tailscaled::tailnet::Tailnet;
 
 /// Time limit for the deletion of an ephemeral node: its inactivity timeout and the grace periods.
 const DELETION_LIMIT: Duration = Duration::from_secs(120);

@@ -5,7 +5,7 @@ use hydrascale_chaos_tests::Context;
 use hydrascale_chaos_tests::clients::Tailscaled;
 use hydrascale_chaos_tests::program::Program;
 
-use crate::tailnet::Tailnet;
+use crate::tailscaled::tailnet::Tailnet;
 
 const SIGNED: &str = "This node is accessible";
 const LOCKED_OUT: &str = "This node is LOCKED OUT";

@@ -7,7 +7,7 @@ use hydrascale_chaos_tests::cluster::Options;
 use hydrascale_chaos_tests::program::Program;
 use serde_json::json;
 
-use crate::tailnet::Tailnet;
+use crate::tailscaled::tailnet::Tailnet;
 
 pub(crate) async fn join(context: Context) -> Result<()> {
     let mut tailnet = Tailnet::start(&context).await?;

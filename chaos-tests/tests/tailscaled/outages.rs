@@ -11,7 +11,7 @@ use hydrascale_chaos_tests::process::Signal;
 use hydrascale_chaos_tests::program::{Program, is_tailscale_at_least};
 use hydrascale_chaos_tests::{Context, certificate, homes};
 
-use crate::tailnet::Tailnet;
+use crate::tailscaled::tailnet::Tailnet;
 
 /// Time limit for the effect of SIGHUP: shorter than the interval at which files are read anyway.
 const RELOAD_LIMIT: Duration = Duration::from_secs(10);

@@ -22,7 +22,7 @@ use tokio_rustls::rustls::ServerConfig;
 use tokio_rustls::rustls::pki_types::pem::PemObject;
 use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer};
 
-use crate::tailnet::Tailnet;
+use crate::tailscaled::tailnet::Tailnet;
 
 /// Indexes of two addresses that no replica uses: for the relay of the URL, and that of the file.
 const WEB: usize = 4;

@@ -19,7 +19,7 @@ use tokio::process::Command;
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
-use crate::tailnet::Tailnet;
+use crate::tailscaled::tailnet::Tailnet;
 
 const SUBNET: &str = "10.77.0.0/24";
 pub(crate) const GREETING: &str = "hello";

@@ -7,7 +7,7 @@ use hydrascale_chaos_tests::Context;
 use hydrascale_chaos_tests::cluster::Options;
 use serde_json::json;
 
-use crate::tailnet::Tailnet;
+use crate::tailscaled::tailnet::Tailnet;
 
 pub(crate) async fn extra_records(context: Context) -> Result<()> {
     let publish = |address: &str| {

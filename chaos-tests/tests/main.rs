@@ -1,0 +1,59 @@
+//! All scenarios, in one executable. Each module is a group: `make test TEST=failover`.
+
+#![allow(missing_docs, reason = "a test")]
+
+mod balancer;
+mod compose;
+mod console;
+mod crash;
+mod failover;
+mod faults;
+mod frozen;
+mod harness;
+mod headscale;
+mod keycloak;
+mod membership;
+mod policy;
+mod predecessor;
+mod proxies;
+mod quorum;
+mod rescue;
+mod rolling;
+mod rotation;
+mod security;
+mod sso;
+mod tailnet;
+mod tailscaled;
+mod upgrade;
+
+use std::process::ExitCode;
+
+use hydrascale_chaos_tests::runner;
+
+fn main() -> ExitCode {
+    runner::main([
+        balancer::group(),
+        compose::group(),
+        console::group(),
+        crash::group(),
+        failover::group(),
+        faults::group(),
+        frozen::group(),
+        harness::group(),
+        headscale::group(),
+        keycloak::group(),
+        membership::group(),
+        policy::group(),
+        predecessor::group(),
+        proxies::group(),
+        quorum::group(),
+        rescue::group(),
+        rolling::group(),
+        rotation::group(),
+        security::group(),
+        sso::group(),
+        tailnet::group(),
+        tailscaled::group(),
+        upgrade::group(),
+    ])
+}
