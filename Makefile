@@ -1,28 +1,41 @@
 # make run             start three replicas on loopback behind one port
+# make unit            run the unit tests of all packages; FILTER=text selects tests
+# make test            run all tests, with real clients and killed replicas; TEST=failover runs one group of scenarios
 # make check           check format, lints, docs, licences and dependencies; writes nothing
-# make test            run all tests, with real clients and killed replicas
 # make console         build the web console from src/console/app; needs Node.js
-# make gate            compare instructions, allocations and bytes with the expected ones; part of make test
 # make simulate        run the replicated core under 300 seeds of crashes, partitions and lost writes
-# make planted         prove that the tests detect known bugs
+# make bench           measure a release build beside BASELINE, etcd, derper and the machine's limits
+# make dist            build a release with its SBOM into DIST
+#
+# Parts of make test
+# make integration     run the scenarios with real processes; JOBS=1 runs one at a time
+# make gate            compare instructions, allocations and bytes with the expected ones
+#
+# Faults and attacks
 # make chaos           inject faults into real clusters for some minutes and check their histories
 # make chaos-long      inject faults for hours; resumes after an interruption and writes the report
+# make planted         prove that the tests detect known bugs
+# make crash-loop      kill replicas for CRASH_ROUNDS rounds and check that no registration is lost
+# make audit-kills     check the audit log over 100 kills of the leader
 # make frozen          measure a frozen replica and a dead host behind each balancer; resumes; needs micromamba
 # make attack          attack every port of a replica from many addresses; resumes and prints the table
-# make audit-kills     check the audit log over 100 kills of the leader
 # make fuzz            fuzz every parser until it has had TIME seconds of CPU in all; resumes and writes the report
+#
+# Compatibility
+# make scenarios       run the client scenarios with all versions of the official client; resumes and writes the report
+# make conformance     compare the policy engine and the API with the captures in HYDRASCALE_CONFORMANCE_DIR
+# make test-operator   run Tailscale's Kubernetes operator against a cluster; needs micromamba
+# make test-keycloak   run single sign-on against Keycloak; needs Maven and a JDK 21 or newer
+# make test-upgrade    upgrade a cluster that runs the revision BASELINE
+#
+# Releases
 # make advisories      check the dependencies for known vulnerabilities; needs access to RustSec's database
-# make dist            build a release with its SBOM into DIST
 # make reproducible    build the release twice in different folders, and compare the files
 # make packages        build a deb and an rpm into DIST
 # make test-packages   install and run the packages, the image, the compose file, cloud-init and the Helm chart
-# make scenarios       run all scenarios with all versions of the official client; resumes and writes the report
-# make test-operator   run Tailscale's Kubernetes operator against a cluster; needs micromamba
-# make test-keycloak   run single sign-on against Keycloak; needs Maven and a JDK 21 or newer
-# make test-upgrade    upgrade a cluster of the version in use, built from its commit
-# make conformance     compare the policy engine with captures of Tailscale's service, and the API with headscale's
+#
+# Measurements
 # make first-run       time the first `make run` of REVISIONS, each with empty caches
-# make bench           measure a release build beside the version in use, etcd, derper and the machine's limits
 # make bench-failover  measure how faults delay writers, compared with etcd; 40 minutes
 # make bench-snapshot  measure a snapshot of 100,000 nodes; 5 minutes
 # make bench-logins    measure 500 logins at once at a slow identity provider
@@ -30,7 +43,7 @@
 # make bench-console   measure the console with 5,000 machines and with Lighthouse
 # make bench-policy    measure time, instructions and memory of the policy engine
 #
-# Every target first installs missing packages, on Debian as root; elsewhere it prints the line to run.
+# Every target first installs the packages that it needs, on Debian as root; elsewhere it prints the line to run.
 # HYDRASCALE_TEST_CACHE is the folder of builds, tools and clients, shared by all checkouts.
 
 SHELL := /bin/bash
@@ -46,12 +59,22 @@ STAGE := .ci/stage
 CARGO_DENY := $(HYDRASCALE_TEST_CACHE)/tools/bin/cargo-deny
 SERVER := $(CARGO_TARGET_DIR)/debug/hydrascale
 GATE := $(CARGO_TARGET_DIR)/debug/cost-gate benches/gate/expected.json
-# The commit that production teams run today.
-IN_USE := 9094f20
+# The revision that upgrade tests start from and that measurements compare with.
+BASELINE ?= 4218534
+BASELINE_COMMIT = $(shell git rev-parse --short --verify --quiet "$(BASELINE)^{commit}" || echo "$(BASELINE)")
+BASELINE_SERVER = $(HYDRASCALE_TEST_CACHE)/predecessor/$(BASELINE_COMMIT)/hydrascale
+# Cargo unifies features over the selected packages and targets. Every build of the tests selects the
+# workspace and a test, so that nothing is compiled twice.
+TEST_BUILD := cargo build --locked --workspace --test scenarios --bin hydrascale
+RELEASE_BUILD := cargo build --locked --release --workspace --bin hydrascale
+CARGO_TEST := cargo test --locked --workspace
 
 .DEFAULT_GOAL := help
-.PHONY: help check test gate simulate planted chaos chaos-long frozen scenarios test-operator test-keycloak test-upgrade conformance run first-run \
-  console packages test-packages bench-console attack audit-kills fuzz advisories dist reproducible bench bench-failover bench-snapshot bench-logins bench-api bench-policy crash-loop build setup-build setup-test setup-tools
+.NOTPARALLEL:
+.PHONY: help run unit test check console simulate bench dist integration gate chaos chaos-long planted crash-loop \
+  audit-kills frozen attack fuzz scenarios conformance test-operator test-keycloak test-upgrade advisories reproducible \
+  packages test-packages first-run bench-failover bench-snapshot bench-logins bench-api bench-console bench-policy \
+  build test-build setup-build setup-tools
 
 help:
 	@sed -n '/^$$/q;s/^# \{0,1\}//p' Makefile
@@ -62,30 +85,40 @@ check: setup-build setup-tools
 	@$(STAGE) architecture .ci/architecture
 	@$(STAGE) clippy cargo clippy --locked --workspace --all-targets -- -D warnings
 	@RUSTDOCFLAGS="-D warnings" $(STAGE) docs cargo doc --locked --workspace --no-deps
+	@$(STAGE) workflows .ci/actionlint
 	@$(STAGE) deny $(CARGO_DENY) --locked check licenses bans sources
 
 console:
 	@.ci/console build
 
-# TEST=failover selects a file of chaos-tests/tests, and FILTER=text the tests whose names contain the text.
-# One build for binaries and tests: cargo unifies features over all requested targets, and would
-# compile dependencies again for a binary that is built alone.
-test: setup-build setup-test
-	@$(STAGE) test-build cargo build --locked --workspace --bins --tests
-	@$(STAGE) tests cargo test --locked --workspace $(if $(TEST),--test $(TEST)) $(if $(FILTER),-- "$(FILTER)")
-	@$(if $(TEST)$(FILTER),,$(STAGE) gate $(GATE))
+# TEST=failover selects a group of scenarios (a module of chaos-tests/tests/main.rs).
+# FILTER=text selects the tests whose names contain the text, and includes the ignored scenarios.
+test:
+	@$(MAKE) --no-print-directory --keep-going $(if $(TEST),,unit) integration $(if $(TEST)$(FILTER),,gate)
+
+# The conformance tests are ignored, and run only if their data is available.
+unit: setup-build
+	@$(STAGE) unit-build $(CARGO_TEST) --no-run
+	@$(STAGE) unit $(CARGO_TEST) --no-fail-fast $(if $(FILTER),-- "$(FILTER)")
+	@$(if $(FILTER),,$(if $(HYDRASCALE_CONFORMANCE_DIR),$(STAGE) conformance $(CONFORMANCE)))
+
+SELECTION = $(if $(FILTER),--include-ignored "$(FILTER)")
+integration: export HYDRASCALE_CHAOS_GROUP = $(TEST)
+integration: test-build
+	@$(STAGE) programs .ci/scenario-programs $(SELECTION)
+	@$(STAGE) scenarios $(CARGO_TEST) --test scenarios -- $(SELECTION) $(if $(JOBS),--test-threads $(JOBS))
 
 # UPDATE=1 replaces the expected figures. PROFILES=folder keeps the profile of each workload, for callgrind_annotate.
 gate: setup-build
-	@.ci/packages test
-	@$(STAGE) test-build cargo build --locked --workspace --bins --tests
+	@.ci/packages valgrind
+	@$(STAGE) gate-build $(TEST_BUILD) --bin cost-gate
 	@$(STAGE) gate $(GATE) $(if $(UPDATE),--update) $(if $(PROFILES),--profiles $(PROFILES))
 
 # SEED=N SEEDS=1 repeats one seed. BUG=name plants a known bug (raft/machine/src/planted.rs), and the run must fail.
 simulate: setup-build
-	@$(STAGE) simulate-build cargo test --locked --workspace --lib --no-run
+	@$(STAGE) simulate-build $(CARGO_TEST) --lib --no-run
 	@HYDRASCALE_SIM_SEED=$(SEED) HYDRASCALE_SIM_SEEDS=$(or $(SEEDS),300) HYDRASCALE_PLANTED_BUG=$(BUG) \
-		$(STAGE) simulate cargo test --locked --workspace --lib -- simulation::tests::no_seed --nocapture
+		$(STAGE) simulate $(CARGO_TEST) --lib -- simulation::tests::no_seed --nocapture
 
 # Prints which test detects which planted bug, and after how many seeds; fails if one is missed.
 # To plant a bug in real replicas:
@@ -94,38 +127,35 @@ simulate: setup-build
 PLANTED_DIR := $(CARGO_TARGET_DIR)/planted
 PLANTED := --locked --workspace --features hydrascale/planted-bugs --target-dir $(PLANTED_DIR)
 planted: setup-build
-	@$(STAGE) planted-build cargo build $(PLANTED) --bins
+	@$(STAGE) planted-build cargo build $(PLANTED) --test scenarios --bin hydrascale --bin chaos
 	@$(STAGE) planted-test-build cargo test $(PLANTED) --lib --no-run
 	@$(STAGE) planted cargo test $(PLANTED) --lib -- --include-ignored --nocapture planted_bug
-	@.ci/packages test
-	@$(STAGE) planted-faults-build cargo test $(PLANTED) --test faults --no-run
+	@.ci/packages namespace
+	@$(STAGE) planted-faults-build cargo test $(PLANTED) --test scenarios --no-run
 	@CI=true HYDRASCALE_BIN=$(PLANTED_DIR)/debug/hydrascale HYDRASCALE_PLANTED_BUG=apply-panics \
-		$(STAGE) planted-faults cargo test $(PLANTED) --test faults -- "planted panic"
+		$(STAGE) planted-faults cargo test $(PLANTED) --test scenarios -- --ignored "faults::planted panic"
 
 # SEED=N repeats the runs of a seed.
 chaos: setup-build
-	@.ci/packages test
-	@$(STAGE) chaos-build cargo build --locked --workspace --bins --tests
+	@.ci/packages namespace faketime
+	@$(STAGE) chaos-build $(TEST_BUILD) --bin chaos
 	@$(STAGE) chaos .ci/chaos $(CARGO_TARGET_DIR)/debug/chaos $(SEED)
 
 # RUNS=N SEED=N choose the runs. The cache keeps the results of each commit and the histories that failed.
 chaos-long: setup-build
-	@.ci/packages test
-	@$(STAGE) chaos-build cargo build --locked --workspace --bins --tests
+	@.ci/packages namespace faketime
+	@$(STAGE) chaos-build $(TEST_BUILD) --bin chaos
 	@$(STAGE) chaos-long $(CARGO_TARGET_DIR)/debug/chaos long --report chaos-tests/REPORT.md \
 	  --folder $(HYDRASCALE_TEST_CACHE)/chaos-long $(if $(RUNS),--runs $(RUNS)) $(if $(SEED),--seed $(SEED))
 
-frozen: setup-build
-	@.ci/packages test
-	@$(STAGE) tailscale .ci/tailscale
-	@$(STAGE) traefik .ci/traefik
-	@$(STAGE) test-build cargo build --locked --workspace --bins --tests
+frozen: test-build
+	@$(STAGE) programs .ci/scenario-programs --include-ignored "frozen::clients leave"
 	@$(STAGE) frozen .ci/frozen
 
 # The cache keeps the rows of each commit. PROFILE=dev attacks the build of the tests.
 attack: setup-build
-	@.ci/packages test
-	@$(STAGE) attack-build cargo build --locked $(if $(filter dev,$(PROFILE)),--workspace --bins --tests,--release --workspace --bin hydrascale --bin hs-attack)
+	@.ci/packages namespace
+	@$(STAGE) attack-build $(PROFILE_BUILD) --bin hs-attack
 	@ulimit -Sn hard; $(STAGE) attack $(CARGO_TARGET_DIR)/$(PROFILE_FOLDER)/hs-attack \
 	  $(HYDRASCALE_TEST_CACHE)/attack/$(shell git rev-parse --short HEAD)-$(PROFILE_FOLDER)
 
@@ -162,95 +192,87 @@ packages: $(if $(EXECUTABLE),,dist)
 # FILTER=text selects the tests whose names contain the text. They need root and micromamba.
 test-packages: packages
 	@.ci/packages installation
-	@$(STAGE) predecessor-build .ci/predecessor $(IN_USE)
+	@$(STAGE) predecessor-build .ci/predecessor $(BASELINE_COMMIT)
 	@$(STAGE) kubernetes .ci/kubernetes
-	@$(STAGE) installation .ci/installation $(DIST) $(FILTER)
+	@HYDRASCALE_PREDECESSOR=$(BASELINE_SERVER) $(STAGE) installation .ci/installation $(DIST) $(FILTER)
 
-scenarios: setup-build setup-test
-	@$(STAGE) test-build cargo build --locked --workspace --bins --tests
+scenarios: test-build
 	@$(STAGE) scenarios .ci/scenarios
 
 test-operator:
-	@$(STAGE) kubernetes .ci/kubernetes
 	@$(MAKE) --no-print-directory test TEST=headscale FILTER="Kubernetes operator"
 
 test-keycloak:
-	@$(STAGE) keycloak .ci/keycloak
 	@$(MAKE) --no-print-directory test TEST=keycloak FILTER=Keycloak
 
-test-upgrade: setup-build setup-test
-	@$(STAGE) test-build cargo build --locked --workspace --bins --tests
-	@$(STAGE) predecessor-build .ci/predecessor $(IN_USE)
-	@HYDRASCALE_PREDECESSOR=$(HYDRASCALE_TEST_CACHE)/predecessor/$(IN_USE)/hydrascale \
-		$(STAGE) upgrade cargo test --locked --workspace --test predecessor -- --nocapture
+test-upgrade: setup-build
+	@$(STAGE) predecessor-build .ci/predecessor $(BASELINE_COMMIT)
+	@HYDRASCALE_PREDECESSOR=$(BASELINE_SERVER) $(MAKE) --no-print-directory test TEST=predecessor
 
-# Reads the captures in HYDRASCALE_CONFORMANCE_DIR (default ../shared/conformance); passes with a note if there are none.
+# HYDRASCALE_CONFORMANCE_DIR is an absolute path. .github/CONTRIBUTING.md says where the data comes from.
+CONFORMANCE := $(CARGO_TEST) --lib --no-fail-fast -- --ignored --nocapture conformance::
 conformance: setup-build
-	@cargo test --locked --workspace --lib -- policy::conformance api::conformance --nocapture
-	@.ci/packages test
-	@$(STAGE) test-build cargo build --locked --workspace --bins --tests
-	@cargo test --locked --workspace --test headscale -- "golden responses"
+	@: $${HYDRASCALE_CONFORMANCE_DIR:?must be the folder of the conformance data}
+	@$(STAGE) conformance $(CONFORMANCE)
+	@$(MAKE) --no-print-directory test TEST=headscale FILTER="golden responses"
 
 run: setup-build build
 	@exec $(SERVER) demo
 
 first-run:
-	@.ci/first-run $(or $(REVISIONS),$(IN_USE) HEAD)
+	@.ci/first-run $(or $(REVISIONS),$(BASELINE_COMMIT) HEAD)
 
-crash-loop: setup-build setup-test
-	@$(STAGE) test-build cargo build --locked --workspace --bins --tests
-	HYDRASCALE_CRASH_ROUNDS=$(CRASH_ROUNDS) cargo test --locked --workspace --test crash
+crash-loop:
+	@HYDRASCALE_CRASH_ROUNDS=$(CRASH_ROUNDS) $(MAKE) --no-print-directory test TEST=crash
 
 # ROW="fan-out memory" chooses rows, RESULTS=folder replaces benches/results, and ARGS passes other options
 # (`hs-bench --help`). Both versions of the server link the shared RocksDB library of the tests.
 BENCH := $(CARGO_TARGET_DIR)/release/hs-bench $(if $(RESULTS),--results $(RESULTS))
 bench: setup-build
-	@.ci/packages test
-	@.ci/packages bench
-	@$(STAGE) tailscale .ci/tailscale
-	@$(STAGE) bench-build cargo build --locked --release --workspace --bin hydrascale --bin hs-bench --bin hs-load --bin derp-load
-	@$(STAGE) predecessor-build .ci/predecessor $(IN_USE) release
-	@$(STAGE) bench $(BENCH) $(ROW) $(ARGS) --baseline $(HYDRASCALE_TEST_CACHE)/predecessor/$(IN_USE)/hydrascale-release
+	@.ci/packages namespace etcd
+	@$(STAGE) derper .ci/tailscale derper
+	@$(STAGE) bench-build $(RELEASE_BUILD) --bin hs-bench --bin hs-load --bin derp-load
+	@$(STAGE) predecessor-build .ci/predecessor $(BASELINE_COMMIT) release
+	@$(STAGE) bench $(BENCH) $(ROW) $(ARGS) --baseline $(BASELINE_SERVER)-release
 	@$(if $(findstring --profile,$(ARGS)),true,$(BENCH) report)
 
 # Release builds link RocksDB statically, compiled from source.
 bench-failover bench-snapshot: export ROCKSDB_STATIC = 1
 
 # FILTER="leader kills" chooses scenarios. DATA=/dev/shm puts the replicas' data in memory, which shows
-# the cost of faults without that of the disk.
+# the cost of faults without the cost of the disk.
 bench-failover: setup-build
-	@.ci/packages test
-	@.ci/packages bench
-	@$(STAGE) bench-build cargo build --locked --release --bin hydrascale -p hydrascale -p hydrascale-chaos-tests --bin hs-failover
+	@.ci/packages namespace etcd
+	@$(STAGE) bench-build $(RELEASE_BUILD) --bin hs-failover
 	@$(if $(DATA),TMPDIR=$(DATA)) $(STAGE) bench $(CARGO_TARGET_DIR)/release/hs-failover $(if $(FILTER),"$(FILTER)")
 
 bench-snapshot: setup-build
-	@.ci/packages test
-	@$(STAGE) bench-build cargo build --locked --release --bin hydrascale -p hydrascale -p hydrascale-chaos-tests --bin hs-snapshot
+	@.ci/packages namespace
+	@$(STAGE) bench-build $(RELEASE_BUILD) --bin hs-snapshot
 	@$(STAGE) bench $(CARGO_TARGET_DIR)/release/hs-snapshot
 
 # PROFILE=dev measures the build of the tests instead of a release build.
 ifeq ($(PROFILE),dev)
-PROFILE_BUILD := --workspace --bins --tests
+PROFILE_BUILD := $(TEST_BUILD)
 PROFILE_FOLDER := debug
 else
-PROFILE_BUILD := --release --bin hydrascale -p hydrascale -p hydrascale-chaos-tests --bin hs-logins --bin hs-api
+PROFILE_BUILD := $(RELEASE_BUILD)
 PROFILE_FOLDER := release
 bench-logins bench-api: export ROCKSDB_STATIC = 1
 endif
 bench-logins: setup-build
-	@.ci/packages test
+	@.ci/packages namespace haproxy
 	@.ci/providers
-	@$(STAGE) bench-build cargo build --locked $(PROFILE_BUILD)
+	@$(STAGE) bench-build $(PROFILE_BUILD) --bin hs-logins
 	@ulimit -Sn hard; $(STAGE) bench $(CARGO_TARGET_DIR)/$(PROFILE_FOLDER)/hs-logins
 
 bench-api: setup-build
-	@.ci/packages test
-	@$(STAGE) bench-build cargo build --locked $(PROFILE_BUILD)
+	@.ci/packages namespace
+	@$(STAGE) bench-build $(PROFILE_BUILD) --bin hs-api
 	@ulimit -Sn hard; $(STAGE) bench $(CARGO_TARGET_DIR)/$(PROFILE_FOLDER)/hs-api
 
 # HYDRASCALE_BIN=file measures that executable, such as a release build.
-bench-console: setup-build setup-test
+bench-console:
 	@npm install --prefix $(HYDRASCALE_TEST_CACHE)/clients/lighthouse --ignore-scripts --no-audit --no-fund lighthouse@12.8.2
 	@$(MAKE) --no-print-directory test TEST=console FILTER=measure
 
@@ -264,17 +286,8 @@ setup-build:
 	@.ci/packages build
 	@$(STAGE) rocksdb .ci/rocksdb
 
-setup-test:
-	@.ci/packages test
-	@.ci/clients
-	@.ci/grpc-tools
-	@.ci/promtool
-	@.ci/schemathesis
-	@$(STAGE) tailscale .ci/tailscale
-	@$(STAGE) pebble .ci/pebble
-	@$(STAGE) api-clients .ci/api-clients
-	@.ci/packages browser
-	@$(STAGE) providers .ci/providers
+test-build: setup-build
+	@$(STAGE) test-build $(TEST_BUILD)
 
 setup-tools:
 	@.ci/tools cargo-deny

@@ -140,10 +140,9 @@ class Packages(Test):
         machine.run("apt-get install --yes /root/other.deb")
 
     def previous_deb(self):
-        """Returns a package with the executable of the version in use, which has no package and cannot notify systemd."""
+        """Returns a package with the executable of an earlier commit (BASELINE of the Makefile)."""
         script = f"""dpkg-deb --raw-extract {DIST}/hydrascale.deb previous
-            {DEPLOY}/../.ci/relocate {CACHE}/predecessor/*/hydrascale previous/usr
-            sed -i 's/^Type=notify/Type=exec/; /^WatchdogSec/d' previous/lib/systemd/system/hydrascale.service
+            {DEPLOY}/../.ci/relocate $HYDRASCALE_PREDECESSOR previous/usr
             sed -i 's/^Version: .*/Version: 0.0.1/' previous/DEBIAN/control
             dpkg-deb -Znone --build previous"""
         run("sh", "-ec", script, cwd=self.folder)
