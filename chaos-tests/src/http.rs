@@ -1,4 +1,4 @@
-//! HTTP requests as `curl` would send them, without retries.
+//! HTTP requests, each on a new connection, without retries and redirects.
 
 use std::{
     net::SocketAddr,
@@ -6,15 +6,12 @@ use std::{
     time::Duration,
 };
 
-use anyhow::{Context as _, Result, bail, ensure};
-use tokio::{
-    io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _},
-    net::{TcpStream, UnixStream},
-    time::timeout,
+use anyhow::Result;
+use reqwest::{
+    Client, Method, RequestBuilder,
+    header::{CONNECTION, CONTENT_TYPE},
+    redirect, retry,
 };
-
-/// Size limit of a response in bytes. Responses in these tests are short.
-pub(crate) const ANSWER_BYTES_MAX: u64 = 4 * 1024 * 1024;
 
 /// HTTP response.
 #[derive(Clone, Debug)]
@@ -34,18 +31,54 @@ pub enum Endpoint {
     Local(PathBuf),
 }
 
+impl Endpoint {
+    /// Prepares a request whose complete response must arrive within `limit`.
+    ///
+    /// # Errors
+    /// Returns an error if the client cannot be built.
+    pub fn request(
+        &self,
+        method: Method,
+        path: &str,
+        limit: Duration,
+    ) -> reqwest::Result<RequestBuilder> {
+        let client = Client::builder()
+            // Loading the system's certificates would take longer than the request.
+            .tls_certs_only([])
+            .no_proxy()
+            .redirect(redirect::Policy::none())
+            .retry(retry::never())
+            .timeout(limit);
+        let (client, url) = match self {
+            Self::Tcp(server) => (client, format!("http://{server}{path}")),
+            Self::Local(socket) => (
+                client.unix_socket(socket.as_path()),
+                format!("http://local{path}"),
+            ),
+        };
+        let request = client.build()?.request(method, url);
+        Ok(request.header(CONNECTION, "close"))
+    }
+}
+
+/// Sends a request and reads the whole response.
+///
+/// # Errors
+/// Returns an error if the response is missing or incomplete.
+pub async fn send(request: RequestBuilder) -> reqwest::Result<Answer> {
+    let response = request.send().await?;
+    Ok(Answer {
+        status: response.status().as_u16(),
+        body: response.text().await?,
+    })
+}
+
 /// Sends one GET request.
 ///
 /// # Errors
 /// Returns an error if there is no complete response within `limit`.
 pub async fn get(server: SocketAddr, path: &str, limit: Duration) -> Result<Answer> {
-    let asked = timeout(limit, async {
-        ask(TcpStream::connect(server).await?, &server.to_string(), path).await
-    });
-    match asked.await {
-        Ok(answer) => answer,
-        Err(_) => bail!("no response within {limit:?}"),
-    }
+    Ok(send(Endpoint::Tcp(server).request(Method::GET, path, limit)?).await?)
 }
 
 /// Sends one GET request to a Unix socket.
@@ -53,13 +86,8 @@ pub async fn get(server: SocketAddr, path: &str, limit: Duration) -> Result<Answ
 /// # Errors
 /// Returns an error if there is no complete response within `limit`.
 pub async fn get_local(socket: &Path, path: &str, limit: Duration) -> Result<Answer> {
-    let asked = timeout(limit, async {
-        ask(UnixStream::connect(socket).await?, "local", path).await
-    });
-    match asked.await {
-        Ok(answer) => answer,
-        Err(_) => bail!("no response within {limit:?}"),
-    }
+    let to = Endpoint::Local(socket.to_owned());
+    Ok(send(to.request(Method::GET, path, limit)?).await?)
 }
 
 /// Sends one POST request with a JSON body.
@@ -67,77 +95,43 @@ pub async fn get_local(socket: &Path, path: &str, limit: Duration) -> Result<Ans
 /// # Errors
 /// Returns an error if there is no complete response within `limit`.
 pub async fn post(to: &Endpoint, path: &str, body: &str, limit: Duration) -> Result<Answer> {
-    let text = format!(
-        "POST {path} HTTP/1.1\r\nHost: local\r\nConnection: close\r\n\
-         Content-Type: application/json\r\nContent-Length: {}\r\n\r\n{body}",
-        body.len()
-    );
-    let asked = timeout(limit, async {
-        match to {
-            Endpoint::Tcp(server) => exchange(TcpStream::connect(server).await?, &text).await,
-            Endpoint::Local(socket) => exchange(UnixStream::connect(socket).await?, &text).await,
-        }
-    });
-    match asked.await {
-        Ok(answer) => answer,
-        Err(_) => bail!("no response within {limit:?}"),
-    }
-}
-
-async fn ask(wire: impl AsyncRead + AsyncWrite + Unpin, host: &str, path: &str) -> Result<Answer> {
-    let text = format!("GET {path} HTTP/1.1\r\nHost: {host}\r\nConnection: close\r\n\r\n");
-    exchange(wire, &text).await
-}
-
-async fn exchange(mut wire: impl AsyncRead + AsyncWrite + Unpin, text: &str) -> Result<Answer> {
-    wire.write_all(text.as_bytes()).await?;
-    let mut answer = Vec::new();
-    wire.take(ANSWER_BYTES_MAX).read_to_end(&mut answer).await?;
-    parse(&answer)
-}
-
-/// Parses a response. A response that is shorter than its `Content-Length` is an error.
-pub(crate) fn parse(answer: &[u8]) -> Result<Answer> {
-    let answer = String::from_utf8_lossy(answer);
-    let (head, body) = answer
-        .split_once("\r\n\r\n")
-        .context("the response has no end of headers")?;
-    // `Content-Length` distinguishes a complete response from one that was cut off.
-    if let Some(len) = announced_length(head) {
-        let read = u64::try_from(body.len())?;
-        ensure!(read >= len, "response cut off after {read} of {len} bytes");
-    }
-    Ok(Answer {
-        status: status_of(head)?,
-        body: body.to_owned(),
-    })
-}
-
-pub(crate) fn status_of(head: &str) -> Result<u16> {
-    let status = head.split(' ').nth(1).and_then(|code| code.parse().ok());
-    status.with_context(|| format!("not an HTTP response: {head:?}"))
-}
-
-pub(crate) fn announced_length(head: &str) -> Option<u64> {
-    head.lines().find_map(|line| {
-        let (name, value) = line.split_once(':')?;
-        let wanted = name.eq_ignore_ascii_case("content-length");
-        if wanted {
-            value.trim().parse().ok()
-        } else {
-            None
-        }
-    })
+    let request = to.request(Method::POST, path, limit)?;
+    let request = request.header(CONTENT_TYPE, "application/json");
+    Ok(send(request.body(body.to_owned())).await?)
 }
 
 #[cfg(test)]
-mod tests {
+pub(crate) mod tests {
+    use tokio::{
+        io::{AsyncReadExt as _, AsyncWriteExt as _},
+        net::TcpListener,
+    };
+
     use super::*;
 
-    #[test]
-    fn an_answer_cut_off_before_its_length_is_no_answer() {
-        assert!(parse(b"HTTP/1.1 200 OK\r\nContent-Length: 5\r\n\r\nhell").is_err());
-        let whole = parse(b"HTTP/1.1 200 OK\r\ncontent-length: 5\r\n\r\nhello").unwrap();
+    const LIMIT: Duration = Duration::from_secs(20);
+
+    /// Starts a server that answers one request without a body, and then closes the connection.
+    pub(crate) async fn serve_once(response: &'static str) -> SocketAddr {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let address = listener.local_addr().unwrap();
+        tokio::spawn(async move {
+            let (mut wire, _) = listener.accept().await.unwrap();
+            let mut head = Vec::new();
+            while !head.ends_with(b"\r\n\r\n") {
+                head.push(wire.read_u8().await.unwrap());
+            }
+            wire.write_all(response.as_bytes()).await.unwrap();
+        });
+        address
+    }
+
+    #[tokio::test]
+    async fn an_answer_cut_off_before_its_length_is_no_answer() {
+        let server = serve_once("HTTP/1.1 200 OK\r\nContent-Length: 5\r\n\r\nhell").await;
+        assert!(get(server, "/", LIMIT).await.is_err());
+        let server = serve_once("HTTP/1.1 200 OK\r\nContent-Length: 5\r\n\r\nhello").await;
+        let whole = get(server, "/", LIMIT).await.unwrap();
         assert_eq!((whole.status, whole.body.as_str()), (200, "hello"));
     }
 }

@@ -1,4 +1,7 @@
 //! Repeated HTTP requests over a path through the tailnet, with the time of each answer.
+//!
+//! The requests are written by hand: the pool of an HTTP client would replace a broken connection
+//! unnoticed, and the scenarios must see that failure.
 
 use std::{
     net::SocketAddr,
@@ -18,9 +21,8 @@ use tokio::{
     time::{MissedTickBehavior, interval, timeout},
 };
 
-use crate::http::{ANSWER_BYTES_MAX, announced_length, status_of};
-
 const HEAD_BYTES_MAX: usize = 64 * 1024;
+const ANSWER_BYTES_MAX: u64 = 4 * 1024 * 1024;
 /// Maximum idle time before a connection is reused. Servers close idle connections after minutes.
 const IDLE_MAX: Duration = Duration::from_secs(30);
 /// Requests that take longer have lost the first packet of their connection, which TCP retransmits
@@ -209,6 +211,17 @@ async fn get_on(
         "response cut off after {read} of {len} bytes"
     );
     Ok(status)
+}
+
+fn status_of(head: &str) -> Result<u16> {
+    let status = head.split(' ').nth(1).and_then(|code| code.parse().ok());
+    status.with_context(|| format!("not an HTTP response: {head:?}"))
+}
+
+fn announced_length(head: &str) -> Option<u64> {
+    let mut headers = head.lines().filter_map(|line| line.split_once(':'));
+    let (_, value) = headers.find(|(name, _)| name.eq_ignore_ascii_case("content-length"))?;
+    value.trim().parse().ok()
 }
 
 /// Results of a [`RequestLoop`], in the order in which the requests were sent.

@@ -1,42 +1,33 @@
 //! Requests to a replica's API.
 
-use std::{
-    io,
-    net::SocketAddr,
-    path::{Path, PathBuf},
-    time::Duration,
-};
+use std::{net::SocketAddr, path::Path, time::Duration};
 
+use anyhow::Result;
+use reqwest::{
+    RequestBuilder,
+    header::{CONTENT_TYPE, IF_MATCH},
+};
 use serde_json::Value;
-use tokio::{
-    io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _},
-    net::{TcpStream, UnixStream},
-    time::timeout,
-};
 
-use crate::{history::Answer, http, outcome::RequestResult};
+use crate::{
+    history::Answer,
+    http::{self, Endpoint},
+    outcome::RequestResult,
+};
 
 /// Time after which a client gives up on an answer. Shorter than some elections: with a longer
 /// limit, all clients would soon wait for one isolated replica and none would send requests to the
 /// others.
 const ANSWER_LIMIT: Duration = Duration::from_secs(2);
-/// Size limit of a response in bytes; enough for a list of several thousand nodes.
-const ANSWER_BYTES_MAX: u64 = 16 * 1024 * 1024;
 /// Maximum length of an error text in the history.
 const TEXT_CHARS_MAX: usize = 200;
 
 /// API of one replica.
 #[derive(Clone, Debug)]
 pub(super) struct Api {
-    transport: Transport,
-}
-
-#[derive(Clone, Debug)]
-enum Transport {
-    /// Through its Unix socket, which no link fault affects.
-    Local(PathBuf),
-    /// Through its client port, with an API key.
-    Remote(SocketAddr, String),
+    endpoint: Endpoint,
+    /// API key for the client port. The Unix socket needs none, and no link fault affects it.
+    key: Option<String>,
 }
 
 /// API request.
@@ -67,22 +58,6 @@ impl ApiRequest {
     pub(super) fn is_read(&self) -> bool {
         self.method == "GET"
     }
-
-    fn text(&self, api_key: Option<&str>) -> String {
-        let key = api_key.map(|key| format!("Authorization: Bearer {key}\r\n"));
-        let key = key.unwrap_or_default();
-        let body = self.body.as_ref().map(Value::to_string).unwrap_or_default();
-        let condition = self.if_match.as_ref();
-        let condition =
-            condition.map_or_else(String::new, |tag| format!("If-Match: \"{tag}\"\r\n"));
-        format!(
-            "{} /api/v1{} HTTP/1.1\r\nHost: local\r\nConnection: close\r\n{key}{condition}\
-             Content-Type: application/json\r\nContent-Length: {}\r\n\r\n{body}",
-            self.method,
-            self.path,
-            body.len(),
-        )
-    }
 }
 
 /// Complete response.
@@ -110,13 +85,15 @@ impl Reply {
 impl Api {
     pub(super) fn local(socket: &Path) -> Self {
         Self {
-            transport: Transport::Local(socket.to_owned()),
+            endpoint: Endpoint::Local(socket.to_owned()),
+            key: None,
         }
     }
 
     pub(super) fn remote(address: SocketAddr, api_key: &str) -> Self {
         Self {
-            transport: Transport::Remote(address, api_key.to_owned()),
+            endpoint: Endpoint::Tcp(address),
+            key: Some(api_key.to_owned()),
         }
     }
 
@@ -131,40 +108,30 @@ impl Api {
         limit: Duration,
         call: &ApiRequest,
     ) -> Result<Reply, RequestResult> {
-        match &self.transport {
-            Transport::Local(socket) => {
-                ask(limit, UnixStream::connect(socket), call.text(None)).await
-            }
-            Transport::Remote(address, key) => {
-                ask(limit, TcpStream::connect(address), call.text(Some(key))).await
-            }
+        let request = self.request(limit, call);
+        match http::send(request.map_err(|_| RequestResult::NotSent)?).await {
+            Ok(answer) => Ok(Reply {
+                status: answer.status,
+                body: serde_json::from_str(&answer.body).unwrap_or_default(),
+            }),
+            Err(error) if error.is_connect() => Err(RequestResult::NotSent),
+            // An incomplete response counts as no answer.
+            Err(_) => Err(RequestResult::NoAnswer),
         }
     }
-}
 
-async fn ask<W: AsyncRead + AsyncWrite + Unpin>(
-    limit: Duration,
-    connect: impl Future<Output = io::Result<W>>,
-    request: String,
-) -> Result<Reply, RequestResult> {
-    let Ok(Ok(wire)) = timeout(ANSWER_LIMIT, connect).await else {
-        return Err(RequestResult::NotSent);
-    };
-    let answered = timeout(limit, exchange(wire, &request)).await;
-    answered.ok().flatten().ok_or(RequestResult::NoAnswer)
-}
-
-async fn exchange(mut wire: impl AsyncRead + AsyncWrite + Unpin, request: &str) -> Option<Reply> {
-    wire.write_all(request.as_bytes()).await.ok()?;
-    let mut answer = Vec::new();
-    let mut wire = wire.take(ANSWER_BYTES_MAX);
-    wire.read_to_end(&mut answer).await.ok()?;
-    // An incomplete response counts as no answer.
-    let answer = http::parse(&answer).ok()?;
-    Some(Reply {
-        status: answer.status,
-        body: serde_json::from_str(&answer.body).unwrap_or_default(),
-    })
+    fn request(&self, limit: Duration, call: &ApiRequest) -> Result<RequestBuilder> {
+        let path = format!("/api/v1{}", call.path);
+        let mut request = self.endpoint.request(call.method.parse()?, &path, limit)?;
+        if let Some(key) = &self.key {
+            request = request.bearer_auth(key);
+        }
+        if let Some(tag) = &call.if_match {
+            request = request.header(IF_MATCH, format!("\"{tag}\""));
+        }
+        let body = call.body.as_ref().map(Value::to_string).unwrap_or_default();
+        Ok(request.header(CONTENT_TYPE, "application/json").body(body))
+    }
 }
 
 #[cfg(test)]
@@ -179,13 +146,14 @@ mod tests {
             if_match: Some("tag".to_owned()),
             ..ApiRequest::of("PUT", "/policy", Some(json!({"policy": "{}"})))
         };
-        assert_eq!(
-            call.text(Some("secret")),
-            "PUT /api/v1/policy HTTP/1.1\r\nHost: local\r\nConnection: close\r\n\
-             Authorization: Bearer secret\r\nIf-Match: \"tag\"\r\n\
-             Content-Type: application/json\r\nContent-Length: 15\r\n\r\n\
-             {\"policy\":\"{}\"}"
-        );
+        let api = Api::remote("127.0.0.1:1".parse().unwrap(), "secret");
+        let request = api.request(ANSWER_LIMIT, &call).unwrap().build().unwrap();
+        assert_eq!(request.method(), "PUT");
+        assert_eq!(request.url().path(), "/api/v1/policy");
+        assert_eq!(request.headers()["authorization"], "Bearer secret");
+        assert_eq!(request.headers()[IF_MATCH], "\"tag\"");
+        let body = request.body().unwrap().as_bytes().unwrap();
+        assert_eq!(body, br#"{"policy":"{}"}"#);
         assert!(!call.is_read() && ApiRequest::get("/user").is_read());
     }
 
@@ -196,5 +164,12 @@ mod tests {
             api.send(&ApiRequest::get("/user")).await.unwrap_err(),
             RequestResult::NotSent
         );
+    }
+
+    #[tokio::test]
+    async fn a_connection_that_ends_after_the_request_leaves_the_outcome_open() {
+        let api = Api::remote(http::tests::serve_once("").await, "secret");
+        let result = api.send(&ApiRequest::get("/user")).await;
+        assert_eq!(result.unwrap_err(), RequestResult::NoAnswer);
     }
 }

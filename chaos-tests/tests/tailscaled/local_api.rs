@@ -1,20 +1,26 @@
 //! Requests to the LocalAPI of a client, for which not all versions have a command.
 
+use std::path::PathBuf;
+use std::time::Duration;
+
 use anyhow::{Result, ensure};
 use hydrascale_chaos_tests::clients::Tailscaled;
+use hydrascale_chaos_tests::http::{self, Endpoint};
+use reqwest::Method;
 use serde_json::Value;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::UnixStream;
 
+const ANSWER_LIMIT: Duration = Duration::from_secs(60);
+
 /// Makes the client set its device attributes.
 pub(crate) async fn set_device_attributes(client: &Tailscaled, update: &Value) -> Result<()> {
-    let body = update.to_string();
-    let request = format!(
-        "PATCH /localapi/v0/alpha-set-device-attrs HTTP/1.0\r\nHost: local-tailscaled.sock\r\n\
-         Content-Length: {}\r\n\r\n{body}",
-        body.len()
-    );
-    exchange(connect(client).await?, &request).await.map(drop)
+    let path = "/localapi/v0/alpha-set-device-attrs";
+    let request = Endpoint::Local(socket(client)).request(Method::PATCH, path, ANSWER_LIMIT)?;
+    let request = request.header("Host", "local-tailscaled.sock");
+    let answer = http::send(request.body(update.to_string())).await?;
+    ensure!(answer.status == 200, "{answer:?}");
+    Ok(())
 }
 
 /// Sends a GET request from the client to the web client at `ip`; returns the complete response.
@@ -24,7 +30,7 @@ pub(crate) async fn browse(
     path: &str,
     cookie: &str,
 ) -> Result<String> {
-    let mut wire = connect(client).await?;
+    let mut wire = UnixStream::connect(socket(client)).await?;
     let dial = format!(
         "POST /localapi/v0/dial HTTP/1.1\r\nHost: local-tailscaled.sock\r\nConnection: upgrade\r\n\
          Upgrade: ts-dial\r\nDial-Host: {ip}\r\nDial-Port: 5252\r\n\r\n"
@@ -36,17 +42,13 @@ pub(crate) async fn browse(
     }
     ensure!(head.starts_with("HTTP/1.1 101"), "dial {ip}: {head}");
     let request = format!("GET {path} HTTP/1.0\r\nHost: {ip}:5252\r\nCookie: {cookie}\r\n\r\n");
-    exchange(wire, &request).await
-}
-
-async fn connect(client: &Tailscaled) -> Result<UnixStream> {
-    Ok(UnixStream::connect(client.home().join("tailscaled.sock")).await?)
-}
-
-async fn exchange(mut wire: UnixStream, request: &str) -> Result<String> {
     wire.write_all(request.as_bytes()).await?;
     let mut response = String::new();
     wire.read_to_string(&mut response).await?;
     ensure!(response.starts_with("HTTP/1.0 200"), "{response}");
     Ok(response)
+}
+
+fn socket(client: &Tailscaled) -> PathBuf {
+    client.home().join("tailscaled.sock")
 }
