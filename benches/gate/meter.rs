@@ -51,7 +51,7 @@ impl Section {
     }
 }
 
-/// Makes callgrind reset its counters. The body differs from that of [`end_section`], so that the
+/// Makes callgrind reset its counters. The body differs from the body of [`end_section`], so that the
 /// compiler cannot merge them.
 #[inline(never)]
 fn begin_section() {

@@ -1,7 +1,7 @@
 //! Load generator for DERP relays, and the TLS proxy that they are compared with.
 //!
 //! [`Load::connect`] opens pairs of clients; [`Pairs::run`] sends packets from one client of each
-//! pair to the other and checks them. The wire format is that of `derp/` in tailscale/tailscale,
+//! pair to the other and checks them. The wire format follows `derp/` in tailscale/tailscale,
 //! protocol version 2.
 
 mod client;

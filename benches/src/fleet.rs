@@ -116,7 +116,7 @@ impl Fleet {
             .await
             .with_context(|| format!("no control server at {first}"))?;
         let plan = Arc::new(plan);
-        // Names must differ from those of earlier fleets, or the server would change them.
+        // Names must differ from the names of earlier fleets, or the server would change them.
         let name: u32 = rand::random();
         let clients = (0..plan.size).map(|number| {
             let identity = Identity::generate(&mut rand::rng());

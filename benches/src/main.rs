@@ -56,7 +56,7 @@ struct StreamsArguments {
     /// URLs of the server or of its replicas, such as `https://control.example.com`
     #[arg(long, value_delimiter = ',', required = true)]
     servers: Vec<String>,
-    /// PEM file with the certificates to trust [default: those of the system]
+    /// PEM file with the certificates to trust [default: the system's certificates]
     #[arg(long, value_name = "FILE")]
     ca_file: Option<PathBuf>,
     /// Reusable pre-auth key

@@ -82,7 +82,7 @@ def before_call(context, case, kwargs):
     case.headers["Authorization"] = f"Bearer {key}"
     if name_of(case) in DISRUPTIVE:
         case.path_parameters["id"] = "999"
-    # Node 1 is that of the examples.
+    # Node 1 is the node of the examples.
     if case.method == "DELETE" and case.path_parameters.get("nodeId") == "1":
         case.path_parameters["nodeId"] = "20"
 

@@ -19,7 +19,7 @@ pub struct Blocked {
 }
 
 impl Blocked {
-    /// Drops all packets from and to `host` silently, also those of open connections.
+    /// Drops all packets from and to `host` silently, also on open connections.
     ///
     /// # Errors
     /// Returns an error if the kernel rejects a rule.

@@ -25,7 +25,7 @@ pub struct Sso {
 }
 
 impl Sso {
-    /// Starts all processes. `oidc_lines` are those of [`Provider::config`].
+    /// Starts all processes. `oidc_lines` are passed to [`Provider::config`].
     pub async fn start(context: &Context, oidc_lines: &str) -> Result<Self> {
         Self::start_with(context, oidc_lines, Options::default()).await
     }

@@ -95,7 +95,7 @@ impl Tailnet {
             .await
     }
 
-    /// Starts a client and logs it in through another replica than that of the previous step.
+    /// Starts a client and logs it in through another replica than the previous step used.
     pub async fn join_with(
         &mut self,
         program: Program,
@@ -111,7 +111,7 @@ impl Tailnet {
         Ok(client)
     }
 
-    /// Sends new connections to another replica than that of the previous step.
+    /// Sends new connections to another replica than the previous step used.
     pub async fn route_to_next(&mut self) -> Result<()> {
         let replica = self.next_replica();
         self.balancer.route_to(|index| index == replica).await
@@ -125,7 +125,7 @@ impl Tailnet {
         Ok(())
     }
 
-    /// Runs a command of an administrator on another replica than that of the previous step.
+    /// Runs a command of an administrator on another replica than the previous step used.
     pub async fn administer(&mut self, line: &str) -> Result<Value> {
         let words: Vec<_> = line.split(' ').collect();
         let replica = self.next_replica();

@@ -47,7 +47,7 @@ const REQUEST_LIMIT: Duration = Duration::from_secs(8);
 const DIRECT_MAX: Duration = Duration::from_secs(3);
 /// Number of real clients in the tailnet, each with one map stream through the balancer.
 const CLIENTS: f64 = 6.0;
-/// Number of map streams in the tailnet: those of the clients, and one observer per replica.
+/// Number of map streams in the tailnet: one per client, and one observer per replica.
 const STREAMS: f64 = CLIENTS + 3.0;
 /// Time limit before the next kill until every client has a map stream.
 const COMPLETE_LIMIT: Duration = Duration::from_secs(30);

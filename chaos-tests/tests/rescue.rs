@@ -90,7 +90,7 @@ async fn restored(context: Context) -> Result<()> {
         .await?;
     ensure!(
         verified == made,
-        "the output of `backup verify`, {verified}, differs from that of `backup create`, {made}"
+        "the output of `backup verify`, {verified}, differs from the output of `backup create`, {made}"
     );
 
     for index in 0..3 {

@@ -61,7 +61,7 @@ pub(crate) struct Arguments {
 pub(crate) enum Command {
     /// Print the results as Markdown tables, and plot them into cost.svg
     Report {
-        /// File with results [default: that of this commit]
+        /// File with results [default: the file of this commit]
         file: Option<PathBuf>,
     },
 }
@@ -88,7 +88,7 @@ impl Arguments {
         Ok(())
     }
 
-    /// Returns the executable of a side; that of [`Side::Floor`] is `hs-load`.
+    /// Returns the executable of a side; for [`Side::Floor`] it is `hs-load`.
     ///
     /// # Errors
     /// The file does not exist.

@@ -146,14 +146,14 @@ impl Bench {
             || !self.arguments.sides.is_empty()
     }
 
-    /// Returns those of the given sides that `--sides` selects.
+    /// Returns the given sides that `--sides` selects.
     pub(crate) fn sides(&self, all: &[Side]) -> Vec<Side> {
         let all = all.iter().copied();
         all.filter(|side| self.arguments.wants_side(*side))
             .collect()
     }
 
-    /// Returns the executable of a side; that of [`Side::Floor`] is `hs-load`.
+    /// Returns the executable of a side; for [`Side::Floor`] it is `hs-load`.
     ///
     /// # Errors
     /// The file does not exist.

@@ -1,5 +1,5 @@
 //! Workloads of the map streams: a full map, and changes while every node has a stream. Their bytes
-//! are those of the compressed frames.
+//! are the bytes of the compressed frames.
 
 use std::net::SocketAddr;
 

@@ -1,4 +1,4 @@
-//! Workload of the Noise transport. Its bytes are those of the records.
+//! Workload of the Noise transport. It counts the bytes of the records.
 
 use anyhow::{Result, ensure};
 use bytes::BytesMut;

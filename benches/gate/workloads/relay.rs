@@ -1,5 +1,5 @@
 //! Workload of the relay: one client sends packets to another one, over TLS on loopback. Its bytes
-//! are those of the TLS records that the relay sends.
+//! are the bytes of the TLS records that the relay sends.
 //!
 //! The section contains only the relay's work: the clients encrypt before it, decrypt after it, and
 //! read and write outside of tasks.

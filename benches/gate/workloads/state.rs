@@ -1,4 +1,4 @@
-//! Workloads of the state machine. Their bytes are those of the stored rows.
+//! Workloads of the state machine. They count the bytes of the stored rows.
 
 use anyhow::{Result, ensure};
 use hydrascale_cluster::Machine;

@@ -160,7 +160,7 @@ impl<W: AsyncBufRead + AsyncWrite + Unpin> AsyncWrite for Records<W> {
     }
 }
 
-/// Returns the length of the record that begins with `start`, or that of a header if it is shorter.
+/// Returns the length of the record that begins with `start`, or of a header if `start` is shorter.
 fn expected_len(start: &[u8]) -> io::Result<usize> {
     let Some(&[kind, high, low]) = start.first_chunk() else {
         return Ok(HEADER_BYTES);

@@ -39,7 +39,7 @@ pub struct Server {
 
 impl Server {
     /// Resolves the host of an `http://` or `https://` URL; a URL without a scheme means `http://`.
-    /// TLS trusts the certificates in the PEM file `ca_file`, or else those of the system.
+    /// TLS trusts the certificates in the PEM file `ca_file`, or else the system's certificates.
     ///
     /// # Errors
     /// The URL is invalid, its host is unknown, or there is no certificate to trust.

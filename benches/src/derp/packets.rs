@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context as _, Result, ensure};
 use rand::RngCore;
 
-/// Length of a packet: about that of a full WireGuard packet in a tailnet.
+/// Length of a packet: about the length of a full WireGuard packet in a tailnet.
 const PACKET_BYTES: usize = 1300;
 const NUMBER_BYTES: usize = 8;
 const BODY_BYTES: usize = PACKET_BYTES - NUMBER_BYTES;

@@ -160,7 +160,7 @@ impl<'de> Deserialize<'de> for Source {
     }
 }
 
-/// Hash that replaces a text or a set of texts. The default is that of the empty set.
+/// Hash that replaces a text or a set of texts. The default is the hash of the empty set.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub(super) struct Digest(u64);
 

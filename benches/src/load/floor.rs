@@ -22,7 +22,7 @@ const SOCKETS: u32 = 1000;
 /// Approximate size of one changed endpoint on the wire.
 pub const DELTA_BYTES: usize = 200;
 
-/// Measures all limits: those of the disk of `folder` for the duration `seconds`, the others for
+/// Measures all limits: the disk of `folder` for the duration `seconds`, the other limits for
 /// about a second in total. `hs_load` is the executable for [`write_loop`].
 ///
 /// # Errors

@@ -9,7 +9,7 @@ use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 /// Unit of the times in `/proc/PID/stat` (`USER_HZ`).
 const TICK: Duration = Duration::from_millis(10);
 
-/// Returns the user and system time that the processes have used, including that of threads that
+/// Returns the user and system time that the processes have used, also in threads that
 /// have exited. The kernel rounds both parts down to 10 ms, so a measured interval should contain
 /// about a second of CPU time.
 ///

@@ -1,7 +1,7 @@
 //! Linearizability search: looks for an order in which overlapping operations could have happened
 //! one after another.
 //!
-//! The algorithm is that of Wing and Gong with the memoization of Lowe: take operations that may
+//! The algorithm is by Wing and Gong with the memoization of Lowe: take operations that may
 //! come next, in the order of their invocation, until an operation that has ended should have been
 //! taken before; then backtrack. A pair of (operations taken, state) is searched only once.
 //!

@@ -21,7 +21,7 @@ const ATTEMPT_LIMIT: Duration = Duration::from_secs(10);
 const PAUSE: Duration = Duration::from_millis(200);
 /// Option for the socket of the daemon, relative to its home folder.
 const SOCKET: &str = "--socket=tailscaled.sock";
-/// The WireGuard port is this plus the user id: like that of an installed client, it is the same
+/// The WireGuard port is this plus the user id: as with an installed client, it is the same
 /// after a restart.
 const PORT_BASE: u32 = 20_000;
 

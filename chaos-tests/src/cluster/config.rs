@@ -43,7 +43,7 @@ pub enum Tls {
 }
 
 impl Tls {
-    /// Returns the control URL for clients, which is that of the balancer.
+    /// Returns the control URL for clients, which is the URL of the balancer.
     pub fn url(self) -> String {
         let scheme = match self {
             Self::Off => "http",

@@ -288,7 +288,7 @@ impl Assembly {
 
     fn pass(&mut self, at: u64) -> Result<(), &'static str> {
         if at < self.now {
-            return Err("its time is before that of the previous line");
+            return Err("its time is before the time of the previous line");
         }
         self.now = at;
         Ok(())

@@ -15,7 +15,7 @@ use super::*;
 /// Wait time for checks that no data arrives.
 const SILENCE: Duration = Duration::from_millis(60);
 /// Time limit for data that must arrive.
-const PATIENCE: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Both ends of a connection through a proxy.
 struct Pair {
@@ -59,7 +59,7 @@ impl Pair {
 
 async fn expect(stream: &mut TcpStream, text: &str) {
     let mut read = vec![0; text.len()];
-    timeout(PATIENCE, stream.read_exact(&mut read))
+    timeout(TIMEOUT, stream.read_exact(&mut read))
         .await
         .unwrap()
         .unwrap();
@@ -72,7 +72,7 @@ async fn expect_silence(stream: &mut TcpStream) {
 }
 
 async fn expect_reset(stream: &mut TcpStream) {
-    let read = timeout(PATIENCE, stream.read_u8()).await.unwrap();
+    let read = timeout(TIMEOUT, stream.read_u8()).await.unwrap();
     assert_eq!(read.unwrap_err().kind(), io::ErrorKind::ConnectionReset);
 }
 
@@ -82,7 +82,7 @@ async fn everything_passes_both_ways_to_the_end() {
     pair.client.write_all(b"question").await.unwrap();
     expect(&mut pair.server, "question").await;
     pair.client.shutdown().await.unwrap();
-    let ended = timeout(PATIENCE, pair.server.read_u8()).await.unwrap();
+    let ended = timeout(TIMEOUT, pair.server.read_u8()).await.unwrap();
     assert_eq!(ended.unwrap_err().kind(), io::ErrorKind::UnexpectedEof);
     pair.server.write_all(b"answer").await.unwrap();
     expect(&mut pair.client, "answer").await;
@@ -118,7 +118,7 @@ async fn no_connection_comes_about_while_one_direction_is_held() {
     let _client = TcpStream::connect(pair.proxy.address()).await.unwrap();
     assert!(timeout(SILENCE, pair.listener.accept()).await.is_err());
     pair.set_from_target(Flow::Pass);
-    timeout(PATIENCE, pair.listener.accept())
+    timeout(TIMEOUT, pair.listener.accept())
         .await
         .unwrap()
         .unwrap();
@@ -157,7 +157,7 @@ async fn a_connection_is_cut_after_so_many_bytes() {
     expect_reset(&mut pair.client).await;
     // Data before the reset may still be readable, but nothing after it.
     let mut rest = Vec::new();
-    let ended = timeout(PATIENCE, pair.server.read_to_end(&mut rest))
+    let ended = timeout(TIMEOUT, pair.server.read_to_end(&mut rest))
         .await
         .unwrap();
     assert!(ended.is_err());

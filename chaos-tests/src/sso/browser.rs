@@ -48,7 +48,7 @@ pub struct Browser {
 }
 
 impl Browser {
-    /// Starts a browser without waiting for it. `name` is that of its folder and log.
+    /// Starts a browser without waiting for it. `name` names its folder and log.
     pub fn start(context: &Context, name: &str) -> Result<Self> {
         let folder = context.scratch().join(name);
         let mut command = node::command(include_str!("../../node/browser.js"), &folder)?;

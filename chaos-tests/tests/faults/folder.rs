@@ -21,7 +21,7 @@ const R3: usize = 2;
 const WENT_BACK: &str = "went back in time";
 const DIFFERS: &str = "differs";
 const DIFFERENCES: &str = "hydrascale_state_differences";
-/// Number of writes after which the log of [`R2`] and [`R3`] is longer than that of [`R1`].
+/// Number of writes after which the log of [`R2`] and [`R3`] is longer than the log of [`R1`].
 const LATER_WRITES: usize = 20;
 /// Time for which two replicas that differ must keep serving after both have reported it.
 const GO_ON: Duration = Duration::from_secs(3);

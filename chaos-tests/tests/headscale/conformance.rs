@@ -55,7 +55,7 @@ async fn replay(rest: &Rest, case: &mut Case) -> Result<()> {
     let (method, path, body) = case.parts()?;
     let (status, mut body) = rest.call(method, path, body).await?;
     if let Some(Value::Array(keys)) = body.get_mut("apiKeys") {
-        // The newest key is that of this test.
+        // The newest key belongs to this test.
         keys.pop();
         // This seed has keys without an expiration. The API gives them the zero time, as
         // headscale's does; only the replay in memory can store none.

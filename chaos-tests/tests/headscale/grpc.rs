@@ -40,7 +40,7 @@ async fn all_methods(context: Context) -> Result<()> {
     call_all(&context, &cluster, &key, &trusted).await
 }
 
-/// Runs a command with addresses as headscale 0.29 has them. The first is that of a dead replica.
+/// Runs a command with addresses as headscale 0.29 has them. The first belongs to a dead replica.
 async fn check_command_line(cluster: &Cluster, dead: usize, key: &str) -> Result<()> {
     let first = cluster.replica(dead)?.ip();
     let second = cluster.replica((dead + 1) % 3)?.ip();

@@ -13,7 +13,7 @@ use tokio::process::Command;
 
 const NEEDS: &[Program] = &[Program::Server, Program::Haproxy, Program::Schemathesis];
 const HOOKS: &str = include_str!("../../schemathesis/hooks.py");
-/// Checks of the responses. Those of acceptance are absent: the API also takes the forms of older
+/// Checks of the responses. Checks of acceptance are absent: the API also takes the forms of older
 /// versions, and refuses values for reasons that a schema cannot express.
 const CHECKS: &str = "not_a_server_error,status_code_conformance,content_type_conformance,\
     response_headers_conformance,response_schema_conformance";

@@ -221,7 +221,7 @@ impl Walk {
 
     async fn policy_for_tags(&mut self, [one, two]: &[Tailscaled; 2]) -> Result<()> {
         let id = format!("-i {}", two.id().await?);
-        // Today's headscale has the same command, so the message is not that of the guide.
+        // Today's headscale has the same command, so the message differs from the guide.
         self.expect("node tag", &[("-i 13", &id)], "Node updated")
             .await?;
         let same = ["Namespace", "ForcedTags", "InvalidTags", "ValidTags"];

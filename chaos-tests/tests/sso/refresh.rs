@@ -32,7 +32,7 @@ pub(crate) async fn follows(context: Context) -> Result<()> {
     change_group(&mut sso, "fourth").await
 }
 
-/// This provider refuses the token of a disabled account like that of an ended session.
+/// This provider refuses the token of a disabled account like the token of an ended session.
 pub(crate) async fn grace(context: Context) -> Result<()> {
     let mut sso = Sso::start(&context, "\n  refresh_interval: 2s").await?;
     let laptop = sso.join("laptop", "carol", "").await?;

@@ -11,7 +11,7 @@ use serde_json::json;
 use crate::tailscaled::routes::{GREETING, Host, approve, join};
 use crate::tailscaled::tailnet::Tailnet;
 
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 pub(crate) async fn exit_nodes(context: Context) -> Result<()> {
     let mut tailnet = Tailnet::start(&context).await?;
@@ -45,7 +45,7 @@ pub(crate) async fn exit_nodes(context: Context) -> Result<()> {
     context.step("a range is removed from the internet");
     tailnet.set_policy(&policy("ipset:net", &[])).await?;
     let is_closed = async || removed.is_hidden_from(&laptop).await.ok();
-    until("the range is closed", PATIENCE, is_closed).await?;
+    until("the range is closed", TIMEOUT, is_closed).await?;
     laptop.expect(&open.connect, GREETING).await?;
     laptop.expect("exit-node list", "second").await.map(drop)
 }
@@ -76,7 +76,7 @@ pub(crate) async fn stored_filter(context: Context) -> Result<()> {
 
     tailnet.set_policy(&policy(&[&open])).await?;
     let is_closed = async || closed.is_hidden_from(&laptop).await.ok();
-    until("the port is closed", PATIENCE, is_closed).await?;
+    until("the port is closed", TIMEOUT, is_closed).await?;
     let _relays = tailnet.without_balancer();
     let _router = router.restart(Program::Tailscale).await?;
     laptop.reach("router").await?;

@@ -1,4 +1,4 @@
-//! Capability versions above those of the official clients under test, with our protocol client.
+//! Capability versions newer than any official client under test, with our protocol client.
 
 use anyhow::{Context as _, Result, ensure};
 use hydrascale_benches::client::{

@@ -16,7 +16,7 @@ use crate::tailscaled::tailnet::Tailnet;
 
 const CLIENT_WARNING: &str = "Another device runs with a copy";
 const SERVER_WARNING: &str = "runs on several devices";
-const PATIENCE: Duration = Duration::from_secs(90);
+const TIMEOUT: Duration = Duration::from_secs(90);
 /// Time in which running copies are found several times over.
 const DETECTION: Duration = Duration::from_secs(20);
 
@@ -58,7 +58,7 @@ async fn copy_is_named(context: &Context, replica: usize) -> Result<()> {
     let is_warning = |line: &str| line.contains(SERVER_WARNING) && line.contains("vm");
     for (index, replica) in tailnet.cluster.running() {
         let log = replica.log()?;
-        log.wait_for(SERVER_WARNING, Mark::START, PATIENCE, is_warning)
+        log.wait_for(SERVER_WARNING, Mark::START, TIMEOUT, is_warning)
             .await?;
         let status = tailnet.cluster.status(index).await?.to_string();
         ensure!(status.contains("node 1 (vm) runs on several"), "{status}");
@@ -80,7 +80,7 @@ async fn copy_is_named(context: &Context, replica: usize) -> Result<()> {
         let status = original.run("status").await.ok()?;
         (!status.contains(CLIENT_WARNING)).then_some(())
     };
-    until("the warning ends", PATIENCE, has_ended).await?;
+    until("the warning ends", TIMEOUT, has_ended).await?;
     let status = tailnet.cluster.status(0).await?.to_string();
     ensure!(!status.contains(SERVER_WARNING), "{status}");
     Ok(())

@@ -24,7 +24,7 @@ use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer};
 
 use crate::tailscaled::tailnet::Tailnet;
 
-/// Indexes of two addresses that no replica uses: for the relay of the URL, and that of the file.
+/// Indexes of two addresses that no replica uses: for the relay of the URL and the relay of the file.
 const WEB: usize = 4;
 const FILE: usize = 5;
 /// UDP port of the peer relay.

@@ -27,7 +27,7 @@ pub(crate) const GREETING: &str = "hello";
 const FAILOVER_MAX: Duration = Duration::from_secs(15);
 /// Maximum delay on a connection that a failover must not affect.
 const DELAY_MAX: Duration = Duration::from_secs(2);
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 const PAUSE: Duration = Duration::from_millis(200);
 
 pub(crate) async fn killed_router(context: Context) -> Result<()> {
@@ -99,7 +99,7 @@ pub(crate) async fn exit_node(context: Context) -> Result<()> {
     let policy = json!({"grants": [{"src": ["alice@"], "dst": ["alice@"], "ip": ["*"]}]});
     tailnet.set_policy(&policy).await?;
     let is_hidden = async || host.is_hidden_from(&laptop).await.ok();
-    until("the host is unreachable", PATIENCE, is_hidden)
+    until("the host is unreachable", TIMEOUT, is_hidden)
         .await
         .map(drop)
 }
@@ -182,7 +182,7 @@ pub(crate) async fn requests(context: Context) -> Result<()> {
             .administer(&format!("debug log-level laptop {level}"))
             .await?;
         let log = laptop.process().log();
-        log.wait_for(logged, Mark::START, PATIENCE, |line| line.contains(logged))
+        log.wait_for(logged, Mark::START, TIMEOUT, |line| line.contains(logged))
             .await?;
     }
     let (_, replica) = tailnet
@@ -291,7 +291,7 @@ impl Site {
                 let failing = replica.metric("hydrascale_routers_failing").await.ok();
                 failing.filter(|failing| *failing == f64::from(count))
             };
-            until(&format!("{count} routers fail"), PATIENCE, is_counted).await?;
+            until(&format!("{count} routers fail"), TIMEOUT, is_counted).await?;
             let status = self.tailnet.cluster.status(index).await?.to_string();
             ensure!(status.contains("probes: first") == (count > 0), "{status}");
         }
@@ -332,7 +332,7 @@ async fn with_connection(
         .kill_on_drop(true)
         .spawn()?;
     let mut near = nc.stdin.take().context("no input")?;
-    let (mut far, _) = timeout(PATIENCE, listener.accept()).await??;
+    let (mut far, _) = timeout(TIMEOUT, listener.accept()).await??;
     let traffic = async {
         loop {
             near.write_u8(0).await?;

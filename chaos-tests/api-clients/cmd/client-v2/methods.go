@@ -62,7 +62,7 @@ func checkMethods(client *tailscale.Client, called map[string]bool) string {
 	return fmt.Sprintf("%d served, %d unsupported", served, len(all)-served)
 }
 
-// methods returns the methods of all resources, without those of the client that they embed.
+// methods returns the methods of all resources, without the methods of the client that they embed.
 func methods(client reflect.Value) map[string]reflect.Value {
 	found := map[string]reflect.Value{}
 	for i := range client.NumMethod() {
