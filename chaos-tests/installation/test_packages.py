@@ -3,7 +3,7 @@
 import json
 import sqlite3
 
-from host import CACHE, DEPLOY, DIST, SUBNET, Machine, Test, run, until, voters
+from host import DEPLOY, DIST, SUBNET, Machine, Test, run, until, voters
 
 CONFIG = """server_url: http://127.0.0.1:8080
 listen_addr: 127.0.0.1:8080

@@ -47,15 +47,6 @@ impl Balancer {
     /// # Errors
     /// Returns an error if HAProxy rejects the configuration.
     pub async fn start_with(context: &Context, tls: Tls) -> Result<Self> {
-        Self::start_with_variables(context, tls, &[]).await
-    }
-
-    /// Like [`Self::start_with`], with further variables of the configuration.
-    pub(crate) async fn start_with_variables(
-        context: &Context,
-        tls: Tls,
-        variables: &[(&str, &str)],
-    ) -> Result<Self> {
         let socket = context.scratch().join("haproxy.sock");
         let configuration = context.scratch().join("haproxy.cfg");
         fs::write(&configuration, CONFIGURATION)?;
@@ -63,7 +54,6 @@ impl Balancer {
         command
             .arg("-f")
             .arg(configuration)
-            .envs(variables.iter().copied())
             .env("HYDRASCALE_FRONT", balancer_address().to_string())
             .env("HYDRASCALE_HAPROXY_SOCKET", &socket);
         for (index, name) in REPLICAS.into_iter().enumerate() {

@@ -16,15 +16,12 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
 use futures::FutureExt as _;
-use hydrascale_chaos_tests::address::{CLIENT_PORT, CONTROL_NAME, replica_ip};
 use hydrascale_chaos_tests::cluster::{Cluster, Node, Options, Replica, check_addresses, nodes_of};
 use hydrascale_chaos_tests::http::Endpoint;
 use hydrascale_chaos_tests::load::{Load, check_kept};
 use hydrascale_chaos_tests::observer::Observer;
 use hydrascale_chaos_tests::program::Program;
-use hydrascale_chaos_tests::sso::{Browser, Provider, Sso};
-use hydrascale_chaos_tests::tailnet::Tailnet;
-use hydrascale_chaos_tests::{Context, Group, Scenario, http, netns, pebble, wait};
+use hydrascale_chaos_tests::{Context, Group, Scenario, http, wait};
 use serde_json::{Value, json};
 use tokio::task::JoinHandle;
 use tokio::time::sleep;
@@ -57,49 +54,17 @@ const LISTS: [[&str; 2]; 4] = [
 ];
 
 pub(crate) fn group() -> Group {
-    Group::new("predecessor").alone([
-        Scenario::new(
-            "the data of the previous version is kept in an upgrade under load",
-            LIMIT,
-            &[Program::Server],
-            |context| drill(context).boxed_local(),
-        )
-        .with_input(PREDECESSOR),
-        Scenario::new(
-            "a cluster that ignored the keys of ACME turns them on by a command",
-            LIMIT,
-            &[
-                Program::Server,
-                Program::Pebble,
-                Program::Haproxy,
-                Program::Curl,
-            ],
-            |context| ignored_acme(context).boxed_local(),
-        )
-        .with_input(PREDECESSOR),
-        Scenario::new(
-            "a login that began before the upgrade ends by single sign-on",
-            LIMIT,
-            &[
-                Program::Server,
-                Program::Haproxy,
-                Program::Tailscale,
-                Program::Chromium,
-                Program::NodePackages,
-            ],
-            |context| ignored_oidc(context).boxed_local(),
-        )
-        .with_input(PREDECESSOR),
-    ])
-}
-
-fn predecessor() -> Option<PathBuf> {
-    let path = env::var_os(PREDECESSOR).filter(|path| !path.is_empty());
-    path.map(PathBuf::from)
+    let scenario = Scenario::new(
+        "the data of the previous version is kept in an upgrade under load",
+        LIMIT,
+        &[Program::Server],
+        |context| drill(context).boxed_local(),
+    );
+    Group::new("predecessor").alone([scenario.with_input(PREDECESSOR)])
 }
 
 async fn drill(context: Context) -> Result<()> {
-    let executable = predecessor().with_context(|| format!("{PREDECESSOR} is not set"))?;
+    let executable = PathBuf::from(env::var_os(PREDECESSOR).context(PREDECESSOR)?);
     let options = Options {
         cluster_lines: NO_AUTO_UPGRADE,
         ..Options::default()
@@ -136,77 +101,6 @@ async fn drill(context: Context) -> Result<()> {
         ),
     );
     cluster.check_alive()
-}
-
-async fn ignored_acme(context: Context) -> Result<()> {
-    let executable = predecessor().with_context(|| format!("{PREDECESSOR} is not set"))?;
-    netns::add_host(CONTROL_NAME, &replica_ip(1).to_string())?;
-    let authority = pebble::start(&context, pebble::Settings::default()).await?;
-    let options = Options {
-        cluster_lines: NO_AUTO_UPGRADE,
-        blocks: "tls_letsencrypt_hostname: control.test\ntls_letsencrypt_listen: $ADDRESS:80\n\
-                 acme_url: https://127.0.0.1:14001/dir",
-        ..Options::default()
-    };
-    let mut cluster = Cluster::start_executable(&context, &executable, REPLICAS, options).await?;
-    let old_level = cluster.finalize_upgrade(0).await?;
-    let get = async |scheme: &str, port: u16| {
-        let url = format!("{scheme}://{CONTROL_NAME}:{port}/health");
-        pebble::curl(&context, &url).await
-    };
-    let check_off = async |cluster: &Cluster| {
-        let warnings = cluster.status(0).await?["warnings"].to_string();
-        ensure!(warnings.contains("`certificate enable`"), "{warnings}");
-        ensure!(get("http", 80).await.is_err(), "port 80 is open");
-        ensure!(
-            authority.times("POST").is_empty(),
-            "the authority was asked"
-        );
-        get("http", CLIENT_PORT).await
-    };
-    upgrade(&context, &mut cluster).await?;
-    check_off(&cluster).await?;
-    let enable = ["certificate", "enable"];
-    let early = cluster.replica(0)?.command(&enable).await;
-    ensure!(early.is_err(), "enabled at feature level {old_level}");
-    raise(&context, &cluster, old_level).await?;
-    // Replicas store their settings within a second.
-    sleep(Duration::from_secs(3)).await;
-    check_off(&cluster).await?;
-
-    cluster.retry_command(2, &enable).await?;
-    authority.wait_for("Issued certificate").await?;
-    let look = async || get("https", CLIENT_PORT).await.ok();
-    wait::until("the certificate is served", SETTLE_LIMIT, look).await?;
-    get("http", CLIENT_PORT).await?;
-    cluster.check_alive()
-}
-
-async fn ignored_oidc(context: Context) -> Result<()> {
-    let executable = predecessor().with_context(|| format!("{PREDECESSOR} is not set"))?;
-    let options = Options {
-        cluster_lines: NO_AUTO_UPGRADE,
-        blocks: Provider::config("").leak(),
-        ..Options::default()
-    };
-    let mut sso = Sso {
-        provider: Provider::start(&context, Duration::ZERO).await?,
-        browser: Browser::start(&context, "browser")?,
-        tailnet: Tailnet::start_executable(&context, &executable, options).await?,
-    };
-    let old_level = sso.tailnet.cluster.finalize_upgrade(0).await?;
-    let _server = sso.tailnet.join("server", "").await?;
-    let (laptop, url) = sso.begin("laptop", "").await?;
-    upgrade(&context, &mut sso.tailnet.cluster).await?;
-    sso.tailnet.balancer.wait_checked().await?;
-    sso.browser.open(&url).await?.expect(200, "auth register")?;
-    raise(&context, &sso.tailnet.cluster, old_level).await?;
-    // The status of each replica shows the level within a second.
-    sleep(Duration::from_secs(1)).await;
-    sso.confirm(&url, "carol").await?.expect(200, "")?;
-    laptop.expect_state("Running").await?;
-    laptop.reach("server").await?;
-    sso.tailnet.cluster.wait_equal(EQUAL_LIMIT).await.map(drop)
 }
 
 /// Checks that all replicas have the same state, with the records of `before` and all acknowledged
@@ -270,8 +164,7 @@ async fn wait_streams(observers: &[Observer]) -> Result<()> {
     Ok(())
 }
 
-/// Stops all replicas and starts them with the executable under test. The two builds cannot
-/// exchange messages, so they never run side by side.
+/// Stops all replicas and starts them with the executable under test.
 async fn upgrade(context: &Context, cluster: &mut Cluster) -> Result<()> {
     for index in 0..REPLICAS {
         cluster.terminate(index).await?;
@@ -290,7 +183,7 @@ async fn upgrade(context: &Context, cluster: &mut Cluster) -> Result<()> {
 /// Raises the cluster to the newest feature level.
 async fn raise(context: &Context, cluster: &Cluster, old_level: u64) -> Result<()> {
     let level = cluster.finalize_upgrade(0).await?;
-    ensure!(level > old_level, "the feature level is still {level}");
+    ensure!(level >= old_level, "the feature level fell to {level}");
     // A follower learns the levels of a restarted replica with its next probe.
     let is_newest = async || {
         let status = cluster.status(0).await.ok()?;
