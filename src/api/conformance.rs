@@ -10,9 +10,10 @@ use self::cases::{AUTH, POLICY};
 use super::testing::TestTailnet;
 
 #[tokio::test]
+#[ignore = "needs the data in HYDRASCALE_CONFORMANCE_DIR"]
 async fn answers_equal_headscales() {
     let mut wrong = Vec::new();
-    for case in cases::load(concat!(env!("CARGO_MANIFEST_DIR"), "/../..").as_ref()).unwrap() {
+    for case in cases::load().unwrap() {
         let mut tailnet = TestTailnet::new().await;
         seed_tailnet(&mut tailnet, case.seed).await;
         let (method, path, body) = case.parts().unwrap();

@@ -12,7 +12,7 @@ use hydrascale_chaos_tests::cluster::Cluster;
 use hydrascale_chaos_tests::http::{self, Endpoint};
 use hydrascale_chaos_tests::program::Program;
 use hydrascale_chaos_tests::rest::Rest;
-use hydrascale_chaos_tests::{Context, Scenario, scenarios};
+use hydrascale_chaos_tests::{Context, Scenario};
 use serde_json::{Value, json};
 
 use self::cases::{AUTH, Case, POLICY, Seed};
@@ -22,13 +22,15 @@ const LIMIT: Duration = Duration::from_secs(900);
 const FIRST_KEY: &str = "hskey-api-010101010101-***";
 
 pub(crate) fn ignored_scenarios() -> Vec<Scenario> {
-    scenarios! { LIMIT, &[Program::Server];
-        "three replicas give headscale's golden responses" => replay_all,
-    }
+    let claim = "three replicas give headscale's golden responses";
+    let scenario = Scenario::new(claim, LIMIT, &[Program::Server], |it| {
+        Box::pin(replay_all(it))
+    });
+    vec![scenario.with_input(cases::DATA)]
 }
 
 async fn replay_all(context: Context) -> Result<()> {
-    let mut cases = cases::load(concat!(env!("CARGO_MANIFEST_DIR"), "/..").as_ref())?;
+    let mut cases = cases::load()?;
     let writes = |case: &Case| case.golden["status"] == 200 && !case.request.starts_with("GET");
     cases.sort_by_key(|case| (case.seed, writes(case)));
     for group in cases.chunk_by_mut(|one, next| one.seed == next.seed && !writes(one)) {

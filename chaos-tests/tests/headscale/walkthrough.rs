@@ -1,20 +1,19 @@
 //! Follows a published guide to headscale 0.22 line by line, with its `config.yaml`, under the name
 //! `headscale` and with official clients.
 //!
-//! The guide is not part of the repository. It is read from `HYDRASCALE_SEEDS_DIR`, else from
-//! `../shared/seeds` beside the checkout.
+//! The guide is not part of the repository. It is read from the folder `HYDRASCALE_SEEDS_DIR`.
 
 mod guide;
 mod host;
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
 use hydrascale_chaos_tests::clients::{ClientOptions, Tailscaled};
 use hydrascale_chaos_tests::process::{Process, Signal};
 use hydrascale_chaos_tests::program::Program;
-use hydrascale_chaos_tests::{Context, Scenario, scenarios, wait};
+use hydrascale_chaos_tests::{Context, Scenario, wait};
 use tokio::io::AsyncWriteExt as _;
 use tokio::net::TcpListener;
 
@@ -22,15 +21,18 @@ use self::guide::Guide;
 use self::host::{Host, STEP_LIMIT, column, expect_columns, headers};
 
 const LIMIT: Duration = Duration::from_secs(300);
+/// Environment variable for the folder of the guide.
+const FOLDER: &str = "HYDRASCALE_SEEDS_DIR";
 const GUIDE: &str = "000_cd66c0c4439db1c9.txt";
 const SUBNET: &str = "192.0.2.0/24";
 /// Unlike a TSMP ping, this one passes the packet filter.
 const PING: &str = "ping --icmp --c=1 --timeout=1s";
 
 pub(crate) fn scenarios() -> Vec<Scenario> {
-    scenarios! { LIMIT, &[Program::Server, Program::Tailscale];
-        "walkthrough: a guide to headscale 0.22 works line by line" => follow_guide,
-    }
+    let claim = "walkthrough: a guide to headscale 0.22 works line by line";
+    let needs = &[Program::Server, Program::Tailscale];
+    let scenario = Scenario::new(claim, LIMIT, needs, |it| Box::pin(follow_guide(it)));
+    vec![scenario.with_input(FOLDER)]
 }
 
 /// State of the walkthrough.
@@ -45,18 +47,9 @@ struct Walk {
 }
 
 async fn follow_guide(context: Context) -> Result<()> {
-    let given = std::env::var_os("HYDRASCALE_SEEDS_DIR").map(PathBuf::from);
-    let folder = given.unwrap_or_else(|| "../shared/seeds".into());
-    let repository = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
-    let file = repository.join(folder).join(GUIDE);
-    if !file.is_file() {
-        let file = file.display();
-        context.step(&format!(
-            "SKIPPED: no guide in {file}; set HYDRASCALE_SEEDS_DIR"
-        ));
-        return Ok(());
-    }
-    let mut guide = Guide::parse(&std::fs::read_to_string(file)?);
+    let file = PathBuf::from(std::env::var_os(FOLDER).context(FOLDER)?).join(GUIDE);
+    let text = std::fs::read_to_string(&file).with_context(|| file.display().to_string())?;
+    let mut guide = Guide::parse(&text);
     let host = Host::prepare(&context)?;
     let config = guide.file("server_url:")?;
     host.write("config.yaml", &config)?;

@@ -5,13 +5,15 @@
 //! and the key inside a node is compared without it; addresses are not compared, because this
 //! tailnet has a prefix.
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use anyhow::{Context as _, Result, ensure};
 use serde_json::{Map, Value};
 use time::OffsetDateTime;
 use time::format_description::well_known::Rfc3339;
 
+/// Environment variable for the folder of the conformance data.
+pub(super) const DATA: &str = "HYDRASCALE_CONFORMANCE_DIR";
 pub(super) const POLICY: &str = r#"{"acls":[{"action":"accept","src":["*"],"dst":["*:*"]}]}"#;
 pub(super) const AUTH: &str = "hskey-authreq-0123456789abcdef01234567";
 
@@ -311,18 +313,11 @@ impl Case {
     }
 }
 
-/// Returns a case for each golden file; none without the data, which is outside the repository.
-#[allow(clippy::print_stderr, reason = "a test")]
-pub(super) fn load(repository: &Path) -> Result<Vec<Case>> {
-    let given = std::env::var_os("HYDRASCALE_CONFORMANCE_DIR").map(PathBuf::from);
-    let folder = given.unwrap_or_else(|| "../shared/conformance".into());
-    let folder = repository.join(folder).join("apiv1");
+/// Returns a case for each golden file. The files are not part of the repository.
+pub(super) fn load() -> Result<Vec<Case>> {
+    let data = std::env::var_os(DATA).with_context(|| format!("{DATA} is not set"))?;
+    let folder = PathBuf::from(data).join("apiv1");
     let mut cases = Vec::new();
-    if !folder.is_dir() {
-        let folder = folder.display();
-        eprintln!("SKIPPED: no conformance data in {folder}; set HYDRASCALE_CONFORMANCE_DIR");
-        return Ok(cases);
-    }
     for &(name, seed, request) in CASES {
         let file = folder.join(format!("TestAPIV1{name}.json"));
         let golden = std::fs::read_to_string(file).context(name)?.parse()?;

@@ -1,8 +1,8 @@
 //! Comparison with captures of Tailscale's service: every policy in the folder is compiled for the
 //! tailnet in which it was captured, and the results are compared with the results of the service.
 //!
-//! The folder is `HYDRASCALE_CONFORMANCE_DIR`, else `../shared/conformance` beside the checkout;
-//! without it the test compares nothing. The README in the folder describes the comparison.
+//! The folder is `HYDRASCALE_CONFORMANCE_DIR`, and its README describes the comparison. The test is
+//! ignored; `make unit` runs it if that variable is set.
 
 mod case;
 mod compare;
@@ -25,13 +25,6 @@ const KINDS: [(&str, usize); 7] = [
 /// Maximum number of differences that are displayed per kind.
 const SHOWN_MAX: usize = 12;
 
-fn folder() -> Option<PathBuf> {
-    let named = std::env::var_os("HYDRASCALE_CONFORMANCE_DIR").map(PathBuf::from);
-    let beside = || Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../shared/conformance");
-    let folder = named.unwrap_or_else(beside).join("policy");
-    folder.is_dir().then_some(folder)
-}
-
 fn files(folder: &Path) -> Vec<PathBuf> {
     let entries = std::fs::read_dir(folder).unwrap();
     let mut files: Vec<PathBuf> = entries.map(|entry| entry.unwrap().path()).collect();
@@ -44,11 +37,10 @@ fn files(folder: &Path) -> Vec<PathBuf> {
 }
 
 #[test]
+#[ignore = "needs the data in HYDRASCALE_CONFORMANCE_DIR"]
 fn results_match_the_captured_responses() {
-    let Some(folder) = folder() else {
-        println!("no conformance data: set HYDRASCALE_CONFORMANCE_DIR");
-        return;
-    };
+    let data = std::env::var_os("HYDRASCALE_CONFORMANCE_DIR");
+    let folder = PathBuf::from(data.expect("HYDRASCALE_CONFORMANCE_DIR is not set")).join("policy");
     let mut steps_back = Vec::new();
     for (kind, known) in KINDS {
         let files = files(&folder.join(kind));
