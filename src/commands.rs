@@ -1,51 +1,22 @@
-//! The command line: one file per group of commands, with headscale's command names and output
-//! formats.
+//! The command tree of the executable, and the commands that need parts of the server.
 //!
-//! Commands call the REST API v1 of a replica: over the local socket, or at the first address of a
-//! list that answers. `cluster init`, `cluster join`, `cluster recover` and `backup restore` work
-//! on the data folder of a stopped replica. All output goes through [`Output`]. The exit code is 0
-//! on success, 78 for a replica that stopped and that no restart helps, and 1 for every other
-//! error.
+//! `cluster init`, `cluster join`, `cluster recover` and `backup restore` work on the data folder
+//! of a stopped replica. Commands that only call the API are in [`hydrascale_cli`]. All output goes
+//! through [`Output`]. The exit code is 0 on success, 78 for a replica that stopped and that no
+//! restart helps, and 1 for every other error.
 
-mod apikeys;
 mod args;
 mod argv;
-mod attributes;
-mod audit;
-mod auth;
 mod backup;
-mod certificate;
-mod client;
 mod cluster;
 mod command;
 mod config;
-mod context;
 mod data_owner;
-mod debug;
-mod device_approval;
-mod dns;
-mod format;
 mod local;
-mod login;
 mod man;
 mod migration;
 mod mockoidc;
-mod nodes;
-mod oauth_clients;
-mod oidc;
-mod output;
-mod policy;
-mod preauthkeys;
-mod progress;
-mod protobuf;
-mod routes;
 mod sealing;
-mod stored_login;
-mod table;
-mod time;
-mod users;
-mod value;
-mod webhooks;
 
 #[cfg(test)]
 mod tests;
@@ -54,17 +25,18 @@ use std::ffi::OsString;
 
 use clap::error::ErrorKind;
 use clap::{CommandFactory, FromArgMatches};
+use hydrascale_cli::{
+    Context, Output, Spelling, apikeys, audit, auth, certificate, debug, dns, health, login, nodes,
+    oauth_clients, oidc, policy, preauthkeys, routes, users, webhooks,
+};
 use hydrascale_config::{ClientConfig, Config, Environment, OutputForm};
 use hydrascale_net::version::VersionInfo;
 
 use crate::server::ServeError;
 
 pub use self::args::DemoArgs;
-use self::args::{NewTailnetArgs, Spelling};
+use self::args::NewTailnetArgs;
 use self::command::{Cli, Command};
-use self::context::Context;
-pub use self::format::Format;
-pub use self::output::Output;
 
 /// Exit code of a replica that must not be restarted before an operator has acted (`EX_CONFIG` of
 /// sysexits). A failed disk has its own code, 74, after which a restart is right.
@@ -264,7 +236,7 @@ async fn run_async(command: Command, context: &mut Context<'_, '_>) -> anyhow::R
         Command::Oidc(command) => oidc::run(command, context).await,
         Command::Logout => login::logout(context).await,
         Command::Whoami => login::whoami(context).await,
-        Command::Health => local::health(context).await,
+        Command::Health => health::run(context).await,
         Command::Serve(_)
         | Command::Demo(_)
         | Command::Configtest(_)

@@ -18,7 +18,7 @@ use tokio::task::JoinSet;
 
 use self::cluster::Demo;
 use self::folder::DemoFolder;
-use crate::cli::DemoArgs;
+use crate::commands::DemoArgs;
 
 /// Maximum time until all replicas are ready.
 const START_TIMEOUT: Duration = Duration::from_secs(60);

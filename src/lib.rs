@@ -7,7 +7,7 @@
 //! This package composes the packages in the folders of `src/` and holds the offline commands.
 //! `.github/CONTRIBUTING.md` has the diagram of all packages.
 
-pub mod cli;
+pub mod commands;
 pub mod demo;
 #[cfg(any(test, feature = "fuzz"))]
 pub mod fuzz;

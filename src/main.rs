@@ -7,8 +7,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Context;
-use hydrascale::cli::{self, DemoArgs, Hooks, Output};
+use hydrascale::commands::{self, DemoArgs, Hooks};
 use hydrascale::{demo, server};
+use hydrascale_cli::Output;
 use hydrascale_config::{Config, Environment, telemetry};
 use mimalloc::MiMalloc;
 use rustix::process::{self, Resource, Rlimit, setrlimit};
@@ -38,7 +39,7 @@ fn main() -> ExitCode {
     let (color, show_progress) = (stdout.is_terminal(), stderr.is_terminal());
     let mut out = Output::new(&mut stdout, &mut stderr, &mut stdin, color);
     out.set_show_progress(show_progress);
-    ExitCode::from(cli::run(&argv, &environment, &hooks, &mut out))
+    ExitCode::from(commands::run(&argv, &environment, &hooks, &mut out))
 }
 
 /// Keeps the keys in memory from reaching a core file, or another process of the same user. Neither

@@ -4,22 +4,25 @@ use std::time::Duration;
 
 use anyhow::Context as _;
 use clap::{Args, Subcommand};
-use serde_json::json;
+use hydrascale_api_types::apikeys::{
+    CREATE_API_KEY, CreateRequest, DELETE_API_KEY, EXPIRE_API_KEY, ExpireRequest, LIST_API_KEYS,
+};
+use hydrascale_api_types::{ApiKeyJson, IdText};
+use hydrascale_config::parse_prometheus_duration;
 
-use super::args::parse_duration;
-use super::client::{ApiClient, escape};
-use super::context::Context;
-use super::table::Table;
-use super::time;
-use super::value::Value;
+use crate::client::ApiClient;
+use crate::context::Context;
+use crate::table::Table;
+use crate::time;
 
+/// The `apikeys` commands.
 #[derive(Debug, Subcommand)]
-pub(super) enum ApikeysCommand {
+pub enum ApikeysCommand {
     /// Create an API key; it is shown only once
     #[command(visible_aliases = ["c", "new"])]
     Create {
         /// Lifetime of the key, such as 12h, 90d or 1y
-        #[arg(short, long, default_value = "90d", value_parser = parse_duration)]
+        #[arg(short, long, default_value = "90d", value_parser = parse_prometheus_duration)]
         expiration: Duration,
         /// Limit the key to these scopes, such as all:read, devices:core, auth_keys or
         /// policy_file:read; add user:ID or tag:NAME to limit it to their nodes and pre-auth keys
@@ -38,9 +41,10 @@ pub(super) enum ApikeysCommand {
     Delete(KeyArgs),
 }
 
+/// Selection of an API key.
 #[derive(Debug, Args)]
 #[group(required = true, multiple = false)]
-pub(super) struct KeyArgs {
+pub struct KeyArgs {
     /// Prefix of the key, as shown by `apikeys list`
     #[arg(short, long)]
     prefix: Option<String>,
@@ -49,52 +53,42 @@ pub(super) struct KeyArgs {
     id: Option<u64>,
 }
 
-pub(super) async fn run(
-    command: ApikeysCommand,
-    context: &mut Context<'_, '_>,
-) -> anyhow::Result<()> {
+/// Runs a command of this group.
+pub async fn run(command: ApikeysCommand, context: &mut Context<'_, '_>) -> anyhow::Result<()> {
     match command {
         ApikeysCommand::Create { expiration, scopes } => {
-            // An older replica lacks the second route, and ignores scopes in the first.
-            let path = if scopes.is_empty() {
-                "/apikey"
-            } else {
-                "/apikey/scoped"
+            let body = CreateRequest {
+                expiration: None,
+                lifetime_ms: Some(time::lifetime_ms(expiration)),
+                scopes: Some(scopes.into_iter().collect()),
             };
-            let body = json!({ "lifetimeMs": time::lifetime_ms(expiration), "scopes": scopes });
-            let made = context.api()?.post(path, body).await?;
-            context.out.result(&made.text("apiKey"), made.get("apiKey"))
+            let created = context.api()?.send(CREATE_API_KEY.call([]), &body).await?;
+            context.out.result(&created.api_key, &created.api_key)
         }
         ApikeysCommand::List => list(context).await,
         ApikeysCommand::Expire(which) => {
-            let id = which.id.map(|id| id.to_string());
-            let body = json!({ "prefix": which.prefix, "id": id });
-            let answer = context.api()?.post("/apikey/expire", body).await?;
+            let body = ExpireRequest {
+                prefix: which.prefix,
+                id: which.id.map(IdText::from),
+            };
+            let answer = context.api()?.send(EXPIRE_API_KEY.call([]), &body).await?;
             context.out.result("Key expired", &answer)
         }
         ApikeysCommand::Delete(which) => {
             let prefix = find_prefix(context.api()?, &which).await?;
-            let answer = context
-                .api()?
-                .delete(&format!("/apikey/{}", escape(&prefix)))
-                .await?;
+            let answer = context.api()?.call(DELETE_API_KEY.call([&prefix])).await?;
             context.out.result("Key deleted", &answer)
         }
     }
 }
 
 async fn list(context: &mut Context<'_, '_>) -> anyhow::Result<()> {
-    let answer = context.api()?.get("/apikey").await?;
-    let keys = answer.get("apiKeys");
-    // Without limited or used keys, the table is that of headscale.
-    let has_more = |key: &Value| {
-        !key.texts("scopes").is_empty() || ["userId", "lastSeen"].map(|it| key.text(it)) != [""; 2]
+    let keys = context.api()?.call(LIST_API_KEYS.call([])).await?.api_keys;
+    // Without limited or used keys, the table has only the columns of headscale.
+    let has_more = |key: &ApiKeyJson| {
+        !key.scopes.is_empty() || key.user_id.is_some() || key.last_seen.is_some()
     };
-    let columns = if keys.items().iter().any(has_more) {
-        7
-    } else {
-        4
-    };
+    let columns = if keys.iter().any(has_more) { 7 } else { 4 };
     let header = [
         "ID",
         "Prefix",
@@ -105,19 +99,19 @@ async fn list(context: &mut Context<'_, '_>) -> anyhow::Result<()> {
         "User",
     ];
     let mut table = Table::new(&header[..columns]);
-    for key in keys.items() {
+    for key in &keys {
         let cells = [
-            key.text("id").into(),
-            key.text("prefix").into(),
-            time::expiry(key, "expiration", "-"),
-            time::shown(key, "createdAt").into(),
-            time::shown(key, "lastSeen").into(),
-            key.texts("scopes").join(", ").into(),
-            key.text("userId").into(),
+            key.id.to_string().into(),
+            key.prefix.as_str().into(),
+            time::expiry(key.expiration, "-"),
+            time::shown(key.created_at).into(),
+            time::shown(key.last_seen).into(),
+            key.scopes.join(", ").into(),
+            key.user_id.as_deref().unwrap_or_default().into(),
         ];
         table.row(cells.into_iter().take(columns));
     }
-    context.out.list(&table, keys)
+    context.out.list(&table, &keys)
 }
 
 /// Returns the prefix of the key, because the API deletes keys by prefix only.
@@ -125,13 +119,9 @@ async fn find_prefix(api: &ApiClient, which: &KeyArgs) -> anyhow::Result<String>
     if let Some(prefix) = &which.prefix {
         return Ok(prefix.clone());
     }
-    let id = which.id.unwrap_or_default().to_string();
-    let answer = api.get("/apikey").await?;
-    let found = answer
-        .get("apiKeys")
-        .items()
-        .iter()
-        .find(|key| key.text("id") == id);
+    let id = which.id.unwrap_or_default();
+    let keys = api.call(LIST_API_KEYS.call([])).await?.api_keys;
+    let found = keys.into_iter().find(|key| key.id == id);
     let unknown = || format!("there is no API key with id {id}: see `apikeys list`");
-    Ok(found.with_context(unknown)?.text("prefix"))
+    Ok(found.with_context(unknown)?.prefix)
 }

@@ -1,14 +1,20 @@
 //! The `nodes attributes` and `nodes posture` commands.
 
 use clap::{Args, Subcommand};
+use hydrascale_api_types::attributes::{
+    GET_NODE_ATTRIBUTES, GET_NODE_POSTURE, ListResponse, SET_NODE_ATTRIBUTES, SET_NODE_POSTURE,
+    SetRequest,
+};
+use hydrascale_api_types::{Call, NoBody};
 use hydrascale_config::OutputForm;
-use serde_json::{Value, json};
+use serde_json::{Map, Value, json};
 
-use super::context::Context;
-use super::table::Table;
+use crate::context::Context;
+use crate::table::Table;
 
+/// The `nodes attributes` and `nodes posture` commands.
 #[derive(Debug, Subcommand)]
-pub(super) enum AttributesCommand {
+pub enum AttributesCommand {
     /// List the attributes of a node with their sources
     #[command(visible_alias = "ls")]
     List {
@@ -18,6 +24,7 @@ pub(super) enum AttributesCommand {
     },
     /// Set an attribute of a node
     Set {
+        /// Attribute to set.
         #[command(flatten)]
         attribute: AttributeArgs,
         /// Text, number, true or false for a posture [default: true], else a JSON list
@@ -25,12 +32,13 @@ pub(super) enum AttributesCommand {
         #[arg(allow_negative_numbers = true)]
         value: Option<String>,
     },
-    /// Delete an attribute that was set for this node; those of the policy stay
+    /// Delete an attribute that was set for this node; attributes from the policy stay
     Unset(AttributeArgs),
 }
 
+/// Selection of an attribute of a node.
 #[derive(Debug, Args)]
-pub(super) struct AttributeArgs {
+pub struct AttributeArgs {
     /// Id of the node
     #[arg(short, long)]
     identifier: u64,
@@ -50,35 +58,40 @@ pub(super) async fn run(
     command: AttributesCommand,
     context: &mut Context<'_, '_>,
 ) -> anyhow::Result<()> {
-    let (route, default) = match group {
-        Group::Node => ("attributes", json!([])),
-        Group::Posture => ("posture", json!(true)),
+    let (get, set, default) = match group {
+        Group::Node => (GET_NODE_ATTRIBUTES, SET_NODE_ATTRIBUTES, json!([])),
+        Group::Posture => (GET_NODE_POSTURE, SET_NODE_POSTURE, json!(true)),
     };
-    let path = |id| format!("/node/{id}/{route}");
     let parse = |text: String| serde_json::from_str(&text).unwrap_or(Value::String(text));
     let (attribute, value) = match command {
-        AttributesCommand::List { identifier } => return list(&path(identifier), context).await,
+        AttributesCommand::List { identifier } => {
+            return list(get.call([&identifier]), context).await;
+        }
         AttributesCommand::Set { attribute, value } => (attribute, value.map_or(default, parse)),
         AttributesCommand::Unset(attribute) => (attribute, Value::Null),
     };
     let AttributeArgs { identifier, name } = attribute;
-    let body = json!({ "attributes": { name: value } });
-    let answer = context.api()?.post(&path(identifier), body).await?;
+    let body = SetRequest {
+        attributes: Map::from_iter([(name, value)]),
+    };
+    let answer = context.api()?.send(set.call([&identifier]), &body).await?;
     context.out.result("Node updated", &answer)
 }
 
-async fn list(path: &str, context: &mut Context<'_, '_>) -> anyhow::Result<()> {
-    let answer = context.api()?.get(path).await?;
-    let attributes = answer.get("attributes");
+async fn list(
+    call: Call<NoBody, ListResponse>,
+    context: &mut Context<'_, '_>,
+) -> anyhow::Result<()> {
+    let attributes = context.api()?.call(call).await?.attributes;
     let mut table = Table::new(&["Name", "Value", "Source"]);
-    for attribute in attributes.items() {
+    for attribute in &attributes {
         table.row([
-            attribute.text("name").into(),
-            serde_json::to_string(attribute.get("value"))?.into(),
-            attribute.text("source").into(),
+            attribute.name.as_str().into(),
+            serde_json::to_string(&attribute.value)?.into(),
+            attribute.source.as_str().into(),
         ]);
     }
     // The form of headscale 0.29 would omit the values false and 0.
     context.out.set_form(OutputForm::RestApi);
-    context.out.list(&table, attributes)
+    context.out.list(&table, &attributes)
 }

@@ -7,18 +7,22 @@ use std::time::Duration;
 
 use anyhow::Context as _;
 use clap::{Args, Subcommand};
-use hydrascale_api_types::audit::{AuditRecord, Verifier};
+use hydrascale_api_types::audit::{
+    AuditRecord, AuditResult, FieldChange, LIST_AUDIT_RECORDS, RecordsResponse, Verifier,
+};
+use hydrascale_api_types::{Call, NoBody};
+use hydrascale_config::parse_prometheus_duration;
 use hydrascale_core::types::Timestamp;
+use hydrascale_net::clock;
 
-use super::args::parse_duration;
-use super::client::{ApiClient, escape};
-use super::context::Context;
-use super::table::{Cell, Table};
-use super::time;
-use super::value::Value;
+use crate::client::ApiClient;
+use crate::context::Context;
+use crate::table::{Cell, Table};
+use crate::time;
 
+/// The `audit` commands.
 #[derive(Debug, Subcommand)]
-pub(super) enum AuditCommand {
+pub enum AuditCommand {
     /// List changes and refused attempts, the newest first
     #[command(visible_aliases = ["ls", "show"])]
     List(ListArgs),
@@ -35,8 +39,9 @@ pub(super) enum AuditCommand {
     },
 }
 
+/// Arguments of `audit list`.
 #[derive(Debug, Args)]
-pub(super) struct ListArgs {
+pub struct ListArgs {
     /// Part of the actor, such as an e-mail address or the prefix of a key
     #[arg(long)]
     actor: Option<String>,
@@ -53,10 +58,10 @@ pub(super) struct ListArgs {
     #[arg(long, value_parser = ["done", "requested", "refused"])]
     result: Option<String>,
     /// Maximum age of the records, such as 30m or 7d
-    #[arg(long, value_parser = parse_duration)]
+    #[arg(long, value_parser = parse_prometheus_duration)]
     since: Option<Duration>,
     /// Minimum age of the records
-    #[arg(long, value_parser = parse_duration)]
+    #[arg(long, value_parser = parse_prometheus_duration)]
     until: Option<Duration>,
     /// List only records with a lower id, to get the next page
     #[arg(long, value_name = "ID")]
@@ -66,15 +71,14 @@ pub(super) struct ListArgs {
     limit: u32,
 }
 
-pub(super) async fn run(
-    command: AuditCommand,
-    context: &mut Context<'_, '_>,
-) -> anyhow::Result<()> {
+/// Runs a command of this group.
+pub async fn run(command: AuditCommand, context: &mut Context<'_, '_>) -> anyhow::Result<()> {
     match command {
         AuditCommand::List(args) => list(args, context).await,
         AuditCommand::Export { after } => {
             let (api, out, _) = context.api_and_output()?;
-            let print = |record: &Value| Ok(writeln!(out, "{}", serde_json::to_string(record)?)?);
+            let print =
+                |record: &AuditRecord| Ok(writeln!(out, "{}", serde_json::to_string(record)?)?);
             for_each_record(api, after, print).await
         }
         AuditCommand::Verify { file } => verify(file.as_deref(), context).await,
@@ -85,18 +89,14 @@ pub(super) async fn run(
 async fn for_each_record(
     api: &ApiClient,
     after: u64,
-    mut visit: impl FnMut(&Value) -> anyhow::Result<()>,
+    mut visit: impl FnMut(&AuditRecord) -> anyhow::Result<()>,
 ) -> anyhow::Result<()> {
-    let mut after = after.to_string();
-    while !after.is_empty() {
-        let page = api
-            .get(&format!("/audit?limit=1000&after={}", escape(&after)))
-            .await?;
-        page.get("records")
-            .items()
-            .iter()
-            .try_for_each(&mut visit)?;
-        after = page.text("next");
+    let mut next = Some(after.to_string());
+    while let Some(after) = next {
+        let call = LIST_AUDIT_RECORDS.call([]).query("limit", 1000);
+        let page = api.call(call.query("after", after)).await?;
+        page.records.iter().try_for_each(&mut visit)?;
+        next = page.next;
     }
     Ok(())
 }
@@ -106,7 +106,7 @@ async fn verify(file: Option<&Path>, context: &mut Context<'_, '_>) -> anyhow::R
     match file {
         Some(path) => verify_file(path, &mut verifier)?,
         None => {
-            let push = |record: &Value| Ok(verifier.push(&record.decode()?)?);
+            let push = |record: &AuditRecord| Ok(verifier.push(record)?);
             for_each_record(context.api()?, 0, push).await?;
         }
     }
@@ -128,7 +128,6 @@ async fn verify(file: Option<&Path>, context: &mut Context<'_, '_>) -> anyhow::R
         ];
         table.row(cells.map(Cell::from));
     }
-    let chains: Value = serde_json::from_str(&serde_json::to_string(&chains)?)?;
     context.out.list(&table, &chains)
 }
 
@@ -144,25 +143,25 @@ fn verify_file(path: &Path, verifier: &mut Verifier) -> anyhow::Result<()> {
 }
 
 async fn list(args: ListArgs, context: &mut Context<'_, '_>) -> anyhow::Result<()> {
-    let answer = context.api()?.get(&build_path(args)).await?;
-    let records = answer.get("records");
+    let RecordsResponse { records, next } = context.api()?.call(build_call(args)).await?;
     let mut table = Table::new(&[
         "ID", "Time", "Actor", "Source", "Replica", "Action", "Target", "Result", "Changes",
     ]);
-    for record in records.items() {
-        let start = [record.text("id"), time::shown(record, "time")];
-        let texts = ["actor", "source", "replica", "action", "target"].map(|key| record.text(key));
-        table.row(
-            start
-                .into_iter()
-                .chain(texts)
-                .map(Cell::from)
-                .chain([result(record), changes(record).into()]),
-        );
+    for record in &records {
+        table.row([
+            record.id.as_str().into(),
+            time::shown(record.time).into(),
+            record.actor.as_str().into(),
+            record.source.as_str().into(),
+            record.replica.as_str().into(),
+            record.action.as_str().into(),
+            record.target.as_str().into(),
+            result(record),
+            changes(record).into(),
+        ]);
     }
-    context.out.list(&table, records)?;
-    let next = answer.text("next");
-    if !next.is_empty() {
+    context.out.list(&table, &records)?;
+    if let Some(next) = next {
         context
             .out
             .note(&format!("There are older records: add --before {next}"));
@@ -170,29 +169,33 @@ async fn list(args: ListArgs, context: &mut Context<'_, '_>) -> anyhow::Result<(
     Ok(())
 }
 
-fn build_path(args: ListArgs) -> String {
+fn build_call(args: ListArgs) -> Call<NoBody, RecordsResponse> {
     let time_of = |age: Duration| {
         let age = i64::try_from(age.as_millis()).unwrap_or(i64::MAX);
-        Timestamp::from_unix_ms((time::now().unix_ms() - age).max(0)).to_string()
+        Timestamp::from_unix_ms((clock::now().unix_ms() - age).max(0))
     };
-    let filters = [
-        ("actor", args.actor),
-        ("action", args.action),
-        ("target", args.target),
-        ("result", args.result),
-        ("source", args.source),
-        ("since", args.since.map(time_of)),
-        ("until", args.until.map(time_of)),
-        ("before", args.before.map(|id| id.to_string())),
-    ];
-    let query =
-        filters.map(|(name, value)| format!("{name}={}", escape(&value.unwrap_or_default())));
-    format!("/audit?limit={}&{}", args.limit, query.join("&"))
+    LIST_AUDIT_RECORDS
+        .call([])
+        .query("limit", args.limit)
+        .optional_query("actor", args.actor)
+        .optional_query("action", args.action)
+        .optional_query("target", args.target)
+        .optional_query("result", args.result)
+        .optional_query("source", args.source)
+        .optional_query("since", args.since.map(time_of))
+        .optional_query("until", args.until.map(time_of))
+        .optional_query("before", args.before)
 }
 
-fn result(record: &Value) -> Cell {
-    let [mut text, count, reason] = ["result", "count", "reason"].map(|key| record.text(key));
-    if count != "1" {
+fn result(record: &AuditRecord) -> Cell {
+    let AuditRecord { count, reason, .. } = record;
+    let mut text = match record.result {
+        AuditResult::Done => "done",
+        AuditResult::Requested => "requested",
+        AuditResult::Refused => "refused",
+    }
+    .to_owned();
+    if *count != 1 {
         text = format!("{text} {count} times");
     }
     if reason.is_empty() {
@@ -202,11 +205,16 @@ fn result(record: &Value) -> Cell {
 }
 
 /// Describes the first changed fields; the machine-readable output has all.
-fn changes(record: &Value) -> String {
+fn changes(record: &AuditRecord) -> String {
     const SHOWN: usize = 2;
-    let all = record.get("changes").items();
-    let describe = |change: &Value| {
-        let [field, before, after] = ["field", "before", "after"].map(|key| change.text(key));
+    let all = &record.changes;
+    let describe = |change: &FieldChange| {
+        let FieldChange {
+            field,
+            before,
+            after,
+            ..
+        } = change;
         format!("{field}: {before:.40} -> {after:.40}")
     };
     let mut texts: Vec<String> = all.iter().take(SHOWN).map(describe).collect();

@@ -1,17 +1,21 @@
 //! The `auth` commands.
 
 use clap::{Args, Subcommand};
-use serde_json::json;
+use hydrascale_api_types::logins::{
+    AUTH_APPROVE, AUTH_REGISTER, AUTH_REJECT, DecisionRequest, RegisterRequest,
+};
 
-use super::context::Context;
+use crate::context::Context;
 
+/// The `auth` commands.
 #[derive(Debug, Subcommand)]
-pub(super) enum AuthCommand {
+pub enum AuthCommand {
     /// Register a pending node as a node of a user
     Register {
         /// User who will own the node
         #[arg(short, long)]
         user: String,
+        /// Pending login.
         #[command(flatten)]
         login: LoginArgs,
     },
@@ -21,41 +25,42 @@ pub(super) enum AuthCommand {
     Reject(LoginArgs),
 }
 
+/// Selection of a pending login.
 #[derive(Debug, Args)]
-pub(super) struct LoginArgs {
+pub struct LoginArgs {
     /// Id shown on the login page
     #[arg(long)]
     auth_id: String,
 }
 
-pub(super) async fn run(command: AuthCommand, context: &mut Context<'_, '_>) -> anyhow::Result<()> {
-    match command {
-        AuthCommand::Register { user, login } => {
-            let body = json!({ "user": user, "authId": login.auth_id });
-            let answer = context.api()?.post("/auth/register", body).await?;
-            let node = answer.get("node");
-            context
-                .out
-                .result(&format!("Node {} registered", node.text("givenName")), node)
-        }
-        AuthCommand::Approve(login) => {
-            decide(context, "/auth/approve", login, "Auth request approved").await
-        }
-        AuthCommand::Reject(login) => {
-            decide(context, "/auth/reject", login, "Auth request rejected").await
-        }
-    }
+/// Runs a command of this group.
+pub async fn run(command: AuthCommand, context: &mut Context<'_, '_>) -> anyhow::Result<()> {
+    let (endpoint, login, sentence) = match command {
+        AuthCommand::Register { user, login } => return register(user, login, context).await,
+        AuthCommand::Approve(login) => (AUTH_APPROVE, login, "Auth request approved"),
+        AuthCommand::Reject(login) => (AUTH_REJECT, login, "Auth request rejected"),
+    };
+    let body = DecisionRequest {
+        auth_id: Some(login.auth_id),
+    };
+    let answer = context.api()?.send(endpoint.call([]), &body).await?;
+    context.out.result(sentence, &answer)
 }
 
-async fn decide(
-    context: &mut Context<'_, '_>,
-    path: &str,
+async fn register(
+    user: String,
     login: LoginArgs,
-    sentence: &str,
+    context: &mut Context<'_, '_>,
 ) -> anyhow::Result<()> {
-    let answer = context
+    let body = RegisterRequest {
+        user: Some(user),
+        auth_id: Some(login.auth_id),
+    };
+    let node = context
         .api()?
-        .post(path, json!({ "authId": login.auth_id }))
-        .await?;
-    context.out.result(sentence, &answer)
+        .send(AUTH_REGISTER.call([]), &body)
+        .await?
+        .node;
+    let sentence = format!("Node {} registered", node.given_name);
+    context.out.result(&sentence, &node)
 }

@@ -1,27 +1,17 @@
 //! The `certificate` commands.
 
 use clap::Subcommand;
-use serde_json::json;
+use hydrascale_api_types::certificate::{
+    DISABLE_CERTIFICATE, ENABLE_CERTIFICATE, EnableRequest, GET_CERTIFICATE, RENEW_CERTIFICATE,
+    StatusJson,
+};
 
-use super::context::Context;
-use super::value::Value;
+use crate::context::Context;
+use crate::table::or_empty;
 
-/// Labels and fields of the status.
-const FIELDS: [(&str, &str); 10] = [
-    ("Mode", "mode"),
-    ("Host name", "hostname"),
-    ("Authority", "directoryUrl"),
-    ("Profile", "profile"),
-    ("Challenge", "challengeType"),
-    ("Account", "accountUrl"),
-    ("Open order", "orderUrl"),
-    ("Valid until", "notAfter"),
-    ("Renewal", "renewAt"),
-    ("Next attempt", "nextAttempt"),
-];
-
+/// The `certificate` commands.
 #[derive(Debug, Subcommand)]
-pub(super) enum CertificateCommand {
+pub enum CertificateCommand {
     /// Show the certificate, its renewal and the last error
     Status,
     /// Order a certificate for tls_letsencrypt_hostname and serve it
@@ -36,42 +26,50 @@ pub(super) enum CertificateCommand {
     Renew,
 }
 
-pub(super) async fn run(
-    command: CertificateCommand,
-    context: &mut Context<'_, '_>,
-) -> anyhow::Result<()> {
-    let (action, body, done) = match command {
+/// Runs a command of this group.
+pub async fn run(command: CertificateCommand, context: &mut Context<'_, '_>) -> anyhow::Result<()> {
+    let (status, done) = match command {
         CertificateCommand::Status => {
-            let answer = context.api()?.get("/certificate").await?;
-            context.warn(&answer);
-            return context.out.result(&describe(&answer), &answer);
+            let status = context.api()?.call(GET_CERTIFICATE.call([])).await?;
+            context.warn(&status.warnings);
+            return context.out.result(&describe(&status), &status);
         }
         CertificateCommand::Enable { tls_only } => {
-            ("enable", json!({ "tlsOnly": tls_only }), "ACME enabled")
+            let (call, body) = (ENABLE_CERTIFICATE.call([]), EnableRequest { tls_only });
+            (context.api()?.send(call, &body).await?, "ACME enabled")
         }
         CertificateCommand::Disable => {
             let question = "Do you want the client port to refuse TLS?";
             if !context.confirm(question, "ACME not disabled")? {
                 return Ok(());
             }
-            ("disable", json!({}), "ACME disabled")
+            let call = DISABLE_CERTIFICATE.call([]);
+            (context.api()?.call(call).await?, "ACME disabled")
         }
-        CertificateCommand::Renew => ("renew", json!({}), "Renewal requested"),
+        CertificateCommand::Renew => {
+            let call = RENEW_CERTIFICATE.call([]);
+            (context.api()?.call(call).await?, "Renewal requested")
+        }
     };
-    let answer = context
-        .api()?
-        .post(&format!("/certificate/{action}"), body)
-        .await?;
-    context.warn(&answer);
-    context
-        .out
-        .result(&format!("{done}; see `certificate status`"), &answer)
+    context.warn(&status.warnings);
+    let sentence = format!("{done}; see `certificate status`");
+    context.out.result(&sentence, &status)
 }
 
-fn describe(status: &Value) -> String {
-    let lines = FIELDS.iter().filter_map(|(label, field)| {
-        let text = status.text(field);
-        (!text.is_empty()).then(|| format!("{label:<14}{text}"))
-    });
+fn describe(status: &StatusJson) -> String {
+    let facts = [
+        ("Mode", status.mode.clone()),
+        ("Host name", or_empty(status.hostname.as_ref())),
+        ("Authority", or_empty(status.directory_url.as_ref())),
+        ("Profile", or_empty(status.profile.as_ref())),
+        ("Challenge", or_empty(status.challenge_type.as_ref())),
+        ("Account", or_empty(status.account_url.as_ref())),
+        ("Open order", or_empty(status.order_url.as_ref())),
+        ("Valid until", or_empty(status.not_after)),
+        ("Renewal", or_empty(status.renew_at)),
+        ("Next attempt", or_empty(status.next_attempt)),
+    ];
+    let facts = facts.iter().filter(|(_, text)| !text.is_empty());
+    let lines = facts.map(|(label, text)| format!("{label:<14}{text}"));
     lines.collect::<Vec<_>>().join("\n")
 }

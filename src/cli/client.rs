@@ -8,29 +8,37 @@ mod download;
 mod stream;
 mod tls;
 
+use std::error::Error;
 use std::io;
 use std::time::Duration;
 
 use bytes::Bytes;
 use http_body_util::{BodyExt, Full, Limited};
+use hydrascale_api_types::{Call, Method, NoBody};
 use hydrascale_config::{ApiSecret, ClientConfig};
 use hyper::header::{ACCEPT, AUTHORIZATION, CONTENT_TYPE, HOST, IF_MATCH};
-use hyper::{Method, Request, StatusCode};
+use hyper::{Request, StatusCode};
 use hyper_util::rt::TokioIo;
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
 
 use self::address::Address;
+
 use self::stream::{ConnectError, Stream};
-use super::value::Value;
+use crate::value::Value;
+
+pub use self::address::AddressError;
+pub use self::tls::TlsError;
 
 /// Maximum size of a response; a list of 100,000 nodes is smaller.
-const ANSWER_BYTES_MAX: usize = 512 << 20;
+const RESPONSE_BYTES_MAX: usize = 512 << 20;
 
 /// Error of a request to the REST API.
 #[derive(Debug, thiserror::Error)]
-pub(super) enum ClientError {
+pub enum ClientError {
     /// A configured address is invalid.
     #[error("cli.address: {0}")]
-    Address(String),
+    Address(AddressError),
     /// An address is configured without an API key.
     #[error(
         "cli.api_key is not set: set it or HEADSCALE_CLI_API_KEY to a key created by `apikeys \
@@ -39,7 +47,7 @@ pub(super) enum ClientError {
     NoKey,
     /// The certificates for TLS could not be read.
     #[error("cannot set up TLS: {0}")]
-    Tls(String),
+    Tls(TlsError),
     /// No replica could be reached.
     #[error("no replica can be reached: {0}")]
     Unreachable(String),
@@ -78,12 +86,23 @@ pub(super) enum ClientError {
         /// Error of the JSON parser.
         reason: String,
     },
+    /// The response is JSON, but not the response type of the endpoint.
+    #[error("the response of {address} does not have the expected format: {reason}")]
+    UnexpectedResponse {
+        /// Address of the replica.
+        address: String,
+        /// Member that is missing or has another type.
+        reason: String,
+    },
+    /// The body of the request cannot be written as JSON.
+    #[error("cannot encode the request")]
+    Encode(#[source] serde_json::Error),
 }
 
 /// Outcome of a request to one address.
 enum Attempt {
-    /// The request is complete, with a result or an error.
-    Answered(Result<Value, ClientError>),
+    /// The request is complete, with the body of the response or an error.
+    Answered(Result<Bytes, ClientError>),
     /// The request had no effect, so the next address may be tried.
     Next(String),
 }
@@ -91,12 +110,24 @@ enum Attempt {
 /// Request that can be sent to any of the addresses.
 struct ApiRequest<'a> {
     method: Method,
-    path: &'a str,
+    uri: &'a str,
     body: Bytes,
     if_match: Option<&'a str>,
 }
 
-pub(super) struct ApiClient {
+impl<'a> ApiRequest<'a> {
+    fn new<Q, R>(call: &'a Call<Q, R>) -> Self {
+        Self {
+            method: call.method(),
+            uri: call.uri(),
+            body: Bytes::new(),
+            if_match: None,
+        }
+    }
+}
+
+/// Client of the REST API.
+pub struct ApiClient {
     addresses: Vec<Address>,
     api_key: Option<ApiSecret>,
     timeout: Duration,
@@ -104,7 +135,8 @@ pub(super) struct ApiClient {
 }
 
 impl ApiClient {
-    pub(super) fn new(config: ClientConfig) -> Result<Self, ClientError> {
+    /// Creates a client for the configured addresses, or else for the local socket.
+    pub fn new(config: ClientConfig) -> Result<Self, ClientError> {
         let addresses = if config.addresses.is_empty() {
             vec![Address::Socket(config.unix_socket)]
         } else {
@@ -139,63 +171,50 @@ impl ApiClient {
         matches!(self.addresses.as_slice(), [Address::Socket(_)])
     }
 
-    pub(super) async fn get(&self, path: &str) -> Result<Value, ClientError> {
-        self.request(Method::GET, path, None, None).await
+    /// Calls an endpoint that takes no body.
+    pub async fn call<R: DeserializeOwned>(&self, call: Call<NoBody, R>) -> Result<R, ClientError> {
+        self.request(&ApiRequest::new(&call)).await
     }
 
-    pub(super) async fn post(
-        &self,
-        path: &str,
-        body: serde_json::Value,
-    ) -> Result<Value, ClientError> {
-        self.request(Method::POST, path, Some(body), None).await
+    /// Like [`Self::call`], but keeps members of the response that this version does not know.
+    pub async fn call_verbatim<R>(&self, call: Call<NoBody, R>) -> Result<Value, ClientError> {
+        self.request(&ApiRequest::new(&call)).await
     }
 
-    /// Sends a POST that the replica executes only if the current ETag is `if_match`.
-    pub(super) async fn post_if(
+    /// Calls an endpoint with a body.
+    pub async fn send<Q: Serialize, R: DeserializeOwned>(
         &self,
-        path: &str,
-        body: serde_json::Value,
-        if_match: &str,
-    ) -> Result<Value, ClientError> {
-        self.request(Method::POST, path, Some(body), Some(if_match))
-            .await
+        call: Call<Q, R>,
+        body: &Q,
+    ) -> Result<R, ClientError> {
+        self.send_if(&call, body, None).await
     }
 
-    /// Sends a PUT; with `if_match`, only if the replaced value has this ETag.
-    pub(super) async fn put(
+    /// Like [`Self::send`]. With `if_match`, the replica changes only a value with this ETag.
+    pub(crate) async fn send_if<Q: Serialize, R: DeserializeOwned>(
         &self,
-        path: &str,
-        body: serde_json::Value,
+        call: &Call<Q, R>,
+        body: &Q,
         if_match: Option<&str>,
-    ) -> Result<Value, ClientError> {
-        self.request(Method::PUT, path, Some(body), if_match).await
-    }
-
-    pub(super) async fn delete(&self, path: &str) -> Result<Value, ClientError> {
-        self.request(Method::DELETE, path, None, None).await
-    }
-
-    async fn request(
-        &self,
-        method: Method,
-        path: &str,
-        body: Option<serde_json::Value>,
-        if_match: Option<&str>,
-    ) -> Result<Value, ClientError> {
-        let body = body
-            .map(|body| Bytes::from(body.to_string()))
-            .unwrap_or_default();
+    ) -> Result<R, ClientError> {
         let request = ApiRequest {
-            method,
-            path,
-            body,
+            body: serde_json::to_vec(body)
+                .map_err(ClientError::Encode)?
+                .into(),
             if_match,
+            ..ApiRequest::new(call)
         };
+        self.request(&request).await
+    }
+
+    async fn request<R: DeserializeOwned>(
+        &self,
+        request: &ApiRequest<'_>,
+    ) -> Result<R, ClientError> {
         let mut failures = Vec::new();
         for address in &self.addresses {
-            match self.attempt(address, &request).await {
-                Attempt::Answered(result) => return result,
+            match self.attempt(address, request).await {
+                Attempt::Answered(result) => return decode(address, &result?),
                 Attempt::Next(reason) => failures.push(format!("{address}: {reason}")),
             }
         }
@@ -203,7 +222,7 @@ impl ApiClient {
     }
 
     async fn attempt(&self, address: &Address, request: &ApiRequest<'_>) -> Attempt {
-        let stream = match Stream::connect(address, self.timeout, &self.tls).await {
+        let stream = match stream::connect(address, self.timeout, &self.tls).await {
             Ok(stream) => stream,
             Err(ConnectError::Tls(reason)) => {
                 return Attempt::Answered(Err(ClientError::Tls(reason)));
@@ -216,15 +235,15 @@ impl ApiClient {
         };
         let answer = tokio::time::timeout(self.timeout, exchange(stream, http_request)).await;
         let failed = |reason: String| {
-            if request.method == Method::GET {
+            if request.method == Method::Get {
                 return Attempt::Next(reason);
             }
             let address = address.to_string();
             Attempt::Answered(Err(ClientError::Unknown { address, reason }))
         };
         match answer {
-            Ok(Ok((status, bytes))) => parse_response(address, status, &bytes),
-            Ok(Err(reason)) => failed(reason),
+            Ok(Ok((status, bytes))) => check_status(status, bytes),
+            Ok(Err(error)) => failed(error.to_string()),
             Err(_) => failed(format!("no answer within {:?} (cli.timeout)", self.timeout)),
         }
     }
@@ -234,11 +253,9 @@ impl ApiClient {
         address: &Address,
         request: &ApiRequest<'_>,
     ) -> Result<Request<Full<Bytes>>, ClientError> {
-        let is_absolute = request.path.starts_with("/api/");
-        let prefix = if is_absolute { "" } else { "/api/v1" };
         let mut builder = Request::builder()
-            .method(&request.method)
-            .uri(format!("{prefix}{}", request.path))
+            .method(request.method.as_str())
+            .uri(request.uri)
             .header(HOST, address.host_header())
             .header(ACCEPT, "application/json")
             .header(CONTENT_TYPE, "application/json");
@@ -258,18 +275,14 @@ impl ApiClient {
 async fn exchange(
     stream: Stream,
     request: Request<Full<Bytes>>,
-) -> Result<(StatusCode, Bytes), String> {
-    let (mut sender, connection) = hyper::client::conn::http1::handshake(TokioIo::new(stream))
-        .await
-        .map_err(|error| error.to_string())?;
+) -> Result<(StatusCode, Bytes), Box<dyn Error + Send + Sync>> {
+    let (mut sender, connection) =
+        hyper::client::conn::http1::handshake(TokioIo::new(stream)).await?;
     let answer = async {
-        let response = sender
-            .send_request(request)
-            .await
-            .map_err(|error| error.to_string())?;
+        let response = sender.send_request(request).await?;
         let status = response.status();
-        let body = Limited::new(response.into_body(), ANSWER_BYTES_MAX);
-        let body = body.collect().await.map_err(|error| error.to_string())?;
+        let body = Limited::new(response.into_body(), RESPONSE_BYTES_MAX);
+        let body = body.collect().await?;
         Ok((status, body.to_bytes()))
     };
     tokio::pin!(answer);
@@ -280,28 +293,41 @@ async fn exchange(
     }
 }
 
-fn parse_response(address: &Address, status: StatusCode, bytes: &Bytes) -> Attempt {
+fn decode<R: DeserializeOwned>(address: &Address, body: &[u8]) -> Result<R, ClientError> {
+    serde_json::from_slice(body).map_err(|error| {
+        let (address, reason) = (address.to_string(), error.to_string());
+        match error.is_data() {
+            true => ClientError::UnexpectedResponse { address, reason },
+            false => ClientError::InvalidResponse { address, reason },
+        }
+    })
+}
+
+fn check_status(status: StatusCode, bytes: Bytes) -> Attempt {
     if status.is_success() {
-        let value = serde_json::from_slice(bytes).map_err(|error| ClientError::InvalidResponse {
-            address: address.to_string(),
-            reason: error.to_string(),
-        });
-        return Attempt::Answered(value);
+        return Attempt::Answered(Ok(bytes));
     }
-    let message = problem(status, bytes);
+    let message = problem(status, &bytes);
     if status == StatusCode::SERVICE_UNAVAILABLE {
         return Attempt::Next(message);
     }
     Attempt::Answered(Err(ClientError::Refused(message)))
 }
 
+/// Body of an error response.
+#[derive(Default, Deserialize)]
+struct Problem {
+    detail: Option<String>,
+    message: Option<String>,
+}
+
 /// Returns the error text of a response: `detail` or `message`, depending on the version of
 /// headscale's API, or else the start of the body.
 fn problem(status: StatusCode, bytes: &Bytes) -> String {
-    let value: Option<Value> = serde_json::from_slice(bytes).ok();
-    let sentence = value
-        .iter()
-        .flat_map(|value| [value.text("detail"), value.text("message")])
+    let Problem { detail, message } = serde_json::from_slice(bytes).unwrap_or_default();
+    let sentence = detail
+        .into_iter()
+        .chain(message)
         .find(|text| !text.is_empty());
     sentence.unwrap_or_else(|| {
         let text = String::from_utf8_lossy(bytes);
@@ -315,26 +341,21 @@ pub(super) fn is_same_address(a: &str, b: &str) -> bool {
     matches!((Address::parse(a), Address::parse(b)), (Ok(a), Ok(b)) if a == b)
 }
 
-/// Percent-encodes text for a path or query.
-pub(super) fn escape(text: &str) -> String {
-    let mut escaped = String::with_capacity(text.len());
-    for byte in text.bytes() {
-        if byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'.' | b'_' | b'~') {
-            escaped.push(char::from(byte));
-        } else {
-            escaped.push_str(&format!("%{byte:02X}"));
-        }
-    }
-    escaped
-}
-
 #[cfg(test)]
 mod tests {
+    use hydrascale_api_types::cluster::Digest;
+
     use super::*;
 
     #[test]
-    fn paths_are_escaped() {
-        assert_eq!(escape("a b/ü@x.y"), "a%20b%2F%C3%BC%40x.y");
+    fn a_response_without_an_expected_member_is_an_error() {
+        let address = Address::Socket("/run/x.sock".into());
+        let error = |body: &str| {
+            let decoded = decode::<Digest>(&address, body.as_bytes());
+            decoded.err().unwrap().to_string()
+        };
+        assert!(error("{}").contains("missing field `digest`"));
+        assert!(error("<html>").contains("did not answer with JSON"));
     }
 
     #[test]

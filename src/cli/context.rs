@@ -6,24 +6,28 @@ use std::path::PathBuf;
 use anyhow::Context as _;
 use hydrascale_config::{ClientConfig, Config, Environment, OutputForm, find_config_file};
 
-use super::args::GlobalArgs;
-use super::client::ApiClient;
-use super::output::Output;
-use super::progress::Progress;
-use super::stored_login::StoredLogin;
-use super::value::Value;
+use crate::args::GlobalArgs;
+use crate::client::ApiClient;
+use crate::output::Output;
+use crate::progress::Progress;
+use crate::stored_login::StoredLogin;
+use crate::value::Value;
 
-pub(super) struct Context<'a, 'b> {
-    pub(super) environment: &'a Environment,
+/// Environment, global flags, output and API client of the running command.
+pub struct Context<'a, 'b> {
+    /// Environment variables and host name.
+    pub environment: &'a Environment,
     global: GlobalArgs,
-    pub(super) out: &'a mut Output<'b>,
+    /// Streams of the command.
+    pub out: &'a mut Output<'b>,
     /// Default form of the command's output; `None` if it has only one.
     form: Option<OutputForm>,
     client: Option<ApiClient>,
 }
 
 impl<'a, 'b> Context<'a, 'b> {
-    pub(super) const fn new(
+    /// Creates a context. `form` is the default form of the output, if the command has two.
+    pub const fn new(
         environment: &'a Environment,
         global: GlobalArgs,
         out: &'a mut Output<'b>,
@@ -39,7 +43,7 @@ impl<'a, 'b> Context<'a, 'b> {
     }
 
     /// Loads the whole configuration, for commands that work on a replica's data folder.
-    pub(super) fn config(&mut self) -> anyhow::Result<Config> {
+    pub fn config(&mut self) -> anyhow::Result<Config> {
         let config = Config::load(self.environment, self.global.config.as_deref())?;
         for notice in &config.notices {
             self.out.note(&format!("notice: {notice}"));
@@ -48,7 +52,7 @@ impl<'a, 'b> Context<'a, 'b> {
     }
 
     /// Loads the configuration of a server; `None` if there is only one for the command line.
-    pub(super) fn server_config(&self) -> anyhow::Result<Option<Config>> {
+    pub fn server_config(&self) -> anyhow::Result<Option<Config>> {
         let explicit = self.global.config.as_deref();
         let text = find_config_file(self.environment, explicit).map(std::fs::read_to_string);
         let is_for_clients = text.is_none_or(|it| it.is_ok_and(|it| !it.contains("server_url")));
@@ -79,14 +83,14 @@ impl<'a, 'b> Context<'a, 'b> {
         Ok(ClientConfig::load(self.environment, self.global.config.as_deref())?.0)
     }
 
-    /// Returns [`Self::client_config`] with the stored login, if that applies.
-    pub(super) fn api_config(&self) -> anyhow::Result<ClientConfig> {
+    /// Returns the configuration of the command line with the stored login, if that applies.
+    pub fn api_config(&self) -> anyhow::Result<ClientConfig> {
         let file = self.global.config.as_deref();
         StoredLogin::complete(self.client_config()?, self.environment, file)
     }
 
     /// Returns the API client. The first call creates it and sets the form of the output.
-    pub(super) fn api(&mut self) -> anyhow::Result<&ApiClient> {
+    pub fn api(&mut self) -> anyhow::Result<&ApiClient> {
         if self.client.is_none() {
             let config = self.api_config()?;
             if let Some(form) = self.form {
@@ -99,9 +103,7 @@ impl<'a, 'b> Context<'a, 'b> {
 
     /// Returns the API client, the stream for a response that is not buffered, and the progress
     /// display.
-    pub(super) fn api_and_output(
-        &mut self,
-    ) -> anyhow::Result<(&ApiClient, &mut dyn Write, Progress<'_>)> {
+    pub fn api_and_output(&mut self) -> anyhow::Result<(&ApiClient, &mut dyn Write, Progress<'_>)> {
         self.api()?;
         let client = self.client.as_ref().context("the API client is missing")?;
         let (out, progress) = self.out.raw();
@@ -109,19 +111,19 @@ impl<'a, 'b> Context<'a, 'b> {
     }
 
     /// Prints the warnings of a response, if it has any.
-    pub(super) fn warn(&mut self, answer: &Value) {
-        for warning in answer.texts("warnings") {
+    pub(super) fn warn(&mut self, warnings: &[String]) {
+        for warning in warnings {
             self.out.note(&format!("warning: {warning}"));
         }
     }
 
     /// Returns true if `--force` was given.
-    pub(super) const fn is_forced(&self) -> bool {
+    pub const fn is_forced(&self) -> bool {
         self.global.force
     }
 
     /// Asks for confirmation, unless `--force` was given. Prints `declined` if the answer is no.
-    pub(super) fn confirm(&mut self, question: &str, declined: &str) -> anyhow::Result<bool> {
+    pub fn confirm(&mut self, question: &str, declined: &str) -> anyhow::Result<bool> {
         if self.is_forced() || self.out.confirm(question)? {
             return Ok(true);
         }

@@ -3,14 +3,17 @@
 use std::time::Duration;
 
 use clap::{Args, Subcommand, ValueEnum};
+use hydrascale_api_types::c2n::{
+    GET_NODE_PREFS, LogRequest, NODE_SOCKSTATS, PING_NODE, SET_NODE_LOG,
+};
+use hydrascale_api_types::logins::{DEBUG_CREATE_NODE, DebugNodeRequest};
 use hydrascale_config::parse_go_duration;
-use serde_json::json;
 
-use super::client::escape;
-use super::context::Context;
+use crate::context::Context;
 
+/// The `debug` commands.
 #[derive(Debug, Subcommand)]
-pub(super) enum DebugCommand {
+pub enum DebugCommand {
     /// Create a pending registration of a fictitious node, to test its approval
     CreateNode(CreateNodeArgs),
     /// Check that the client of a node answers the control plane
@@ -23,20 +26,16 @@ pub(super) enum DebugCommand {
     LogLevel(LogLevelArgs),
 }
 
+/// Selection of a node by id, name or address.
 #[derive(Debug, Args)]
-pub(super) struct NodeArg {
+pub struct NodeArg {
     /// Id, name or address of the node
     node: String,
 }
 
-impl NodeArg {
-    fn path(&self, request: &str) -> String {
-        format!("/node/{}/debug/{request}", escape(&self.node))
-    }
-}
-
+/// Arguments of `debug log-level`.
 #[derive(Debug, Args)]
-pub(super) struct LogLevelArgs {
+pub struct LogLevelArgs {
     #[command(flatten)]
     target: NodeArg,
     /// Level of the log, which stays on the node
@@ -55,8 +54,9 @@ enum LogLevel {
     Debug,
 }
 
+/// Arguments of `debug create-node`.
 #[derive(Debug, Args)]
-pub(super) struct CreateNodeArgs {
+pub struct CreateNodeArgs {
     /// Hostname of the node
     #[arg(long)]
     name: String,
@@ -71,43 +71,44 @@ pub(super) struct CreateNodeArgs {
     route: Vec<String>,
 }
 
-pub(super) async fn run(
-    command: DebugCommand,
-    context: &mut Context<'_, '_>,
-) -> anyhow::Result<()> {
+/// Runs a command of this group.
+pub async fn run(command: DebugCommand, context: &mut Context<'_, '_>) -> anyhow::Result<()> {
+    let api = context.api()?;
     match command {
         DebugCommand::CreateNode(args) => {
-            let body = json!({
-                "user": args.user, "key": args.key, "name": args.name, "routes": args.route,
-            });
-            let answer = context.api()?.post("/debug/node", body).await?;
-            context.out.result("Node created", answer.get("node"))
+            let body = DebugNodeRequest {
+                user: Some(args.user),
+                key: Some(args.key),
+                name: Some(args.name),
+                routes: Some(args.route),
+            };
+            let answer = api.send(DEBUG_CREATE_NODE.call([]), &body).await?;
+            context.out.result("Node created", &answer.node)
         }
-        DebugCommand::Ping(node) => {
-            let answer = context.api()?.post(&node.path("ping"), json!({})).await?;
-            let (name, latency) = (answer.text("name"), answer.text("latencyMs"));
-            context
-                .out
-                .result(&format!("{name} answered in {latency} ms"), &answer)
+        DebugCommand::Ping(NodeArg { node }) => {
+            let answer = api.call(PING_NODE.call([&node])).await?;
+            let sentence = format!("{} answered in {} ms", answer.name, answer.latency_ms);
+            context.out.result(&sentence, &answer)
         }
-        DebugCommand::Prefs(node) => {
-            let answer = context.api()?.get(&node.path("prefs")).await?;
-            context.out.result(answer.text("text").trim_end(), &answer)
+        DebugCommand::Prefs(NodeArg { node }) => {
+            let answer = api.call(GET_NODE_PREFS.call([&node])).await?;
+            context.out.result(answer.text.trim_end(), &answer)
         }
-        DebugCommand::Sockstats(node) => {
-            let answer = context
-                .api()?
-                .post(&node.path("sockstats"), json!({}))
-                .await?;
-            context.out.result(answer.text("text").trim_end(), &answer)
+        DebugCommand::Sockstats(NodeArg { node }) => {
+            let answer = api.call(NODE_SOCKSTATS.call([&node])).await?;
+            context.out.result(answer.text.trim_end(), &answer)
         }
         DebugCommand::LogLevel(args) => {
             let seconds = match args.level {
                 LogLevel::Info => 0,
                 LogLevel::Debug => args.duration.as_secs().max(1),
             };
-            let body = json!({"component": args.component, "seconds": seconds});
-            let answer = context.api()?.post(&args.target.path("log"), body).await?;
+            let body = LogRequest {
+                component: args.component,
+                seconds: seconds.try_into().unwrap_or(u32::MAX),
+            };
+            let call = SET_NODE_LOG.call([&args.target.node]);
+            let answer = api.send(call, &body).await?;
             context.out.result("Log level set", &answer)
         }
     }

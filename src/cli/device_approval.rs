@@ -1,14 +1,13 @@
 //! The `nodes approval` commands.
 
 use clap::Subcommand;
-use serde_json::json;
+use hydrascale_api_types::device_approval::{GET_DEVICE_APPROVAL, SET_DEVICE_APPROVAL, Setting};
 
-use super::context::Context;
+use crate::context::Context;
 
-const PATH: &str = "/device-approval";
-
+/// The `nodes approval` commands.
 #[derive(Debug, Subcommand)]
-pub(super) enum ApprovalCommand {
+pub enum ApprovalCommand {
     /// Make new nodes wait for `nodes approve`; existing nodes stay approved
     On,
     /// Admit new nodes at once; nodes that already wait still need `nodes approve`
@@ -22,13 +21,13 @@ pub(super) async fn run(
     context: &mut Context<'_, '_>,
 ) -> anyhow::Result<()> {
     let api = context.api()?;
-    let set = |required: bool| api.put(PATH, json!({ "required": required }), None);
+    let set = SET_DEVICE_APPROVAL.call([]);
     let answer = match command {
-        ApprovalCommand::On => set(true).await?,
-        ApprovalCommand::Off => set(false).await?,
-        ApprovalCommand::Status => api.get(PATH).await?,
+        ApprovalCommand::On => api.send(set, &Setting { required: true }).await?,
+        ApprovalCommand::Off => api.send(set, &Setting { required: false }).await?,
+        ApprovalCommand::Status => api.call(GET_DEVICE_APPROVAL.call([])).await?,
     };
-    let setting = if answer.flag("required") { "on" } else { "off" };
+    let setting = if answer.required { "on" } else { "off" };
     let sentence = format!("Device approval is {setting}");
     context.out.result(&sentence, &answer)
 }

@@ -3,14 +3,16 @@
 use std::net::IpAddr;
 
 use clap::Subcommand;
-use serde_json::json;
+use hydrascale_api_types::dns::{
+    CREATE_DNS_RECORD, CreateRequest, DELETE_DNS_RECORDS, LIST_DNS_RECORDS, Source,
+};
 
-use super::client::escape;
-use super::context::Context;
-use super::table::Table;
+use crate::context::Context;
+use crate::table::Table;
 
+/// The `dns` commands.
 #[derive(Debug, Subcommand)]
-pub(super) enum DnsCommand {
+pub enum DnsCommand {
     /// Add a DNS record that all nodes resolve
     #[command(visible_alias = "create")]
     Add {
@@ -22,7 +24,7 @@ pub(super) enum DnsCommand {
         #[arg(short = 't', long = "type", value_name = "TYPE")]
         kind: Option<String>,
     },
-    /// List DNS records, including those of the configuration
+    /// List DNS records, including the configured records
     #[command(visible_aliases = ["ls", "show"])]
     List,
     /// Delete added DNS records
@@ -35,26 +37,35 @@ pub(super) enum DnsCommand {
     },
 }
 
-pub(super) async fn run(command: DnsCommand, context: &mut Context<'_, '_>) -> anyhow::Result<()> {
+/// Runs a command of this group.
+pub async fn run(command: DnsCommand, context: &mut Context<'_, '_>) -> anyhow::Result<()> {
+    let api = context.api()?;
     match command {
         DnsCommand::Add { name, value, kind } => {
-            let body = json!({ "name": name, "type": kind, "value": value });
-            let answer = context.api()?.post("/dns/record", body).await?;
-            context.out.result("Record added", answer.get("record"))
+            let body = CreateRequest {
+                name,
+                r#type: kind,
+                value,
+            };
+            let answer = api.send(CREATE_DNS_RECORD.call([]), &body).await?;
+            context.out.result("Record added", &answer.record)
         }
         DnsCommand::List => {
-            let answer = context.api()?.get("/dns/record").await?;
-            let records = answer.get("records");
+            let records = api.call(LIST_DNS_RECORDS.call([])).await?.records;
             let mut table = Table::new(&["Name", "Type", "Value", "Source"]);
-            for record in records.items() {
-                table.row(["name", "type", "value", "source"].map(|key| record.text(key).into()));
+            for record in &records {
+                let source = match record.source {
+                    Source::Config => "config",
+                    Source::File => "file",
+                    Source::Api => "api",
+                };
+                table.row([&record.name, &record.r#type, &record.value, source].map(Into::into));
             }
-            context.out.list(&table, records)
+            context.out.list(&table, &records)
         }
         DnsCommand::Delete { name, value } => {
-            let value = value.map(|address| address.to_string()).unwrap_or_default();
-            let path = format!("/dns/record/{}?value={}", escape(&name), escape(&value));
-            let answer = context.api()?.delete(&path).await?;
+            let call = DELETE_DNS_RECORDS.call([&name]);
+            let answer = api.call(call.optional_query("value", value)).await?;
             context.out.result("Records deleted", &answer)
         }
     }

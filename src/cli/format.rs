@@ -16,7 +16,7 @@ pub enum Format {
 
 impl Format {
     /// Returns the format with this name; unknown names select text.
-    pub(super) fn parse(name: &str) -> Self {
+    pub fn parse(name: &str) -> Self {
         match name {
             "json" => Self::Json,
             "json-line" => Self::JsonLine,

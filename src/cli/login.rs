@@ -6,25 +6,28 @@ mod server;
 
 use anyhow::Context as _;
 use clap::Args;
+use hydrascale_api_types::session::{DELETE_SESSION, GET_SESSION};
 use hydrascale_config::Environment;
 
 use self::server::Server;
-use super::client::ApiClient;
-use super::context::Context;
-use super::stored_login::StoredLogin;
-use super::time;
-use super::value::Value;
+use crate::client::ApiClient;
+use crate::context::Context;
+use crate::stored_login::StoredLogin;
+use crate::time;
+use crate::value::Value;
 
+/// Arguments of `login`.
 #[derive(Debug, Args)]
-pub(super) struct LoginArgs {
-    /// URL of the server [default: the first of cli.address, or that of the last login]
+pub struct LoginArgs {
+    /// URL of the server [default: the first of cli.address, or the URL of the last login]
     url: Option<String>,
     /// Print a code to enter on another device [default: if this host has no browser]
     #[arg(long)]
     device_code: bool,
 }
 
-pub(super) async fn login(args: LoginArgs, context: &mut Context<'_, '_>) -> anyhow::Result<()> {
+/// Logs in by single sign-on, and stores the key.
+pub async fn login(args: LoginArgs, context: &mut Context<'_, '_>) -> anyhow::Result<()> {
     let (environment, config) = (context.environment, context.client_config()?);
     let last = || Some(StoredLogin::load(environment).ok()??.server);
     let url = args
@@ -60,11 +63,11 @@ pub(super) async fn login(args: LoginArgs, context: &mut Context<'_, '_>) -> any
 }
 
 /// Revokes the stored key. The file is deleted even if the server does not answer.
-pub(super) async fn logout(context: &mut Context<'_, '_>) -> anyhow::Result<()> {
+pub async fn logout(context: &mut Context<'_, '_>) -> anyhow::Result<()> {
     let mut result = "Not logged in";
     if let Some(login) = StoredLogin::load(context.environment)? {
         let api = ApiClient::new(login.configure(context.client_config()?))?;
-        if let Err(error) = api.delete("/session").await {
+        if let Err(error) = api.call(DELETE_SESSION.call([])).await {
             context
                 .out
                 .note(&format!("warning: the key was not revoked: {error}"));
@@ -78,22 +81,23 @@ pub(super) async fn logout(context: &mut Context<'_, '_>) -> anyhow::Result<()> 
         .result(result, &Value::object(&[("Result", result)]))
 }
 
-pub(super) async fn whoami(context: &mut Context<'_, '_>) -> anyhow::Result<()> {
+/// Shows the caller and its permissions.
+pub async fn whoami(context: &mut Context<'_, '_>) -> anyhow::Result<()> {
     show_session(&ApiClient::new(context.api_config()?)?, context).await
 }
 
 async fn show_session(api: &ApiClient, context: &mut Context<'_, '_>) -> anyhow::Result<()> {
-    let session = api.get("/session").await?;
-    let mut permissions = session.texts("permissions").join(", ");
+    let session = api.call(GET_SESSION.call([])).await?;
+    let mut permissions = session.permissions.join(", ");
     if permissions.is_empty() {
         permissions.push_str("none");
     }
     let facts = [
         ("Server:", api.addresses()),
-        ("Caller:", session.text("actor")),
-        ("Role:", session.text("role")),
+        ("Caller:", session.actor.clone()),
+        ("Role:", session.role.clone().unwrap_or_default()),
         ("Permissions:", permissions),
-        ("Expiration:", time::shown(&session, "expiration")),
+        ("Expiration:", time::shown(session.expiration)),
     ];
     let facts = facts.iter().filter(|(_, value)| !value.is_empty());
     let lines: Vec<String> = facts

@@ -4,21 +4,32 @@ mod list;
 
 use anyhow::ensure;
 use clap::{Args, Subcommand};
+use hydrascale_api_types::logins::REGISTER_NODE;
+use hydrascale_api_types::nodes::{
+    APPROVE_NODE, BACKFILL_NODE_IPS, DELETE_NODE, EXPIRE_NODE, ExpireRequest, GET_NODE, LIST_NODES,
+    MOVE_NODE, MoveRequest, NodeResponse, RENAME_NODE, RoutesRequest, SET_APPROVED_ROUTES,
+    SET_TAGS, TagsRequest,
+};
+use hydrascale_api_types::{Call, NoBody};
 use hydrascale_core::types::Timestamp;
-use serde_json::json;
+use hydrascale_net::clock;
+use serde::Serialize;
 
-use self::list::ListArgs;
-use super::args::Spelling;
-use super::attributes::{self, AttributesCommand, Group};
-use super::client::escape;
-use super::context::Context;
-use super::device_approval::{self, ApprovalCommand};
-use super::table::Table;
-use super::value::Value;
-use super::{time, users};
+use crate::args::Spelling;
+use crate::attributes::{self, Group};
+use crate::context::Context;
+use crate::device_approval;
+use crate::table::Table;
+use crate::users;
+use crate::value::Value;
 
+pub use self::list::ListArgs;
+pub use crate::attributes::{AttributeArgs, AttributesCommand};
+pub use crate::device_approval::ApprovalCommand;
+
+/// The `nodes` commands.
 #[derive(Debug, Subcommand)]
-pub(super) enum NodesCommand {
+pub enum NodesCommand {
     /// List nodes
     #[command(visible_aliases = ["ls", "show"])]
     List(ListArgs),
@@ -36,6 +47,7 @@ pub(super) enum NodesCommand {
     Expire(ExpireArgs),
     /// Rename a node
     Rename {
+        /// Node to change.
         #[command(flatten)]
         node: NodeArgs,
         /// New name, which must be a DNS label
@@ -44,6 +56,7 @@ pub(super) enum NodesCommand {
     /// Give a node to another user
     #[command(visible_alias = "mv")]
     Move {
+        /// Node to change.
         #[command(flatten)]
         node: NodeArgs,
         /// Name or id of the new owner
@@ -56,6 +69,7 @@ pub(super) enum NodesCommand {
     /// Set the tags of a node
     #[command(visible_aliases = ["tags", "t"])]
     Tag {
+        /// Node to change.
         #[command(flatten)]
         node: NodeArgs,
         /// Complete list of the node's tags, separated by commas
@@ -69,6 +83,7 @@ pub(super) enum NodesCommand {
     Approval(ApprovalCommand),
     /// Set the approved routes of a node
     ApproveRoutes {
+        /// Node to change.
         #[command(flatten)]
         node: NodeArgs,
         /// Complete list of the node's approved routes, separated by commas [default: none]
@@ -85,8 +100,9 @@ pub(super) enum NodesCommand {
     Backfillips,
 }
 
+/// Arguments of `nodes register`.
 #[derive(Debug, Args)]
-pub(super) struct RegisterArgs {
+pub struct RegisterArgs {
     /// User who will own the node
     #[arg(short, long, short_alias = 'n', alias = "namespace")]
     user: String,
@@ -95,15 +111,17 @@ pub(super) struct RegisterArgs {
     key: String,
 }
 
+/// Selection of a node by id.
 #[derive(Debug, Args)]
-pub(super) struct NodeArgs {
+pub struct NodeArgs {
     /// Id of the node
     #[arg(short, long)]
     identifier: u64,
 }
 
+/// Arguments of `nodes expire`.
 #[derive(Debug, Args)]
-pub(super) struct ExpireArgs {
+pub struct ExpireArgs {
     #[command(flatten)]
     node: NodeArgs,
     /// Expiry time in RFC 3339 format [default: now]
@@ -114,7 +132,8 @@ pub(super) struct ExpireArgs {
     disable: bool,
 }
 
-pub(super) async fn run(
+/// Runs a command of this group.
+pub async fn run(
     command: NodesCommand,
     spelling: Spelling,
     context: &mut Context<'_, '_>,
@@ -129,29 +148,34 @@ pub(super) async fn run(
         NodesCommand::Register(args) => register(args, noun, context).await,
         NodesCommand::Expire(args) => expire(args, noun, context).await,
         NodesCommand::Rename { node, new_name } => {
-            let path = format!("/node/{}/rename/{}", node.identifier, escape(&new_name));
-            update(context, &path, json!({}), &format!("{noun} renamed")).await
+            let call = RENAME_NODE.call([&node.identifier, &new_name]);
+            update(context, call, &NoBody, &format!("{noun} renamed")).await
         }
         NodesCommand::Move { node, user } => {
             let user = users::find_id(context.api()?, &user).await?;
-            let path = format!("/node/{}/user", node.identifier);
-            let body = json!({ "user": user });
-            update(context, &path, body, "Node moved to another user").await
+            let call = MOVE_NODE.call([&node.identifier]);
+            let body = MoveRequest {
+                user: Some(user.into()),
+            };
+            update(context, call, &body, "Node moved to another user").await
         }
         NodesCommand::Delete(node) => delete(node.identifier, context).await,
         NodesCommand::Tag { node, tags } => {
-            let path = format!("/node/{}/tags", node.identifier);
-            let body = json!({ "tags": tags });
-            update(context, &path, body, &format!("{noun} updated")).await
+            let call = SET_TAGS.call([&node.identifier]);
+            let body = TagsRequest { tags: Some(tags) };
+            update(context, call, &body, &format!("{noun} updated")).await
         }
         NodesCommand::Approve(node) => {
-            let path = format!("/node/{}/approve", node.identifier);
-            update(context, &path, json!({}), "Node approved").await
+            let call = APPROVE_NODE.call([&node.identifier]);
+            update(context, call, &NoBody, "Node approved").await
         }
         NodesCommand::Approval(command) => device_approval::run(command, context).await,
         NodesCommand::ApproveRoutes { node, routes } => {
-            let path = format!("/node/{}/approve_routes", node.identifier);
-            update(context, &path, json!({ "routes": routes }), "Node updated").await
+            let call = SET_APPROVED_ROUTES.call([&node.identifier]);
+            let body = RoutesRequest {
+                routes: Some(routes),
+            };
+            update(context, call, &body, "Node updated").await
         }
         NodesCommand::Attributes(command) => attributes::run(Group::Node, command, context).await,
         NodesCommand::Posture(command) => attributes::run(Group::Posture, command, context).await,
@@ -159,31 +183,27 @@ pub(super) async fn run(
     }
 }
 
-async fn update(
+async fn update<Q: Serialize>(
     context: &mut Context<'_, '_>,
-    path: &str,
-    body: serde_json::Value,
+    call: Call<Q, NodeResponse>,
+    body: &Q,
     sentence: &str,
 ) -> anyhow::Result<()> {
-    let answer = context.api()?.post(path, body).await?;
-    context.out.result(sentence, answer.get("node"))
+    let answer = context.api()?.send(call, body).await?;
+    context.out.result(sentence, &answer.node)
 }
 
 async fn list_routes(id: Option<u64>, context: &mut Context<'_, '_>) -> anyhow::Result<()> {
-    let answer = context.api()?.get("/node").await?;
-    let wanted = |node: &&Value| {
-        let lists = ["approvedRoutes", "availableRoutes", "subnetRoutes"];
-        let any = lists.iter().any(|list| !node.get(list).items().is_empty());
-        any && id.is_none_or(|id| id == 0 || node.text("id") == id.to_string())
-    };
-    let nodes = answer
-        .get("nodes")
-        .items()
-        .iter()
-        .filter(wanted)
-        .cloned()
-        .collect();
-    let nodes = Value::List(nodes);
+    let mut nodes = context.api()?.call(LIST_NODES.call([])).await?.nodes;
+    nodes.retain(|node| {
+        let lists = [
+            &node.approved_routes,
+            &node.available_routes,
+            &node.subnet_routes,
+        ];
+        let has_routes = lists.iter().any(|list| !list.is_empty());
+        has_routes && id.is_none_or(|id| id == 0 || node.id == id)
+    });
     let mut table = Table::new(&[
         "ID",
         "Hostname",
@@ -191,13 +211,13 @@ async fn list_routes(id: Option<u64>, context: &mut Context<'_, '_>) -> anyhow::
         "Available",
         "Serving (Primary)",
     ]);
-    for node in nodes.items() {
+    for node in &nodes {
         table.row([
-            node.text("id").into(),
-            node.text("givenName").into(),
-            node.texts("approvedRoutes").join("\n").into(),
-            node.texts("availableRoutes").join("\n").into(),
-            node.texts("subnetRoutes").join("\n").into(),
+            node.id.to_string().into(),
+            node.given_name.as_str().into(),
+            node.approved_routes.join("\n").into(),
+            node.available_routes.join("\n").into(),
+            node.subnet_routes.join("\n").into(),
         ]);
     }
     // Not `Output::list`: an empty result is an empty list in every version of headscale.
@@ -219,40 +239,39 @@ async fn register(
     context
         .out
         .note("notice: nodes register is deprecated: use auth register");
-    let path = format!(
-        "/node/register?user={}&key={}",
-        escape(&args.user),
-        escape(&args.key)
-    );
-    let answer = context.api()?.post(&path, json!({})).await?;
-    let node = answer.get("node");
-    context.out.result(
-        &format!("{noun} {} registered", node.text("givenName")),
-        node,
-    )
+    let call = REGISTER_NODE
+        .call([])
+        .query("user", args.user)
+        .query("key", args.key);
+    let node = context.api()?.call(call).await?.node;
+    let sentence = format!("{noun} {} registered", node.given_name);
+    context.out.result(&sentence, &node)
 }
 
 async fn expire(args: ExpireArgs, noun: &str, context: &mut Context<'_, '_>) -> anyhow::Result<()> {
-    let (body, outcome) = match (args.expiry, args.disable) {
-        (_, true) => (json!({"disableExpiry": true}), "expiry disabled"),
-        (Some(at), false) if at <= time::now() => (json!({ "expiry": at }), "expired"),
-        (Some(at), false) => (json!({ "expiry": at }), "expiration updated"),
-        (None, false) => (json!({}), "expired"),
+    let outcome = match args.expiry {
+        _ if args.disable => "expiry disabled",
+        Some(at) if at > clock::now() => "expiration updated",
+        Some(_) | None => "expired",
     };
-    let path = format!("/node/{}/expire", args.node.identifier);
-    update(context, &path, body, &format!("{noun} {outcome}")).await
+    let body = ExpireRequest {
+        expiry: args.expiry.filter(|_| !args.disable),
+        disable_expiry: args.disable.then_some(true),
+    };
+    let call = EXPIRE_NODE.call([&args.node.identifier]);
+    update(context, call, &body, &format!("{noun} {outcome}")).await
 }
 
 async fn delete(id: u64, context: &mut Context<'_, '_>) -> anyhow::Result<()> {
-    let answer = context.api()?.get(&format!("/node/{id}")).await?;
-    let name = answer.get("node").text("givenName");
+    let answer = context.api()?.call(GET_NODE.call([&id])).await?;
+    let name = answer.node.given_name;
     if !context.confirm(
         &format!("Do you want to remove the node {name}?"),
         "Node not deleted",
     )? {
         return Ok(());
     }
-    context.api()?.delete(&format!("/node/{id}")).await?;
+    context.api()?.call(DELETE_NODE.call([&id])).await?;
     context.out.result(
         "Node deleted",
         &Value::object(&[("Result", "Node deleted")]),
@@ -265,11 +284,9 @@ async fn backfill(context: &mut Context<'_, '_>) -> anyhow::Result<()> {
     if !context.confirm(question, "Addresses not changed")? {
         return Ok(());
     }
-    let answer = context
-        .api()?
-        .post("/node/backfillips?confirmed=true", json!({}))
-        .await?;
-    let mut lines = answer.texts("changes");
+    let call = BACKFILL_NODE_IPS.call([]).query("confirmed", true);
+    let answer = context.api()?.call(call).await?;
+    let mut lines = answer.changes.clone();
     lines.push("Node IPs backfilled successfully".to_owned());
     context.out.result(&lines.join("\n"), &answer)
 }

@@ -2,19 +2,23 @@
 
 use anyhow::ensure;
 use clap::Subcommand;
+use hydrascale_api_types::v2::OWN_TAILNET;
+use hydrascale_api_types::v2::keys::{
+    CREATE_KEY, DELETE_KEY, GET_KEY, KeyJson, KeyRequest, LIST_KEYS,
+};
 use hydrascale_config::OutputForm;
-use serde_json::json;
 
-use super::client::escape;
-use super::context::Context;
-use super::table::Table;
-use super::time;
-use super::value::Value;
+use crate::context::Context;
+use crate::table::Table;
+use crate::time;
+use crate::value::Value;
 
-const KEYS: &str = "/api/v2/tailnet/-/keys";
+/// Key type of OAuth clients.
+const KEY_TYPE: &str = "client";
 
+/// The `oauth-clients` commands.
 #[derive(Debug, Subcommand)]
-pub(super) enum OauthClientsCommand {
+pub enum OauthClientsCommand {
     /// Create an OAuth client; its secret is shown only once
     #[command(visible_aliases = ["c", "new"])]
     Create {
@@ -47,7 +51,8 @@ pub(super) enum OauthClientsCommand {
     },
 }
 
-pub(super) async fn run(
+/// Runs a command of this group.
+pub async fn run(
     command: OauthClientsCommand,
     context: &mut Context<'_, '_>,
 ) -> anyhow::Result<()> {
@@ -60,26 +65,38 @@ pub(super) async fn run(
             tags,
             description,
         } => {
-            let body = json!({
-                "keyType": "client", "scopes": scopes, "tags": tags, "description": description,
-            });
-            let made = context.api()?.post(KEYS, body).await?;
+            let body = KeyRequest {
+                key_type: Some(KEY_TYPE.to_owned()),
+                scopes: Some(scopes),
+                tags: Some(tags),
+                description,
+                ..KeyRequest::default()
+            };
+            let made = context
+                .api()?
+                .send(CREATE_KEY.call([&OWN_TAILNET]), &body)
+                .await?;
             let text = format!(
                 "OAuth client {} created.\nSecret (shown once, store it now): {}",
-                made.text("id"),
-                made.text("key")
+                made.id,
+                made.key.as_deref().unwrap_or_default()
             );
             context.out.result(&text, &made)
         }
         OauthClientsCommand::List => list(context).await,
         OauthClientsCommand::Delete { id } => {
-            let path = format!("{KEYS}/{}", escape(&id));
-            let key = context.api()?.get(&path).await?;
+            let key = context
+                .api()?
+                .call(GET_KEY.call([&OWN_TAILNET, &id]))
+                .await?;
             ensure!(
                 is_client(&key),
                 "{id} is not the id of an OAuth client: see `oauth-clients list`"
             );
-            context.api()?.delete(&path).await?;
+            context
+                .api()?
+                .call(DELETE_KEY.call([&OWN_TAILNET, &id]))
+                .await?;
             context.out.result(
                 &format!("OAuth client {id} deleted"),
                 &Value::object(&[("id", &id)]),
@@ -89,22 +106,22 @@ pub(super) async fn run(
 }
 
 async fn list(context: &mut Context<'_, '_>) -> anyhow::Result<()> {
-    let answer = context.api()?.get(KEYS).await?;
-    let mut clients = answer.get("keys").items().to_vec();
+    let answer = context.api()?.call(LIST_KEYS.call([&OWN_TAILNET])).await?;
+    let mut clients = answer.keys;
     clients.retain(is_client);
     let mut table = Table::new(&["ID", "Scopes", "Tags", "Description", "Created"]);
     for client in &clients {
         table.row([
-            client.text("id").into(),
-            client.texts("scopes").join(",").into(),
-            client.texts("tags").join(",").into(),
-            client.text("description").into(),
-            time::shown(client, "created").into(),
+            client.id.as_str().into(),
+            client.scopes.join(",").into(),
+            client.tags.join(",").into(),
+            client.description.as_str().into(),
+            time::shown(client.created).into(),
         ]);
     }
-    context.out.list(&table, &Value::List(clients))
+    context.out.list(&table, &clients)
 }
 
-fn is_client(key: &Value) -> bool {
-    key.text("keyType") == "client"
+fn is_client(key: &KeyJson) -> bool {
+    key.key_type == KEY_TYPE
 }

@@ -9,11 +9,11 @@ use hydrascale_config::OutputForm;
 use serde::Serialize;
 use serde_json::ser::PrettyFormatter;
 
-use super::format::Format;
-use super::progress::Progress;
-use super::protobuf;
-use super::table::Table;
-use super::value::Value;
+use crate::format::Format;
+use crate::progress::Progress;
+use crate::protobuf;
+use crate::table::Table;
+use crate::value::Value;
 
 /// Streams that commands print to and read from.
 pub struct Output<'a> {
@@ -51,7 +51,8 @@ impl<'a> Output<'a> {
         self.show_progress = show_progress;
     }
 
-    pub(super) const fn set_format(&mut self, format: Format) {
+    /// Sets the format of results and errors.
+    pub const fn set_format(&mut self, format: Format) {
         self.format = format;
     }
 
@@ -66,7 +67,7 @@ impl<'a> Output<'a> {
     }
 
     /// Prints text unchanged.
-    pub(super) fn text(&mut self, text: impl Display) -> anyhow::Result<()> {
+    pub fn text(&mut self, text: impl Display) -> anyhow::Result<()> {
         write!(self.out, "{text}").context("cannot write to standard output")
     }
 
@@ -78,48 +79,48 @@ impl<'a> Output<'a> {
     }
 
     /// Returns the display for the progress of a long operation.
-    pub(super) fn progress(&mut self) -> Progress<'_> {
+    pub fn progress(&mut self) -> Progress<'_> {
         let (_, progress) = self.raw();
         progress
     }
 
     /// Prints bytes unchanged.
-    pub(super) fn bytes(&mut self, bytes: &[u8]) -> anyhow::Result<()> {
+    pub fn bytes(&mut self, bytes: &[u8]) -> anyhow::Result<()> {
         self.out
             .write_all(bytes)
             .context("cannot write to standard output")
     }
 
     /// Prints a result: `sentence` in text format, else `value`.
-    pub(super) fn result(&mut self, sentence: &str, value: &Value) -> anyhow::Result<()> {
+    pub fn result(&mut self, sentence: &str, value: &impl Serialize) -> anyhow::Result<()> {
         match self.format {
             Format::Human => self.text(format_args!("{sentence}\n")),
-            Format::Json | Format::JsonLine | Format::Yaml => self.machine(value),
+            Format::Json | Format::JsonLine | Format::Yaml => self.machine(&Value::of(value)?),
         }
     }
 
     /// Prints `text` without a line break in text format, else `value`.
-    pub(super) fn text_or(&mut self, text: &str, value: &Value) -> anyhow::Result<()> {
+    pub fn text_or(&mut self, text: &str, value: &impl Serialize) -> anyhow::Result<()> {
         match self.format {
             Format::Human => self.text(text),
-            Format::Json | Format::JsonLine | Format::Yaml => self.machine(value),
+            Format::Json | Format::JsonLine | Format::Yaml => self.machine(&Value::of(value)?),
         }
     }
 
-    /// Prints a list from a response: `table` in text format, else `value`. headscale up to 0.29
+    /// Prints a list from a response: `table` in text format, else `items`. headscale up to 0.29
     /// prints an empty one as null in JSON, which its scripts compare with.
-    pub(super) fn list(&mut self, table: &Table, value: &Value) -> anyhow::Result<()> {
+    pub(super) fn list(&mut self, table: &Table, items: &[impl Serialize]) -> anyhow::Result<()> {
         match self.format {
             Format::Human => {
                 let text = table.render(self.color);
                 self.text(format_args!("{text}\n"))
             }
             Format::Json | Format::JsonLine
-                if self.form == OutputForm::Protobuf && value.items().is_empty() =>
+                if self.form == OutputForm::Protobuf && items.is_empty() =>
             {
                 self.machine(&Value::Null)
             }
-            Format::Json | Format::JsonLine | Format::Yaml => self.machine(value),
+            Format::Json | Format::JsonLine | Format::Yaml => self.machine(&Value::of(&items)?),
         }
     }
 
@@ -132,13 +133,13 @@ impl<'a> Output<'a> {
     }
 
     /// Prints a message to the error stream, in addition to the result.
-    pub(super) fn note(&mut self, text: &str) {
+    pub fn note(&mut self, text: &str) {
         // A failure cannot be reported if this stream is closed too.
         let _ = writeln!(self.err, "{text}");
     }
 
     /// Prints the error of a command.
-    pub(super) fn error(&mut self, message: &str) {
+    pub fn error(&mut self, message: &str) {
         let text = match self.format {
             Format::Human => format!("Error: {message}\n"),
             Format::Json | Format::JsonLine | Format::Yaml => {
@@ -153,7 +154,7 @@ impl<'a> Output<'a> {
     }
 
     /// Prints clap's message on invalid arguments as an error of one line.
-    pub(super) fn usage_error(&mut self, rendered: &str) {
+    pub fn usage_error(&mut self, rendered: &str) {
         let lines = rendered.lines().take_while(|line| !line.trim().is_empty());
         let sentence = lines.map(str::trim).collect::<Vec<_>>().join(" ");
         let sentence = sentence.strip_prefix("error: ").unwrap_or(&sentence);
@@ -177,7 +178,7 @@ impl<'a> Output<'a> {
     }
 
     /// Asks a question. Returns true for `y`, `yes` and `sure` in any case, else false.
-    pub(super) fn confirm(&mut self, question: &str) -> anyhow::Result<bool> {
+    pub fn confirm(&mut self, question: &str) -> anyhow::Result<bool> {
         write!(self.err, "{question} [y/n] ")?;
         self.err.flush()?;
         let mut answer = String::new();

@@ -6,31 +6,40 @@ use std::path::Path;
 
 use anyhow::{Context as _, bail};
 use clap::{Args, Subcommand};
+use hydrascale_api_types::policy::{
+    CHECK_POLICY, GET_POLICY, GET_POLICY_VERSION, LIST_POLICY_VERSIONS, PolicyRequest,
+    PolicyVersionJson, ROLL_BACK_POLICY, RollbackRequest, SET_POLICY,
+};
 use hydrascale_core::state::POLICY_BYTES_MAX;
-use serde_json::json;
 use similar::TextDiff;
 
-use super::context::Context;
-use super::table::Table;
-use super::time;
-use super::value::Value;
+use crate::context::Context;
+use crate::table::Table;
+use crate::time;
+use crate::value::Value;
 
+pub use self::explain::ExplainArgs;
+
+/// The `policy` commands.
 #[derive(Debug, Subcommand)]
-pub(super) enum PolicyCommand {
+pub enum PolicyCommand {
     /// Print the current policy
     #[command(visible_aliases = ["show", "view", "fetch"])]
     Get {
         /// Print this version instead, as numbered by `policy history`
         #[arg(long, value_name = "VERSION")]
         version: Option<u64>,
+        /// Refused flag of headscale.
         #[command(flatten)]
         direct: DirectArgs,
     },
     /// Replace the policy if the new one is valid and its tests pass
     #[command(visible_aliases = ["put", "update"])]
     Set {
+        /// New policy.
         #[command(flatten)]
         file: FileArgs,
+        /// Refused flag of headscale.
         #[command(flatten)]
         direct: DirectArgs,
         /// Replace only the policy with this ETag, as shown by `policy history`
@@ -42,6 +51,7 @@ pub(super) enum PolicyCommand {
         /// Policy file, or - for standard input [default: the current policy]
         #[arg(short, long, value_name = "FILE")]
         file: Option<String>,
+        /// Refused flag of headscale.
         #[command(flatten)]
         direct: DirectArgs,
     },
@@ -50,7 +60,7 @@ pub(super) enum PolicyCommand {
     /// Show the differences between two versions, or between the current policy and a file
     Diff(DiffArgs),
     /// Explain which rules allow a connection, and which nearly match
-    Explain(explain::ExplainArgs),
+    Explain(ExplainArgs),
     /// Restore an older version of the policy
     Rollback {
         /// Version to restore [default: the previous version]
@@ -58,8 +68,9 @@ pub(super) enum PolicyCommand {
     },
 }
 
+/// File with a policy.
 #[derive(Debug, Args)]
-pub(super) struct FileArgs {
+pub struct FileArgs {
     /// Policy file in HuJSON, or in the YAML format of headscale 0.22; - for standard input
     #[arg(short, long, value_name = "FILE")]
     file: String,
@@ -67,7 +78,7 @@ pub(super) struct FileArgs {
 
 /// headscale's flag for access to the database while the server is stopped.
 #[derive(Debug, Args)]
-pub(super) struct DirectArgs {
+pub struct DirectArgs {
     #[arg(long, hide = true, alias = "bypass-grpc-and-access-database-directly")]
     bypass_server_and_access_database_directly: bool,
 }
@@ -84,8 +95,9 @@ impl DirectArgs {
     }
 }
 
+/// Arguments of `policy diff`.
 #[derive(Debug, Args)]
-pub(super) struct DiffArgs {
+pub struct DiffArgs {
     /// Old version [default: the version before TO]
     #[arg(conflicts_with = "file")]
     from: Option<u64>,
@@ -97,10 +109,8 @@ pub(super) struct DiffArgs {
     file: Option<String>,
 }
 
-pub(super) async fn run(
-    command: PolicyCommand,
-    context: &mut Context<'_, '_>,
-) -> anyhow::Result<()> {
+/// Runs a command of this group.
+pub async fn run(command: PolicyCommand, context: &mut Context<'_, '_>) -> anyhow::Result<()> {
     match command {
         PolicyCommand::Get { version, direct } => {
             direct.refuse()?;
@@ -114,10 +124,15 @@ pub(super) async fn run(
         } => {
             direct.refuse()?;
             let text = read(context, &file.file)?;
-            let body = json!({ "policy": text, "author": context.user_name() });
+            let body = PolicyRequest {
+                policy: text,
+                author: context.user_name(),
+            };
             let api = context.api()?;
-            let answer = api.put("/policy", body, if_match.as_deref()).await?;
-            context.warn(&answer);
+            let answer = api
+                .send_if(&SET_POLICY.call([]), &body, if_match.as_deref())
+                .await?;
+            context.warn(&answer.warnings);
             context.out.result("Policy updated.", &answer)
         }
         PolicyCommand::Check { file, direct } => {
@@ -144,48 +159,47 @@ fn read(context: &mut Context<'_, '_>, file: &str) -> anyhow::Result<String> {
 async fn check(file: Option<&str>, context: &mut Context<'_, '_>) -> anyhow::Result<()> {
     let text = match file {
         Some(file) => read(context, file)?,
-        None => context.api()?.get("/policy").await?.text("policy"),
+        None => context.api()?.call(GET_POLICY.call([])).await?.policy,
     };
-    let body = json!({ "policy": text });
-    let answer = context.api()?.post("/policy/check", body).await?;
-    context.warn(&answer);
+    let body = PolicyRequest {
+        policy: text,
+        author: None,
+    };
+    let answer = context.api()?.send(CHECK_POLICY.call([]), &body).await?;
+    context.warn(&answer.warnings);
     context.out.result("Policy is valid", &answer)
 }
 
 /// Returns the text of a version, or of the current policy.
 async fn fetch(context: &mut Context<'_, '_>, version: Option<u64>) -> anyhow::Result<String> {
-    let path = version.map_or_else(
-        || "/policy".to_owned(),
-        |version| format!("/policy/history/{version}"),
-    );
-    let answer = context.api()?.get(&path).await?;
-    context.warn(&answer);
-    Ok(answer.text("policy"))
+    let call = match version {
+        Some(version) => GET_POLICY_VERSION.call([&version]),
+        None => GET_POLICY.call([]),
+    };
+    let answer = context.api()?.call(call).await?;
+    context.warn(&answer.warnings);
+    Ok(answer.policy)
 }
 
 async fn history(context: &mut Context<'_, '_>) -> anyhow::Result<()> {
-    let answer = context.api()?.get("/policy/history").await?;
-    let versions = answer.get("versions");
+    let versions = versions(context).await?;
     let mut table = Table::new(&["Version", "Set at", "Author", "Bytes", "ETag"]);
-    for version in versions.items() {
+    for version in &versions {
         table.row([
-            version.text("version").into(),
-            time::shown(version, "updatedAt").into(),
-            version.text("author").into(),
-            version.text("bytes").into(),
-            version.text("etag").into(),
+            version.version.to_string().into(),
+            time::shown(version.updated_at).into(),
+            version.author.as_str().into(),
+            version.bytes.to_string().into(),
+            version.etag.as_str().into(),
         ]);
     }
-    context.out.list(&table, versions)
+    context.out.list(&table, &versions)
 }
 
-/// Returns the stored versions, newest first, with their ETags.
-async fn versions(context: &mut Context<'_, '_>) -> anyhow::Result<Vec<(u64, String)>> {
-    let answer = context.api()?.get("/policy/history").await?;
-    let versions = answer.get("versions").items().iter();
-    Ok(versions
-        .filter_map(|version| Some((version.text("version").parse().ok()?, version.text("etag"))))
-        .collect())
+/// Returns the stored versions, newest first.
+async fn versions(context: &mut Context<'_, '_>) -> anyhow::Result<Vec<PolicyVersionJson>> {
+    let history = context.api()?.call(LIST_POLICY_VERSIONS.call([])).await?;
+    Ok(history.versions)
 }
 
 async fn diff(args: DiffArgs, context: &mut Context<'_, '_>) -> anyhow::Result<()> {
@@ -195,11 +209,11 @@ async fn diff(args: DiffArgs, context: &mut Context<'_, '_>) -> anyhow::Result<(
         return show(context, ("current", &old), (file, &new));
     }
     let kept = versions(context).await?;
-    let newest = || kept.first().map(|(version, _)| *version);
+    let newest = || kept.first().map(|stored| stored.version);
     let Some(to) = args.to.or_else(newest) else {
         bail!("no policy has been set yet");
     };
-    let versions = kept.iter().map(|(version, _)| *version);
+    let versions = kept.iter().map(|stored| stored.version);
     let before = || versions.filter(|version| *version < to).max();
     let Some(from) = args.from.or_else(before) else {
         bail!("version {to} is the oldest stored version: it has no predecessor to compare");
@@ -220,16 +234,24 @@ fn show(context: &mut Context<'_, '_>, old: (&str, &str), new: (&str, &str)) -> 
 
 async fn rollback(version: Option<u64>, context: &mut Context<'_, '_>) -> anyhow::Result<()> {
     let kept = versions(context).await?;
-    let Some((present, etag)) = kept.first() else {
+    let Some(current) = kept.first() else {
         bail!("no policy has been set yet");
     };
-    let Some(version) = version.or_else(|| kept.get(1).map(|(version, _)| *version)) else {
-        bail!("version {present} is the only stored version: there is no earlier one to restore");
+    let Some(version) = version.or_else(|| kept.get(1).map(|stored| stored.version)) else {
+        bail!(
+            "version {} is the only stored version: there is no earlier one to restore",
+            current.version
+        );
     };
-    let body = json!({ "version": version, "author": context.user_name() });
+    let body = RollbackRequest {
+        version: version.into(),
+        author: context.user_name(),
+    };
     let api = context.api()?;
-    let answer = api.post_if("/policy/rollback", body, etag).await?;
-    context.warn(&answer);
+    let answer = api
+        .send_if(&ROLL_BACK_POLICY.call([]), &body, Some(&current.etag))
+        .await?;
+    context.warn(&answer.warnings);
     let sentence = format!("Policy rolled back to version {version}.");
     context.out.result(&sentence, &answer)
 }

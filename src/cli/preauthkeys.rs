@@ -4,17 +4,21 @@ use std::time::Duration;
 
 use anyhow::{Context as _, bail};
 use clap::{Args, Subcommand};
-use serde_json::json;
+use hydrascale_api_types::PreAuthKeyJson;
+use hydrascale_api_types::preauthkeys::{
+    CREATE_PRE_AUTH_KEY, CreateRequest, DELETE_PRE_AUTH_KEY, EXPIRE_PRE_AUTH_KEY, ExpireRequest,
+    LIST_PRE_AUTH_KEYS,
+};
+use hydrascale_config::parse_prometheus_duration;
 
-use super::args::parse_duration;
-use super::client::ApiClient;
-use super::context::Context;
-use super::table::Table;
-use super::value::Value;
-use super::{time, users};
+use crate::client::ApiClient;
+use crate::context::Context;
+use crate::table::Table;
+use crate::{time, users};
 
+/// The `preauthkeys` commands.
 #[derive(Debug, Subcommand)]
-pub(super) enum PreauthkeysCommand {
+pub enum PreauthkeysCommand {
     /// Create a pre-auth key; it is shown only once
     #[command(visible_aliases = ["c", "new"])]
     Create(CreateArgs),
@@ -33,8 +37,9 @@ pub(super) enum PreauthkeysCommand {
     Delete(KeyArgs),
 }
 
+/// Arguments of `preauthkeys create`.
 #[derive(Debug, Args)]
-pub(super) struct CreateArgs {
+pub struct CreateArgs {
     /// User who will own the nodes (id or name)
     #[arg(short, long, short_alias = 'n', alias = "namespace")]
     user: Option<String>,
@@ -48,15 +53,16 @@ pub(super) struct CreateArgs {
     #[arg(long, alias = "preauthorized")]
     preapproved: bool,
     /// Lifetime of the key, such as 30m, 24h or 90d
-    #[arg(short, long, default_value = "1h", value_parser = parse_duration)]
+    #[arg(short, long, default_value = "1h", value_parser = parse_prometheus_duration)]
     expiration: Duration,
     /// Tags of the nodes, separated by commas; tagged nodes have no user as their owner
     #[arg(long, value_delimiter = ',')]
     tags: Vec<String>,
 }
 
+/// Selection of a pre-auth key.
 #[derive(Debug, Args)]
-pub(super) struct KeyArgs {
+pub struct KeyArgs {
     /// Id of the key
     #[arg(short, long, conflicts_with = "key")]
     id: Option<u64>,
@@ -67,27 +73,26 @@ pub(super) struct KeyArgs {
     key: Option<String>,
 }
 
-pub(super) async fn run(
-    command: PreauthkeysCommand,
-    context: &mut Context<'_, '_>,
-) -> anyhow::Result<()> {
+/// Runs a command of this group.
+pub async fn run(command: PreauthkeysCommand, context: &mut Context<'_, '_>) -> anyhow::Result<()> {
     match command {
         PreauthkeysCommand::Create(args) => create(args, context).await,
         PreauthkeysCommand::List { user } => list(user, context).await,
         PreauthkeysCommand::Expire(which) => {
             let id = find(context.api()?, &which).await?;
+            let body = ExpireRequest {
+                id: Some(id.into()),
+            };
             let answer = context
                 .api()?
-                .post("/preauthkey/expire", json!({ "id": id }))
+                .send(EXPIRE_PRE_AUTH_KEY.call([]), &body)
                 .await?;
             context.out.result("Key expired", &answer)
         }
         PreauthkeysCommand::Delete(which) => {
             let id = find(context.api()?, &which).await?;
-            let answer = context
-                .api()?
-                .delete(&format!("/preauthkey?id={id}"))
-                .await?;
+            let call = DELETE_PRE_AUTH_KEY.call([]).query("id", id);
+            let answer = context.api()?.call(call).await?;
             context.out.result("Key deleted", &answer)
         }
     }
@@ -99,23 +104,26 @@ async fn create(mut args: CreateArgs, context: &mut Context<'_, '_>) -> anyhow::
         Some(user) => Some(users::find_id(context.api()?, user).await?),
         None => None,
     };
-    let body = json!({
-        "user": user, "reusable": args.reusable, "ephemeral": args.ephemeral,
-        "lifetimeMs": time::lifetime_ms(args.expiration), "aclTags": args.tags,
-        "preapproved": args.preapproved,
-    });
-    let made = context.api()?.post("/preauthkey", body).await?;
-    let key = made.get("preAuthKey");
-    context.out.result(&key.text("key"), key)
+    let body = CreateRequest {
+        user: user.map(Into::into),
+        reusable: Some(args.reusable),
+        ephemeral: Some(args.ephemeral),
+        preapproved: Some(args.preapproved),
+        expiration: None,
+        lifetime_ms: Some(time::lifetime_ms(args.expiration)),
+        acl_tags: Some(args.tags),
+    };
+    let call = CREATE_PRE_AUTH_KEY.call([]);
+    let key = context.api()?.send(call, &body).await?.pre_auth_key;
+    context.out.result(&key.key, &key)
 }
 
 async fn list(user: Option<String>, context: &mut Context<'_, '_>) -> anyhow::Result<()> {
-    let query = match &user {
-        Some(user) => format!("?user={}", users::find_id(context.api()?, user).await?),
-        None => String::new(),
-    };
-    let answer = context.api()?.get(&format!("/preauthkey{query}")).await?;
-    let keys = answer.get("preAuthKeys");
+    let mut call = LIST_PRE_AUTH_KEYS.call([]);
+    if let Some(user) = &user {
+        call = call.query("user", users::find_id(context.api()?, user).await?);
+    }
+    let keys = context.api()?.call(call).await?.pre_auth_keys;
     // Only older versions of headscale have `--user` here, so it selects their columns.
     let (key_header, last_header) = match user {
         Some(_) => ("Key", "Tags"),
@@ -131,58 +139,53 @@ async fn list(user: Option<String>, context: &mut Context<'_, '_>) -> anyhow::Re
         "Created",
         last_header,
     ]);
-    for key in keys.items() {
+    for key in &keys {
         table.row([
-            key.text("id").into(),
-            key.text("key").into(),
-            key.flag("reusable").into(),
-            key.flag("ephemeral").into(),
-            key.flag("used").into(),
-            time::expiry(key, "expiration", "-"),
-            time::shown(key, "createdAt").into(),
+            key.id.to_string().into(),
+            key.key.as_str().into(),
+            key.reusable.into(),
+            key.ephemeral.into(),
+            key.used.into(),
+            time::expiry(key.expiration, "-"),
+            time::shown(key.created_at).into(),
             match user {
-                Some(_) => key.texts("aclTags").join(",").into(),
+                Some(_) => key.acl_tags.join(",").into(),
                 None => owner(key).into(),
             },
         ]);
     }
-    table.optional_column("Preapproved", keys.items(), |key| {
-        if key.flag("preapproved") { "true" } else { "" }.to_owned()
+    table.optional_column("Preapproved", &keys, |key| {
+        if key.preapproved { "true" } else { "" }.to_owned()
     });
-    context.out.list(&table, keys)
+    context.out.list(&table, &keys)
 }
 
 /// Returns the tags of a key, or else its user, or else a dash.
-fn owner(key: &Value) -> String {
-    let tags = key.texts("aclTags");
-    if !tags.is_empty() {
-        return tags.join("\n");
-    }
-    let user = key.get("user").text("name");
-    if user.is_empty() {
-        "-".to_owned()
-    } else {
-        user
+fn owner(key: &PreAuthKeyJson) -> String {
+    match &key.user {
+        _ if !key.acl_tags.is_empty() => key.acl_tags.join("\n"),
+        Some(user) => user.name.clone(),
+        None => "-".to_owned(),
     }
 }
 
 /// Returns the id of a key that is specified by its id or its text.
-async fn find(api: &ApiClient, which: &KeyArgs) -> anyhow::Result<String> {
+async fn find(api: &ApiClient, which: &KeyArgs) -> anyhow::Result<u64> {
     if let Some(id) = which.id {
-        return Ok(id.to_string());
+        return Ok(id);
     }
     let key = which.key.as_deref().context("no key given: use --id ID")?;
     let public = key.rsplit_once('-').map_or(key, |(public, _)| public);
-    let answer = api.get("/preauthkey").await?;
-    let found = answer.get("preAuthKeys").items().iter().find(|listed| {
-        let text = listed.text("key");
+    let keys = api.call(LIST_PRE_AUTH_KEYS.call([])).await?.pre_auth_keys;
+    let found = keys.iter().find(|listed| {
+        let text = &listed.key;
         text == key
             || text
                 .rsplit_once('-')
                 .is_some_and(|(listed, _)| listed == public)
     });
     match found {
-        Some(key) => Ok(key.text("id")),
+        Some(key) => Ok(key.id),
         None => {
             bail!("no pre-auth key has this prefix: use --id ID with an id from `preauthkeys list`")
         }

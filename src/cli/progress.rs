@@ -13,7 +13,7 @@ use tokio::time::{Instant, interval_at};
 const DISPLAY_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Progress display on a terminal, or none.
-pub(super) struct Progress<'a>(Option<&'a mut dyn Write>);
+pub struct Progress<'a>(Option<&'a mut dyn Write>);
 
 impl<'a> Progress<'a> {
     pub(super) const fn new(terminal: Option<&'a mut dyn Write>) -> Self {
@@ -21,7 +21,7 @@ impl<'a> Progress<'a> {
     }
 
     /// Waits for `work`. Displays its name `name`, the bytes in `count` and the elapsed time.
-    pub(super) async fn run<T>(
+    pub async fn run<T>(
         self,
         name: &str,
         count: &Count,
@@ -53,7 +53,7 @@ impl<'a> Progress<'a> {
     ///
     /// # Errors
     /// The work panicked.
-    pub(super) async fn run_blocking<T: Send + 'static>(
+    pub async fn run_blocking<T: Send + 'static>(
         self,
         name: &str,
         work: impl FnOnce(&Count) -> T + Send + 'static,
@@ -80,11 +80,11 @@ fn line(name: &str, bytes: u64, elapsed: Duration) -> String {
 
 /// Counter of processed bytes, shared by its clones.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Count(Arc<AtomicU64>);
+pub struct Count(Arc<AtomicU64>);
 
 impl Count {
     /// Wraps a reader or writer to count its bytes.
-    pub(super) fn of<T>(&self, inner: T) -> Counted<T> {
+    pub fn of<T>(&self, inner: T) -> Counted<T> {
         Counted {
             inner,
             count: self.clone(),
@@ -101,7 +101,7 @@ impl Count {
 }
 
 /// A reader or writer whose bytes are counted.
-pub(super) struct Counted<T> {
+pub struct Counted<T> {
     inner: T,
     count: Count,
 }

@@ -4,8 +4,8 @@
 use hydrascale_core::types::Timestamp;
 use serde_json::Number;
 
-use super::format::Format;
-use super::value::Value;
+use crate::format::Format;
+use crate::value::Value;
 
 /// Values of `registerMethod`; each is printed as its position.
 const REGISTER_METHODS: [&str; 4] = [

@@ -3,22 +3,27 @@
 //! Routes are stored as two lists in their node, so an id is an encoding of the node's id and the
 //! prefix.
 
+use std::collections::BTreeSet;
+
 use anyhow::Context as _;
 use clap::{Args, Subcommand};
+use hydrascale_api_types::NodeJson;
+use hydrascale_api_types::nodes::{GET_NODE, LIST_NODES, RoutesRequest, SET_APPROVED_ROUTES};
 use ipnet::IpNet;
-use serde_json::json;
+use serde::Serialize;
 
-use super::context::Context;
-use super::table::Table;
-use super::value::Value;
+use crate::context::Context;
+use crate::table::Table;
+use crate::value::Value;
 
 /// Ids from this number on are rounded by programs that read JSON numbers as floating point.
 const EXACT_NUMBERS_END: u128 = 1 << 53;
 /// Factor of the node's id in a short route id: ten digits are left for the prefix.
 const NODE_FACTOR: u128 = 10_000_000_000;
 
+/// The `routes` commands.
 #[derive(Debug, Subcommand)]
-pub(super) enum RoutesCommand {
+pub enum RoutesCommand {
     /// List advertised and approved routes with their ids
     #[command(visible_aliases = ["ls", "show"])]
     List {
@@ -34,26 +39,32 @@ pub(super) enum RoutesCommand {
     Delete(RouteArgs),
 }
 
+/// Selection of a route.
 #[derive(Debug, Args)]
-pub(super) struct RouteArgs {
+pub struct RouteArgs {
     /// Id of the route, as shown by `routes list`
     #[arg(short, long, value_name = "ID")]
     route: String,
 }
 
-/// Prefix that a node advertises, or that is approved for it.
+/// Prefix that a node advertises, or that is approved for it, as headscale prints it.
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
 struct Route<'a> {
     id: String,
-    node: &'a Value,
+    /// The node, under its name in headscale 0.22.
+    machine: &'a NodeJson,
+    node: &'a NodeJson,
     prefix: IpNet,
+    advertised: bool,
+    enabled: bool,
+    is_primary: bool,
 }
 
-pub(super) async fn run(
-    command: RoutesCommand,
-    context: &mut Context<'_, '_>,
-) -> anyhow::Result<()> {
-    let answer = context.api()?.get("/node").await?;
-    let routes = answer.get("nodes").items().iter().flat_map(Route::of);
+/// Runs a command of this group.
+pub async fn run(command: RoutesCommand, context: &mut Context<'_, '_>) -> anyhow::Result<()> {
+    let answer = context.api()?.call(LIST_NODES.call([])).await?;
+    let routes = answer.nodes.iter().flat_map(Route::of);
     let routes: Vec<Route<'_>> = routes.collect();
     match command {
         RoutesCommand::List { identifier } => list(routes, identifier, context).await,
@@ -62,11 +73,10 @@ pub(super) async fn run(
         RoutesCommand::Delete(args) => {
             let route = find(&routes, &args)?;
             set_approved(route, false, context).await?;
-            if route.is_in("availableRoutes") {
+            if route.advertised {
                 context.out.note(&format!(
                     "notice: {} is not approved, but stays listed while node {} advertises it",
-                    route.prefix,
-                    route.node.text("givenName")
+                    route.prefix, route.node.given_name
                 ));
             }
             Ok(())
@@ -81,8 +91,8 @@ async fn list(
 ) -> anyhow::Result<()> {
     if let Some(id) = node.filter(|id| *id != 0) {
         // An unknown node is an error, unlike a node without routes.
-        context.api()?.get(&format!("/node/{id}")).await?;
-        routes.retain(|route| route.node.text("id") == id.to_string());
+        context.api()?.call(GET_NODE.call([&id])).await?;
+        routes.retain(|route| route.node.id == id);
     }
     let mut table = Table::new(&[
         "ID",
@@ -95,18 +105,17 @@ async fn list(
     for route in &routes {
         table.row([
             route.id.as_str().into(),
-            route.node.text("givenName").into(),
+            route.node.given_name.as_str().into(),
             route.prefix.to_string().into(),
-            route.is_in("availableRoutes").into(),
-            route.is_in("approvedRoutes").into(),
+            route.advertised.into(),
+            route.enabled.into(),
             match is_exit(route.prefix) {
                 true => "-".into(),
-                false => route.is_primary().into(),
+                false => route.is_primary.into(),
             },
         ]);
     }
-    let values = routes.iter().map(Route::to_value).collect();
-    context.out.list(&table, &Value::List(values))
+    context.out.list(&table, &routes)
 }
 
 fn find<'a, 'b>(routes: &'a [Route<'b>], args: &RouteArgs) -> anyhow::Result<&'a Route<'b>> {
@@ -124,59 +133,39 @@ async fn set_approved(
     is_approved: bool,
     context: &mut Context<'_, '_>,
 ) -> anyhow::Result<()> {
-    let mut approved = prefixes(route.node, "approvedRoutes");
+    let mut approved = prefixes(&route.node.approved_routes);
     // The API approves both exit routes if the list has one of them.
     approved.retain(|other| *other != route.prefix && !(is_exit(*other) && is_exit(route.prefix)));
     approved.extend(is_approved.then_some(route.prefix));
-    let path = format!("/node/{}/approve_routes", route.node.text("id"));
-    let body = json!({ "routes": approved });
-    context.api()?.post(&path, body).await?;
+    let body = RoutesRequest {
+        routes: Some(approved.iter().map(IpNet::to_string).collect()),
+    };
+    let call = SET_APPROVED_ROUTES.call([&route.node.id]);
+    context.api()?.send(call, &body).await?;
     context.out.text_or("", &Value::object(&[]))
 }
 
 impl<'a> Route<'a> {
     /// Returns the routes of a node, ordered by prefix.
-    fn of(node: &'a Value) -> Vec<Self> {
-        let Ok(node_id) = node.text("id").parse() else {
-            return Vec::new();
-        };
-        let mut all = prefixes(node, "availableRoutes");
-        all.extend(prefixes(node, "approvedRoutes"));
-        all.sort();
-        all.dedup();
-        let route = |prefix| Self {
-            id: route_id(node_id, prefix),
+    fn of(node: &'a NodeJson) -> Vec<Self> {
+        let advertised = prefixes(&node.available_routes);
+        let approved = prefixes(&node.approved_routes);
+        let served = prefixes(&node.subnet_routes);
+        let all: BTreeSet<&IpNet> = advertised.iter().chain(&approved).collect();
+        let route = |prefix: &IpNet| Self {
+            id: route_id(node.id, *prefix),
+            machine: node,
             node,
-            prefix,
+            prefix: *prefix,
+            advertised: advertised.contains(prefix),
+            enabled: approved.contains(prefix),
+            is_primary: !is_exit(*prefix) && served.contains(prefix),
         };
         all.into_iter().map(route).collect()
     }
-
-    fn is_in(&self, list: &str) -> bool {
-        prefixes(self.node, list).contains(&self.prefix)
-    }
-
-    fn is_primary(&self) -> bool {
-        !is_exit(self.prefix) && self.is_in("subnetRoutes")
-    }
-
-    /// Returns the route as headscale prints it. The node is `machine` in 0.22 and `node` later.
-    fn to_value(&self) -> Value {
-        let members = [
-            ("id", Value::String(self.id.clone())),
-            ("machine", self.node.clone()),
-            ("node", self.node.clone()),
-            ("prefix", Value::String(self.prefix.to_string())),
-            ("advertised", Value::Bool(self.is_in("availableRoutes"))),
-            ("enabled", Value::Bool(self.is_in("approvedRoutes"))),
-            ("isPrimary", Value::Bool(self.is_primary())),
-        ];
-        Value::Map(members.map(|(name, it)| (name.to_owned(), it)).into())
-    }
 }
 
-fn prefixes(node: &Value, list: &str) -> Vec<IpNet> {
-    let texts = node.texts(list);
+fn prefixes(texts: &[String]) -> Vec<IpNet> {
     texts.iter().filter_map(|text| text.parse().ok()).collect()
 }
 

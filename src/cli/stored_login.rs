@@ -9,7 +9,7 @@ use anyhow::Context as _;
 use hydrascale_config::{ApiSecret, ClientConfig, Environment};
 use serde::{Deserialize, Serialize};
 
-use super::client::is_same_address;
+use crate::client::is_same_address;
 
 /// Variables that select a replica, as `--config` does.
 const REPLICA_VARIABLES: [&str; 4] = [
@@ -34,7 +34,7 @@ impl StoredLogin {
         Ok(folder.join("hydrascale/login.json"))
     }
 
-    /// Reads the login. A service account may have no home folder, or that of another user.
+    /// Reads the login. A service account may have no home folder, or the folder of another user.
     pub(super) fn load(environment: &Environment) -> anyhow::Result<Option<Self>> {
         let Some(path) = Self::path(environment).ok().filter(|path| path.exists()) else {
             return Ok(None);

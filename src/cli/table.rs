@@ -50,6 +50,11 @@ impl From<bool> for Cell {
     }
 }
 
+/// Formats a value; empty if it is absent.
+pub(super) fn or_empty(value: Option<impl ToString>) -> String {
+    value.map(|value| value.to_string()).unwrap_or_default()
+}
+
 impl Table {
     pub(super) fn new(header: &[&'static str]) -> Self {
         Self {

@@ -3,12 +3,10 @@
 use std::time::Duration;
 
 use hydrascale_core::types::Timestamp;
+use hydrascale_net::clock::now;
 use time::OffsetDateTime;
 
-pub(super) use hydrascale_net::clock::now;
-
-use super::table::Cell;
-use super::value::Value;
+use crate::table::Cell;
 
 /// Converts a lifetime for a request. The replica computes the expiry, because the clock of this
 /// host may be wrong.
@@ -16,26 +14,18 @@ pub(super) fn lifetime_ms(lifetime: Duration) -> u64 {
     u64::try_from(lifetime.as_millis()).unwrap_or(u64::MAX)
 }
 
-/// Returns the time in a member; `None` if it is absent or Go's zero time.
-pub(super) fn of(value: &Value, name: &str) -> Option<Timestamp> {
-    value
-        .text(name)
-        .parse()
-        .ok()
-        .filter(|time: &Timestamp| !time.is_go_zero())
+/// Formats a time as `2006-01-02 15:04:05` in UTC; empty if it is absent or Go's zero time.
+pub(super) fn shown(at: impl Into<Option<Timestamp>>) -> String {
+    let at = at.into().filter(|at| !at.is_go_zero());
+    at.map(format).unwrap_or_default()
 }
 
-/// Formats the time in a member as `2006-01-02 15:04:05` in UTC; empty if it is absent.
-pub(super) fn shown(value: &Value, name: &str) -> String {
-    of(value, name).map(format).unwrap_or_default()
-}
-
-/// Creates a cell for the expiry time in a member.
-pub(super) fn expiry(value: &Value, name: &str, absent: &str) -> Cell {
-    match of(value, name) {
+/// Creates a cell for an expiry time, with the text `absent` if there is none.
+pub(super) fn expiry(at: Option<Timestamp>, absent: &str) -> Cell {
+    match at {
+        None => absent.into(),
+        Some(at) if at.is_go_zero() => Cell::status("0001-01-01 00:00:00", false),
         Some(at) => expiry_cell(at),
-        None if value.text(name).is_empty() => absent.into(),
-        None => Cell::status("0001-01-01 00:00:00", false),
     }
 }
 

@@ -2,17 +2,21 @@
 
 use anyhow::{Context as _, bail};
 use clap::{Args, Subcommand};
-use serde_json::json;
+use hydrascale_api_types::users::{
+    CREATE_USER, CreateRequest, DELETE_USER, LIST_USERS, RENAME_USER, RESTORE_USER, SET_USER_ROLE,
+    SUSPEND_USER, UserResponse,
+};
+use hydrascale_api_types::{Endpoint, NoBody, UserJson};
 
-use super::args::Spelling;
-use super::client::{ApiClient, escape};
-use super::context::Context;
-use super::table::Table;
-use super::time;
-use super::value::Value;
+use crate::args::Spelling;
+use crate::client::ApiClient;
+use crate::context::Context;
+use crate::table::{Table, or_empty};
+use crate::time;
 
+/// The `users` commands.
 #[derive(Debug, Subcommand)]
-pub(super) enum UsersCommand {
+pub enum UsersCommand {
     /// Create a user
     #[command(visible_aliases = ["c", "new"])]
     Create(CreateArgs),
@@ -34,8 +38,9 @@ pub(super) enum UsersCommand {
     Role(RoleCommand),
 }
 
+/// The `users role` commands.
 #[derive(Debug, Subcommand)]
-pub(super) enum RoleCommand {
+pub enum RoleCommand {
     /// Set the role of a user; each user has one role
     Set {
         /// Name or id of the user
@@ -50,8 +55,9 @@ pub(super) enum RoleCommand {
     List,
 }
 
+/// Arguments of `users create`.
 #[derive(Debug, Args)]
-pub(super) struct CreateArgs {
+pub struct CreateArgs {
     /// Name of the user
     name: String,
     /// Display name of the user
@@ -65,8 +71,9 @@ pub(super) struct CreateArgs {
     picture_url: String,
 }
 
+/// Arguments of `users list`.
 #[derive(Debug, Args)]
-pub(super) struct FilterArgs {
+pub struct FilterArgs {
     /// Show only the user with this id
     #[arg(short, long)]
     identifier: Option<u64>,
@@ -78,8 +85,9 @@ pub(super) struct FilterArgs {
     email: Option<String>,
 }
 
+/// Arguments of `users rename`.
 #[derive(Debug, Args)]
-pub(super) struct RenameArgs {
+pub struct RenameArgs {
     /// Id of the user
     #[arg(short, long)]
     identifier: Option<u64>,
@@ -94,8 +102,9 @@ pub(super) struct RenameArgs {
     old_and_new: Vec<String>,
 }
 
+/// Selection of a user.
 #[derive(Debug, Args)]
-pub(super) struct UserArgs {
+pub struct UserArgs {
     /// Id of the user
     #[arg(short, long)]
     identifier: Option<u64>,
@@ -107,7 +116,8 @@ pub(super) struct UserArgs {
     named: Option<String>,
 }
 
-pub(super) async fn run(
+/// Runs a command of this group.
+pub async fn run(
     command: UsersCommand,
     spelling: Spelling,
     context: &mut Context<'_, '_>,
@@ -117,8 +127,8 @@ pub(super) async fn run(
         UsersCommand::List(filter) => list(filter, spelling, context).await,
         UsersCommand::Rename(args) => rename(args, context).await,
         UsersCommand::Destroy(args) => destroy(args, context).await,
-        UsersCommand::Suspend(args) => set_suspended(args, "suspend", context).await,
-        UsersCommand::Restore(args) => set_suspended(args, "restore", context).await,
+        UsersCommand::Suspend(args) => set_suspended(args, &SUSPEND_USER, context).await,
+        UsersCommand::Restore(args) => set_suspended(args, &RESTORE_USER, context).await,
         UsersCommand::Role(RoleCommand::Set { user, role }) => {
             set_role(&user, &role, context).await
         }
@@ -128,48 +138,48 @@ pub(super) async fn run(
 
 async fn set_suspended(
     args: UserArgs,
-    action: &str,
+    endpoint: &Endpoint<NoBody, UserResponse, 1>,
     context: &mut Context<'_, '_>,
 ) -> anyhow::Result<()> {
     let name = args.named.as_deref().or(args.name.as_deref());
     let user = find(context.api()?, args.identifier, name).await?;
-    let path = format!("/user/{}/{action}", user.text("id"));
-    let answer = context.api()?.post(&path, json!({})).await?;
-    let sentence = match answer.get("user").texts("suspendedBy").as_slice() {
+    let answer = context.api()?.call(endpoint.call([&user.id])).await?;
+    let sentence = match answer.user.suspended_by.as_slice() {
         [] => "User restored".to_owned(),
         sources => format!("User is suspended by: {}", sources.join(", ")),
     };
-    context.out.result(&sentence, answer.get("user"))
+    context.out.result(&sentence, &answer.user)
 }
 
 async fn set_role(user: &str, role: &str, context: &mut Context<'_, '_>) -> anyhow::Result<()> {
     let id = find_id(context.api()?, user).await?;
-    let path = format!("/user/{}/role/{}", escape(&id), escape(role));
-    let answer = context.api()?.post(&path, json!({})).await?;
-    context.out.result("Role set", answer.get("user"))
+    let answer = context
+        .api()?
+        .call(SET_USER_ROLE.call([&id, &role]))
+        .await?;
+    context.out.result("Role set", &answer.user)
 }
 
 async fn list_roles(context: &mut Context<'_, '_>) -> anyhow::Result<()> {
-    let answer = context.api()?.get("/user").await?;
-    let users = answer.get("users").items().iter();
-    let users: Vec<Value> = users
-        .filter(|user| !user.text("role").is_empty())
-        .cloned()
-        .collect();
+    let mut users = context.api()?.call(LIST_USERS.call([])).await?.users;
+    users.retain(|user| user.role.is_some());
     let mut table = Table::new(&["ID", "Username", "Role"]);
     for user in &users {
-        table.row(["id", "name", "role"].map(|name| user.text(name).into()));
+        let role = or_empty(user.role.as_ref());
+        table.row([user.id.to_string(), user.name.clone(), role].map(Into::into));
     }
-    context.out.list(&table, &Value::List(users))
+    context.out.list(&table, &users)
 }
 
 async fn create(args: CreateArgs, context: &mut Context<'_, '_>) -> anyhow::Result<()> {
-    let body = json!({
-        "name": args.name, "displayName": args.display_name, "email": args.email,
-        "pictureUrl": args.picture_url,
-    });
-    let made = context.api()?.post("/user", body).await?;
-    context.out.result("User created", made.get("user"))
+    let body = CreateRequest {
+        name: Some(args.name),
+        display_name: Some(args.display_name),
+        email: Some(args.email),
+        picture_url: Some(args.picture_url),
+    };
+    let made = context.api()?.send(CREATE_USER.call([]), &body).await?;
+    context.out.result("User created", &made.user)
 }
 
 async fn list(
@@ -177,37 +187,31 @@ async fn list(
     spelling: Spelling,
     context: &mut Context<'_, '_>,
 ) -> anyhow::Result<()> {
-    let query = match (
-        filter.identifier.filter(|id| *id != 0),
-        &filter.name,
-        &filter.email,
-    ) {
-        (Some(id), _, _) => format!("?id={id}"),
-        (None, Some(name), _) => format!("?name={}", escape(name)),
-        (None, None, Some(email)) => format!("?email={}", escape(email)),
-        (None, None, None) => String::new(),
+    let (all, id) = (LIST_USERS.call([]), filter.identifier.filter(|id| *id != 0));
+    let call = match (id, filter.name) {
+        (Some(id), _) => all.query("id", id),
+        (None, Some(name)) => all.query("name", name),
+        (None, None) => all.optional_query("email", filter.email),
     };
-    let answer = context.api()?.get(&format!("/user{query}")).await?;
-    let users = answer.get("users");
-    let (header, members): (&[&str], &[&str]) = match spelling {
-        Spelling::Current => (
-            &["ID", "Name", "Username", "Email", "Created"],
-            &["id", "displayName", "name", "email"],
-        ),
-        Spelling::Old => (&["ID", "Name", "Created"], &["id", "name"]),
-    };
-    let mut table = Table::new(header);
-    for user in users.items() {
-        let texts = members.iter().map(|name| user.text(name).into());
-        table.row(texts.chain([time::shown(user, "createdAt").into()]));
-    }
-    for (name, member) in [("Groups", "groups"), ("Suspended by", "suspendedBy")] {
-        table.optional_column(name, users.items(), |user| user.texts(member).join("\n"));
-    }
-    table.optional_column("Reason", users.items(), |user| {
-        user.text("suspensionReason")
+    let users = context.api()?.call(call).await?.users;
+    let mut table = Table::new(match spelling {
+        Spelling::Current => &["ID", "Name", "Username", "Email", "Created"],
+        Spelling::Old => &["ID", "Name", "Created"],
     });
-    context.out.list(&table, users)
+    for user in &users {
+        let (id, created) = (user.id.to_string(), time::shown(user.created_at));
+        let texts: &[&str] = match spelling {
+            Spelling::Current => &[&id, &user.display_name, &user.name, &user.email, &created],
+            Spelling::Old => &[&id, &user.name, &created],
+        };
+        table.row(texts.iter().copied().map(Into::into));
+    }
+    table.optional_column("Groups", &users, |user| user.groups.join("\n"));
+    table.optional_column("Suspended by", &users, |user| user.suspended_by.join("\n"));
+    table.optional_column("Reason", &users, |user| {
+        or_empty(user.suspension_reason.as_ref())
+    });
+    context.out.list(&table, &users)
 }
 
 async fn rename(args: RenameArgs, context: &mut Context<'_, '_>) -> anyhow::Result<()> {
@@ -221,10 +225,10 @@ async fn rename(args: RenameArgs, context: &mut Context<'_, '_>) -> anyhow::Resu
         }
     };
     let user = find(context.api()?, args.identifier, old).await?;
-    let path = format!("/user/{}/rename/{}", user.text("id"), escape(&new));
-    let renamed = context.api()?.post(&path, json!({})).await?;
-    context.warn(&renamed);
-    context.out.result("User renamed", renamed.get("user"))
+    let call = RENAME_USER.call([&user.id, &new]);
+    let renamed = context.api()?.call(call).await?;
+    context.warn(&renamed.warnings);
+    context.out.result("User renamed", &renamed.user)
 }
 
 async fn destroy(args: UserArgs, context: &mut Context<'_, '_>) -> anyhow::Result<()> {
@@ -232,17 +236,13 @@ async fn destroy(args: UserArgs, context: &mut Context<'_, '_>) -> anyhow::Resul
     let user = find(context.api()?, args.identifier, name).await?;
     let question = format!(
         "Do you want to remove the user {:?} ({}) and any associated preauthkeys?",
-        user.text("name"),
-        user.text("id")
+        user.name, user.id
     );
     if !context.confirm(&question, "User not destroyed")? {
         return Ok(());
     }
-    let answer = context
-        .api()?
-        .delete(&format!("/user/{}", user.text("id")))
-        .await?;
-    context.warn(&answer);
+    let answer = context.api()?.call(DELETE_USER.call([&user.id])).await?;
+    context.warn(&answer.warnings);
     context.out.result("User destroyed", &answer)
 }
 
@@ -252,24 +252,25 @@ pub(super) async fn find(
     api: &ApiClient,
     id: Option<u64>,
     name: Option<&str>,
-) -> anyhow::Result<Value> {
+) -> anyhow::Result<UserJson> {
     // The API ignores empty filters, and would return all users.
     let (id, name) = (id.filter(|id| *id != 0), name.filter(|it| !it.is_empty()));
-    let (query, what) = match (id, name) {
-        (Some(id), _) => (format!("id={id}"), format!("id {id}")),
-        (None, Some(name)) => (format!("name={}", escape(name)), format!("name {name:?}")),
+    let all = || LIST_USERS.call([]);
+    let (call, what) = match (id, name) {
+        (Some(id), _) => (all().query("id", id), format!("id {id}")),
+        (None, Some(name)) => (all().query("name", name), format!("name {name:?}")),
         (None, None) => bail!("no user given: use --name NAME or --identifier ID"),
     };
-    let mut answer = api.get(&format!("/user?{query}")).await?;
-    if let (None, Some(email), []) = (id, name, answer.get("users").items())
+    let mut users = api.call(call).await?.users;
+    if let (None, Some(email), []) = (id, name, users.as_slice())
         && email.contains('@')
     {
-        answer = api.get(&format!("/user?email={}", escape(email))).await?;
+        users = api.call(all().query("email", email)).await?.users;
     }
-    match answer.get("users").items() {
-        [user] if id.is_some() && name.is_some_and(|name| name != user.text("name")) => bail!(
+    match users.as_slice() {
+        [user] if id.is_some() && name.is_some_and(|name| name != user.name) => bail!(
             "the user with {what} has the name {:?}: use only one of --identifier and --name",
-            user.text("name")
+            user.name
         ),
         [user] => Ok(user.clone()),
         [] => bail!("there is no user with {what}"),
@@ -278,9 +279,9 @@ pub(super) async fn find(
 }
 
 /// Returns the id of a user that is specified by id or by name: scripts pass either.
-pub(super) async fn find_id(api: &ApiClient, text: &str) -> anyhow::Result<String> {
-    if text.parse::<u64>().is_ok() {
-        return Ok(text.to_owned());
+pub(super) async fn find_id(api: &ApiClient, text: &str) -> anyhow::Result<u64> {
+    if let Ok(id) = text.parse() {
+        return Ok(id);
     }
-    Ok(find(api, None, Some(text)).await?.text("id"))
+    Ok(find(api, None, Some(text)).await?.id)
 }

@@ -11,75 +11,38 @@ use serde::ser::{Serialize, SerializeMap, Serializer};
 
 /// A JSON value.
 #[derive(Clone, Debug, PartialEq)]
-pub(super) enum Value {
+pub enum Value {
+    /// `null`.
     Null,
+    /// Boolean.
     Bool(bool),
+    /// Number.
     Number(serde_json::Number),
+    /// String.
     String(String),
+    /// Array.
     List(Vec<Self>),
+    /// Object, with its members in order.
     Map(Vec<(String, Self)>),
 }
 
-const NULL: &Value = &Value::Null;
-
 impl Value {
     /// Creates an object of strings.
-    pub(super) fn object(members: &[(&str, &str)]) -> Self {
+    pub fn object(members: &[(&str, &str)]) -> Self {
         let pair =
             |(name, text): &(&str, &str)| ((*name).to_owned(), Self::String((*text).to_owned()));
         Self::Map(members.iter().map(pair).collect())
     }
 
+    /// Converts a value; the members of a struct keep their order.
+    pub fn of(value: &impl Serialize) -> serde_json::Result<Self> {
+        serde_json::from_str(&serde_json::to_string(value)?)
+    }
+
     /// Decodes the value into a type of the API.
-    pub(super) fn decode<T: DeserializeOwned>(&self) -> anyhow::Result<T> {
+    pub fn decode<T: DeserializeOwned>(&self) -> anyhow::Result<T> {
         let decoded = serde_json::to_string(self).and_then(|text| serde_json::from_str(&text));
         decoded.context("the response does not have the expected format")
-    }
-
-    /// Returns a member of an object; null if there is none.
-    pub(super) fn get(&self, name: &str) -> &Self {
-        match self {
-            Self::Map(members) => members
-                .iter()
-                .find(|(key, _)| key == name)
-                .map_or(NULL, |(_, value)| value),
-            Self::Null | Self::Bool(_) | Self::Number(_) | Self::String(_) | Self::List(_) => NULL,
-        }
-    }
-
-    /// Returns a string, number or boolean member as text; empty if there is none.
-    pub(super) fn text(&self, name: &str) -> String {
-        match self.get(name) {
-            Self::String(text) => text.clone(),
-            Self::Number(number) => number.to_string(),
-            Self::Bool(value) => value.to_string(),
-            Self::Null | Self::List(_) | Self::Map(_) => String::new(),
-        }
-    }
-
-    /// Returns true if the member is the boolean `true`.
-    pub(super) fn flag(&self, name: &str) -> bool {
-        *self.get(name) == Self::Bool(true)
-    }
-
-    /// Returns the items of a list; empty for other values.
-    pub(super) fn items(&self) -> &[Self] {
-        match self {
-            Self::List(items) => items,
-            Self::Null | Self::Bool(_) | Self::Number(_) | Self::String(_) | Self::Map(_) => &[],
-        }
-    }
-
-    /// Returns the strings in a member that is a list.
-    pub(super) fn texts(&self, name: &str) -> Vec<String> {
-        self.get(name)
-            .items()
-            .iter()
-            .filter_map(|item| match item {
-                Self::String(text) => Some(text.clone()),
-                Self::Null | Self::Bool(_) | Self::Number(_) | Self::List(_) | Self::Map(_) => None,
-            })
-            .collect()
     }
 }
 

@@ -1,17 +1,18 @@
 //! The `webhooks` commands.
 
 use clap::Subcommand;
-use serde_json::json;
+use hydrascale_api_types::v2::OWN_TAILNET;
+use hydrascale_api_types::v2::webhooks::{
+    CREATE_WEBHOOK, CreateRequest, DELETE_WEBHOOK, LIST_WEBHOOKS, ROTATE_SECRET, TEST_WEBHOOK,
+    WebhookJson,
+};
 
-use super::context::Context;
-use super::table::Table;
-use super::value::Value;
+use crate::context::Context;
+use crate::table::Table;
 
-const ALL: &str = "/api/v2/tailnet/-/webhooks";
-const ONE: &str = "/api/v2/webhooks";
-
+/// The `webhooks` commands.
 #[derive(Debug, Subcommand)]
-pub(super) enum WebhooksCommand {
+pub enum WebhooksCommand {
     /// Create a webhook and print the secret of its signatures
     Create {
         /// URL that receives the events
@@ -48,10 +49,8 @@ pub(super) enum WebhooksCommand {
     },
 }
 
-pub(super) async fn run(
-    command: WebhooksCommand,
-    context: &mut Context<'_, '_>,
-) -> anyhow::Result<()> {
+/// Runs a command of this group.
+pub async fn run(command: WebhooksCommand, context: &mut Context<'_, '_>) -> anyhow::Result<()> {
     let api = context.api()?;
     match command {
         WebhooksCommand::Create {
@@ -59,38 +58,47 @@ pub(super) async fn run(
             events,
             provider,
         } => {
-            let body =
-                json!({ "endpointUrl": url, "subscriptions": events, "providerType": provider });
-            let answer = api.post(ALL, body).await?;
-            context.out.result(&answer.text("secret"), &answer)
+            let body = CreateRequest {
+                endpoint_url: Some(url),
+                provider_type: provider,
+                subscriptions: Some(events),
+            };
+            let answer = api.send(CREATE_WEBHOOK.call([&OWN_TAILNET]), &body).await?;
+            context
+                .out
+                .result(answer.secret.as_deref().unwrap_or_default(), &answer)
         }
         WebhooksCommand::List => {
-            let answer = api.get(ALL).await?;
-            let webhooks = answer.get("webhooks");
-            context.out.list(&table(webhooks), webhooks)
+            let webhooks = api.call(LIST_WEBHOOKS.call([&OWN_TAILNET])).await?.webhooks;
+            context.out.list(&table(&webhooks), &webhooks)
         }
         WebhooksCommand::Test { id } => {
-            let answer = api.post(&format!("{ONE}/{id}/test"), json!({})).await?;
+            let answer = api.call(TEST_WEBHOOK.call([&id])).await?;
             context.out.result("Test event queued", &answer)
         }
         WebhooksCommand::Rotate { id } => {
-            let answer = api.post(&format!("{ONE}/{id}/rotate"), json!({})).await?;
-            context.out.result(&answer.text("secret"), &answer)
+            let answer = api.call(ROTATE_SECRET.call([&id])).await?;
+            context
+                .out
+                .result(answer.secret.as_deref().unwrap_or_default(), &answer)
         }
         WebhooksCommand::Delete { id } => {
-            let answer = api.delete(&format!("{ONE}/{id}")).await?;
+            let answer = api.call(DELETE_WEBHOOK.call([&id])).await?;
             context.out.result("Webhook deleted", &answer)
         }
     }
 }
 
-fn table(webhooks: &Value) -> Table {
+fn table(webhooks: &[WebhookJson]) -> Table {
     let mut table = Table::new(&["ID", "URL", "Provider", "Queued", "Events"]);
-    for webhook in webhooks.items() {
-        let keys = ["endpointId", "endpointUrl", "providerType", "queuedEvents"];
-        let texts = keys.map(|key| webhook.text(key)).into_iter();
-        let events = webhook.texts("subscriptions").join(", ");
-        table.row(texts.chain([events]).map(Into::into));
+    for webhook in webhooks {
+        table.row([
+            webhook.endpoint_id.as_str().into(),
+            webhook.endpoint_url.as_str().into(),
+            webhook.provider_type.as_str().into(),
+            webhook.queued_events.to_string().into(),
+            webhook.subscriptions.join(", ").into(),
+        ]);
     }
     table
 }

@@ -3,8 +3,7 @@
 //! `--reusable=true`.
 
 use clap::Command;
-
-use super::format::Format;
+use hydrascale_cli::Format;
 
 /// Kinds of flags, by the value that follows them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

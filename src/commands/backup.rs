@@ -7,17 +7,15 @@ use std::sync::Arc;
 
 use anyhow::{Context as _, bail};
 use clap::{Args, Subcommand};
+use hydrascale_api_types::cluster::GET_BACKUP;
+use hydrascale_api_types::{Call, NoBody};
+use hydrascale_cli::{ClientError, Context, Count, Progress, Value};
 use hydrascale_cluster::Machine;
 use hydrascale_cluster::backup::{AtomicFile, Contents, check, sealing_key};
 use hydrascale_raft::Restored;
-use serde::Serialize;
 
-use super::client::ClientError;
-use super::context::Context;
 use super::data_owner::check_data_owner;
-use super::progress::{Count, Progress};
 use super::sealing::check_sealing_key;
-use super::value::Value;
 use crate::server::raft_config;
 
 #[derive(Debug, Subcommand)]
@@ -68,12 +66,10 @@ pub(super) async fn run(
 }
 
 async fn create(args: CreateArgs, context: &mut Context<'_, '_>) -> anyhow::Result<()> {
-    let path = match args.stale {
-        true => "/cluster/backup?consistency=stale",
-        false => "/cluster/backup",
-    };
+    let call = GET_BACKUP.call([]);
+    let call = if args.stale { call.stale() } else { call };
     if is_standard(&args.file) {
-        return print(path, context).await;
+        return print(call, context).await;
     }
     if args.file.exists() {
         let question = format!("{} exists; overwrite it?", args.file.display());
@@ -86,7 +82,7 @@ async fn create(args: CreateArgs, context: &mut Context<'_, '_>) -> anyhow::Resu
     let count = Count::default();
     let mut counted = count.of(&mut file);
     let (api, _, progress) = context.api_and_output()?;
-    let download = Box::pin(api.download(path, &mut counted));
+    let download = Box::pin(api.download(call, &mut counted));
     match progress.run("backup", &count, download).await {
         Err(ClientError::Output(error)) => return Err(error).with_context(unwritable),
         received => received?,
@@ -104,11 +100,14 @@ async fn create(args: CreateArgs, context: &mut Context<'_, '_>) -> anyhow::Resu
 }
 
 /// Writes the backup to standard output, which cannot be read back for verification.
-async fn print(path: &str, context: &mut Context<'_, '_>) -> anyhow::Result<()> {
+async fn print(
+    call: Call<NoBody, hydrascale_api_types::File>,
+    context: &mut Context<'_, '_>,
+) -> anyhow::Result<()> {
     let count = Count::default();
     let (api, out, progress) = context.api_and_output()?;
     let mut counted = count.of(&mut *out);
-    let download = Box::pin(api.download(path, &mut counted));
+    let download = Box::pin(api.download(call, &mut counted));
     let bytes = progress.run("backup", &count, download).await?;
     out.flush()?;
     context.out.note(&format!(
@@ -150,7 +149,7 @@ async fn restore(args: RestoreArgs, context: &mut Context<'_, '_>) -> anyhow::Re
     ];
     let mut value = Value::object(&members);
     if let Value::Map(members) = &mut value {
-        members.push(("backup".to_owned(), value_of(&contents)?));
+        members.push(("backup".to_owned(), Value::of(&contents)?));
     }
     context.out.result(&sentence, &value)
 }
@@ -214,7 +213,7 @@ fn print_result(
         summary(contents),
         seal(contents),
     );
-    context.out.result(&sentence, &value_of(contents)?)
+    context.out.result(&sentence, contents)
 }
 
 fn seal(contents: &Contents) -> String {
@@ -233,9 +232,4 @@ fn summary(contents: &Contents) -> String {
         contents.api_keys,
         contents.policy_versions,
     )
-}
-
-/// Converts to the value type that [`Output`](super::output::Output) prints.
-fn value_of(contents: &impl Serialize) -> anyhow::Result<Value> {
-    Ok(serde_json::from_str(&serde_json::to_string(contents)?)?)
 }

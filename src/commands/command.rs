@@ -2,28 +2,29 @@
 
 use clap::{Parser, Subcommand};
 use clap_complete::Shell;
+use hydrascale_cli::GlobalArgs;
+use hydrascale_cli::apikeys::ApikeysCommand;
+use hydrascale_cli::audit::AuditCommand;
+use hydrascale_cli::auth::AuthCommand;
+use hydrascale_cli::certificate::CertificateCommand;
+use hydrascale_cli::debug::DebugCommand;
+use hydrascale_cli::dns::DnsCommand;
+use hydrascale_cli::login::LoginArgs;
+use hydrascale_cli::nodes::NodesCommand;
+use hydrascale_cli::oauth_clients::OauthClientsCommand;
+use hydrascale_cli::oidc::OidcCommand;
+use hydrascale_cli::policy::PolicyCommand;
+use hydrascale_cli::preauthkeys::PreauthkeysCommand;
+use hydrascale_cli::routes::RoutesCommand;
+use hydrascale_cli::users::UsersCommand;
+use hydrascale_cli::webhooks::WebhooksCommand;
 
-use super::apikeys::ApikeysCommand;
-use super::args::{DemoArgs, GlobalArgs, NewTailnetArgs};
-use super::audit::AuditCommand;
-use super::auth::AuthCommand;
+use super::args::{DemoArgs, NewTailnetArgs};
 use super::backup::BackupCommand;
-use super::certificate::CertificateCommand;
 use super::cluster::ClusterCommand;
 use super::config::ConfigCommand;
-use super::debug::DebugCommand;
-use super::dns::DnsCommand;
 use super::local::GenerateCommand;
-use super::login::LoginArgs;
 use super::migration::{ExportArgs, ImportCommand};
-use super::nodes::NodesCommand;
-use super::oauth_clients::OauthClientsCommand;
-use super::oidc::OidcCommand;
-use super::policy::PolicyCommand;
-use super::preauthkeys::PreauthkeysCommand;
-use super::routes::RoutesCommand;
-use super::users::UsersCommand;
-use super::webhooks::WebhooksCommand;
 
 /// Replicated control plane for Tailscale clients.
 #[derive(Debug, Parser)]

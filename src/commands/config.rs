@@ -6,11 +6,10 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, ensure};
 use clap::Subcommand;
+use hydrascale_cli::{Output, Value};
 use hydrascale_cluster::backup::AtomicFile;
 use hydrascale_config::{Config, Environment, find_config_file, migrate};
 
-use super::output::Output;
-use super::value::Value;
 use crate::server::{check_files, check_reachability, check_start, check_tls};
 
 #[derive(Debug, Subcommand)]

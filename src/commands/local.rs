@@ -1,19 +1,17 @@
-//! Commands without subcommands, and `generate`: `version`, `health`, `completion`.
+//! Commands without subcommands, and `generate`: `version`, `completion`.
 
 use std::path::PathBuf;
 
 use anyhow::Context as _;
 use clap::Subcommand;
 use clap_complete::Shell;
+use hydrascale_cli::{Output, Value};
 use hydrascale_config::OutputForm;
 use hydrascale_core::types::MachinePrivateKey;
 use hydrascale_net::version::{HEADSCALE_API, HEADSCALE_CLI, VersionInfo};
 use hydrascale_raft::SealingKeys;
 
-use super::context::Context;
 use super::man;
-use super::output::Output;
-use super::value::Value;
 
 #[derive(Debug, Subcommand)]
 pub(super) enum GenerateCommand {
@@ -57,14 +55,7 @@ pub(super) fn version(
         info.toolchain.os,
         info.toolchain.arch,
     );
-    let value = serde_json::from_str(&serde_json::to_string(info)?)?;
-    out.result(&text, &value)
-}
-
-/// Prints an empty line in text format, as headscale does: the exit code is the result.
-pub(super) async fn health(context: &mut Context<'_, '_>) -> anyhow::Result<()> {
-    let health = context.api()?.get("/health").await?;
-    context.out.result("", &health)
+    out.result(&text, info)
 }
 
 pub(super) fn completion(

@@ -6,16 +6,15 @@ use std::time::Duration;
 
 use anyhow::{Context as _, bail, ensure};
 use clap::{Args, Subcommand};
+use hydrascale_api_types::Call;
+use hydrascale_api_types::cluster::GET_CLUSTER_STATUS;
 use hydrascale_api_types::migration::document::Document;
 use hydrascale_api_types::migration::report::Report;
+use hydrascale_api_types::migration::{EXPORT_TAILNET, IMPORT_TAILNET};
+use hydrascale_cli::{ApiClient, Context, Count, Value};
 use hydrascale_config::{Config, HeadscaleDatabase};
 use hydrascale_migration::{PolicySource, Source};
 use hydrascale_net::clock::Clock;
-
-use super::client::ApiClient;
-use super::context::Context;
-use super::progress::Count;
-use super::value::Value;
 
 /// Lower limit of `cli.timeout` for these commands, above the replica's own limit for a request.
 const TIMEOUT_MIN: Duration = Duration::from_secs(60);
@@ -64,9 +63,9 @@ pub(super) async fn import(
         .progress()
         .run_blocking("reading", move |_| source.load());
     let (document, read) = loaded.await??.context(empty)?;
-    let body = serde_json::to_value(&document)?;
+    let dry_run = IMPORT_TAILNET.call([]).query("dryRun", true);
     let planned = match find_replica(context, args.dry_run).await {
-        Ok(()) => send("/import?dryRun=true", body.clone(), context)
+        Ok(()) => send(dry_run, &document, context)
             .await
             .context("nothing was imported")?,
         Err(error) if args.dry_run => {
@@ -81,8 +80,7 @@ pub(super) async fn import(
         ),
     };
     let report = read.with_plan(planned);
-    let value = serde_json::from_str(&serde_json::to_string(&report)?)?;
-    context.out.text_or(&report.to_string(), &value)?;
+    context.out.text_or(&report.to_string(), &report)?;
     if args.dry_run {
         context.out.note("Dry run: nothing was changed");
         return Ok(());
@@ -95,7 +93,7 @@ pub(super) async fn import(
         report.deletions() == 0 || context.is_forced() || context.out.confirm(&question)?,
         "nothing was imported: confirm the deletions, or use --force"
     );
-    let sent = send("/import", body, context).await;
+    let sent = send(IMPORT_TAILNET.call([]), &document, context).await;
     sent.context("the import is not complete; repeat the command")?;
     context.out.note("Import complete");
     Ok(())
@@ -133,23 +131,23 @@ async fn find_replica(context: &Context<'_, '_>, dry_run: bool) -> anyhow::Resul
     if dry_run && config.addresses.is_empty() {
         ensure!(config.unix_socket.exists(), "no replica runs on this host");
     }
-    ApiClient::new(config)?.get("/cluster/status").await?;
+    ApiClient::new(config)?
+        .call(GET_CLUSTER_STATUS.call([]))
+        .await?;
     Ok(())
 }
 
 async fn send(
-    path: &str,
-    body: serde_json::Value,
+    call: Call<Document, Report>,
+    document: &Document,
     context: &mut Context<'_, '_>,
 ) -> anyhow::Result<Report> {
     let (client, count) = (client(context)?, Count::default());
-    let request = pin!(client.post(path, body));
-    context
-        .out
-        .progress()
+    let request = pin!(client.send(call, document));
+    let progress = context.out.progress();
+    Ok(progress
         .run("waiting for the replica", &count, request)
-        .await?
-        .decode()
+        .await?)
 }
 
 fn client(context: &Context<'_, '_>) -> anyhow::Result<ApiClient> {
@@ -159,7 +157,9 @@ fn client(context: &Context<'_, '_>) -> anyhow::Result<ApiClient> {
 }
 
 pub(super) async fn export(args: ExportArgs, context: &mut Context<'_, '_>) -> anyhow::Result<()> {
-    let value = client(context)?.get("/export").await?;
+    let value = client(context)?
+        .call_verbatim(EXPORT_TAILNET.call([]))
+        .await?;
     let document: Document = value.decode()?;
     let json = serde_json::to_string_pretty(&value)? + "\n";
     let mut omitted = document.omitted.clone();

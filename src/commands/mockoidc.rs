@@ -1,13 +1,11 @@
 //! `mockoidc`: runs an OpenID provider for tests, configured by headscale's variables.
 
 use anyhow::Context as _;
+use hydrascale_cli::Context;
 use hydrascale_config::parse_go_duration;
 use hydrascale_identity::oidc::MockProvider;
-use hydrascale_net::clock::Clock;
+use hydrascale_net::clock::{self, Clock};
 use tokio::net::TcpListener;
-
-use super::context::Context;
-use super::time;
 
 pub(super) async fn run(context: &mut Context<'_, '_>) -> anyhow::Result<()> {
     let environment = context.environment;
@@ -33,7 +31,7 @@ pub(super) async fn run(context: &mut Context<'_, '_>) -> anyhow::Result<()> {
         client_secret,
         lifetime,
         users,
-        clock: Clock::new(time::now),
+        clock: Clock::new(clock::now),
     };
     let warning = "warning: this provider signs in every caller; use it only in tests";
     context.out.note(warning);

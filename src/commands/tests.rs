@@ -1,8 +1,8 @@
 //! Replays a transcript of commands against a replica in this process, over its local socket.
 //!
-//! `testdata/transcript.txt` contains commands and their output. Lines that begin with `$ ` are
+//! `src/cli/testdata/transcript.txt` has commands and their output. Lines that begin with `$ ` are
 //! commands, with `?` in front if the command fails; `<` marks a line of standard input, `!` a line
-//! of the error stream. `UPDATE_GOLDENS=1 cargo test cli::` rewrites the file; review the
+//! of the error stream. `UPDATE_GOLDENS=1 cargo test commands::` rewrites the file; review the
 //! difference.
 
 mod forms;

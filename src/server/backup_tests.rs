@@ -9,6 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::StreamExt;
+use hydrascale_cli::Output;
 use hydrascale_cluster::backup::{check, sealing_key};
 use hydrascale_cluster::{Cluster, Machine, plain_tailnet, seal_noise_key};
 use hydrascale_config::Environment;
@@ -23,7 +24,7 @@ use tempfile::TempDir;
 use tokio::net::TcpListener;
 use tokio::time::timeout;
 
-use crate::cli::{Hooks, Output, run};
+use crate::commands::{Hooks, run};
 
 /// Other tests run on the same host at the same time.
 const TIMING_MULTIPLIER: u32 = 3;

@@ -1,7 +1,16 @@
 //! Addresses of the REST API.
 
+use std::error::Error;
 use std::fmt;
 use std::path::PathBuf;
+
+/// Text that is not an address.
+#[derive(Debug, thiserror::Error)]
+#[error("{text:?} {problem}")]
+pub struct AddressError {
+    text: String,
+    problem: Box<dyn Error + Send + Sync>,
+}
 
 /// Local socket, or a host with or without TLS.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -13,7 +22,7 @@ pub(super) enum Address {
 impl Address {
     /// Parses `https://host[:port]`, `http://host[:port]`, `host[:port]` (TLS, as in headscale) or
     /// `unix:///path`.
-    pub(super) fn parse(text: &str) -> Result<Self, String> {
+    pub(super) fn parse(text: &str) -> Result<Self, AddressError> {
         if let Some(path) = text.strip_prefix("unix://") {
             return Ok(Self::Socket(PathBuf::from(path)));
         }
@@ -22,8 +31,10 @@ impl Address {
         } else {
             format!("https://{text}")
         };
-        let url = hydrascale_config::ServerUrl::parse(&url)
-            .map_err(|problem| format!("{text:?} {problem}"))?;
+        let url = hydrascale_config::ServerUrl::parse(&url).map_err(|problem| AddressError {
+            text: text.to_owned(),
+            problem: problem.into(),
+        })?;
         Ok(Self::Host {
             tls: url.is_https(),
             host: url.host().to_owned(),
@@ -74,6 +85,7 @@ mod tests {
         assert!(
             Address::parse("ftp://x")
                 .unwrap_err()
+                .to_string()
                 .contains("\"ftp://x\" must start with")
         );
     }

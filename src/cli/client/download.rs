@@ -3,35 +3,30 @@
 use std::io::Write;
 use std::time::Duration;
 
-use bytes::Bytes;
 use http_body_util::{BodyExt, Limited};
+use hydrascale_api_types::{Call, File, NoBody};
+use hyper::Response;
 use hyper::body::Incoming;
-use hyper::{Method, Response};
 use hyper_util::rt::TokioIo;
 
 use super::address::Address;
 use super::{
-    ANSWER_BYTES_MAX, ApiClient, ApiRequest, Attempt, ClientError, ConnectError, Stream,
-    parse_response,
+    ApiClient, ApiRequest, Attempt, ClientError, ConnectError, RESPONSE_BYTES_MAX, check_status,
+    stream,
 };
 
 /// Maximum time without data before a download fails.
-const STALL: Duration = Duration::from_secs(60);
+const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
 
 impl ApiClient {
     /// Writes the response body to `out` and returns its length in bytes. Tries the next address as
     /// long as no body has begun.
-    pub(in super::super) async fn download(
+    pub async fn download(
         &self,
-        path: &str,
+        call: Call<NoBody, File>,
         out: &mut dyn Write,
     ) -> Result<u64, ClientError> {
-        let request = ApiRequest {
-            method: Method::GET,
-            path,
-            body: Bytes::new(),
-            if_match: None,
-        };
+        let request = ApiRequest::new(&call);
         let mut failures = Vec::new();
         for address in &self.addresses {
             match self.begin(address, &request).await {
@@ -52,7 +47,7 @@ impl ApiClient {
         address: &Address,
         request: &ApiRequest<'_>,
     ) -> Result<Incoming, Attempt> {
-        let stream = Stream::connect(address, self.timeout, &self.tls).await;
+        let stream = stream::connect(address, self.timeout, &self.tls).await;
         let stream = stream.map_err(|error| match error {
             ConnectError::Tls(reason) => Attempt::Answered(Err(ClientError::Tls(reason))),
             ConnectError::Unreachable(reason) => Attempt::Next(reason),
@@ -78,11 +73,11 @@ impl ApiClient {
         if status.is_success() {
             return Ok(answer.into_body());
         }
-        let body = Limited::new(answer.into_body(), ANSWER_BYTES_MAX).collect();
+        let body = Limited::new(answer.into_body(), RESPONSE_BYTES_MAX).collect();
         let body = tokio::time::timeout(self.timeout, body).await;
         let bytes = body.ok().and_then(Result::ok);
         let bytes = bytes.map(|body| body.to_bytes()).unwrap_or_default();
-        Err(parse_response(address, status, &bytes))
+        Err(check_status(status, bytes))
     }
 }
 
@@ -97,8 +92,9 @@ async fn receive(
     };
     let mut bytes: u64 = 0;
     loop {
-        let frame = tokio::time::timeout(STALL, body.frame()).await;
-        let Some(frame) = frame.map_err(|_| broken(format!("no data for {STALL:?}")))? else {
+        let frame = tokio::time::timeout(IDLE_TIMEOUT, body.frame()).await;
+        let Some(frame) = frame.map_err(|_| broken(format!("no data for {IDLE_TIMEOUT:?}")))?
+        else {
             return Ok(bytes);
         };
         let frame = frame.map_err(|error| broken(error.to_string()))?;

@@ -1,16 +1,13 @@
 //! A connection to a replica: Unix socket, TCP or TLS.
 
 use std::io;
-use std::pin::Pin;
-use std::task::{Context, Poll};
 use std::time::Duration;
 
-use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpStream, UnixStream};
-use tokio_rustls::client::TlsStream;
 
 use super::address::Address;
-use super::tls::Connector;
+use super::tls::{Connector, TlsError};
 
 /// First delay between connection attempts to the local socket, doubled after each one: the replica
 /// may still be starting.
@@ -24,40 +21,37 @@ const GRPC_PORT: u16 = 50443;
 #[derive(Debug)]
 pub(super) enum ConnectError {
     /// The TLS client cannot be set up.
-    Tls(String),
+    Tls(TlsError),
     /// The replica is unreachable, or its certificate is invalid.
     Unreachable(String),
 }
 
 /// Connection to a replica.
-pub(super) enum Stream {
-    Unix(UnixStream),
-    Tcp(TcpStream),
-    Tls(Box<TlsStream<TcpStream>>),
-}
+pub(super) type Stream = Box<dyn Transport>;
 
-impl Stream {
-    pub(super) async fn connect(
-        address: &Address,
-        timeout: Duration,
-        tls: &Connector,
-    ) -> Result<Self, ConnectError> {
-        let connected = match address {
-            Address::Socket(path) => {
-                tokio::time::timeout(timeout, connect_socket(path, timeout)).await
-            }
-            Address::Host {
-                tls: wanted,
-                host,
-                port,
-            } => {
-                let tls = wanted.then_some(tls);
-                tokio::time::timeout(timeout, connect_host(host, *port, tls)).await
-            }
-        };
-        let late = || ConnectError::Unreachable(format!("no connection within {timeout:?}"));
-        connected.unwrap_or_else(|_| Err(late()))
-    }
+/// Unix socket, TCP or TLS stream.
+pub(super) trait Transport: AsyncRead + AsyncWrite + Send + Unpin {}
+
+impl<T: AsyncRead + AsyncWrite + Send + Unpin> Transport for T {}
+
+pub(super) async fn connect(
+    address: &Address,
+    timeout: Duration,
+    tls: &Connector,
+) -> Result<Stream, ConnectError> {
+    let connected = match address {
+        Address::Socket(path) => tokio::time::timeout(timeout, connect_socket(path, timeout)).await,
+        Address::Host {
+            tls: wanted,
+            host,
+            port,
+        } => {
+            let tls = wanted.then_some(tls);
+            tokio::time::timeout(timeout, connect_host(host, *port, tls)).await
+        }
+    };
+    let late = || ConnectError::Unreachable(format!("no connection within {timeout:?}"));
+    connected.unwrap_or_else(|_| Err(late()))
 }
 
 /// Retries until `timeout` would be exceeded, then returns the last error.
@@ -66,7 +60,7 @@ async fn connect_socket(path: &std::path::Path, timeout: Duration) -> Result<Str
     let mut waited = Duration::ZERO;
     loop {
         match UnixStream::connect(path).await {
-            Ok(stream) => return Ok(Stream::Unix(stream)),
+            Ok(stream) => return Ok(Box::new(stream)),
             Err(error) if error.kind() == io::ErrorKind::PermissionDenied => {
                 let advice = "run as root or as a member of the socket's group";
                 return Err(ConnectError::Unreachable(format!("{error}; {advice}")));
@@ -100,56 +94,12 @@ async fn connect_host(
         .await
         .map_err(unreachable)?;
     let Some(connector) = tls else {
-        return Ok(Stream::Tcp(tcp));
+        return Ok(Box::new(tcp));
     };
     let (connector, name) = connector.for_host(host).map_err(ConnectError::Tls)?;
     let stream = connector.connect(name, tcp).await.map_err(|error| {
         let advice = "if the replica has no TLS, put http:// before the address";
         ConnectError::Unreachable(format!("TLS handshake failed: {error}; {advice}"))
     })?;
-    Ok(Stream::Tls(Box::new(stream)))
-}
-
-impl AsyncRead for Stream {
-    fn poll_read(
-        self: Pin<&mut Self>,
-        context: &mut Context<'_>,
-        buffer: &mut ReadBuf<'_>,
-    ) -> Poll<io::Result<()>> {
-        match self.get_mut() {
-            Self::Unix(stream) => Pin::new(stream).poll_read(context, buffer),
-            Self::Tcp(stream) => Pin::new(stream).poll_read(context, buffer),
-            Self::Tls(stream) => Pin::new(stream).poll_read(context, buffer),
-        }
-    }
-}
-
-impl AsyncWrite for Stream {
-    fn poll_write(
-        self: Pin<&mut Self>,
-        context: &mut Context<'_>,
-        bytes: &[u8],
-    ) -> Poll<io::Result<usize>> {
-        match self.get_mut() {
-            Self::Unix(stream) => Pin::new(stream).poll_write(context, bytes),
-            Self::Tcp(stream) => Pin::new(stream).poll_write(context, bytes),
-            Self::Tls(stream) => Pin::new(stream).poll_write(context, bytes),
-        }
-    }
-
-    fn poll_flush(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        match self.get_mut() {
-            Self::Unix(stream) => Pin::new(stream).poll_flush(context),
-            Self::Tcp(stream) => Pin::new(stream).poll_flush(context),
-            Self::Tls(stream) => Pin::new(stream).poll_flush(context),
-        }
-    }
-
-    fn poll_shutdown(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        match self.get_mut() {
-            Self::Unix(stream) => Pin::new(stream).poll_shutdown(context),
-            Self::Tcp(stream) => Pin::new(stream).poll_shutdown(context),
-            Self::Tls(stream) => Pin::new(stream).poll_shutdown(context),
-        }
-    }
+    Ok(Box::new(stream))
 }

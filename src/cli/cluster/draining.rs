@@ -4,18 +4,18 @@
 use std::time::Duration;
 
 use anyhow::bail;
-use hydrascale_api_types::cluster::{ClusterReport, MemberReport};
-use serde_json::json;
+use hydrascale_api_types::NoBody;
+use hydrascale_api_types::cluster::{ClusterReport, DRAIN_REPLICA, MemberReport};
 
-use super::super::context::Context;
 use super::follow::{
     MemberRef, change, find, follow, follow_member, is_refusal, print_result, status,
 };
 use super::members::MemberArgs;
+use crate::context::Context;
 
 pub(super) async fn drain(args: MemberArgs, context: &mut Context<'_, '_>) -> anyhow::Result<()> {
     let member = find(context, &args.replica).await?;
-    let answer = change(context, &member.path("drain"), json!({})).await?;
+    let answer = change(context, DRAIN_REPLICA.call([&member.id]), &NoBody).await?;
     let finished = follow_member(context, &member, args.follow.wait, |report, now| {
         Some(format!("{}: {}", member.label, clients_left(report, now)?))
     });
@@ -102,7 +102,7 @@ fn has_quorum_without(
 /// Drains the replica. Returns false if that is refused, because no replica would accept its
 /// clients, and `--force` was given.
 async fn begin_drain(member: &MemberRef, context: &mut Context<'_, '_>) -> anyhow::Result<bool> {
-    match change(context, &member.path("drain"), json!({})).await {
+    match change(context, DRAIN_REPLICA.call([&member.id]), &NoBody).await {
         Ok(_) => Ok(true),
         Err(error) if is_refusal(&error) && context.is_forced() => {
             context

@@ -5,32 +5,34 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, bail};
 use clap::Args;
-use hydrascale_api_types::cluster::{ClusterReport, MemberReport};
+use hydrascale_api_types::Call;
+use hydrascale_api_types::cluster::{ClusterReport, GET_CLUSTER_STATUS, MemberReport};
+use hydrascale_config::{DurationError, parse_prometheus_duration};
 use hydrascale_core::types::ReplicaId;
 use serde::Serialize;
+use serde::de::DeserializeOwned;
 
-use super::super::args::parse_duration;
-use super::super::client::ClientError;
-use super::super::context::Context;
-use super::super::value::Value;
+use crate::client::ClientError;
+use crate::context::Context;
 
 /// Interval of status requests while a change is followed.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// Attempts at a change whose response is lost; repeating it is safe.
 const ATTEMPTS: usize = 3;
 
+/// Time to follow a change of the cluster.
 #[derive(Debug, Args)]
-pub(in crate::cli) struct FollowArgs {
+pub struct FollowArgs {
     /// Time to wait for the change to complete, such as 30s or 5m; the change continues in the
     /// background. 0s: do not wait
     #[arg(long, default_value = "2m", value_parser = parse_wait)]
     pub(super) wait: Duration,
 }
 
-pub(super) fn parse_wait(text: &str) -> Result<Duration, String> {
+pub(super) fn parse_wait(text: &str) -> Result<Duration, DurationError> {
     match text {
         "0" | "0s" => Ok(Duration::ZERO),
-        text => parse_duration(text),
+        text => parse_prometheus_duration(text),
     }
 }
 
@@ -64,11 +66,6 @@ impl MemberRef {
         self.label.replacen("replica", "Replica", 1)
     }
 
-    /// Returns the API path of a change.
-    pub(super) fn path(&self, change: &str) -> String {
-        format!("/cluster/replica/{}/{change}", self.id)
-    }
-
     /// Returns the state of this replica in `report`; `progress` describes the remaining work.
     fn follow_state(
         &self,
@@ -94,7 +91,7 @@ enum FollowState {
 }
 
 pub(super) async fn status(context: &mut Context<'_, '_>) -> anyhow::Result<ClusterReport> {
-    context.api()?.get("/cluster/status").await?.decode()
+    Ok(context.api()?.call(GET_CLUSTER_STATUS.call([])).await?)
 }
 
 /// Finds a member by its id, or else by its name.
@@ -121,14 +118,13 @@ pub(super) async fn find(context: &mut Context<'_, '_>, wanted: &str) -> anyhow:
 }
 
 /// Requests a change, and repeats the request if its response is lost.
-pub(super) async fn change(
+pub(super) async fn change<Q: Serialize, R: DeserializeOwned>(
     context: &mut Context<'_, '_>,
-    path: &str,
-    body: impl Serialize,
-) -> anyhow::Result<Value> {
-    let body = serde_json::to_value(body)?;
+    call: Call<Q, R>,
+    body: &Q,
+) -> anyhow::Result<R> {
     for _ in 1..ATTEMPTS {
-        match context.api()?.post(path, body.clone()).await {
+        match context.api()?.send_if(&call, body, None).await {
             Err(error @ ClientError::Unknown { .. }) => {
                 context
                     .out
@@ -137,7 +133,7 @@ pub(super) async fn change(
             answered => return Ok(answered?),
         }
     }
-    Ok(context.api()?.post(path, body).await?)
+    Ok(context.api()?.send(call, body).await?)
 }
 
 /// Returns true if the replica refused the request.
@@ -208,7 +204,7 @@ pub(super) fn print_result(
     finished: bool,
     done: &str,
     pending: &str,
-    answer: &Value,
+    answer: &impl Serialize,
 ) -> anyhow::Result<()> {
     context
         .out

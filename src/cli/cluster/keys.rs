@@ -4,17 +4,18 @@
 use clap::Args;
 use data_encoding::HEXLOWER;
 use hydrascale_api_types::cluster::{
-    ActiveSealingKey, ClusterReport, RenewCertificates, RotateAuthority, RotateSealingKey,
-    RotateTokenKey,
+    ClusterReport, RENEW_PEER_CERTIFICATES, ROTATE_AUTHORITY, ROTATE_SEALING_KEY, ROTATE_TOKEN_KEY,
+    RenewCertificates, RotateAuthority, RotateSealingKey, RotateTokenKey,
 };
 use hydrascale_core::types::ReplicaId;
 use hydrascale_raft::{KeyId, MemberStatus};
 
-use super::super::context::Context;
 use super::follow::{FollowArgs, change, find, follow, print_result, status};
+use crate::context::Context;
 
+/// Arguments of `cluster rotate-certificates`.
 #[derive(Debug, Args)]
-pub(in crate::cli) struct RotateCertificatesArgs {
+pub struct RotateCertificatesArgs {
     /// Id or name of the replica [default: all replicas]
     #[arg(long)]
     replica: Option<String>,
@@ -27,8 +28,8 @@ pub(super) async fn rotate_sealing_key(
     context: &mut Context<'_, '_>,
 ) -> anyhow::Result<()> {
     let body = RotateSealingKey { unseal };
-    let answer = change(context, "/cluster/sealing-key", body).await?;
-    let key = answer.decode::<ActiveSealingKey>()?.sealing_key;
+    let answer = change(context, ROTATE_SEALING_KEY.call([]), &body).await?;
+    let key = answer.sealing_key;
     context.out.result(&resealed_message(key), &answer)
 }
 
@@ -81,7 +82,7 @@ pub(super) async fn rotate_certificates(
         None => ("all replicas".to_owned(), None),
     };
     let body = RenewCertificates { replica };
-    let answer = change(context, "/cluster/certificates", body).await?;
+    let answer = change(context, RENEW_PEER_CERTIFICATES.call([]), &body).await?;
     let finished = follow(context, args.follow.wait, |report| {
         renewal_progress(report, replica)
     });
@@ -133,7 +134,7 @@ pub(super) async fn rotate_authority(
     let body = RotateAuthority {
         replaces: HEXLOWER.encode(&authority.sha256),
     };
-    let answer = change(context, "/cluster/authority", body).await?;
+    let answer = change(context, ROTATE_AUTHORITY.call([]), &body).await?;
     let finished = follow(context, args.wait, |report| {
         replacement_progress(&before, report)
     });
@@ -222,8 +223,11 @@ pub(super) async fn rotate_token_key(
     revoke: bool,
     context: &mut Context<'_, '_>,
 ) -> anyhow::Result<()> {
-    let body = serde_json::to_value(RotateTokenKey { revoke })?;
-    let answer = context.api()?.post("/cluster/token-key", body).await?;
+    let body = RotateTokenKey { revoke };
+    let answer = context
+        .api()?
+        .send(ROTATE_TOKEN_KEY.call([]), &body)
+        .await?;
     context.out.result("Token key rotated", &answer)
 }
 

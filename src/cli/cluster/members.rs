@@ -3,14 +3,15 @@
 
 use anyhow::Context as _;
 use clap::Args;
+use hydrascale_api_types::NoBody;
 use hydrascale_api_types::cluster::{
-    ChangeMember, ClusterReport, MemberReport, MembershipChanged, TransferLeadership,
+    ChangeMember, ClusterReport, DEMOTE_REPLICA, MemberReport, PROMOTE_REPLICA,
+    TRANSFER_LEADERSHIP, TransferLeadership, UNDRAIN_REPLICA,
 };
 use hydrascale_core::types::ReplicaId;
-use serde_json::json;
 
-use super::super::context::Context;
 use super::follow::{FollowArgs, change, find, follow_member, print_result, status};
+use crate::context::Context;
 
 /// Note on a change that is recorded but not yet in effect.
 pub(super) const PENDING_NOTE: &str =
@@ -18,15 +19,16 @@ pub(super) const PENDING_NOTE: &str =
 
 /// Replica to change, and the time to follow the change.
 #[derive(Debug, Args)]
-pub(in crate::cli) struct MemberArgs {
+pub struct MemberArgs {
     /// Id or name of the replica
     pub(super) replica: String,
     #[command(flatten)]
     pub(super) follow: FollowArgs,
 }
 
+/// Arguments of `cluster transfer-leader`.
 #[derive(Debug, Args)]
-pub(in crate::cli) struct TransferArgs {
+pub struct TransferArgs {
     /// Id or name of the new leader [default: the replica that can take over soonest]
     to: Option<String>,
 }
@@ -36,7 +38,7 @@ pub(super) async fn promote(args: MemberArgs, context: &mut Context<'_, '_>) -> 
     let body = ChangeMember {
         expected_membership: member.membership,
     };
-    let answer = change(context, &member.path("promote"), body).await?;
+    let answer = change(context, PROMOTE_REPLICA.call([&member.id]), &body).await?;
     let finished = follow_member(context, &member, args.follow.wait, |report, now| {
         (!now.status.voter).then(|| catch_up_progress(report, now, &member.label))
     });
@@ -75,7 +77,7 @@ pub(super) async fn demote(args: MemberArgs, context: &mut Context<'_, '_>) -> a
     let body = ChangeMember {
         expected_membership: member.membership,
     };
-    let answer = change(context, &member.path("demote"), body).await?;
+    let answer = change(context, DEMOTE_REPLICA.call([&member.id]), &body).await?;
     let recorded = format!(
         "demotion of {} to non-voting is recorded; {PENDING_NOTE}",
         member.label
@@ -91,7 +93,7 @@ pub(super) async fn demote(args: MemberArgs, context: &mut Context<'_, '_>) -> a
 
 pub(super) async fn undrain(args: MemberArgs, context: &mut Context<'_, '_>) -> anyhow::Result<()> {
     let member = find(context, &args.replica).await?;
-    let answer = change(context, &member.path("undrain"), json!({})).await?;
+    let answer = change(context, UNDRAIN_REPLICA.call([&member.id]), &NoBody).await?;
     let done = format!("{} accepts clients again", member.capitalized_label());
     context.out.result(&done, &answer)
 }
@@ -108,8 +110,8 @@ pub(super) async fn transfer(
             .context("no other voter can take over leadership now: see `cluster status`")?,
     };
     let body = TransferLeadership { to: Some(to) };
-    let answer = change(context, "/cluster/leader", body).await?;
-    let leader = answer.decode::<MembershipChanged>()?.leader;
+    let answer = change(context, TRANSFER_LEADERSHIP.call([]), &body).await?;
+    let leader = answer.leader;
     context
         .out
         .result(&format!("Replica {leader} is the leader"), &answer)

@@ -6,26 +6,39 @@ use std::time::{Duration, Instant};
 
 use anyhow::bail;
 use clap::Args;
-use hydrascale_api_types::cluster::{ChangeMember, ReplaceMember};
+use hydrascale_api_types::NoBody;
+use hydrascale_api_types::cluster::{
+    ChangeMember, MembershipChanged, REMOVE_REPLICA, REPLACE_REPLICA, ReplaceMember,
+    UNDRAIN_REPLICA,
+};
+use hydrascale_config::parse_prometheus_duration;
 use hydrascale_core::types::ReplicaId;
-use serde_json::json;
+use serde::Deserialize;
 
-use super::super::args::parse_duration;
-use super::super::client::ClientError;
-use super::super::context::Context;
-use super::super::value::Value;
 use super::draining::drain_before_removal;
 use super::follow::{
     MemberRef, change, find, follow, follow_member, is_refusal, parse_wait, print_result, status,
 };
 use super::members::{PENDING_NOTE, catch_up_progress};
 use super::tokens;
+use crate::client::ClientError;
+use crate::context::Context;
+use crate::value::Value;
 
 /// File in the data folder with the replica's id and the flag that the cluster has removed it.
 const IDENTITY: &str = "identity.json";
 
+/// Members of [`IDENTITY`] that `leave` reads.
+#[derive(Deserialize)]
+struct Identity {
+    replica_id: ReplicaId,
+    #[serde(default)]
+    removed: bool,
+}
+
+/// Time limit for the removal of a replica.
 #[derive(Debug, Args)]
-pub(in crate::cli) struct WaitArgs {
+pub struct WaitArgs {
     /// Time limit, such as 30s or 5m, for the replica's clients to leave and for the change to
     /// complete. If clients are left, the replica stays drained and is not removed, unless --force
     /// is given. With --wait 0s and --force, it is removed at once
@@ -33,16 +46,18 @@ pub(in crate::cli) struct WaitArgs {
     wait: Duration,
 }
 
+/// Arguments of `cluster remove`.
 #[derive(Debug, Args)]
-pub(in crate::cli) struct RemoveArgs {
+pub struct RemoveArgs {
     /// Id or name of the replica
     replica: String,
     #[command(flatten)]
     limit: WaitArgs,
 }
 
+/// Arguments of `cluster replace`.
 #[derive(Debug, Args)]
-pub(in crate::cli) struct ReplaceArgs {
+pub struct ReplaceArgs {
     /// Id or name of the replica to replace and remove permanently
     replica: String,
     /// Non-voting replica that takes its place [default: a new replica, with the printed join
@@ -50,7 +65,7 @@ pub(in crate::cli) struct ReplaceArgs {
     #[arg(long, value_name = "REPLICA")]
     with: Option<String>,
     /// Lifetime of the join token for a new replica, such as 30m or 1d; at most 7d
-    #[arg(short, long, default_value = "1h", value_parser = parse_duration)]
+    #[arg(short, long, default_value = "1h", value_parser = parse_prometheus_duration)]
     expiration: Duration,
     #[command(flatten)]
     limit: WaitArgs,
@@ -132,14 +147,13 @@ async fn leave_here(wait: Duration, context: &mut Context<'_, '_>) -> anyhow::Re
 fn left_before(context: &Context<'_, '_>) -> Option<ReplicaId> {
     let path = context.data_dir()?.join(IDENTITY);
     let text = std::fs::read_to_string(path).ok()?;
-    let identity: Value = serde_json::from_str(&text).ok()?;
-    let id = identity.text("replica_id").parse().ok()?;
-    identity.flag("removed").then_some(id)
+    let identity: Identity = serde_json::from_str(&text).ok()?;
+    identity.removed.then_some(identity.replica_id)
 }
 
 fn print_leaving(
     member: &MemberRef,
-    answer: &Value,
+    answer: &MembershipChanged,
     context: &mut Context<'_, '_>,
 ) -> anyhow::Result<()> {
     let done = format!(
@@ -193,7 +207,7 @@ async fn create_replacement_token(
          replaces {} once it has caught up",
         member.label
     ));
-    context.out.result(&made.text("joinToken"), &made)
+    context.out.result(&made.join_token, &made)
 }
 
 /// Replaces a replica with an existing learner.
@@ -223,7 +237,7 @@ async fn drain_and_remove(
     with: Option<&MemberRef>,
     wait: Duration,
     context: &mut Context<'_, '_>,
-) -> anyhow::Result<Value> {
+) -> anyhow::Result<MembershipChanged> {
     let drained = drain_before_removal(member, with, wait, context).await?;
     let expected_membership = member.membership;
     let changed = match with {
@@ -231,19 +245,19 @@ async fn drain_and_remove(
             let body = ChangeMember {
                 expected_membership,
             };
-            change(context, &member.path("remove"), body).await
+            change(context, REMOVE_REPLICA.call([&member.id]), &body).await
         }
         Some(with) => {
             let body = ReplaceMember {
                 with: with.id,
                 expected_membership,
             };
-            change(context, &member.path("replace"), body).await
+            change(context, REPLACE_REPLICA.call([&member.id]), &body).await
         }
     };
     match changed {
         Err(error) if drained && is_refusal(&error) => {
-            let undrained = change(context, &member.path("undrain"), json!({})).await;
+            let undrained = change(context, UNDRAIN_REPLICA.call([&member.id]), &NoBody).await;
             let result = match undrained {
                 Ok(_) => "undrained again".to_owned(),
                 Err(_) => format!("still drained: run `cluster undrain {}`", member.id),

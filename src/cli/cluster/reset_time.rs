@@ -1,13 +1,16 @@
 //! `cluster reset-time`: lists what a reset of the cluster time changes, and then makes it.
 
 use clap::Args;
-use hydrascale_api_types::cluster::{AffectedKey, ResetTime, TimeReset};
+use hydrascale_api_types::cluster::{
+    AffectedKey, PREVIEW_TIME_RESET, RESET_TIME, ResetTime, TimeReset,
+};
 
-use super::super::context::Context;
-use super::super::table::Table;
+use crate::context::Context;
+use crate::table::Table;
 
+/// Arguments of `cluster reset-time`.
 #[derive(Debug, Args)]
-pub(in crate::cli) struct ResetTimeArgs {
+pub struct ResetTimeArgs {
     /// Only list the keys that would expire or become valid again
     #[arg(long)]
     dry_run: bool,
@@ -20,20 +23,19 @@ pub(super) async fn reset_time(
     args: ResetTimeArgs,
     context: &mut Context<'_, '_>,
 ) -> anyhow::Result<()> {
-    let answer = context.api()?.get("/cluster/time").await?;
-    let preview: TimeReset = answer.decode()?;
+    let preview = context.api()?.call(PREVIEW_TIME_RESET.call([])).await?;
     let text = describe(&preview, context.out.has_color());
     if args.dry_run {
-        return context.out.result(&text, &answer);
+        return context.out.result(&text, &preview);
     }
     context.out.note(&text);
     if !args.yes && !context.confirm("Set the cluster time?", "Cluster time not changed")? {
         return Ok(());
     }
     let step_ms = preview.step_ms();
-    let body = serde_json::to_value(ResetTime { step_ms })?;
-    let answer = context.api()?.post("/cluster/time", body).await?;
-    let sentence = format!("Cluster time set to {}", answer.text("time"));
+    let body = ResetTime { step_ms };
+    let answer = context.api()?.send(RESET_TIME.call([]), &body).await?;
+    let sentence = format!("Cluster time set to {}", answer.time);
     context.out.result(&sentence, &answer)
 }
 

@@ -2,13 +2,12 @@
 
 use hydrascale_api_types::cluster::{ClusterReport, MemberReport, UpgradePhase};
 
-use super::super::context::Context;
-use super::super::table::{Cell, Table};
-use super::{keys, members, upgrade};
+use super::{follow, keys, members, upgrade};
+use crate::context::Context;
+use crate::table::{Cell, Table, or_empty};
 
 pub(super) async fn status(context: &mut Context<'_, '_>) -> anyhow::Result<()> {
-    let answer = context.api()?.get("/cluster/status").await?;
-    let report: ClusterReport = answer.decode()?;
+    let report = follow::status(context).await?;
     let table = member_table(&report).render(context.out.has_color());
     let mut text = format!("{}\n{table}", headline(&report));
     text.push_str(&keys::sealing_line(&report));
@@ -25,7 +24,7 @@ pub(super) async fn status(context: &mut Context<'_, '_>) -> anyhow::Result<()> 
         text.push_str("\nWarning: ");
         text.push_str(warning);
     }
-    context.out.result(&text, &answer)
+    context.out.result(&text, &report)
 }
 
 fn headline(report: &ClusterReport) -> String {
@@ -133,8 +132,4 @@ fn seconds(offset_ms: i64) -> String {
 
 fn gibibytes(bytes: u64) -> String {
     format!("{:.1} GiB", bytes as f64 / f64::from(1 << 30))
-}
-
-fn or_empty(value: Option<impl ToString>) -> String {
-    value.map(|value| value.to_string()).unwrap_or_default()
 }

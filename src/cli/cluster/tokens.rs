@@ -4,27 +4,28 @@
 use std::time::Duration;
 
 use clap::Subcommand;
-use hydrascale_api_types::cluster::{CreateJoinToken, JoinTokens};
+use hydrascale_api_types::Empty;
+use hydrascale_api_types::cluster::{
+    CREATE_JOIN_TOKEN, CreateJoinToken, CreatedJoinToken, LIST_JOIN_TOKENS, REVOKE_JOIN_TOKEN,
+};
+use hydrascale_config::parse_prometheus_duration;
 use hydrascale_core::types::{ReplicaId, Timestamp};
+use hydrascale_net::clock;
 use hydrascale_raft::JoinTokenStatus;
 
-use super::super::args::parse_duration;
-use super::super::client::escape;
-use super::super::context::Context;
-use super::super::table::Table;
-use super::super::time;
-use super::super::value::Value;
 use super::follow::MemberRef;
+use crate::context::Context;
+use crate::table::Table;
+use crate::time;
 
-const TOKENS: &str = "/cluster/join-token";
-
+/// The `cluster join-token` commands.
 #[derive(Debug, Subcommand)]
-pub(in crate::cli) enum JoinTokenCommand {
+pub enum JoinTokenCommand {
     /// Create a join token for one new replica; it is shown only once
     #[command(visible_aliases = ["c", "new"])]
     Create {
         /// Lifetime of the token, such as 30m or 1d; at most 7d
-        #[arg(short, long, default_value = "1h", value_parser = parse_duration)]
+        #[arg(short, long, default_value = "1h", value_parser = parse_prometheus_duration)]
         expiration: Duration,
     },
     /// List join tokens
@@ -44,7 +45,7 @@ pub(super) async fn run(
     match command {
         JoinTokenCommand::Create { expiration } => {
             let made = create(expiration, None, context).await?;
-            context.out.result(&made.text("joinToken"), &made)
+            context.out.result(&made.join_token, &made)
         }
         JoinTokenCommand::List => list(context).await,
         JoinTokenCommand::Revoke { id } => {
@@ -58,14 +59,16 @@ async fn create(
     lifetime: Duration,
     replaces: Option<ReplicaId>,
     context: &mut Context<'_, '_>,
-) -> anyhow::Result<Value> {
+) -> anyhow::Result<CreatedJoinToken> {
     let body = CreateJoinToken {
         expiration: None,
         lifetime_ms: Some(time::lifetime_ms(lifetime)),
         replaces,
     };
-    let body = serde_json::to_value(body)?;
-    Ok(context.api()?.post(TOKENS, body).await?)
+    Ok(context
+        .api()?
+        .send(CREATE_JOIN_TOKEN.call([]), &body)
+        .await?)
 }
 
 /// Creates a join token for the replacement of a replica, then revokes the earlier ones: they
@@ -74,8 +77,8 @@ pub(super) async fn create_for(
     member: &MemberRef,
     lifetime: Duration,
     context: &mut Context<'_, '_>,
-) -> anyhow::Result<Value> {
-    let before: JoinTokens = context.api()?.get(TOKENS).await?.decode()?;
+) -> anyhow::Result<CreatedJoinToken> {
+    let before = context.api()?.call(LIST_JOIN_TOKENS.call([])).await?;
     let made = create(lifetime, Some(member.id), context).await?;
     // Expired tokens are included: only the cluster's clock decides which have expired.
     let is_open = |token: &JoinTokenStatus| {
@@ -98,26 +101,25 @@ pub(super) async fn create_for(
     Ok(made)
 }
 
-async fn revoke(id: &str, context: &mut Context<'_, '_>) -> anyhow::Result<Value> {
-    let path = format!("{TOKENS}/{}", escape(id));
-    Ok(context.api()?.delete(&path).await?)
+async fn revoke(id: &str, context: &mut Context<'_, '_>) -> anyhow::Result<Empty> {
+    Ok(context.api()?.call(REVOKE_JOIN_TOKEN.call([&id])).await?)
 }
 
 async fn list(context: &mut Context<'_, '_>) -> anyhow::Result<()> {
-    let answer = context.api()?.get(TOKENS).await?;
-    let (tokens, now) = (answer.decode::<JoinTokens>()?.join_tokens, time::now());
+    let answer = context.api()?.call(LIST_JOIN_TOKENS.call([])).await?;
+    let (tokens, now) = (answer.join_tokens, clock::now());
     let mut table = Table::new(&["ID", "Expiration", "State", "Replaces"]);
-    for token in tokens {
-        let state = state(&token, now);
+    for token in &tokens {
+        let state = state(token, now);
         let replaces = token.replaces.map(|id| id.to_string());
         table.row([
-            token.id.into(),
+            token.id.as_str().into(),
             time::expiry_cell(token.expiration),
             state.into(),
             replaces.unwrap_or_default().into(),
         ]);
     }
-    context.out.list(&table, answer.get("joinTokens"))
+    context.out.list(&table, &tokens)
 }
 
 /// Returns the state of a token as text.

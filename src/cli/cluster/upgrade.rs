@@ -5,15 +5,15 @@ use std::time::Duration;
 
 use anyhow::bail;
 use clap::{Args, Subcommand};
-use hydrascale_api_types::cluster::{ClusterReport, UpgradeFinalized, UpgradeStatus};
+use hydrascale_api_types::cluster::{ClusterReport, FINALIZE_UPGRADE, UpgradeStatus};
 use hydrascale_raft::Levels;
-use serde_json::json;
 
-use super::super::context::Context;
-use super::follow::{follow, parse_wait};
+use super::follow::{follow, parse_wait, status};
+use crate::context::Context;
 
+/// The `cluster upgrade` commands.
 #[derive(Debug, Subcommand)]
-pub(in crate::cli) enum UpgradeCommand {
+pub enum UpgradeCommand {
     /// Show the progress of an upgrade and the next step
     Status,
     /// Check that the next replica can be restarted without interrupting clients
@@ -22,8 +22,9 @@ pub(in crate::cli) enum UpgradeCommand {
     Finalize,
 }
 
+/// Arguments of `cluster upgrade check`.
 #[derive(Debug, Args)]
-pub(in crate::cli) struct CheckArgs {
+pub struct CheckArgs {
     /// Time to wait until a restart is safe, such as 2m
     #[arg(long, default_value = "0s", value_parser = parse_wait)]
     wait: Duration,
@@ -35,10 +36,9 @@ pub(super) async fn run(
 ) -> anyhow::Result<()> {
     match command {
         UpgradeCommand::Status => {
-            let answer = context.api()?.get("/cluster/status").await?;
-            let report: ClusterReport = answer.decode()?;
+            let report = status(context).await?;
             let text = describe(&report.upgrade);
-            context.out.result(&text, answer.get("upgrade"))
+            context.out.result(&text, &report.upgrade)
         }
         UpgradeCommand::Check(args) => check(args, context).await,
         UpgradeCommand::Finalize => finalize(context).await,
@@ -51,13 +51,12 @@ async fn check(args: CheckArgs, context: &mut Context<'_, '_>) -> anyhow::Result
         Some(obstacles(report)).filter(|text| !text.is_empty())
     })
     .await?;
-    let answer = context.api()?.get("/cluster/status").await?;
-    let report: ClusterReport = answer.decode()?;
+    let report = status(context).await?;
     if !report.upgrade.safe {
         bail!("do not restart a replica now: {}", obstacles(&report));
     }
     let safe = "One replica may be restarted now";
-    context.out.result(safe, answer.get("upgrade"))
+    context.out.result(safe, &report.upgrade)
 }
 
 async fn finalize(context: &mut Context<'_, '_>) -> anyhow::Result<()> {
@@ -65,11 +64,8 @@ async fn finalize(context: &mut Context<'_, '_>) -> anyhow::Result<()> {
     if !context.confirm(question, "Feature level not raised")? {
         return Ok(());
     }
-    let answer = context
-        .api()?
-        .post("/cluster/upgrade/finalize", json!({}))
-        .await?;
-    let level = answer.decode::<UpgradeFinalized>()?.feature_level;
+    let answer = context.api()?.call(FINALIZE_UPGRADE.call([])).await?;
+    let level = answer.feature_level;
     let done = format!("The upgrade is finished: the cluster has feature level {level}");
     context.out.result(&done, &answer)
 }

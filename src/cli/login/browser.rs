@@ -17,7 +17,7 @@ use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
 use super::server::{Server, refusal, within_lifetime};
-use crate::cli::output::Output;
+use crate::output::Output;
 
 /// Time for sending the last page; browsers also open connections that they never use.
 const SHUTDOWN_WAIT: Duration = Duration::from_secs(1);

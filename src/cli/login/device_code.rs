@@ -5,8 +5,8 @@ use std::time::Duration;
 use hydrascale_config::Environment;
 use serde::Deserialize;
 
-use super::server::{Server, refusal};
-use crate::cli::output::Output;
+use super::server::Server;
+use crate::output::Output;
 
 #[derive(Deserialize)]
 struct Authorization {
@@ -24,10 +24,7 @@ pub(super) async fn log_in(
 ) -> anyhow::Result<String> {
     let host = environment.host_name().unwrap_or_default();
     let answer = server.post("/cli/device-code", &[("host", host)]).await?;
-    if !answer.text("error").is_empty() {
-        return Err(refusal(&answer.text("error_description")));
-    }
-    let started: Authorization = answer.decode()?;
+    let started: Authorization = answer.map_err(|error| error.to_refusal())?;
     out.note(&format!(
         "Open {} on any device, sign in, and enter the code {}",
         started.verification_uri.escape_debug(),

@@ -2,15 +2,16 @@
 
 use std::time::Duration;
 
-use anyhow::{anyhow, bail};
+use anyhow::{Context as _, anyhow, bail};
+use form_urlencoded::Serializer;
 use http_body_util::{BodyExt, Limited};
 use hydrascale_config::{ClientConfig, ServerUrl};
 use hydrascale_core::state::CLI_LOGIN_LIFETIME;
+use reqwest::StatusCode;
 use reqwest::header::CONTENT_TYPE;
+use serde::Deserialize;
+use serde::de::DeserializeOwned;
 use tokio::time::{sleep, timeout};
-
-use crate::cli::client::escape;
-use crate::cli::value::Value;
 
 /// Maximum size of a response; real ones have a few hundred bytes.
 const RESPONSE_BYTES_MAX: usize = 16 * 1024;
@@ -18,6 +19,25 @@ const RESPONSE_BYTES_MAX: usize = 16 * 1024;
 const SLOW_DOWN: Duration = Duration::from_secs(5);
 /// Number of failed requests in a row that end the polling; enough for an election.
 const FAILURES_MAX: u32 = 10;
+
+/// Error response of OAuth (RFC 6749, section 5.2).
+#[derive(Deserialize)]
+pub(super) struct OauthError {
+    error: String,
+    #[serde(default)]
+    error_description: String,
+}
+
+impl OauthError {
+    pub(super) fn to_refusal(&self) -> anyhow::Error {
+        refusal(&self.error_description)
+    }
+}
+
+#[derive(Deserialize)]
+struct Token {
+    access_token: String,
+}
 
 pub(super) struct Server {
     pub(super) url: ServerUrl,
@@ -40,19 +60,33 @@ impl Server {
         Ok(Self { url, http })
     }
 
-    /// Sends a form. Returns the JSON of a success or of a refusal with status 400.
-    pub(super) async fn post(&self, path: &str, form: &[(&str, &str)]) -> anyhow::Result<Value> {
+    /// Sends a form. The inner error is a refusal with status 400.
+    pub(super) async fn post<T: DeserializeOwned>(
+        &self,
+        path: &str,
+        form: &[(&str, &str)],
+    ) -> anyhow::Result<Result<T, OauthError>> {
         let url = format!("{}{path}", self.url.as_str());
-        let request = self.http.post(&url).body(encode(form));
+        let form = Serializer::new(String::new()).extend_pairs(form).finish();
+        let request = self.http.post(&url).body(form);
         let request = request.header(CONTENT_TYPE, "application/x-www-form-urlencoded");
         let response = request.send().await?;
         let status = response.status();
         let body = Limited::new(reqwest::Body::from(response), RESPONSE_BYTES_MAX);
         let body = body.collect().await.map_err(|error| anyhow!(error))?;
-        match serde_json::from_slice::<Value>(&body.to_bytes()) {
-            Ok(answer) if matches!(status.as_u16(), 200 | 400) => Ok(answer),
-            Ok(answer) => Err(refusal(&answer.text("error_description"))),
-            Err(_) => bail!("{url} answered {status}: check that the server has single sign-on"),
+        let body = body.to_bytes();
+        let unexpected =
+            || format!("{url} answered {status}: check that the server has single sign-on");
+        if status == StatusCode::OK {
+            return serde_json::from_slice(&body)
+                .ok()
+                .map(Ok)
+                .with_context(unexpected);
+        }
+        match serde_json::from_slice::<OauthError>(&body) {
+            Ok(error) if status == StatusCode::BAD_REQUEST => Ok(Err(error)),
+            Ok(error) => Err(error.to_refusal()),
+            Err(_) => bail!(unexpected()),
         }
     }
 
@@ -66,11 +100,11 @@ impl Server {
         within_lifetime(async {
             loop {
                 match self.post("/cli/token", grant).await {
-                    Ok(answer) => match answer.text("error").as_str() {
-                        "" => return Ok(answer.text("access_token")),
+                    Ok(Ok(Token { access_token })) => return Ok(access_token),
+                    Ok(Err(refused)) => match refused.error.as_str() {
                         "authorization_pending" => failures = 0,
                         "slow_down" => interval += SLOW_DOWN,
-                        _ => return Err(refusal(&answer.text("error_description"))),
+                        _ => return Err(refused.to_refusal()),
                     },
                     Err(_) if failures < FAILURES_MAX => failures += 1,
                     Err(error) => return Err(error),
@@ -88,13 +122,6 @@ pub(super) async fn within_lifetime<T>(
 ) -> anyhow::Result<T> {
     let expired = |_| anyhow!("the login was not confirmed in time: run `hydrascale login` again");
     timeout(CLI_LOGIN_LIFETIME, step).await.map_err(expired)?
-}
-
-fn encode(form: &[(&str, &str)]) -> String {
-    let pairs = form
-        .iter()
-        .map(|(name, value)| format!("{name}={}", escape(value)));
-    pairs.collect::<Vec<_>>().join("&")
 }
 
 pub(super) fn refusal(description: &str) -> anyhow::Error {

@@ -1,17 +1,18 @@
-//! The `nodes list` command, with the table of today's headscale and those of older versions.
+//! The `nodes list` command, with the tables of today's headscale and of older versions.
 
 use clap::Args;
-use hydrascale_core::types::{MachineKey, NodeKey};
+use hydrascale_api_types::nodes::LIST_NODES;
+use hydrascale_api_types::{NodeJson, UserJson};
+use hydrascale_net::clock;
 
-use crate::cli::args::Spelling;
-use crate::cli::client::escape;
-use crate::cli::context::Context;
-use crate::cli::table::{Cell, Table};
-use crate::cli::value::Value;
-use crate::cli::{time, users};
+use crate::args::Spelling;
+use crate::context::Context;
+use crate::table::{Cell, Table};
+use crate::{time, users};
 
+/// Arguments of `nodes list`.
 #[derive(Debug, Args)]
-pub(in crate::cli) struct ListArgs {
+pub struct ListArgs {
     /// Show only nodes of this user
     #[arg(short, long)]
     user: Option<String>,
@@ -27,26 +28,23 @@ pub(in crate::cli) struct ListArgs {
 }
 
 /// Header of a column, and the function that returns its cell for a node.
-type Column = (&'static str, fn(&Value) -> Cell);
+type Column = (&'static str, fn(&NodeJson) -> Cell);
 
-const ID: Column = ("ID", |node| node.text("id").into());
-const HOSTNAME: Column = ("Hostname", |node| node.text("name").into());
-const NAME: Column = ("Name", |node| node.text("givenName").into());
-const MACHINE_KEY: Column = ("MachineKey", |node| {
-    let key = node.text("machineKey").parse::<MachineKey>();
-    key.map(|key| key.short()).unwrap_or_default().into()
-});
-const NODE_KEY: Column = ("NodeKey", |node| {
-    let key = node.text("nodeKey").parse::<NodeKey>();
-    key.map(|key| key.short()).unwrap_or_default().into()
-});
+const ID: Column = ("ID", |node| node.id.to_string().into());
+const HOSTNAME: Column = ("Hostname", |node| node.name.as_str().into());
+const NAME: Column = ("Name", |node| node.given_name.as_str().into());
+const MACHINE_KEY: Column = ("MachineKey", |node| node.machine_key.short().into());
+const NODE_KEY: Column = ("NodeKey", |node| node.node_key.short().into());
 const EPHEMERAL: Column = ("Ephemeral", |node| {
-    node.get("preAuthKey").flag("ephemeral").into()
+    let key = node.pre_auth_key.as_ref();
+    key.is_some_and(|key| key.ephemeral).into()
 });
-const LAST_SEEN: Column = ("Last seen", |node| time::shown(node, "lastSeen").into());
-const EXPIRATION: Column = ("Expiration", |node| time::expiry(node, "expiry", "N/A"));
+const LAST_SEEN: Column = ("Last seen", |node| time::shown(node.last_seen).into());
+const EXPIRATION: Column = ("Expiration", |node| time::expiry(node.expiry, "N/A"));
 const EXPIRED: Column = ("Expired", |node| {
-    let expired = time::of(node, "expiry").is_some_and(|at| at <= time::now());
+    let expired = node
+        .expiry
+        .is_some_and(|at| !at.is_go_zero() && at <= clock::now());
     Cell::status(if expired { "yes" } else { "no" }, !expired)
 });
 
@@ -56,11 +54,9 @@ const TODAY: &[Column] = &[
     NAME,
     MACHINE_KEY,
     NODE_KEY,
-    ("User", |node| node.get("user").text("name").into()),
-    ("Tags", |node| node.texts("tags").join("\n").into()),
-    ("IP addresses", |node| {
-        node.texts("ipAddresses").join("\n").into()
-    }),
+    ("User", |node| user_name(node.user.as_ref())),
+    ("Tags", |node| node.tags.join("\n").into()),
+    ("IP addresses", |node| node.ip_addresses.join("\n").into()),
     EPHEMERAL,
     LAST_SEEN,
     EXPIRATION,
@@ -74,7 +70,7 @@ const VERSION_22: &[Column] = &[
     NAME,
     MACHINE_KEY,
     NODE_KEY,
-    ("User", |node| old_owner(node).text("name").into()),
+    ("User", |node| user_name(old_owner(node))),
     ("IP addresses", address_pair),
     EPHEMERAL,
     LAST_SEEN,
@@ -88,7 +84,7 @@ const WITH_NAMESPACES: &[Column] = &[
     HOSTNAME,
     NAME,
     NODE_KEY,
-    ("Namespace", |node| old_owner(node).text("name").into()),
+    ("Namespace", |node| user_name(old_owner(node))),
     ("IP addresses", address_pair),
     EPHEMERAL,
     LAST_SEEN,
@@ -98,7 +94,7 @@ const WITH_NAMESPACES: &[Column] = &[
 
 /// Columns of `--tags`. A node has only tags that were granted, so all of them count as forced.
 const OLD_TAGS: &[Column] = &[
-    ("ForcedTags", |node| node.texts("tags").join(",").into()),
+    ("ForcedTags", |node| node.tags.join(",").into()),
     ("InvalidTags", |_| "".into()),
     ("ValidTags", |_| "".into()),
 ];
@@ -116,11 +112,9 @@ pub(super) async fn run(
     let user = args.namespace.or(args.user).filter(|it| !it.is_empty());
     let nodes = match (user.as_deref(), old_columns) {
         (Some(name), Some(_)) => {
-            let id = users::find(context.api()?, None, Some(name))
-                .await?
-                .text("id");
+            let id = users::find(context.api()?, None, Some(name)).await?.id;
             let mut nodes = fetch(None, args.waiting, context).await?;
-            nodes.retain(|node| old_owner(node).text("id") == id);
+            nodes.retain(|node| old_owner(node).is_some_and(|user| user.id == id));
             nodes
         }
         (user, _) => fetch(user, args.waiting, context).await?,
@@ -132,35 +126,35 @@ pub(super) async fn run(
         table.row(columns.iter().map(|(_, cell)| cell(node)));
     }
     table.optional_column("No access", &nodes, no_access_reason);
-    context.out.list(&table, &Value::List(nodes))
+    context.out.list(&table, &nodes)
 }
 
 async fn fetch(
     user: Option<&str>,
     waiting: bool,
     context: &mut Context<'_, '_>,
-) -> anyhow::Result<Vec<Value>> {
-    let user = user.map(|user| format!("user={}", escape(user)));
-    let waiting = waiting.then(|| "waiting=true".to_owned());
-    let query = Vec::from_iter(user.into_iter().chain(waiting)).join("&");
-    let answer = context.api()?.get(&format!("/node?{query}")).await?;
-    Ok(answer.get("nodes").items().to_vec())
+) -> anyhow::Result<Vec<NodeJson>> {
+    let call = LIST_NODES
+        .call([])
+        .optional_query("user", user)
+        .optional_query("waiting", waiting.then_some(true));
+    Ok(context.api()?.call(call).await?.nodes)
+}
+
+fn user_name(user: Option<&UserJson>) -> Cell {
+    user.map_or("", |user| &user.name).into()
 }
 
 /// Returns the user under which older versions list a node. A tagged node kept its user there; here
 /// only its pre-auth key names one.
-fn old_owner(node: &Value) -> &Value {
-    let key_owner = node.get("preAuthKey").get("user");
-    if node.texts("tags").is_empty() || *key_owner == Value::Null {
-        node.get("user")
-    } else {
-        key_owner
-    }
+fn old_owner(node: &NodeJson) -> Option<&UserJson> {
+    let key = node.pre_auth_key.as_ref().filter(|_| !node.tags.is_empty());
+    key.and_then(|key| key.user.as_ref()).or(node.user.as_ref())
 }
 
 /// Returns `IPv4, IPv6`. The comma is there even if one address is missing.
-fn address_pair(node: &Value) -> Cell {
-    let addresses = node.texts("ipAddresses");
+fn address_pair(node: &NodeJson) -> Cell {
+    let addresses = &node.ip_addresses;
     let of_family = |is_ipv6: bool| {
         let found = addresses.iter().find(|it| it.contains(':') == is_ipv6);
         found.map_or("", String::as_str)
@@ -168,16 +162,16 @@ fn address_pair(node: &Value) -> Cell {
     format!("{}, {}", of_family(false), of_family(true)).into()
 }
 
-fn online(node: &Value) -> Cell {
-    let online = node.flag("online");
+fn online(node: &NodeJson) -> Cell {
+    let online = node.online;
     Cell::status(if online { "online" } else { "offline" }, online)
 }
 
-fn no_access_reason(node: &Value) -> String {
-    let reason = node.get("user").text("suspensionReason");
-    if !reason.is_empty() {
+fn no_access_reason(node: &NodeJson) -> String {
+    let user = node.user.as_ref();
+    if let Some(reason) = user.and_then(|user| user.suspension_reason.as_ref()) {
         format!("user suspended: {reason}")
-    } else if node.flag("awaitsApproval") {
+    } else if node.awaits_approval {
         "waits for approval".to_owned()
     } else {
         String::new()

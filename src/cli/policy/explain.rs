@@ -3,13 +3,17 @@
 use std::fmt::Write as _;
 
 use clap::Args;
+use hydrascale_api_types::policy::{EXPLAIN_POLICY, ExplainResponse};
+use hydrascale_core::policy::explain::{
+    Answer, EndReport, Explanation, OverallResult, RuleKind, RuleReport,
+};
 
-use super::super::client::escape;
-use super::super::context::Context;
-use super::super::value::Value;
+use crate::context::Context;
+use crate::table::or_empty;
 
+/// Arguments of `policy explain`.
 #[derive(Debug, Args)]
-pub(in crate::cli) struct ExplainArgs {
+pub struct ExplainArgs {
     /// Source: a user (alice@), group, tag, autogroup, node (name or id) or IP address
     src: String,
     /// Destination: same forms, or a host of the policy; put an IPv6 address with a port in
@@ -22,35 +26,30 @@ pub(in crate::cli) struct ExplainArgs {
 }
 
 pub(super) async fn run(args: ExplainArgs, context: &mut Context<'_, '_>) -> anyhow::Result<()> {
-    let mut path = format!(
-        "/policy/explain?src={}&dst={}",
-        escape(&args.src),
-        escape(&args.dst)
-    );
-    if let Some(proto) = &args.proto {
-        path.push_str("&proto=");
-        path.push_str(&escape(proto));
-    }
-    let explained = context.api()?.get(&path).await?;
+    let call = EXPLAIN_POLICY
+        .call([])
+        .query("src", args.src)
+        .query("dst", args.dst)
+        .optional_query("proto", args.proto);
+    let ExplainResponse(explained) = context.api()?.call(call).await?;
     context.out.result(text(&explained).trim_end(), &explained)
 }
 
 /// Formats the explanation as text.
-fn text(explained: &Value) -> String {
+fn text(explained: &Explanation) -> String {
     let mut lines = Lines(headline(explained));
-    let fault = explained.text("fault");
-    if !fault.is_empty() {
+    if let Some(fault) = &explained.fault {
         lines.add(
             0,
             &format!("Warning: the policy in force is not valid for this version: {fault}"),
         );
     }
-    for answer in explained.get("answers").items() {
+    for answer in &explained.answers {
         lines.0.push('\n');
         lines.answer(answer);
     }
-    let more = explained.text("moreAnswers");
-    if more != "0" {
+    let more = explained.more_answers;
+    if more != 0 {
         lines.0.push('\n');
         lines.add(
             0,
@@ -60,36 +59,29 @@ fn text(explained: &Value) -> String {
     lines.0
 }
 
-fn headline(explained: &Value) -> String {
-    let port = match explained.text("port") {
-        port if port.is_empty() => String::new(),
-        port => format!(" port {port}"),
-    };
-    let protocol = match explained.text("protocol") {
-        protocol if protocol.is_empty() => String::new(),
-        protocol => format!(" over {protocol}"),
-    };
-    let pairs = explained.text("pairs");
-    let verdict = match explained.text("verdict").as_str() {
-        "allowed" => "ALLOWED".to_owned(),
-        "denied" => "DENIED".to_owned(),
-        _ => format!(
-            "ALLOWED for {} of {pairs} pairs",
-            explained.text("allowedPairs")
+fn headline(explained: &Explanation) -> String {
+    let port = or_empty(explained.port.map(|port| format!(" port {port}")));
+    let protocol = explained.protocol.as_ref();
+    let protocol = or_empty(protocol.map(|protocol| format!(" over {protocol}")));
+    let verdict = match explained.verdict {
+        OverallResult::Allowed => "ALLOWED".to_owned(),
+        OverallResult::Denied => "DENIED".to_owned(),
+        OverallResult::Mixed => format!(
+            "ALLOWED for {} of {} pairs",
+            explained.allowed_pairs, explained.pairs
         ),
     };
-    let unjudged = match explained.text("unjudgedPairs").as_str() {
-        "0" => String::new(),
+    let unjudged = match explained.unjudged_pairs {
+        0 => String::new(),
         more => format!(" ({more} more pairs were not evaluated: specify fewer nodes)"),
     };
-    let version = match explained.text("policyVersion") {
-        version if version.is_empty() => "without a policy".to_owned(),
-        version => format!("by version {version} of the policy"),
+    let version = match explained.policy_version {
+        None => "without a policy".to_owned(),
+        Some(version) => format!("by version {version} of the policy"),
     };
     format!(
         "{} to {}{port}{protocol}: {verdict} {version}{unjudged}\n",
-        explained.text("src"),
-        explained.text("dst"),
+        explained.src, explained.dst,
     )
 }
 
@@ -102,98 +94,86 @@ impl Lines {
         let _ = writeln!(self.0, "{indent}{text}");
     }
 
-    fn answer(&mut self, answer: &Value) {
-        let verdict = if answer.flag("allowed") {
-            "allowed"
-        } else {
-            "denied"
-        };
-        for pair in answer.get("pairs").items() {
-            let (src, dst) = (end(pair.get("src")), end(pair.get("dst")));
+    fn answer(&mut self, answer: &Answer) {
+        let verdict = if answer.allowed { "allowed" } else { "denied" };
+        for pair in &answer.pairs {
+            let (src, dst) = (end(&pair.src), end(&pair.dst));
             self.add(0, &format!("{src} -> {dst}: {verdict}"));
         }
-        self.more(0, &answer.text("morePairs"));
-        self.rules("Allowed by", answer, "rules", "moreRules");
-        self.rules("Nearly matching rules", answer, "close", "moreClose");
-        self.rules("SSH rules", answer, "logins", "moreLogins");
+        self.more(0, answer.more_pairs);
+        self.rules("Allowed by", &answer.rules, answer.more_rules);
+        self.rules("Nearly matching rules", &answer.close, answer.more_close);
+        self.rules("SSH rules", &answer.logins, answer.more_logins);
         self.visibility(answer);
-        let routers = answer.get("routers").items();
+        let routers = &answer.routers;
         if !routers.is_empty() {
             self.add(1, "Routed by");
         }
         for router in routers {
-            let used = if router.flag("used") {
+            let used = if router.used {
                 ""
             } else {
                 ", not used by the source"
             };
-            let (name, route) = (router.text("name"), router.text("route"));
+            let (name, route) = (&router.name, &router.route);
             self.add(2, &format!("{name} ({route}{used})"));
         }
-        self.more(2, &answer.text("moreRouters"));
-        for note in answer.texts("notes") {
+        self.more(2, answer.more_routers);
+        for note in &answer.notes {
             self.add(1, &format!("Note: {note}"));
         }
     }
 
-    fn rules(&mut self, title: &str, answer: &Value, list: &str, more: &str) {
-        let rules = answer.get(list).items();
+    fn rules(&mut self, title: &str, rules: &[RuleReport], more: usize) {
         if !rules.is_empty() {
             self.add(1, title);
         }
         for rule in rules {
-            self.add(2, &format!("{}: {}", place(rule), rule.text("reason")));
-            self.add(3, &rule.text("text"));
+            self.add(2, &format!("{}: {}", place(rule), rule.reason));
+            self.add(3, &rule.text);
         }
-        self.more(2, &answer.text(more));
+        self.more(2, more);
     }
 
-    fn visibility(&mut self, answer: &Value) {
-        let reverse = answer.get("reverse");
-        if *answer.get("visible") == Value::Bool(false) {
+    fn visibility(&mut self, answer: &Answer) {
+        if answer.visible == Some(false) {
             self.add(1, "Not in each other's netmap: no rule connects them");
-        } else if *reverse != Value::Null {
+        } else if let Some(reverse) = &answer.reverse {
             let rule = place(reverse);
             self.add(
                 1,
                 &format!("In each other's netmap: {rule} allows the other direction"),
             );
-        } else if answer.flag("visible") {
+        } else if answer.visible == Some(true) {
             self.add(1, "In each other's netmap");
         }
     }
 
-    fn more(&mut self, depth: usize, more: &str) {
-        if more != "0" {
+    fn more(&mut self, depth: usize, more: usize) {
+        if more != 0 {
             self.add(depth, &format!("and {more} more"));
         }
     }
 }
 
 /// Formats one end of a connection: `laptop (alice)`, `web (tag:web)`, or an address.
-fn end(end: &Value) -> String {
-    let name = end.text("name");
-    let tags = end.texts("tags").join(", ");
-    let whose = if tags.is_empty() {
-        end.text("user")
-    } else {
-        tags
-    };
-    if whose.is_empty() {
-        name
-    } else {
-        format!("{name} ({whose})")
+fn end(end: &EndReport) -> String {
+    let name = &end.name;
+    match (end.tags.as_slice(), end.user.as_str()) {
+        ([], "") => name.clone(),
+        ([], user) => format!("{name} ({user})"),
+        (tags, _) => format!("{name} ({})", tags.join(", ")),
     }
 }
 
 /// Formats the position of a rule: `acls[0] (line 3, column 5)`.
-fn place(rule: &Value) -> String {
-    let list = match rule.text("kind").as_str() {
-        "acl" => "acls",
-        "grant" => "grants",
-        "ssh" => "ssh",
-        _ => return "default".to_owned(),
+fn place(rule: &RuleReport) -> String {
+    let list = match rule.kind {
+        RuleKind::Acl => "acls",
+        RuleKind::Grant => "grants",
+        RuleKind::Ssh => "ssh",
+        RuleKind::Default => return "default".to_owned(),
     };
-    let (index, line, column) = (rule.text("index"), rule.text("line"), rule.text("column"));
+    let (index, line, column) = (rule.index, rule.line, rule.column);
     format!("{list}[{index}] (line {line}, column {column})")
 }

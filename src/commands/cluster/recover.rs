@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use anyhow::bail;
 use clap::Args;
+use hydrascale_cli::{Context, Count, Value};
 use hydrascale_cluster::Machine;
 use hydrascale_cluster::backup::sealing_key_of;
 use hydrascale_core::types::Timestamp;
@@ -11,15 +12,12 @@ use hydrascale_raft::{
     Cause, ContactResult, Loss, LostMember, RecoverError, Recovered, ReplicaConfig, StateMachine,
 };
 
-use super::super::context::Context;
 use super::super::data_owner::check_data_owner;
-use super::super::progress::Count;
 use super::super::sealing::check_sealing_key;
-use super::super::value::Value;
 use crate::server::raft_config;
 
 #[derive(Debug, Args)]
-pub(in crate::cli) struct RecoverArgs {
+pub(in crate::commands) struct RecoverArgs {
     /// Accept that changes stored only on the lost replicas may be lost
     #[arg(long = "unsafe", required = true)]
     acknowledged: bool,

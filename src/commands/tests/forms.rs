@@ -1,4 +1,5 @@
-//! Both forms of machine-readable output: that of headscale up to 0.29 and that of its main branch.
+//! Both forms of machine-readable output: the form of headscale up to 0.29, and the form of its main
+//! branch.
 //!
 //! `testdata/forms.txt` contains commands with their output in both forms, or once if the forms are
 //! equal; `!` marks the error stream. `UPDATE_GOLDENS=1 cargo test cli::` rewrites the file.
@@ -16,7 +17,7 @@ use tempfile::TempDir;
 use tokio::runtime::Runtime;
 
 use super::{call, environment, mask, serve, start_replica};
-use crate::cli::command::Cli;
+use crate::commands::command::Cli;
 
 /// Groups of commands that have one form.
 const ONE_FORM: [&str; 15] = [

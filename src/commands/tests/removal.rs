@@ -7,13 +7,13 @@ use hydrascale_api::testing::TestTailnet;
 use hydrascale_cluster::{Cluster, LocalControl};
 use hydrascale_config::Environment;
 use hydrascale_core::types::ReplicaId;
+use hydrascale_net::clock;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{CloseMapStream, MapStreamNo, OpenMapStream, ReplicaDown};
 use tempfile::TempDir;
 use tokio::runtime::Runtime;
 
 use super::{call, environment, replica_variables, serve};
-use crate::cli::time;
 
 /// Three replicas and a node. Replica 1 leads and answers the commands; leadership is never handed
 /// over.
@@ -263,7 +263,7 @@ fn a_replica_whose_clients_no_other_accepts_is_removed_by_force_only() {
 #[test]
 fn a_dead_replicas_place_has_one_open_token_however_often_it_is_asked_for() {
     let three = Three::start();
-    let since = time::now().saturating_since(three.control.now());
+    let since = clock::now().saturating_since(three.control.now());
     three.control.advance(since);
     three.control.set_cut_off(true);
     let (out, err) = three.done("h cluster replace 2");
@@ -297,7 +297,7 @@ fn a_dead_replicas_place_has_one_open_token_however_often_it_is_asked_for() {
 #[test]
 fn the_place_of_a_replica_that_answers_is_given_with_a_warning() {
     let three = Three::start();
-    let since = time::now().saturating_since(three.control.now());
+    let since = clock::now().saturating_since(three.control.now());
     three.control.advance(since);
     let (_, err) = three.done("h cluster replace 2");
     assert!(err.contains("run `cluster drain 2`"), "{err}");

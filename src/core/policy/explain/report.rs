@@ -2,12 +2,13 @@
 //! null. Lists are cut at the limits of [`super`]; a field beside them has the number of entries
 //! that were left out.
 
-use serde::{Serialize, Serializer};
+use serde::de::Error as _;
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::types::NodeId;
 
 /// Explanation of a question by the policy in force.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Explanation {
     /// Source, as in the question.
@@ -37,7 +38,7 @@ pub struct Explanation {
 }
 
 /// Result over all pairs.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum OverallResult {
     /// All pairs are allowed.
@@ -49,7 +50,7 @@ pub enum OverallResult {
 }
 
 /// Answer for one or more pairs.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Answer {
     /// True if the connection is allowed.
@@ -84,7 +85,7 @@ pub struct Answer {
 }
 
 /// A source and a destination.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PairReport {
     /// Source.
     pub src: EndReport,
@@ -93,11 +94,11 @@ pub struct PairReport {
 }
 
 /// One end of a connection.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct EndReport {
     /// Id of the node; null for an address that belongs to no node.
-    #[serde(serialize_with = "as_text")]
+    #[serde(serialize_with = "as_text", deserialize_with = "from_text")]
     pub id: Option<NodeId>,
     /// Given name of the node, or the address.
     pub name: String,
@@ -110,7 +111,7 @@ pub struct EndReport {
 }
 
 /// List of the policy file.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum RuleKind {
     /// The default without `acls` and `grants`: everything is allowed.
@@ -124,7 +125,7 @@ pub enum RuleKind {
 }
 
 /// A rule, and the reason why it is listed.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RuleReport {
     /// List that contains the rule.
     pub kind: RuleKind,
@@ -141,11 +142,11 @@ pub struct RuleReport {
 }
 
 /// A node with a route to an address.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct RouterReport {
     /// Id of the node.
-    #[serde(serialize_with = "as_text")]
+    #[serde(serialize_with = "as_text", deserialize_with = "from_text")]
     pub id: Option<NodeId>,
     /// Given name of the node.
     pub name: String,
@@ -162,4 +163,11 @@ fn as_text<S: Serializer>(id: &Option<NodeId>, serializer: S) -> Result<S::Ok, S
         Some(id) => serializer.collect_str(id),
         None => serializer.serialize_none(),
     }
+}
+
+/// Deserializes an id from a string.
+fn from_text<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<NodeId>, D::Error> {
+    let text = Option::<String>::deserialize(deserializer)?;
+    let id = text.map(|text| text.parse().map(NodeId));
+    id.transpose().map_err(D::Error::custom)
 }

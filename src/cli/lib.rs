@@ -1,0 +1,45 @@
+//! Commands that call the REST API of a replica: one module per group of commands, with headscale's
+//! command names and output formats.
+//!
+//! [`ApiClient`] sends the typed endpoints of [`hydrascale_api_types`] over the local socket, or to
+//! the first address of a list that answers. All output goes through [`Output`]. The command tree
+//! and the commands that need parts of the server are in the root package, in `src/commands`.
+
+pub mod apikeys;
+mod args;
+mod attributes;
+pub mod audit;
+pub mod auth;
+pub mod certificate;
+mod client;
+pub mod cluster;
+mod context;
+pub mod debug;
+mod device_approval;
+pub mod dns;
+mod format;
+pub mod health;
+pub mod login;
+pub mod nodes;
+pub mod oauth_clients;
+pub mod oidc;
+mod output;
+pub mod policy;
+pub mod preauthkeys;
+mod progress;
+mod protobuf;
+pub mod routes;
+mod stored_login;
+mod table;
+mod time;
+pub mod users;
+mod value;
+pub mod webhooks;
+
+pub use self::args::{GlobalArgs, Spelling};
+pub use self::client::{AddressError, ApiClient, ClientError, TlsError};
+pub use self::context::Context;
+pub use self::format::Format;
+pub use self::output::Output;
+pub use self::progress::{Count, Counted, Progress};
+pub use self::value::Value;

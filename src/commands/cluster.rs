@@ -1,0 +1,121 @@
+//! The `cluster` commands that work on the data folder of a stopped replica.
+
+mod recover;
+
+use std::path::{Path, PathBuf};
+
+use anyhow::Context as _;
+use clap::{Args, Subcommand};
+use hydrascale_cli::{Context, Value, cluster};
+use hydrascale_config::ClusterConfig;
+use hydrascale_raft::{JoinToken, Replica};
+
+use self::recover::RecoverArgs;
+use super::args::NewTailnetArgs;
+use super::data_owner::check_data_owner;
+use crate::server::{check_init, check_providers, decline_import, raft_config};
+
+#[derive(Debug, Subcommand)]
+pub(super) enum ClusterCommand {
+    /// Create a new cluster with this host as its first replica
+    Init(NewTailnetArgs),
+    /// Join this host to an existing cluster as a new replica
+    Join(JoinArgs),
+    #[command(flatten)]
+    Online(cluster::ClusterCommand),
+    /// Create a new cluster from this stopped replica after a permanent loss of quorum
+    // The help lists it before `reset-time`.
+    #[command(display_order = 15)]
+    Recover(RecoverArgs),
+}
+
+#[derive(Debug, Args)]
+pub(super) struct JoinArgs {
+    /// Join token, created by `cluster join-token create`
+    #[arg(required_unless_present = "token_file")]
+    token: Option<String>,
+    /// File that contains the join token
+    #[arg(long, value_name = "FILE", conflicts_with = "token")]
+    token_file: Option<PathBuf>,
+    /// Join as a permanent non-voting replica: it serves clients and relays traffic, and no write
+    /// waits for it
+    #[arg(long)]
+    non_voting: bool,
+}
+
+pub(super) async fn run(
+    command: ClusterCommand,
+    context: &mut Context<'_, '_>,
+) -> anyhow::Result<()> {
+    match command {
+        ClusterCommand::Init(args) => init(args.new_tailnet, context).await,
+        ClusterCommand::Join(args) => join(args, context).await,
+        ClusterCommand::Online(command) => cluster::run(command, context).await,
+        ClusterCommand::Recover(args) => recover::recover(args, context).await,
+    }
+}
+
+async fn init(new_tailnet: bool, context: &mut Context<'_, '_>) -> anyhow::Result<()> {
+    let mut config = context.config()?;
+    config.new_tailnet = new_tailnet;
+    check_data_owner(&config.cluster.data_dir)?;
+    for warning in check_init(&config)? {
+        context.out.note(&format!("warning: {warning}"));
+    }
+    check_providers(&config).await?;
+    let cluster_id = Replica::init_cluster(&raft_config(&config.cluster)?)?;
+    if new_tailnet {
+        decline_import(&config)?;
+    }
+    print_created(context, &config.cluster, &cluster_id, "1", "Created")
+}
+
+async fn join(args: JoinArgs, context: &mut Context<'_, '_>) -> anyhow::Result<()> {
+    let text = match (&args.token, &args.token_file) {
+        (Some(token), _) => token.clone(),
+        (None, Some(path)) => read_token(path)?,
+        (None, None) => anyhow::bail!("no join token given: use TOKEN or --token-file FILE"),
+    };
+    let token: JoinToken = text.parse()?;
+    let config = context.config()?.cluster;
+    check_data_owner(&config.data_dir)?;
+    context.out.note(&format!(
+        "joining cluster {} through {}",
+        token.cluster_id(),
+        token.addrs().join(", ")
+    ));
+    let mut raft = raft_config(&config)?;
+    raft.non_voting |= args.non_voting;
+    let replica = Replica::join_cluster(&raft, &token).await?;
+    print_created(
+        context,
+        &config,
+        token.cluster_id(),
+        &replica.to_string(),
+        "Joined",
+    )
+}
+
+fn read_token(path: &Path) -> anyhow::Result<String> {
+    let unreadable = || format!("the token file {} cannot be read", path.display());
+    std::fs::read_to_string(path).with_context(unreadable)
+}
+
+fn print_created(
+    context: &mut Context<'_, '_>,
+    config: &ClusterConfig,
+    cluster_id: &str,
+    replica_id: &str,
+    verb: &str,
+) -> anyhow::Result<()> {
+    let folder = config.data_dir.display().to_string();
+    let sentence = format!(
+        "{verb} cluster {cluster_id} as replica {replica_id}, in {folder}: start it with `serve`"
+    );
+    let members = [
+        ("clusterId", cluster_id),
+        ("replicaId", replica_id),
+        ("dataDir", folder.as_str()),
+    ];
+    context.out.result(&sentence, &Value::object(&members))
+}
