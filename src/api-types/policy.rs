@@ -117,7 +117,7 @@ pub struct RollbackRequest {
 }
 
 /// Verdict on a connection, with the rules that lead to it.
-#[derive(Serialize)]
+#[derive(Serialize, Deserialize)]
 pub struct ExplainResponse(pub Explanation);
 
 /// Who can reach whom.

@@ -9,3 +9,6 @@ pub mod services;
 pub mod settings;
 pub mod users;
 pub mod webhooks;
+
+/// Value for `{tailnet}` in a path that names the tailnet of the caller.
+pub const OWN_TAILNET: &str = "-";
