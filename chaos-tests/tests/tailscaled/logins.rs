@@ -63,14 +63,15 @@ pub(crate) async fn another_owner(context: Context) -> Result<()> {
     tailnet.administer(&approve).await?;
     router.up(&log_in(&options.auth_key, "")).await?;
     expect_node(&mut tailnet, &["tag:blue"], &["10.7.0.0/16"]).await?;
-    let green = tailnet.create_key("--tags tag:green").await?;
+    // With `--force-reauth` the daemon may register twice, with two node keys, so these keys are reusable.
+    let green = tailnet.create_key("--reusable --tags tag:green").await?;
     router.up(&log_in(&green, "--force-reauth")).await?;
     expect_node(&mut tailnet, &["tag:green"], &[]).await?;
 
     tailnet.administer(&approve).await?;
     let address = router.run("ip -4").await?;
     tailnet.administer(&format!("nodes expire -i {id}")).await?;
-    let member = tailnet.create_key("--user alice").await?;
+    let member = tailnet.create_key("--reusable --user alice").await?;
     let flags = log_in(&member, "--force-reauth --advertise-tags=tag:green");
     let refusal = router
         .up(&flags)
@@ -79,7 +80,7 @@ pub(crate) async fn another_owner(context: Context) -> Result<()> {
         .context("a member kept the tag")?;
     ensure!(refusal.to_string().contains("tagOwners"), "{refusal}");
     // The daemon repeats a refused login, and the next `tailscale up` can report that refusal as its
-    // own. The daemon has the new flags by then.
+    // own, although its login may succeed.
     let flags = log_in(&member, "--force-reauth");
     if router.up(&flags).await.is_err() {
         router.up(&flags).await?;
@@ -88,7 +89,7 @@ pub(crate) async fn another_owner(context: Context) -> Result<()> {
     ensure!(new_address != address.trim(), "a member kept the address");
     router.expect("ip -4", &new_address).await?;
 
-    let blue = tailnet.create_key("--tags tag:blue").await?;
+    let blue = tailnet.create_key("--reusable --tags tag:blue").await?;
     router.up(&log_in(&blue, "--force-reauth")).await?;
     tailnet.administer(&approve).await?;
     router.run("logout").await?;
