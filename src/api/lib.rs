@@ -59,7 +59,7 @@ mod tests;
 use std::sync::Arc;
 use std::time::Duration;
 
-use axum::extract::{MatchedPath, Request, State as AxumState};
+use axum::extract::{MatchedPath, Query, Request, State as AxumState};
 use axum::http::request::Parts;
 use axum::http::{HeaderMap, HeaderName, HeaderValue, Uri};
 use axum::middleware::Next;
@@ -267,11 +267,9 @@ async fn identify(
 }
 
 fn is_stale_read(uri: &Uri, route: Option<&Route>) -> Result<bool, ApiError> {
-    let query = uri.query().unwrap_or("");
-    let value = query
-        .split('&')
-        .find_map(|pair| pair.strip_prefix("consistency="));
-    match value {
+    let Query(pairs) = Query::<Vec<(String, String)>>::try_from_uri(uri).unwrap_or_default();
+    let pair = pairs.iter().find(|(name, _)| name == "consistency");
+    match pair.map(|(_, value)| value.as_str()) {
         Some("stale") => Ok(true),
         Some("linearizable") => Ok(false),
         None => Ok(route.is_some_and(|route| route.works_without_leader)),
