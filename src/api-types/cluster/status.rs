@@ -66,7 +66,7 @@ pub struct AnnouncedStatus {
     pub region_id: Option<RegionId>,
     /// Number of nodes whose newest map stream runs on it.
     pub streams: usize,
-    /// Number of online nodes whose home region is that of its relay.
+    /// Number of online nodes whose home region is the region of its relay.
     #[serde(rename = "homes")]
     pub home_node_count: usize,
     /// True if it is drained: its clients are moved to other replicas and new ones are refused.
