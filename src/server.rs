@@ -10,6 +10,7 @@ mod boot;
 mod bootstrap_dns;
 mod capacity;
 mod client_port;
+mod collector;
 mod derp_sources;
 mod dns_challenges;
 mod error;

@@ -3,21 +3,21 @@
 use std::fs;
 use std::io::{self, BufReader, Write};
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use futures::StreamExt;
 use hydrascale_cluster::backup::{AtomicFile, check};
-use hydrascale_cluster::{AuditEvent, BackupBytes, Cluster};
+use hydrascale_cluster::{AuditEvent, BackupBytes, Cluster, ProposeError, ReadError};
 use hydrascale_config::BackupConfig;
 use hydrascale_core::types::Timestamp;
 use hydrascale_net::clock::now;
-use hydrascale_raft::chain;
-use hydrascale_relay::derp::Sample;
+use hydrascale_raft::{BackupError, chain};
+use prometheus_client::metrics::counter::Counter;
+use prometheus_client::metrics::gauge::Gauge;
+use prometheus_client::registry::Registry;
 use time::OffsetDateTime;
 use tokio::runtime::Handle;
-use tokio::task::{JoinSet, spawn_blocking};
+use tokio::task::{JoinError, JoinSet, spawn_blocking};
 use tokio::time::{sleep, timeout};
 
 use super::reload::Reloader;
@@ -35,43 +35,26 @@ const START_INTERVAL: Duration = Duration::from_millis(100);
 const ALARM: &str = "scheduled backup of replica ";
 const SUFFIX: &str = ".backup";
 
-/// Results of the scheduled backups since the start.
-#[derive(Debug, Default)]
+/// Results of the scheduled backups since the start. Clones share them.
+#[derive(Clone, Debug, Default)]
 pub(super) struct BackupMetrics {
-    written: AtomicU64,
-    failed: AtomicU64,
-    last_written_at: AtomicU64,
+    written: Counter,
+    failed: Counter,
+    last_written_at: Gauge,
 }
 
 impl BackupMetrics {
-    pub(super) fn samples(&self) -> Vec<Sample> {
-        let sample = |name, help, is_gauge, value: &AtomicU64| Sample {
-            name,
+    pub(super) fn register(&self, registry: &mut Registry) {
+        let help = "Scheduled backups written";
+        registry.register("backups_written", help, self.written.clone());
+        let help = "Scheduled backups that failed";
+        registry.register("backups_failed", help, self.failed.clone());
+        let help = "Unix time in seconds at which the last scheduled backup was written; 0 if none";
+        registry.register(
+            "backup_last_written_seconds",
             help,
-            labels: &[],
-            is_gauge,
-            value: value.load(Ordering::Relaxed),
-        };
-        vec![
-            sample(
-                "backups_written",
-                "Scheduled backups written",
-                false,
-                &self.written,
-            ),
-            sample(
-                "backups_failed",
-                "Scheduled backups that failed",
-                false,
-                &self.failed,
-            ),
-            sample(
-                "backup_last_written_seconds",
-                "Unix time in seconds at which the last scheduled backup was written; 0 if none",
-                true,
-                &self.last_written_at,
-            ),
-        ]
+            self.last_written_at.clone(),
+        );
     }
 }
 
@@ -80,8 +63,8 @@ pub(super) fn spawn(
     reloader: &mut Reloader,
     cluster: &Cluster,
     tasks: &mut JoinSet<()>,
-) -> Arc<BackupMetrics> {
-    let metrics = Arc::new(BackupMetrics::default());
+) -> BackupMetrics {
+    let metrics = BackupMetrics::default();
     let cluster_id = cluster.status().cluster_id;
     let schedule = reloader.select(move |config| {
         Some(Schedule {
@@ -89,9 +72,9 @@ pub(super) fn spawn(
             prefix: prefix(&config.cluster.replica_name, &cluster_id),
         })
     });
-    let (cluster, shared) = (cluster.clone(), Arc::clone(&metrics));
+    let (cluster, shared) = (cluster.clone(), metrics.clone());
     tasks.spawn(schedule.run(move |schedule| {
-        let (cluster, metrics) = (cluster.clone(), Arc::clone(&shared));
+        let (cluster, metrics) = (cluster.clone(), shared.clone());
         async move {
             if let Some(schedule) = &*schedule {
                 return run(schedule.clone(), cluster, metrics).await;
@@ -123,7 +106,7 @@ async fn wait_for_tailnet(cluster: &Cluster) {
     }
 }
 
-async fn run(schedule: Schedule, cluster: Cluster, metrics: Arc<BackupMetrics>) {
+async fn run(schedule: Schedule, cluster: Cluster, metrics: BackupMetrics) {
     // After the timeout, the attempt below reports what is missing.
     let _ = timeout(START_TIMEOUT, wait_for_tailnet(&cluster)).await;
     loop {
@@ -137,9 +120,8 @@ async fn run(schedule: Schedule, cluster: Cluster, metrics: Arc<BackupMetrics>) 
         }
         match schedule.make(&cluster).await {
             Ok(path) => {
-                metrics.written.fetch_add(1, Ordering::Relaxed);
-                let at = u64::try_from(now().unix_ms() / 1000).unwrap_or(0);
-                metrics.last_written_at.store(at, Ordering::Relaxed);
+                metrics.written.inc();
+                metrics.last_written_at.set(now().unix_ms() / 1000);
                 tracing::info!(path = %path.display(), "scheduled backup written");
                 let event = AuditEvent {
                     actor: "backup schedule".to_owned(),
@@ -149,8 +131,9 @@ async fn run(schedule: Schedule, cluster: Cluster, metrics: Arc<BackupMetrics>) 
                 };
                 cluster.audit_request(&event).await;
             }
-            Err(reason) => {
-                metrics.failed.fetch_add(1, Ordering::Relaxed);
+            Err(error) => {
+                let reason = chain(&error);
+                metrics.failed.inc();
                 let directory = schedule.config.directory.display().to_string();
                 tracing::error!(directory, error = reason, "scheduled backup failed");
                 let text = format!("{reason}; check the directory {directory}");
@@ -161,6 +144,21 @@ async fn run(schedule: Schedule, cluster: Cluster, metrics: Arc<BackupMetrics>) 
     }
 }
 
+/// Reason why a scheduled backup failed.
+#[derive(Debug, thiserror::Error)]
+enum AttemptError {
+    #[error(transparent)]
+    Read(#[from] ReadError),
+    #[error(transparent)]
+    Start(#[from] ProposeError),
+    #[error(transparent)]
+    Content(#[from] BackupError),
+    #[error(transparent)]
+    Disk(#[from] io::Error),
+    #[error(transparent)]
+    Task(#[from] JoinError),
+}
+
 #[derive(Clone, PartialEq)]
 struct Schedule {
     config: BackupConfig,
@@ -169,10 +167,9 @@ struct Schedule {
 }
 
 impl Schedule {
-    async fn make(&self, cluster: &Cluster) -> Result<PathBuf, String> {
-        let confirmed = cluster.linearizable().await;
-        confirmed.map_err(|error| error.to_string())?;
-        let bytes = cluster.backup().map_err(|error| error.to_string())?;
+    async fn make(&self, cluster: &Cluster) -> Result<PathBuf, AttemptError> {
+        cluster.linearizable().await?;
+        let bytes = cluster.backup()?;
         let path = self.config.directory.join(self.name(now()));
         let schedule = self.clone();
         let runtime = Handle::current();
@@ -180,25 +177,28 @@ impl Schedule {
             let written = schedule.write(bytes, &path, &runtime);
             written.map(|()| path)
         });
-        written.await.map_err(|error| error.to_string())?
+        written.await?
     }
 
     /// Writes a backup, verifies it by reading it completely, and then removes old ones.
-    fn write(&self, mut bytes: BackupBytes, path: &Path, runtime: &Handle) -> Result<(), String> {
-        let disk = |error: io::Error| error.to_string();
-        fs::create_dir_all(&self.config.directory).map_err(disk)?;
-        self.remove_partial().map_err(disk)?;
-        let mut file = AtomicFile::create(path).map_err(disk)?;
+    fn write(
+        &self,
+        mut bytes: BackupBytes,
+        path: &Path,
+        runtime: &Handle,
+    ) -> Result<(), AttemptError> {
+        fs::create_dir_all(&self.config.directory)?;
+        self.remove_partial()?;
+        let mut file = AtomicFile::create(path)?;
         while let Some(chunk) = runtime.block_on(bytes.next()) {
-            let chunk = chunk.map_err(|error| chain(&error))?;
-            file.write_all(&chunk).map_err(disk)?;
+            file.write_all(&chunk?)?;
         }
-        let written = file.reopen().map_err(disk)?;
-        check(BufReader::new(written)).map_err(|error| chain(&error))?;
-        file.finish().map_err(disk)?;
+        let written = file.reopen()?;
+        check(BufReader::new(written))?;
+        file.finish()?;
         let written = path.file_name().unwrap_or_default().to_string_lossy();
-        for old in outdated(self.names().map_err(disk)?, &written, self.config.keep) {
-            fs::remove_file(self.config.directory.join(old)).map_err(disk)?;
+        for old in outdated(self.names()?, &written, self.config.keep) {
+            fs::remove_file(self.config.directory.join(old))?;
         }
         Ok(())
     }
@@ -403,7 +403,7 @@ mod tests {
             (written, schedule.names().unwrap())
         });
         let (written, names) = written.await.unwrap();
-        assert!(written.unwrap_err().contains("cannot be used"));
+        assert!(written.unwrap_err().to_string().contains("cannot be used"));
         assert_eq!(names.len(), 1);
         assert!(old.exists());
     }

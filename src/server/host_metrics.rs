@@ -2,74 +2,59 @@
 
 use std::fmt;
 
-use hydrascale_cluster::Cluster;
-use hydrascale_raft::{MemberStatus, TimeState};
-use prometheus_client::collector::Collector;
-use prometheus_client::encoding::{DescriptorEncoder, EncodeMetric};
-use prometheus_client::metrics::MetricType;
-use prometheus_client::metrics::gauge::ConstGauge;
+use hydrascale_raft::{MemberStatus, Status, TimeState};
 
-/// Collector that reads the cluster status at every scrape.
-pub(super) struct HostMetrics(pub(super) Cluster);
+use super::collector::Scrape;
 
-impl fmt::Debug for HostMetrics {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("HostMetrics")
-    }
-}
-
-impl Collector for HostMetrics {
-    fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> Result<(), fmt::Error> {
-        let status = self.0.status();
-        let own = status
-            .member(status.replica_id)
-            .cloned()
-            .unwrap_or_default();
-        let members = status.members.iter();
-        let round_trip_ms = members.clone().filter_map(|it| it.round_trip_ms).max();
-        let differs = |it: &&MemberStatus| it.state_differs || it.halted;
-        let is_compared = status.time_state != TimeState::Unknown;
-        let offset_ms = own.clock_offset_ms.filter(|_| is_compared).unwrap_or(0);
-        let gauges = [
-            (
-                "clock_offset_seconds",
-                "Time by which the clock of this replica is ahead of the cluster; negative if behind",
-                offset_ms as f64 / 1000.0,
-            ),
-            (
-                "clock_unconfirmed",
-                "1 if the cluster time does not follow the clocks, else 0",
-                f64::from(is_compared && status.time_state != TimeState::Confirmed),
-            ),
-            (
-                "round_trip_max_seconds",
-                "Longest round trip to another replica that responds",
-                round_trip_ms.unwrap_or(0) as f64 / 1000.0,
-            ),
-            (
-                "round_trip_limit_seconds",
-                "Longest round trip that the configured timing allows",
-                status.round_trip_limit_ms as f64 / 1000.0,
-            ),
-            (
-                "disk_free_bytes",
-                "Free space on the disk of the data folder",
-                own.disk_free_bytes.unwrap_or(0) as f64,
-            ),
-            (
-                "disk_size_bytes",
-                "Size of the disk of the data folder",
-                own.disk_size_bytes.unwrap_or(0) as f64,
-            ),
-            (
-                "state_differences",
-                "Replicas whose state differs from that of this replica or of a majority",
-                members.filter(differs).count() as f64,
-            ),
-        ];
-        gauges.into_iter().try_for_each(|(name, help, value)| {
-            let metric = encoder.encode_descriptor(name, help, None, MetricType::Gauge)?;
-            ConstGauge::new(value).encode(metric)
-        })
-    }
+/// Writes the metrics that follow from the status of the cluster.
+pub(super) fn collect(scrape: &mut Scrape<'_>, status: &Status) -> fmt::Result {
+    let own = status
+        .member(status.replica_id)
+        .cloned()
+        .unwrap_or_default();
+    let members = status.members.iter();
+    let round_trip_ms = members.clone().filter_map(|it| it.round_trip_ms).max();
+    let differs = |it: &&MemberStatus| it.state_differs || it.halted;
+    let is_compared = status.time_state != TimeState::Unknown;
+    let offset_ms = own.clock_offset_ms.filter(|_| is_compared).unwrap_or(0);
+    let gauges = [
+        (
+            "clock_offset_seconds",
+            "Time by which the clock of this replica is ahead of the cluster; negative if behind",
+            offset_ms as f64 / 1000.0,
+        ),
+        (
+            "clock_unconfirmed",
+            "1 if the cluster time does not follow the clocks, else 0",
+            f64::from(is_compared && status.time_state != TimeState::Confirmed),
+        ),
+        (
+            "round_trip_max_seconds",
+            "Longest round trip to another replica that responds",
+            round_trip_ms.unwrap_or(0) as f64 / 1000.0,
+        ),
+        (
+            "round_trip_limit_seconds",
+            "Longest round trip that the configured timing allows",
+            status.round_trip_limit_ms as f64 / 1000.0,
+        ),
+        (
+            "disk_free_bytes",
+            "Free space on the disk of the data folder",
+            own.disk_free_bytes.unwrap_or(0) as f64,
+        ),
+        (
+            "disk_size_bytes",
+            "Size of the disk of the data folder",
+            own.disk_size_bytes.unwrap_or(0) as f64,
+        ),
+        (
+            "state_differences",
+            "Replicas whose state differs from the state of this replica or of a majority",
+            members.filter(differs).count() as f64,
+        ),
+    ];
+    gauges
+        .into_iter()
+        .try_for_each(|(name, help, value)| scrape.gauge(name, help, value))
 }

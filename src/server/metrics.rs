@@ -20,24 +20,17 @@ use hydrascale_identity::oidc::OidcMetrics;
 use hydrascale_identity::scim::ScimMetrics;
 use hydrascale_maps::map_stream::MapStreams;
 use hydrascale_raft::{Replica, Role, Status};
-use hydrascale_relay::derp::{RelayMetrics, Sample};
+use hydrascale_relay::derp::RelayMetrics;
 use hydrascale_relay::stun::StunMetrics;
-use prometheus_client::collector::Collector;
-use prometheus_client::encoding::{DescriptorEncoder, EncodeMetric, text};
-use prometheus_client::metrics::MetricType;
-use prometheus_client::metrics::counter::ConstCounter;
-use prometheus_client::metrics::gauge::ConstGauge;
+use prometheus_client::encoding::text;
 use prometheus_client::registry::Registry;
 use tokio::task::spawn_blocking;
 
 use super::backups::BackupMetrics;
+use super::collector::{Scrape, on_scrape};
 use super::derp_sources::DerpSourceMetrics;
-use super::host_metrics::HostMetrics;
 use super::http_metrics::HttpMetrics;
-use super::process_metrics::ProcessMetrics;
-
-/// Function that returns the current values of some metrics.
-type Sampler = Box<dyn Fn() -> Vec<Sample> + Send + Sync>;
+use super::{host_metrics, process_metrics};
 
 /// Parts of a replica that provide metrics.
 pub(super) struct MetricsSources {
@@ -72,7 +65,7 @@ pub(super) struct MetricsSources {
     /// Challenges for certificates of nodes, if these are on.
     pub(super) dns: Option<DnsMetrics>,
     /// Scheduled backups.
-    pub(super) backups: Arc<BackupMetrics>,
+    pub(super) backups: BackupMetrics,
     /// Connections of the client port and of the relay.
     pub(super) budgets: [Budget; 2],
 }
@@ -114,26 +107,23 @@ pub(super) fn metrics_router(sources: MetricsSources) -> Router {
     streams.c2n().metrics().register(&mut own);
     derp_sources.register(&mut own);
     acme.register(&mut own);
-    own.register_collector(Box::new(HostMetrics(cluster.clone())));
-    register(
-        &mut own,
-        Box::new(move || {
-            let mut samples = cluster_samples(&cluster, &streams);
-            samples.extend(status_samples(&cluster.status()));
-            samples
-        }),
-    );
-    register(&mut own, Box::new(move || backups.samples()));
+    backups.register(&mut own);
+    on_scrape(&mut own, move |scrape| {
+        let status = cluster.status();
+        host_metrics::collect(scrape, &status)?;
+        collect_tailnet(scrape, &cluster, &streams)?;
+        collect_status(scrape, &status)
+    });
     for budget in budgets {
         let listener = own.sub_registry_with_prefix(budget.listener());
-        register(listener, Box::new(move || budget_samples(&budget)));
+        on_scrape(listener, move |scrape| collect_budget(scrape, &budget));
     }
     let raft = own.sub_registry_with_prefix("raft");
-    register(raft, Box::new(move || raft_samples(&replica)));
+    on_scrape(raft, move |scrape| collect_raft(scrape, &replica));
     // Relay metrics have the names of derper's, which existing dashboards use, so they get no
     // prefix.
-    register(&mut plain, Box::new(move || relay.samples()));
-    register(&mut plain, Box::new(move || stun.samples()));
+    relay.register(&mut plain);
+    stun.register(&mut plain);
     Router::new()
         .route("/metrics", get(scrape))
         .with_state(Arc::new([own, plain]))
@@ -143,19 +133,14 @@ pub(super) fn metrics_router(sources: MetricsSources) -> Router {
 fn headscale_registry(cluster: Cluster, streams: &MapStreams, http: HttpMetrics) -> Registry {
     let mut registry = Registry::default();
     http.register(&mut registry);
-    registry.register_collector(Box::new(ProcessMetrics));
+    on_scrape(&mut registry, process_metrics::collect);
     let headscale = registry.sub_registry_with_prefix("headscale");
     streams.metrics().headscale.register(headscale);
-    let nodes = move || {
-        let nodes = count(cluster.state().node_count());
-        vec![gauge("nodestore_nodes", "Nodes of the tailnet", nodes)]
-    };
-    register(headscale, Box::new(nodes));
+    on_scrape(headscale, move |scrape| {
+        let nodes = cluster.state().node_count();
+        scrape.gauge("nodestore_nodes", "Nodes of the tailnet", nodes)
+    });
     registry
-}
-
-fn register(registry: &mut Registry, sampler: Sampler) {
-    registry.register_collector(Box::new(Sampled(sampler)));
 }
 
 async fn scrape(
@@ -206,182 +191,62 @@ fn to_prometheus_text(open_metrics: &str) -> String {
     families.map(convert).collect::<Vec<_>>().join("# HELP ")
 }
 
-fn raft_samples(replica: &Replica) -> Vec<Sample> {
-    let counter = |(name, value)| Sample {
-        name,
-        help: "Raft counter",
-        labels: &[],
-        is_gauge: false,
-        value,
-    };
-    replica.metrics().entries().map(counter).collect()
-}
-
-fn budget_samples(budget: &Budget) -> Vec<Sample> {
-    let (usage, limits) = (budget.usage(), budget.limits());
-    let gauges = [
-        (
-            "connections_max",
-            "Limit on all connections",
-            limits.connections,
-        ),
-        (
-            "anonymous_connections_max",
-            "Limit on anonymous connections",
-            limits.anonymous,
-        ),
-        (
-            "anonymous_connections",
-            "Connections without valid credentials",
-            usage.anonymous,
-        ),
-        (
-            "authenticated_connections",
-            "Connections with valid credentials",
-            usage.authenticated,
-        ),
-    ];
-    let evictions = Sample {
-        is_gauge: false,
-        ..gauge(
-            "evictions",
-            "Anonymous connections closed to make room",
-            usage.evicted,
-        )
-    };
-    let gauges = gauges.map(|(name, help, value)| gauge(name, help, count(value)));
-    gauges.into_iter().chain([evictions]).collect()
-}
-
-fn cluster_samples(cluster: &Cluster, streams: &MapStreams) -> Vec<Sample> {
-    let state = cluster.state();
-    let online = state
-        .nodes()
-        .filter(|node| state.is_connected(node))
-        .count();
-    vec![
-        gauge(
-            "alarms",
-            "Failures outside the cluster; `cluster status` lists them",
-            count(state.alarms().count()),
-        ),
-        gauge("map_streams", "Open map streams", count(streams.count())),
-        gauge("nodes", "Nodes of the tailnet", count(state.node_count())),
-        gauge(
-            "routers_failing",
-            "Online subnet routers that did not answer their last probe",
-            count(state.failing_routers().count()),
-        ),
-        gauge(
-            "nodes_online",
-            "Nodes with a map stream on a live replica and a key that has not expired",
-            count(online),
-        ),
-    ]
-}
-
-fn status_samples(status: &Status) -> Vec<Sample> {
-    vec![
-        gauge(
-            "raft_applied_index",
-            "Last applied log entry",
-            status.applied_index,
-        ),
-        gauge(
-            "raft_committed_index",
-            "Last committed log entry",
-            status.committed_index,
-        ),
-        gauge(
-            "raft_purged_index",
-            "Last log entry replaced by a snapshot",
-            status.purged_index,
-        ),
-        gauge(
-            "raft_last_log_index",
-            "Last log entry",
-            status.last_log_index,
-        ),
-        gauge("raft_term", "Raft term", status.term),
-        gauge(
-            "raft_is_leader",
-            "1 if this replica is the leader, else 0",
-            u64::from(status.role == Role::Leader),
-        ),
-        gauge(
-            "raft_has_leader",
-            "1 if this replica knows the leader, else 0",
-            u64::from(status.leader.is_some()),
-        ),
-        gauge(
-            "raft_tolerated_failures",
-            "Voters that may fail before the cluster loses its quorum",
-            count(status.tolerated_failures),
-        ),
-    ]
-}
-
-const fn gauge(name: &'static str, help: &'static str, value: u64) -> Sample {
-    Sample {
-        name,
-        help,
-        labels: &[],
-        is_gauge: true,
-        value,
-    }
-}
-
-fn count(number: usize) -> u64 {
-    u64::try_from(number).unwrap_or(u64::MAX)
-}
-
-/// Collector that reads the values at every scrape.
-struct Sampled(Sampler);
-
-impl fmt::Debug for Sampled {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("Sampled")
-    }
-}
-
-impl Collector for Sampled {
-    fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> Result<(), fmt::Error> {
-        for family in (self.0)().chunk_by(|a, b| a.name == b.name) {
-            encode_family(&mut encoder, family)?;
-        }
-        Ok(())
-    }
-}
-
-fn encode_family(encoder: &mut DescriptorEncoder<'_>, family: &[Sample]) -> fmt::Result {
-    let Some(first) = family.first() else {
-        return Ok(());
-    };
-    let kind = if first.is_gauge {
-        MetricType::Gauge
-    } else {
-        MetricType::Counter
-    };
-    let mut metric = encoder.encode_descriptor(first.name, first.help, None, kind)?;
-    for sample in family {
-        if sample.is_gauge {
-            let value = i64::try_from(sample.value).unwrap_or(i64::MAX);
-            let gauge = ConstGauge::<i64>::new(value);
-            encode_value(&mut metric, sample, &gauge)?;
-        } else {
-            encode_value(&mut metric, sample, &ConstCounter::<u64>::new(sample.value))?;
-        }
+fn collect_raft(scrape: &mut Scrape<'_>, replica: &Replica) -> fmt::Result {
+    for (name, value) in replica.metrics().entries() {
+        scrape.counter(name, "Raft counter", value)?;
     }
     Ok(())
 }
 
-fn encode_value(
-    metric: &mut prometheus_client::encoding::MetricEncoder<'_>,
-    sample: &Sample,
-    value: &impl EncodeMetric,
+fn collect_budget(scrape: &mut Scrape<'_>, budget: &Budget) -> fmt::Result {
+    let (usage, limits) = (budget.usage(), budget.limits());
+    let help = "Limit on all connections";
+    scrape.gauge("connections_max", help, limits.connections)?;
+    let help = "Limit on anonymous connections";
+    scrape.gauge("anonymous_connections_max", help, limits.anonymous)?;
+    let help = "Connections without valid credentials";
+    scrape.gauge("anonymous_connections", help, usage.anonymous)?;
+    let help = "Connections with valid credentials";
+    scrape.gauge("authenticated_connections", help, usage.authenticated)?;
+    let help = "Anonymous connections closed to make room";
+    scrape.counter("evictions", help, usage.evicted)
+}
+
+fn collect_tailnet(
+    scrape: &mut Scrape<'_>,
+    cluster: &Cluster,
+    streams: &MapStreams,
 ) -> fmt::Result {
-    if sample.labels.is_empty() {
-        return value.encode(metric.encode_family(&[] as &[(&str, &str); 0])?);
-    }
-    value.encode(metric.encode_family(&sample.labels)?)
+    let state = cluster.state();
+    let help = "Failures outside the cluster; `cluster status` lists them";
+    scrape.gauge("alarms", help, state.alarms().count())?;
+    scrape.gauge("map_streams", "Open map streams", streams.count())?;
+    scrape.gauge("nodes", "Nodes of the tailnet", state.node_count())?;
+    let help = "Online subnet routers that did not answer their last probe";
+    scrape.gauge("routers_failing", help, state.failing_routers().count())?;
+    let online = state.nodes().filter(|node| state.is_connected(node));
+    let help = "Nodes with a map stream on a live replica and a key that has not expired";
+    scrape.gauge("nodes_online", help, online.count())
+}
+
+fn collect_status(scrape: &mut Scrape<'_>, status: &Status) -> fmt::Result {
+    let help = "Last applied log entry";
+    scrape.gauge("raft_applied_index", help, status.applied_index)?;
+    let help = "Last committed log entry";
+    scrape.gauge("raft_committed_index", help, status.committed_index)?;
+    let help = "Last log entry replaced by a snapshot";
+    scrape.gauge("raft_purged_index", help, status.purged_index)?;
+    let help = "Last log entry";
+    scrape.gauge("raft_last_log_index", help, status.last_log_index)?;
+    scrape.gauge("raft_term", "Raft term", status.term)?;
+    let help = "1 if this replica is the leader, else 0";
+    scrape.gauge(
+        "raft_is_leader",
+        help,
+        u64::from(status.role == Role::Leader),
+    )?;
+    let help = "1 if this replica knows the leader, else 0";
+    scrape.gauge("raft_has_leader", help, u64::from(status.leader.is_some()))?;
+    let help = "Voters that may fail before the cluster loses its quorum";
+    scrape.gauge("raft_tolerated_failures", help, status.tolerated_failures)
 }

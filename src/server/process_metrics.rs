@@ -3,59 +3,48 @@
 
 use std::{fmt, fs};
 
-use prometheus_client::collector::Collector;
-use prometheus_client::encoding::{DescriptorEncoder, EncodeMetric};
-use prometheus_client::metrics::MetricType;
-use prometheus_client::metrics::counter::ConstCounter;
-use prometheus_client::metrics::gauge::ConstGauge;
 use rustix::process::{Resource, getrlimit};
+
+use super::collector::Scrape;
 
 /// Unit of the times in `/proc` (`USER_HZ`).
 const TICKS_PER_SECOND: f64 = 100.0;
 
-/// Collector that reads `/proc` at every scrape.
-#[derive(Debug)]
-pub(super) struct ProcessMetrics;
-
-impl Collector for ProcessMetrics {
-    fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> fmt::Result {
-        let [stat, status, host] = ["/proc/self/stat", "/proc/self/status", "/proc/stat"]
-            .map(|path| fs::read_to_string(path).unwrap_or_default());
-        let sum = |one: Option<f64>, other: Option<f64>| Some(one? + other?);
-        if let Some(cpu) = sum(seconds(&stat, 14), seconds(&stat, 15)) {
-            let (name, help) = ("process_cpu_seconds", "User and system CPU time");
-            let metric = encoder.encode_descriptor(name, help, None, MetricType::Counter)?;
-            ConstCounter::new(cpu).encode(metric)?;
-        }
-        let bytes = |name| value(&status, name).map(|kib| kib * 1024.0);
-        let open = fs::read_dir("/proc/self/fd")
-            .ok()
-            .map(|it| it.count() as f64);
-        let limit = getrlimit(Resource::Nofile).current.map(|it| it as f64);
-        let start = sum(value(&host, "btime"), seconds(&stat, 22));
-        for (name, help, value) in [
-            (
-                "process_resident_memory_bytes",
-                "Resident memory",
-                bytes("VmRSS:"),
-            ),
-            (
-                "process_virtual_memory_bytes",
-                "Virtual memory",
-                bytes("VmSize:"),
-            ),
-            ("process_threads", "Threads", value(&status, "Threads:")),
-            ("process_open_fds", "Open files", open),
-            ("process_max_fds", "Limit on open files", limit),
-            ("process_start_time_seconds", "Start in Unix time", start),
-        ] {
-            if let Some(value) = value {
-                let metric = encoder.encode_descriptor(name, help, None, MetricType::Gauge)?;
-                ConstGauge::new(value).encode(metric)?;
-            }
-        }
-        Ok(())
+/// Writes the current values from `/proc`.
+pub(super) fn collect(scrape: &mut Scrape<'_>) -> fmt::Result {
+    let [stat, status, host] = ["/proc/self/stat", "/proc/self/status", "/proc/stat"]
+        .map(|path| fs::read_to_string(path).unwrap_or_default());
+    let sum = |one: Option<f64>, other: Option<f64>| Some(one? + other?);
+    if let Some(cpu) = sum(seconds(&stat, 14), seconds(&stat, 15)) {
+        scrape.counter("process_cpu_seconds", "User and system CPU time", cpu)?;
     }
+    let bytes = |name| value(&status, name).map(|kib| kib * 1024.0);
+    let open = fs::read_dir("/proc/self/fd")
+        .ok()
+        .map(|it| it.count() as f64);
+    let limit = getrlimit(Resource::Nofile).current.map(|it| it as f64);
+    let start = sum(value(&host, "btime"), seconds(&stat, 22));
+    for (name, help, value) in [
+        (
+            "process_resident_memory_bytes",
+            "Resident memory",
+            bytes("VmRSS:"),
+        ),
+        (
+            "process_virtual_memory_bytes",
+            "Virtual memory",
+            bytes("VmSize:"),
+        ),
+        ("process_threads", "Threads", value(&status, "Threads:")),
+        ("process_open_fds", "Open files", open),
+        ("process_max_fds", "Limit on open files", limit),
+        ("process_start_time_seconds", "Start in Unix time", start),
+    ] {
+        if let Some(value) = value {
+            scrape.gauge(name, help, value)?;
+        }
+    }
+    Ok(())
 }
 
 /// Returns the time in a field of `proc_pid_stat(5)`. Field 2 is a name that may contain spaces.

@@ -132,13 +132,13 @@ impl Batch {
         if !counts.waited.is_zero() {
             metrics
                 .queue_wait_us
-                .add(u64::try_from(counts.waited.as_micros()).unwrap_or(u64::MAX));
+                .inc_by(u64::try_from(counts.waited.as_micros()).unwrap_or(u64::MAX));
         }
         if counts.pongs > 0 {
-            metrics.sent_pong.add(counts.pongs);
+            metrics.sent_pong.inc_by(counts.pongs);
         }
         if counts.keep_alives > 0 {
-            metrics.keep_alives.add(counts.keep_alives);
+            metrics.keep_alives.inc_by(counts.keep_alives);
         }
         self.clear();
     }
@@ -211,16 +211,13 @@ mod tests {
         let mut batch = batch(&[3, 5]);
         batch.push_keep_alive();
         batch.finish(&metrics);
+        assert_eq!((metrics.sent.data.get(), metrics.sent.bytes.get()), (2, 8));
         assert_eq!(
-            (metrics.sent.data.value(), metrics.sent.bytes.value()),
-            (2, 8)
-        );
-        assert_eq!(
-            (metrics.queue_wait_us.value(), metrics.keep_alives.value()),
+            (metrics.queue_wait_us.get(), metrics.keep_alives.get()),
             (6, 1)
         );
         assert!(batch.is_written());
         batch.finish(&metrics);
-        assert_eq!(metrics.sent.data.value(), 2);
+        assert_eq!(metrics.sent.data.get(), 2);
     }
 }

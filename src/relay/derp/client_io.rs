@@ -53,7 +53,7 @@ where
     };
     client.queue.discard(reason.drop_reason(), &clients.metrics);
     if client.home.swap(false, Ordering::Relaxed) {
-        clients.metrics.current_home_connections.decrement();
+        clients.metrics.current_home_connections.dec();
     }
     if reason.is_orderly() {
         // Sends close_notify and FIN. An error is ignored: the client may have disconnected

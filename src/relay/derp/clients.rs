@@ -73,14 +73,14 @@ impl Clients {
         let after = peer.connections.len();
         drop(shard);
         self.mesh.push_presence(&client.key);
-        self.metrics.current_connections.increment();
+        self.metrics.current_connections.inc();
         if before > 0 {
-            self.metrics.total_dup_client_conns.increment();
+            self.metrics.total_dup_client_conns.inc();
         }
         self.count_duplicates(before, after);
         if let Some(evicted) = evicted {
-            self.metrics.evicted_connections.increment();
-            self.metrics.current_connections.decrement();
+            self.metrics.evicted_connections.inc();
+            self.metrics.current_connections.dec();
             evicted.active.store(false, Ordering::Relaxed);
             evicted.queue.close(CloseReason::Evicted);
         }
@@ -108,7 +108,7 @@ impl Clients {
         };
         drop(shard);
         self.mesh.push_presence(&client.key);
-        self.metrics.current_connections.decrement();
+        self.metrics.current_connections.dec();
         self.count_duplicates(before, after);
         // A key that is connected to another relay is not gone.
         let remote_clients = &self.mesh.remote_clients;
@@ -241,9 +241,9 @@ impl Clients {
         };
         for watcher in watchers.into_live() {
             if watcher.queue.push_gone(notice) {
-                self.metrics.peer_gone_disconnected.increment();
+                self.metrics.peer_gone_disconnected.inc();
             } else {
-                self.metrics.peer_gone_overflow.increment();
+                self.metrics.peer_gone_overflow.inc();
             }
         }
     }
@@ -251,21 +251,29 @@ impl Clients {
     fn count_duplicates(&self, before: usize, after: usize) {
         let metrics = &self.metrics;
         match (before, after) {
-            (0, 1..) => metrics.current_clients.increment(),
-            (1.., 0) => metrics.current_clients.decrement(),
+            (0, 1..) => {
+                metrics.current_clients.inc();
+            }
+            (1.., 0) => {
+                metrics.current_clients.dec();
+            }
             _ => {}
         }
         let duplicates = |n: usize| if n > 1 { n } else { 0 };
         match (before, after) {
-            (..=1, 2..) => metrics.current_dup_client_keys.increment(),
-            (2.., ..=1) => metrics.current_dup_client_keys.decrement(),
+            (..=1, 2..) => {
+                metrics.current_dup_client_keys.inc();
+            }
+            (2.., ..=1) => {
+                metrics.current_dup_client_keys.dec();
+            }
             _ => {}
         }
         for _ in duplicates(before)..duplicates(after) {
-            metrics.current_dup_client_conns.increment();
+            metrics.current_dup_client_conns.inc();
         }
         for _ in duplicates(after)..duplicates(before) {
-            metrics.current_dup_client_conns.decrement();
+            metrics.current_dup_client_conns.dec();
         }
     }
 }

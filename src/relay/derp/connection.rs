@@ -56,7 +56,8 @@ pub(crate) enum ConnectError {
 /// task takes over.
 pub(crate) async fn serve(relay: Arc<Relay>, mut stream: TcpStream, connection: Connection) {
     let Ok(connection) = relay.acceptor.identify(connection, &mut stream).await else {
-        return relay.metrics.connections_refused.increment();
+        relay.metrics.connections_refused.inc();
+        return;
     };
     let id = relay.next_connection_id();
     let span = tracing::debug_span!(
@@ -297,12 +298,18 @@ fn report_failure(relay: &Relay, connection: &Connection, error: &ConnectError) 
     let metrics = &relay.metrics;
     match error {
         ConnectError::Denied(reason) => metrics.deny(*reason),
-        ConnectError::Crowded => metrics.connections_refused.increment(),
-        ConnectError::Frame(_) | ConnectError::Handshake(_) | ConnectError::HandshakeIo(_) => {
-            metrics.handshake_errors.increment();
+        ConnectError::Crowded => {
+            metrics.connections_refused.inc();
         }
-        ConnectError::Http(_) => metrics.http_errors.increment(),
-        ConnectError::Tls(_) => metrics.tls_handshake_errors.increment(),
+        ConnectError::Frame(_) | ConnectError::Handshake(_) | ConnectError::HandshakeIo(_) => {
+            metrics.handshake_errors.inc();
+        }
+        ConnectError::Http(_) => {
+            metrics.http_errors.inc();
+        }
+        ConnectError::Tls(_) => {
+            metrics.tls_handshake_errors.inc();
+        }
     }
     connection.report(&hydrascale_raft::chain(error));
 }

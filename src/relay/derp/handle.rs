@@ -92,9 +92,9 @@ impl RelayHandle {
     pub fn stats(&self) -> RelayStats {
         let metrics = &self.0.metrics;
         RelayStats {
-            clients: metrics.current_clients.value(),
-            connections: metrics.current_connections.value(),
-            home_connections: metrics.current_home_connections.value(),
+            clients: metrics.current_clients.get(),
+            connections: metrics.current_connections.get(),
+            home_connections: metrics.current_home_connections.get(),
             pending: self.0.acceptor.budget.usage().anonymous,
             healthy: self.0.health.is_healthy(),
             draining: self.0.is_draining(),

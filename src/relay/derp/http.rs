@@ -76,18 +76,18 @@ where
             }
             Err(error) => return Err(error),
         };
-        context.metrics.http_requests.increment();
+        context.metrics.http_requests.inc();
         let (response, keep_alive) = match routes::route(&head, context) {
             Routed::Upgrade(response) => {
                 respond(io, &response, true).await?;
                 return Ok(Outcome::Upgraded(buf));
             }
             Routed::FastStart => {
-                context.metrics.fast_starts.increment();
+                context.metrics.fast_starts.inc();
                 return Ok(Outcome::Upgraded(buf));
             }
             Routed::WebSocket(response) => {
-                context.metrics.websocket_accepts.increment();
+                context.metrics.websocket_accepts.inc();
                 respond(io, &response, true).await?;
                 return Ok(Outcome::WebSocket(buf));
             }

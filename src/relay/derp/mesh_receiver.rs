@@ -37,7 +37,8 @@ impl MeshReceiver {
     /// Handles the next message. Malformed parts are counted and skipped.
     pub fn receive(&mut self, message: Bytes) {
         let Ok(batch) = MeshBatch::decode(message) else {
-            return self.clients.metrics.mesh_malformed.increment();
+            self.clients.metrics.mesh_malformed.inc();
+            return;
         };
         for presence in &batch.presences {
             self.record(presence);
@@ -47,7 +48,9 @@ impl MeshReceiver {
             let dst = NodeKey::from_slice(&forwarded.dst);
             match (src, dst) {
                 (Some(src), Some(dst)) => self.deliver(&src, &dst, &forwarded.packet),
-                (None, _) | (_, None) => self.clients.metrics.mesh_malformed.increment(),
+                (None, _) | (_, None) => {
+                    self.clients.metrics.mesh_malformed.inc();
+                }
             }
         }
     }
@@ -56,7 +59,8 @@ impl MeshReceiver {
     fn deliver(&self, src: &NodeKey, dst: &NodeKey, packet: &[u8]) {
         let metrics = &self.clients.metrics;
         let Some(frame) = RecvPacket::new(src, packet) else {
-            return metrics.mesh_malformed.increment();
+            metrics.mesh_malformed.inc();
+            return;
         };
         let (kind, len) = (frame.kind, packet.len());
         metrics.forwarded_in.add(kind, 1, len);
@@ -71,7 +75,8 @@ impl MeshReceiver {
     fn record(&mut self, presence: &Presence) {
         let metrics = &self.clients.metrics;
         let Some(key) = NodeKey::from_slice(&presence.key) else {
-            return metrics.mesh_malformed.increment();
+            metrics.mesh_malformed.inc();
+            return;
         };
         if !presence.here {
             return self.remove(&key);
@@ -83,9 +88,11 @@ impl MeshReceiver {
             Recorded::New => self.keys += 1,
             Recorded::First => {
                 self.keys += 1;
-                metrics.clients_remote.increment();
+                metrics.clients_remote.inc();
             }
-            Recorded::Refused => metrics.mesh_clients_refused.increment(),
+            Recorded::Refused => {
+                metrics.mesh_clients_refused.inc();
+            }
         }
     }
 
@@ -98,7 +105,7 @@ impl MeshReceiver {
             self.keys = self.keys.saturating_sub(1);
         }
         if let Some(watchers) = watchers {
-            self.clients.metrics.clients_remote.decrement();
+            self.clients.metrics.clients_remote.dec();
             self.clients.remote_disconnected(key, watchers);
         }
     }

@@ -37,7 +37,7 @@ impl MeshSender {
     fn open(clients: Arc<Clients>, to: ReplicaId) -> Self {
         let link = Arc::new(Link::default());
         if !clients.mesh.open_link(to, &link) {
-            clients.metrics.mesh_links.increment();
+            clients.metrics.mesh_links.inc();
         }
         // The registry reports clients that connect from now on.
         for client in clients.all() {
@@ -70,7 +70,7 @@ impl MeshSender {
 impl Drop for MeshSender {
     fn drop(&mut self) {
         if self.clients.mesh.close_link(self.to, &self.link) {
-            self.clients.metrics.mesh_links.decrement();
+            self.clients.metrics.mesh_links.dec();
         }
         self.link.discard(&self.clients.metrics);
     }

@@ -1,35 +1,18 @@
 //! Metrics of the relay. They have the names of the reference relay where it has them.
+//!
+//! Every series is a field of its own, so that counting a packet needs no lookup by labels.
 
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::fmt;
+use std::sync::atomic::AtomicU64;
+
+use prometheus_client::encoding::{EncodeMetric, MetricEncoder};
+use prometheus_client::metrics::MetricType;
+use prometheus_client::metrics::counter::Counter;
+use prometheus_client::metrics::gauge::Gauge;
+use prometheus_client::registry::Registry;
 
 use super::admission::DenyReason;
 use super::frame::PacketKind;
-
-/// Counter or gauge that other tasks may read at any time.
-#[derive(Debug, Default)]
-pub struct Counter(AtomicU64);
-
-impl Counter {
-    /// Returns the value.
-    pub fn value(&self) -> u64 {
-        self.0.load(Ordering::Relaxed)
-    }
-
-    /// Adds one.
-    pub(crate) fn increment(&self) {
-        self.add(1);
-    }
-
-    /// Adds `n`.
-    pub(crate) fn add(&self, n: u64) {
-        self.0.fetch_add(n, Ordering::Relaxed);
-    }
-
-    /// Subtracts one. For gauges only, after an `increment`.
-    pub(crate) fn decrement(&self) {
-        self.0.fetch_sub(1, Ordering::Relaxed);
-    }
-}
 
 /// Packet counts by kind, and bytes.
 #[derive(Debug, Default)]
@@ -46,10 +29,19 @@ impl Traffic {
     /// Adds `packets` packets of one kind with `bytes` bytes in total.
     pub(crate) fn add(&self, kind: PacketKind, packets: u64, bytes: usize) {
         match kind {
-            PacketKind::Data => self.data.add(packets),
-            PacketKind::Disco => self.disco.add(packets),
-        }
-        self.bytes.add(u64::try_from(bytes).unwrap_or(u64::MAX));
+            PacketKind::Data => self.data.inc_by(packets),
+            PacketKind::Disco => self.disco.inc_by(packets),
+        };
+        self.bytes.inc_by(u64::try_from(bytes).unwrap_or(u64::MAX));
+    }
+
+    /// Returns the packet counters with their values of the label `kind`.
+    const fn kinds(&self) -> [(&'static str, &Counter); 2] {
+        [("other", &self.data), ("disco", &self.disco)]
+    }
+
+    fn by_kind(&self) -> CounterSet {
+        CounterSet::new("kind", self.kinds())
     }
 }
 
@@ -72,7 +64,7 @@ pub(crate) enum DropReason {
 
 /// Counters and gauges of one relay.
 #[derive(Debug, Default)]
-#[expect(missing_docs, reason = "`samples` has a help text for each field")]
+#[expect(missing_docs, reason = "`register` has a help text for each field")]
 pub struct RelayMetrics {
     pub accepts: Counter,
     pub accept_errors: Counter,
@@ -87,19 +79,19 @@ pub struct RelayMetrics {
     pub denied_expired: Counter,
     pub denied_unauthorized: Counter,
     pub denied_unavailable: Counter,
-    pub current_connections: Counter,
-    pub current_clients: Counter,
-    pub current_home_connections: Counter,
-    pub current_dup_client_keys: Counter,
-    pub current_dup_client_conns: Counter,
+    pub current_connections: Gauge<u64, AtomicU64>,
+    pub current_clients: Gauge<u64, AtomicU64>,
+    pub current_home_connections: Gauge<u64, AtomicU64>,
+    pub current_dup_client_keys: Gauge<u64, AtomicU64>,
+    pub current_dup_client_conns: Gauge<u64, AtomicU64>,
     pub total_dup_client_conns: Counter,
     pub evicted_connections: Counter,
     pub received: Traffic,
     pub sent: Traffic,
     pub forwarded_in: Traffic,
     pub forwarded_out: Traffic,
-    pub clients_remote: Counter,
-    pub mesh_links: Counter,
+    pub clients_remote: Gauge<u64, AtomicU64>,
+    pub mesh_links: Gauge<u64, AtomicU64>,
     pub mesh_clients_refused: Counter,
     pub mesh_malformed: Counter,
     pub dropped_gone: Traffic,
@@ -123,162 +115,232 @@ pub struct RelayMetrics {
     pub write_timeouts: Counter,
 }
 
-/// Value returned by [`RelayMetrics::samples`].
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Sample {
-    /// Prometheus name, without the `_total` that the text format adds to counters.
-    pub name: &'static str,
-    /// Help text.
-    pub help: &'static str,
-    /// Label names and values; values are from closed sets.
-    pub labels: &'static [(&'static str, &'static str)],
-    /// True for a gauge, false for a counter.
-    pub is_gauge: bool,
-    /// Value.
-    pub value: u64,
-}
-
-macro_rules! samples {
-    ($metrics:expr; $($name:literal $help:literal {
-        $($field:ident $(.$part:ident)? $({$($label:literal = $value:literal),+})? $($gauge:ident)?;)+
-    })+) => {
-        vec![$($(Sample {
-            name: $name,
-            help: $help,
-            labels: &[$($(($label, $value)),+)?],
-            is_gauge: false $(|| samples!(@ $gauge))?,
-            value: $metrics.$field$(.$part)?.value(),
-        }),+),+]
-    };
-    (@ gauge) => { true };
-}
-
 impl RelayMetrics {
-    /// Returns all values in a fixed order. Samples of the same name are adjacent.
-    pub fn samples(&self) -> Vec<Sample> {
-        samples! { self;
-            "derp_accepts" "Connections accepted" { accepts; }
-            "derp_accept_errors" "Failed accepts of connections" { accept_errors; }
-            "derp_connections_refused" "Connections refused because of a limit" {
-                connections_refused;
-            }
-            "derp_tls_handshake_errors" "Failed TLS handshakes" { tls_handshake_errors; }
-            "derp_http_requests" "HTTP requests, including upgrades" { http_requests; }
-            "derp_http_errors" "Connections closed on an HTTP error" { http_errors; }
-            "derp_fast_starts" "DERP upgrades with fast start" { fast_starts; }
-            "derp_websocket_accepts" "DERP upgrades inside a WebSocket" { websocket_accepts; }
-            "derp_handshake_errors" "Failed DERP handshakes" {
-                handshake_errors;
-            }
-            "derp_admission_denied" "Clients denied by admission" {
-                denied_unknown {"reason" = "unknown_node"};
-                denied_expired {"reason" = "expired"};
-                denied_unauthorized {"reason" = "unauthorized"};
-                denied_unavailable {"reason" = "unavailable"};
-            }
-            "derp_current_connections" "Connections of admitted clients" {
-                current_connections gauge;
-            }
-            "derp_clients_local" "Node keys connected to this relay" { current_clients gauge; }
-            "derp_current_home_connections" "Connections with this relay as home" {
-                current_home_connections gauge;
-            }
-            "derp_current_dup_client_keys" "Node keys with several connections" {
-                current_dup_client_keys gauge;
-            }
-            "derp_current_dup_client_conns" "Connections of node keys that have several" {
-                current_dup_client_conns gauge;
-            }
-            "derp_total_dup_client_conns" "New connections of connected node keys" {
-                total_dup_client_conns;
-            }
-            "derp_evicted_connections" "Connections closed because their node key had too many" {
-                evicted_connections;
-            }
-            "derp_packets_received_kind" "Packets received from clients" {
-                received.data {"kind" = "other"};
-                received.disco {"kind" = "disco"};
-            }
-            "derp_bytes_received" "Packet bytes received from clients" { received.bytes; }
-            "derp_packets_sent_kind" "Packets sent to clients" {
-                sent.data {"kind" = "other"};
-                sent.disco {"kind" = "disco"};
-            }
-            "derp_bytes_sent" "Packet bytes sent to clients" { sent.bytes; }
-            "derp_packets_forwarded_in" "Packets received from other relays" {
-                forwarded_in.data {"kind" = "other"};
-                forwarded_in.disco {"kind" = "disco"};
-            }
-            "derp_packets_forwarded_out" "Packets sent to other relays" {
-                forwarded_out.data {"kind" = "other"};
-                forwarded_out.disco {"kind" = "disco"};
-            }
-            "derp_bytes_forwarded_in" "Packet bytes received from other relays" {
-                forwarded_in.bytes;
-            }
-            "derp_bytes_forwarded_out" "Packet bytes sent to other relays" {
-                forwarded_out.bytes;
-            }
-            "derp_clients_remote" "Node keys connected to other relays" {
-                clients_remote gauge;
-            }
-            "derp_mesh_links" "Other relays with an open stream" { mesh_links gauge; }
-            "derp_mesh_clients_refused" "Clients of other relays not recorded because of a limit" {
-                mesh_clients_refused;
-            }
-            "derp_mesh_malformed" "Malformed messages, or parts of them, from other relays" {
-                mesh_malformed;
-            }
-            "derp_packets_dropped" "Dropped packets" {
-                dropped_gone.data {"reason" = "gone_disconnected", "kind" = "other"};
-                dropped_gone.disco {"reason" = "gone_disconnected", "kind" = "disco"};
-                dropped_mesh_queue.data {"reason" = "mesh_queue", "kind" = "other"};
-                dropped_mesh_queue.disco {"reason" = "mesh_queue", "kind" = "disco"};
-                dropped_queue_head.data {"reason" = "queue_head", "kind" = "other"};
-                dropped_queue_head.disco {"reason" = "queue_head", "kind" = "disco"};
-                dropped_unknown.data {"reason" = "unknown_dest", "kind" = "other"};
-                dropped_unknown.disco {"reason" = "unknown_dest", "kind" = "disco"};
-                dropped_unknown_on_forward.data {
-                    "reason" = "unknown_dest_on_fwd", "kind" = "other"
-                };
-                dropped_unknown_on_forward.disco {
-                    "reason" = "unknown_dest_on_fwd", "kind" = "disco"
-                };
-                dropped_write_error.data {"reason" = "write_error", "kind" = "other"};
-                dropped_write_error.disco {"reason" = "write_error", "kind" = "disco"};
-            }
-            "derp_bytes_dropped" "Bytes of dropped packets" {
-                dropped_gone.bytes {"reason" = "gone_disconnected"};
-                dropped_mesh_queue.bytes {"reason" = "mesh_queue"};
-                dropped_queue_head.bytes {"reason" = "queue_head"};
-                dropped_unknown.bytes {"reason" = "unknown_dest"};
-                dropped_unknown_on_forward.bytes {"reason" = "unknown_dest_on_fwd"};
-                dropped_write_error.bytes {"reason" = "write_error"};
-            }
-            "derp_queue_wait_microseconds" "Total time of packets in send queues" {
-                queue_wait_us;
-            }
-            "derp_unknown_frames" "Ignored frames of unknown types" { unknown_frames; }
-            "derp_frame_errors" "Connections closed on an invalid frame" { frame_errors; }
-            "derp_home_moves_in" "Clients that moved their home here" { home_moves_in; }
-            "derp_home_moves_out" "Clients that moved their home away" { home_moves_out; }
-            "derp_got_ping" "Pings received" { got_ping; }
-            "derp_sent_pong" "Pongs sent" { sent_pong; }
-            "derp_keep_alives" "Keep-alive frames sent" { keep_alives; }
-            "derp_peer_gone_disconnected_frames" "PeerGone frames for disconnected peers" {
-                peer_gone_disconnected;
-            }
-            "derp_peer_gone_not_here_frames" "PeerGone frames for unknown peers" {
-                peer_gone_not_here;
-            }
-            "derp_peer_gone_overflow" "PeerGone frames lost to full queues" { peer_gone_overflow; }
-            "derp_peer_gone_rate_limited" "PeerGone frames suppressed by the rate limit" {
-                peer_gone_rate_limited;
-            }
-            "derp_sclient_write_timeouts" "Connections closed on stalled writes" {
-                write_timeouts;
+    /// Registers all metrics in `registry`, which must have no prefix.
+    pub fn register(&self, registry: &mut Registry) {
+        self.register_connections(registry);
+        self.register_clients(registry);
+        self.register_packets(registry);
+        self.register_frames(registry);
+        self.register_mesh(registry);
+    }
+
+    fn register_connections(&self, registry: &mut Registry) {
+        let help = "Connections accepted";
+        registry.register("derp_accepts", help, self.accepts.clone());
+        let help = "Failed accepts of connections";
+        registry.register("derp_accept_errors", help, self.accept_errors.clone());
+        let help = "Connections refused because of a limit";
+        registry.register(
+            "derp_connections_refused",
+            help,
+            self.connections_refused.clone(),
+        );
+        let help = "Failed TLS handshakes";
+        registry.register(
+            "derp_tls_handshake_errors",
+            help,
+            self.tls_handshake_errors.clone(),
+        );
+        let help = "HTTP requests, including upgrades";
+        registry.register("derp_http_requests", help, self.http_requests.clone());
+        let help = "Connections closed on an HTTP error";
+        registry.register("derp_http_errors", help, self.http_errors.clone());
+        let help = "DERP upgrades with fast start";
+        registry.register("derp_fast_starts", help, self.fast_starts.clone());
+        let help = "DERP upgrades inside a WebSocket";
+        registry.register(
+            "derp_websocket_accepts",
+            help,
+            self.websocket_accepts.clone(),
+        );
+        let help = "Failed DERP handshakes";
+        registry.register("derp_handshake_errors", help, self.handshake_errors.clone());
+        let help = "Connections closed on stalled writes";
+        registry.register(
+            "derp_sclient_write_timeouts",
+            help,
+            self.write_timeouts.clone(),
+        );
+        let reasons = [
+            ("unknown_node", &self.denied_unknown),
+            ("expired", &self.denied_expired),
+            ("unauthorized", &self.denied_unauthorized),
+            ("unavailable", &self.denied_unavailable),
+        ];
+        let help = "Clients denied by admission";
+        registry.register(
+            "derp_admission_denied",
+            help,
+            CounterSet::new("reason", reasons),
+        );
+    }
+
+    fn register_clients(&self, registry: &mut Registry) {
+        let help = "Connections of admitted clients";
+        registry.register(
+            "derp_current_connections",
+            help,
+            self.current_connections.clone(),
+        );
+        let help = "Node keys connected to this relay";
+        registry.register("derp_clients_local", help, self.current_clients.clone());
+        let help = "Connections with this relay as home";
+        registry.register(
+            "derp_current_home_connections",
+            help,
+            self.current_home_connections.clone(),
+        );
+        let help = "Node keys with several connections";
+        registry.register(
+            "derp_current_dup_client_keys",
+            help,
+            self.current_dup_client_keys.clone(),
+        );
+        let help = "Connections of node keys that have several";
+        registry.register(
+            "derp_current_dup_client_conns",
+            help,
+            self.current_dup_client_conns.clone(),
+        );
+        let help = "New connections of connected node keys";
+        registry.register(
+            "derp_total_dup_client_conns",
+            help,
+            self.total_dup_client_conns.clone(),
+        );
+        let help = "Connections closed because their node key had too many";
+        registry.register(
+            "derp_evicted_connections",
+            help,
+            self.evicted_connections.clone(),
+        );
+        let help = "Clients that moved their home here";
+        registry.register("derp_home_moves_in", help, self.home_moves_in.clone());
+        let help = "Clients that moved their home away";
+        registry.register("derp_home_moves_out", help, self.home_moves_out.clone());
+    }
+
+    fn register_packets(&self, registry: &mut Registry) {
+        let help = "Packets received from clients";
+        registry.register("derp_packets_received_kind", help, self.received.by_kind());
+        let help = "Packets sent to clients";
+        registry.register("derp_packets_sent_kind", help, self.sent.by_kind());
+        let help = "Packet bytes received from clients";
+        registry.register("derp_bytes_received", help, self.received.bytes.clone());
+        let help = "Packet bytes sent to clients";
+        registry.register("derp_bytes_sent", help, self.sent.bytes.clone());
+        let help = "Total time of packets in send queues";
+        registry.register(
+            "derp_queue_wait_microseconds",
+            help,
+            self.queue_wait_us.clone(),
+        );
+
+        let mut packets = Vec::new();
+        for (reason, traffic) in self.dropped() {
+            for (kind, counter) in traffic.kinds() {
+                packets.push((vec![("reason", reason), ("kind", kind)], counter.clone()));
             }
         }
+        registry.register(
+            "derp_packets_dropped",
+            "Dropped packets",
+            CounterSet(packets),
+        );
+        let bytes = self
+            .dropped()
+            .map(|(reason, traffic)| (reason, &traffic.bytes));
+        let help = "Bytes of dropped packets";
+        registry.register("derp_bytes_dropped", help, CounterSet::new("reason", bytes));
+    }
+
+    fn register_frames(&self, registry: &mut Registry) {
+        let help = "Ignored frames of unknown types";
+        registry.register("derp_unknown_frames", help, self.unknown_frames.clone());
+        let help = "Connections closed on an invalid frame";
+        registry.register("derp_frame_errors", help, self.frame_errors.clone());
+        let help = "Pings received";
+        registry.register("derp_got_ping", help, self.got_ping.clone());
+        let help = "Pongs sent";
+        registry.register("derp_sent_pong", help, self.sent_pong.clone());
+        let help = "Keep-alive frames sent";
+        registry.register("derp_keep_alives", help, self.keep_alives.clone());
+        let help = "PeerGone frames for disconnected peers";
+        registry.register(
+            "derp_peer_gone_disconnected_frames",
+            help,
+            self.peer_gone_disconnected.clone(),
+        );
+        let help = "PeerGone frames for unknown peers";
+        registry.register(
+            "derp_peer_gone_not_here_frames",
+            help,
+            self.peer_gone_not_here.clone(),
+        );
+        let help = "PeerGone frames lost to full queues";
+        registry.register(
+            "derp_peer_gone_overflow",
+            help,
+            self.peer_gone_overflow.clone(),
+        );
+        let help = "PeerGone frames suppressed by the rate limit";
+        registry.register(
+            "derp_peer_gone_rate_limited",
+            help,
+            self.peer_gone_rate_limited.clone(),
+        );
+    }
+
+    fn register_mesh(&self, registry: &mut Registry) {
+        let help = "Packets received from other relays";
+        registry.register(
+            "derp_packets_forwarded_in",
+            help,
+            self.forwarded_in.by_kind(),
+        );
+        let help = "Packets sent to other relays";
+        registry.register(
+            "derp_packets_forwarded_out",
+            help,
+            self.forwarded_out.by_kind(),
+        );
+        let help = "Packet bytes received from other relays";
+        registry.register(
+            "derp_bytes_forwarded_in",
+            help,
+            self.forwarded_in.bytes.clone(),
+        );
+        let help = "Packet bytes sent to other relays";
+        registry.register(
+            "derp_bytes_forwarded_out",
+            help,
+            self.forwarded_out.bytes.clone(),
+        );
+        let help = "Node keys connected to other relays";
+        registry.register("derp_clients_remote", help, self.clients_remote.clone());
+        let help = "Other relays with an open stream";
+        registry.register("derp_mesh_links", help, self.mesh_links.clone());
+        let help = "Clients of other relays not recorded because of a limit";
+        registry.register(
+            "derp_mesh_clients_refused",
+            help,
+            self.mesh_clients_refused.clone(),
+        );
+        let help = "Malformed messages, or parts of them, from other relays";
+        registry.register("derp_mesh_malformed", help, self.mesh_malformed.clone());
+    }
+
+    /// Returns the counters of dropped packets with their values of the label `reason`.
+    pub(crate) const fn dropped(&self) -> [(&'static str, &Traffic); 6] {
+        [
+            ("gone_disconnected", &self.dropped_gone),
+            ("mesh_queue", &self.dropped_mesh_queue),
+            ("queue_head", &self.dropped_queue_head),
+            ("unknown_dest", &self.dropped_unknown),
+            ("unknown_dest_on_fwd", &self.dropped_unknown_on_forward),
+            ("write_error", &self.dropped_write_error),
+        ]
     }
 
     /// Counts a dropped packet.
@@ -308,11 +370,41 @@ impl RelayMetrics {
     /// Counts a denied client.
     pub(crate) fn deny(&self, reason: DenyReason) {
         match reason {
-            DenyReason::UnknownNode => self.denied_unknown.increment(),
-            DenyReason::Expired => self.denied_expired.increment(),
-            DenyReason::Unauthorized => self.denied_unauthorized.increment(),
-            DenyReason::Unavailable => self.denied_unavailable.increment(),
+            DenyReason::UnknownNode => self.denied_unknown.inc(),
+            DenyReason::Expired => self.denied_expired.inc(),
+            DenyReason::Unauthorized => self.denied_unauthorized.inc(),
+            DenyReason::Unavailable => self.denied_unavailable.inc(),
+        };
+    }
+}
+
+/// Existing counters that are exported under one name, each with fixed labels.
+#[derive(Debug)]
+pub(crate) struct CounterSet(Vec<(Labels, Counter)>);
+
+type Labels = Vec<(&'static str, &'static str)>;
+
+impl CounterSet {
+    /// Creates a set of counters that differ in the value of `label`.
+    pub(crate) fn new<const N: usize>(
+        label: &'static str,
+        counters: [(&'static str, &Counter); N],
+    ) -> Self {
+        let series = counters.map(|(value, counter)| (vec![(label, value)], counter.clone()));
+        Self(series.into())
+    }
+}
+
+impl EncodeMetric for CounterSet {
+    fn encode(&self, mut encoder: MetricEncoder<'_>) -> fmt::Result {
+        for (labels, counter) in &self.0 {
+            counter.encode(encoder.encode_family(labels)?)?;
         }
+        Ok(())
+    }
+
+    fn metric_type(&self) -> MetricType {
+        MetricType::Counter
     }
 }
 
@@ -320,34 +412,31 @@ impl RelayMetrics {
 mod tests {
     use std::collections::BTreeSet;
 
+    use prometheus_client::encoding::text::encode;
+
     use super::*;
 
     #[test]
-    fn samples_are_unique_and_show_the_counters() {
-        let metrics = RelayMetrics::default();
+    fn series_are_unique_and_show_the_counters() {
+        let (metrics, mut registry) = (RelayMetrics::default(), Registry::default());
+        metrics.register(&mut registry);
         metrics.drop_packet(DropReason::QueueHead, PacketKind::Disco, 100);
-        metrics.current_connections.increment();
-        let samples = metrics.samples();
-        let unique = samples
-            .iter()
-            .map(|s| (s.name, s.labels))
-            .collect::<BTreeSet<_>>();
-        assert_eq!(unique.len(), samples.len());
-        let value = |name: &str, labels: &[(&str, &str)]| {
-            samples
-                .iter()
-                .find(|s| s.name == name && s.labels == labels)
-                .unwrap()
-                .value
-        };
-        let disco_head = [("reason", "queue_head"), ("kind", "disco")];
-        assert_eq!(value("derp_packets_dropped", &disco_head), 1);
-        assert_eq!(value("derp_bytes_dropped", &disco_head[..1]), 100);
-        assert_eq!(value("derp_current_connections", &[]), 1);
-        assert!(
-            samples
-                .iter()
-                .any(|s| s.name == "derp_current_connections" && s.is_gauge)
-        );
+        metrics.current_connections.inc();
+        let mut text = String::new();
+        encode(&mut text, &registry).unwrap();
+
+        let mut lines = BTreeSet::new();
+        for line in text.lines() {
+            assert!(lines.insert(line), "{line}");
+        }
+        for expected in [
+            r#"derp_packets_dropped_total{reason="queue_head",kind="disco"} 1"#,
+            r#"derp_packets_dropped_total{reason="queue_head",kind="other"} 0"#,
+            r#"derp_bytes_dropped_total{reason="queue_head"} 100"#,
+            "# TYPE derp_current_connections gauge",
+            "derp_current_connections 1",
+        ] {
+            assert!(lines.contains(expected), "{expected} in {text}");
+        }
     }
 }

@@ -311,8 +311,8 @@ mod tests {
             );
         }
         assert_eq!(tails(&take(&queue)), (8..40).collect::<Vec<_>>());
-        assert_eq!(metrics.dropped_queue_head.data.value(), 8);
-        assert_eq!(metrics.dropped_queue_head.bytes.value(), 800);
+        assert_eq!(metrics.dropped_queue_head.data.get(), 8);
+        assert_eq!(metrics.dropped_queue_head.bytes.get(), 800);
     }
 
     #[tokio::test]
@@ -376,8 +376,8 @@ mod tests {
         queue.push(packet(PacketKind::Data, 2, 10), Instant::now(), &metrics);
         queue.discard(DropReason::WriteError, &metrics);
         assert_eq!(take(&queue).closing(), Some(CloseReason::Removed));
-        assert_eq!(metrics.dropped_gone.data.value(), 1);
-        assert_eq!(metrics.dropped_write_error.data.value(), 1);
+        assert_eq!(metrics.dropped_gone.data.get(), 1);
+        assert_eq!(metrics.dropped_write_error.data.get(), 1);
     }
 
     #[tokio::test]

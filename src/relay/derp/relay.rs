@@ -159,7 +159,7 @@ impl Relay {
     /// Waits until no client is registered.
     pub(crate) async fn wait_until_empty(&self) {
         const POLL_INTERVAL: Duration = Duration::from_millis(10);
-        while self.metrics.current_connections.value() > 0 {
+        while self.metrics.current_connections.get() > 0 {
             sleep(POLL_INTERVAL).await;
         }
     }

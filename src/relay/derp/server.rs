@@ -125,17 +125,19 @@ async fn accept_connections(relay: Arc<Relay>, listener: RelayListener) {
         let (stream, remote) = match accepted {
             Ok(connection) => connection,
             Err(error) => {
-                relay.metrics.accept_errors.increment();
+                relay.metrics.accept_errors.inc();
                 tracing::warn!(%error, "relay cannot accept connection");
                 accepting.0.set_accepting(false);
                 sleep(ACCEPT_RETRY_DELAY).await;
                 continue;
             }
         };
-        relay.metrics.accepts.increment();
+        relay.metrics.accepts.inc();
         match relay.acceptor.admit(remote) {
             Ok(admitted) => relay.spawn(connection::serve(Arc::clone(&relay), stream, admitted)),
-            Err(_) => relay.metrics.connections_refused.increment(),
+            Err(_) => {
+                relay.metrics.connections_refused.inc();
+            }
         }
     }
 }

@@ -1,10 +1,13 @@
 //! Metrics of the STUN server.
 
-use crate::derp::{Counter, Sample};
+use prometheus_client::metrics::counter::Counter;
+use prometheus_client::registry::Registry;
+
+use crate::derp::CounterSet;
 
 /// Counters of one STUN server, for all of its sockets.
 #[derive(Debug, Default)]
-#[expect(missing_docs, reason = "`samples` has a help text for each field")]
+#[expect(missing_docs, reason = "`register` has a help text for each field")]
 pub struct StunMetrics {
     pub success: Counter,
     pub not_stun: Counter,
@@ -16,53 +19,23 @@ pub struct StunMetrics {
 }
 
 impl StunMetrics {
-    /// Returns all values in a fixed order. Samples of the same name are adjacent.
-    pub fn samples(&self) -> Vec<Sample> {
-        const REQUESTS: &str = "stun_requests";
-        const REQUESTS_HELP: &str = "Datagrams by disposition; quiet means relay not healthy";
-        const FAMILY: &str = "stun_addrfamily";
-        const FAMILY_HELP: &str = "Answered requests by address family";
-        let table: [(_, _, &'static [(&'static str, &'static str)], _); 7] = [
-            (
-                REQUESTS,
-                REQUESTS_HELP,
-                &[("disposition", "success")],
-                &self.success,
-            ),
-            (
-                REQUESTS,
-                REQUESTS_HELP,
-                &[("disposition", "not_stun")],
-                &self.not_stun,
-            ),
-            (
-                REQUESTS,
-                REQUESTS_HELP,
-                &[("disposition", "quiet")],
-                &self.quiet,
-            ),
-            (
-                REQUESTS,
-                REQUESTS_HELP,
-                &[("disposition", "read_error")],
-                &self.read_error,
-            ),
-            (
-                REQUESTS,
-                REQUESTS_HELP,
-                &[("disposition", "write_error")],
-                &self.write_error,
-            ),
-            (FAMILY, FAMILY_HELP, &[("family", "ipv4")], &self.ipv4),
-            (FAMILY, FAMILY_HELP, &[("family", "ipv6")], &self.ipv6),
+    /// Registers all metrics in `registry`, which must have no prefix.
+    pub fn register(&self, registry: &mut Registry) {
+        let requests = [
+            ("success", &self.success),
+            ("not_stun", &self.not_stun),
+            ("quiet", &self.quiet),
+            ("read_error", &self.read_error),
+            ("write_error", &self.write_error),
         ];
-        let sample = |(name, help, labels, counter): (_, _, _, &Counter)| Sample {
-            name,
+        let help = "Datagrams by disposition; quiet means relay not healthy";
+        registry.register(
+            "stun_requests",
             help,
-            labels,
-            is_gauge: false,
-            value: counter.value(),
-        };
-        table.into_iter().map(sample).collect()
+            CounterSet::new("disposition", requests),
+        );
+        let families = [("ipv4", &self.ipv4), ("ipv6", &self.ipv6)];
+        let help = "Answered requests by address family";
+        registry.register("stun_addrfamily", help, CounterSet::new("family", families));
     }
 }

@@ -122,7 +122,7 @@ async fn serve(socket: UdpSocket, health: RelayHealth, metrics: Arc<StunMetrics>
         let (len, source) = match socket.recv_from(&mut buf).await {
             Ok(received) => received,
             Err(error) => {
-                metrics.read_error.increment();
+                metrics.read_error.inc();
                 tracing::debug!(%error, "stun read failed");
                 sleep(READ_RETRY_DELAY).await;
                 continue;
@@ -152,12 +152,12 @@ fn answer(
 ) -> Option<Response> {
     match message::parse_request(datagram) {
         Ok(_) if !health.is_healthy() => {
-            metrics.quiet.increment();
+            metrics.quiet.inc();
             None
         }
         Ok(transaction) => Some(Response::new(&transaction, source)),
         Err(error) => {
-            metrics.not_stun.increment();
+            metrics.not_stun.inc();
             tracing::trace!(%error, "stun datagram ignored");
             None
         }
@@ -167,14 +167,14 @@ fn answer(
 async fn send(socket: &UdpSocket, response: &Response, to: SocketAddr, metrics: &StunMetrics) {
     match socket.send_to(response.as_bytes(), to).await {
         Ok(_) => {
-            metrics.success.increment();
+            metrics.success.inc();
             match to.ip().to_canonical() {
-                IpAddr::V4(_) => metrics.ipv4.increment(),
-                IpAddr::V6(_) => metrics.ipv6.increment(),
-            }
+                IpAddr::V4(_) => metrics.ipv4.inc(),
+                IpAddr::V6(_) => metrics.ipv6.inc(),
+            };
         }
         Err(error) => {
-            metrics.write_error.increment();
+            metrics.write_error.inc();
             tracing::debug!(%error, "stun write failed");
         }
     }
@@ -225,9 +225,15 @@ mod tests {
         assert_eq!(answer, expected.as_bytes());
         let metrics = server.metrics();
         server.shutdown().await;
-        assert_eq!((metrics.success.value(), metrics.ipv4.value()), (1, 1));
-        assert_eq!(metrics.not_stun.value(), 2);
-        assert_eq!(metrics.samples().iter().map(|s| s.value).sum::<u64>(), 4);
+        assert_eq!((metrics.success.get(), metrics.ipv4.get()), (1, 1));
+        assert_eq!(metrics.not_stun.get(), 2);
+        let others = [
+            &metrics.quiet,
+            &metrics.read_error,
+            &metrics.write_error,
+            &metrics.ipv6,
+        ];
+        assert_eq!(others.map(|counter| counter.get()), [0; 4]);
     }
 
     #[tokio::test]
@@ -236,14 +242,14 @@ mod tests {
         let (server, client) = server(&health).await;
         health.set_quiet(true);
         client.send(&request()).await.unwrap();
-        while server.metrics().quiet.value() == 0 {
+        while server.metrics().quiet.get() == 0 {
             tokio::task::yield_now().await;
         }
         health.set_quiet(false);
         client.send(&request()).await.unwrap();
         receive(&client).await;
         assert_eq!(
-            server.metrics().success.value(),
+            server.metrics().success.get(),
             1,
             "the first request got no response"
         );

@@ -105,7 +105,7 @@ impl<'a, R: AsyncRead + Unpin> Reader<'a, R> {
                 Ok(Some(frame)) => self.handle(frame, number, read_at),
                 Ok(None) => break,
                 Err(error) => {
-                    self.metrics().frame_errors.increment();
+                    self.metrics().frame_errors.inc();
                     return Err(CloseReason::Frame(error));
                 }
             }
@@ -127,10 +127,12 @@ impl<'a, R: AsyncRead + Unpin> Reader<'a, R> {
             self.clients.make_active(self.client);
         }
         match frame {
-            ClientFrame::Ignored(_) => self.metrics().unknown_frames.increment(),
+            ClientFrame::Ignored(_) => {
+                self.metrics().unknown_frames.inc();
+            }
             ClientFrame::NotePreferred(home) => self.note_preferred(home),
             ClientFrame::Ping(data) => {
-                self.metrics().got_ping.increment();
+                self.metrics().got_ping.inc();
                 self.client.queue.push_pong(data);
             }
             ClientFrame::SendPacket(packet) => self.send_packet(packet, slab, read_at),
@@ -175,16 +177,17 @@ impl<'a, R: AsyncRead + Unpin> Reader<'a, R> {
             return;
         }
         if !self.not_here.try_take(Instant::now()) {
-            return self.metrics().peer_gone_rate_limited.increment();
+            self.metrics().peer_gone_rate_limited.inc();
+            return;
         }
         let notice = PeerGone {
             key: dst,
             reason: PeerGoneReason::NotHere,
         };
         if self.client.queue.push_gone(notice) {
-            self.metrics().peer_gone_not_here.increment();
+            self.metrics().peer_gone_not_here.inc();
         } else {
-            self.metrics().peer_gone_overflow.increment();
+            self.metrics().peer_gone_overflow.inc();
         }
     }
 
@@ -195,14 +198,15 @@ impl<'a, R: AsyncRead + Unpin> Reader<'a, R> {
         self.clients.mesh.push_presence(&self.client.key);
         let metrics = self.metrics();
         let moved = self.client.since.elapsed() > HOME_MOVE_AFTER;
-        match home {
-            true => metrics.current_home_connections.increment(),
-            false => metrics.current_home_connections.decrement(),
-        }
-        match home {
-            true if moved => metrics.home_moves_in.increment(),
-            false if moved => metrics.home_moves_out.increment(),
-            true | false => {}
+        let moves = if home {
+            metrics.current_home_connections.inc();
+            &metrics.home_moves_in
+        } else {
+            metrics.current_home_connections.dec();
+            &metrics.home_moves_out
+        };
+        if moved {
+            moves.inc();
         }
     }
 

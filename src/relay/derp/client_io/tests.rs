@@ -87,7 +87,7 @@ async fn an_idle_client_gets_keep_alives_below_the_limit_of_65_seconds() {
         let waited = start.elapsed();
         assert!((60..=65).contains(&waited.as_secs()), "{waited:?}");
     }
-    assert_eq!(world.metrics.keep_alives.value(), 5);
+    assert_eq!(world.metrics.keep_alives.get(), 5);
 }
 
 #[tokio::test(start_paused = true)]
@@ -116,8 +116,8 @@ async fn a_client_that_does_not_read_is_cut_off_after_two_seconds() {
         "{:?}",
         start.elapsed()
     );
-    assert_eq!(world.metrics.write_timeouts.value(), 1);
-    assert_eq!(world.metrics.dropped_write_error.data.value(), 1);
+    assert_eq!(world.metrics.write_timeouts.get(), 1);
+    assert_eq!(world.metrics.dropped_write_error.data.get(), 1);
 }
 
 #[tokio::test(start_paused = true)]
@@ -157,10 +157,10 @@ async fn a_slow_receiver_gets_the_newest_packets_and_delays_no_other() {
         numbers.ends_with(&fresh),
         "the newest packets up to the queue length arrived: {numbers:?}"
     );
-    let dropped = world.metrics.dropped_queue_head.data.value();
+    let dropped = world.metrics.dropped_queue_head.data.get();
     assert_eq!(dropped, 500 - u64::try_from(numbers.len()).unwrap());
     assert!(dropped > 400);
-    assert_eq!(world.metrics.dropped_write_error.data.value(), 0);
+    assert_eq!(world.metrics.dropped_write_error.data.get(), 0);
 }
 
 #[tokio::test(start_paused = true)]
@@ -173,7 +173,7 @@ async fn a_burst_in_one_read_does_not_overflow_the_queue_of_a_fast_receiver() {
     for _ in 0..500 {
         assert_eq!(b.frame().await.1[32..], [7; 60]);
     }
-    assert_eq!(world.metrics.dropped_queue_head.data.value(), 0);
+    assert_eq!(world.metrics.dropped_queue_head.data.get(), 0);
 }
 
 #[tokio::test(start_paused = true)]
@@ -198,8 +198,8 @@ async fn a_moved_home_is_counted_after_a_while() {
     let metrics = &world.metrics;
     assert_eq!(
         (
-            metrics.current_home_connections.value(),
-            metrics.home_moves_in.value()
+            metrics.current_home_connections.get(),
+            metrics.home_moves_in.get()
         ),
         (1, 0)
     );
@@ -208,13 +208,10 @@ async fn a_moved_home_is_counted_after_a_while() {
         .unwrap();
     sleep(Duration::from_secs(1)).await;
     assert_eq!(
-        (
-            metrics.home_moves_out.value(),
-            metrics.home_moves_in.value()
-        ),
+        (metrics.home_moves_out.get(), metrics.home_moves_in.get()),
         (1, 1)
     );
     drop(a.io);
     assert_eq!(a.task.await.unwrap(), CloseReason::PeerClosed);
-    assert_eq!(metrics.current_home_connections.value(), 0);
+    assert_eq!(metrics.current_home_connections.get(), 0);
 }

@@ -56,7 +56,7 @@ impl<'a, W: AsyncWrite + Unpin> Writer<'a, W> {
             .await
             .unwrap_or_else(|failure| failure);
         if reason == CloseReason::WriteStalled {
-            self.metrics.write_timeouts.increment();
+            self.metrics.write_timeouts.inc();
         }
         reason
     }

@@ -36,7 +36,7 @@ fn join(a: (&TestRelay, ReplicaId), b: (&TestRelay, ReplicaId)) -> [JoinHandle<(
 /// Waits until the relay knows `count` clients of other relays.
 async fn remote_clients(relay: &TestRelay, count: u64) {
     let what = format!("{count} clients of other relays");
-    let knows = |relay: &RelayHandle| relay.metrics().clients_remote.value() == count;
+    let knows = |relay: &RelayHandle| relay.metrics().clients_remote.get() == count;
     relay.wait_for(&what, knows).await;
 }
 
@@ -57,12 +57,16 @@ async fn packets_reach_clients_of_another_relay_both_ways() {
         assert_eq!(a.packet_from(b.key).await, packet);
     }
     let metrics = one.handle.metrics();
-    assert_eq!(metrics.forwarded_out.data.value(), 5);
-    assert_eq!(metrics.forwarded_in.data.value(), 5);
-    assert_eq!(metrics.mesh_links.value(), 1);
-    let drops = metrics.samples().into_iter();
-    let drops = drops.filter(|sample| sample.name == "derp_packets_dropped");
-    assert_eq!(drops.map(|sample| sample.value).sum::<u64>(), 0);
+    assert_eq!(metrics.forwarded_out.data.get(), 5);
+    assert_eq!(metrics.forwarded_in.data.get(), 5);
+    assert_eq!(metrics.mesh_links.get(), 1);
+    for (reason, dropped) in metrics.dropped() {
+        assert_eq!(
+            (dropped.data.get(), dropped.disco.get()),
+            (0, 0),
+            "{reason}"
+        );
+    }
 }
 
 #[tokio::test]
@@ -152,9 +156,9 @@ async fn a_packet_goes_one_relay_far() {
     receiver.receive(three_as_two(c.key));
     remote_clients(&two, 2).await;
     a.send(c.key, b"too far").await;
-    let dropped = |two: &RelayHandle| two.metrics().dropped_unknown_on_forward.data.value() == 1;
+    let dropped = |two: &RelayHandle| two.metrics().dropped_unknown_on_forward.data.get() == 1;
     two.wait_for("the packet is dropped", dropped).await;
-    assert_eq!(two.handle.metrics().forwarded_out.data.value(), 0);
+    assert_eq!(two.handle.metrics().forwarded_out.data.get(), 0);
 }
 
 /// Returns a message that announces `key` as connected.
@@ -183,7 +187,7 @@ async fn a_broken_stream_is_forgotten_and_a_new_one_starts_from_the_beginning() 
     back.abort();
     there.abort();
     remote_clients(&one, 0).await;
-    one.wait_for("no link", |one| one.metrics().mesh_links.value() == 0)
+    one.wait_for("no link", |one| one.metrics().mesh_links.get() == 0)
         .await;
     let _links = join((&one, ONE), (&two, TWO));
     remote_clients(&one, 1).await;
@@ -203,9 +207,9 @@ async fn what_waits_for_a_slow_relay_is_bounded_and_the_oldest_make_room() {
     for _ in 0..100 {
         a.send(b.key, &[7; 65_536]).await;
     }
-    let counted = |one: &RelayHandle| one.metrics().forwarded_out.data.value() == 100;
+    let counted = |one: &RelayHandle| one.metrics().forwarded_out.data.get() == 100;
     one.wait_for("all packets", counted).await;
-    assert_eq!(one.handle.metrics().dropped_mesh_queue.data.value(), 36);
+    assert_eq!(one.handle.metrics().dropped_mesh_queue.data.get(), 36);
 }
 
 #[tokio::test]
@@ -214,6 +218,6 @@ async fn nonsense_from_another_relay_is_counted_and_changes_nothing() {
     let mut receiver = one.handle.mesh_receiver(TWO);
     receiver.receive(bytes::Bytes::from_static(b"\xff\xff nonsense"));
     receiver.receive(three_as_two(NodeKey::from_bytes([9; 32])).slice(..20));
-    assert_eq!(one.handle.metrics().mesh_malformed.value(), 2);
-    assert_eq!(one.handle.metrics().clients_remote.value(), 0);
+    assert_eq!(one.handle.metrics().mesh_malformed.get(), 2);
+    assert_eq!(one.handle.metrics().clients_remote.get(), 0);
 }

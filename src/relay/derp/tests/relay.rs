@@ -35,10 +35,7 @@ async fn two_clients_exchange_packets_both_ways() {
     assert_eq!(a.packet_from(a.key).await, b"to myself");
     let metrics = relay.handle.metrics();
     assert_eq!(
-        (
-            metrics.received.data.value(),
-            metrics.received.disco.value()
-        ),
+        (metrics.received.data.get(), metrics.received.disco.get()),
         (11, 1)
     );
     assert_eq!(relay.handle.stats().clients, 2);
@@ -74,7 +71,7 @@ async fn a_client_in_a_browser_exchanges_packets_with_one_that_is_not() {
         b.send(a.key, &packet).await;
         assert_eq!(a.packet_from(b.key).await, packet);
     }
-    assert_eq!(relay.handle.metrics().websocket_accepts.value(), 1);
+    assert_eq!(relay.handle.metrics().websocket_accepts.get(), 1);
 }
 
 #[tokio::test]
@@ -82,7 +79,7 @@ async fn strangers_with_websockets_cannot_fill_the_memory() {
     let relay = TestRelay::start_with(allow, |config| limit(config, 10, 1));
     let mut first = TestClient::websocket(&relay, 9).await;
     assert!(dial(&relay, &[]).await.is_err(), "the limit is reached");
-    assert_eq!(relay.handle.metrics().connections_refused.value(), 1);
+    assert_eq!(relay.handle.metrics().connections_refused.get(), 1);
     first.send_client_info(br#"{"version":2}"#).await;
     first.expect_server_info().await;
     TestClient::websocket(&relay, 1).await;
@@ -103,7 +100,7 @@ async fn a_client_that_knows_the_key_waits_for_nothing() {
     let mut a = TestClient::fast_start(&relay, 1, b.key, b"in the first flight").await;
     assert_eq!(b.packet_from(a.key).await, b"in the first flight");
     a.sync().await;
-    assert_eq!(relay.handle.metrics().fast_starts.value(), 1);
+    assert_eq!(relay.handle.metrics().fast_starts.get(), 1);
 }
 
 #[tokio::test]
@@ -119,12 +116,10 @@ async fn senders_to_unknown_peers_get_a_few_peer_gone_frames() {
     }
     let metrics = relay.handle.metrics();
     relay
-        .wait_for("all dropped", |_| {
-            metrics.dropped_unknown.disco.value() == 10
-        })
+        .wait_for("all dropped", |_| metrics.dropped_unknown.disco.get() == 10)
         .await;
-    assert_eq!(metrics.dropped_unknown.data.value(), 1);
-    assert!(metrics.peer_gone_rate_limited.value() > 0);
+    assert_eq!(metrics.dropped_unknown.data.get(), 1);
+    assert!(metrics.peer_gone_rate_limited.get() > 0);
 }
 
 #[tokio::test]
@@ -163,14 +158,14 @@ async fn of_two_connections_of_a_key_the_last_writer_gets_the_packets() {
     peer.send(key(2), b"two").await;
     assert_eq!(old.packet_from(peer.key).await, b"two");
     let metrics = relay.handle.metrics();
-    assert_eq!(metrics.current_dup_client_keys.value(), 1);
-    assert_eq!(metrics.current_dup_client_conns.value(), 2);
+    assert_eq!(metrics.current_dup_client_keys.get(), 1);
+    assert_eq!(metrics.current_dup_client_conns.get(), 2);
     old.send(peer.key, b"three").await;
     assert_eq!(peer.packet_from(key(2)).await, b"three");
     drop(old);
     relay
         .wait_for("duplicate gone", |_| {
-            metrics.current_dup_client_keys.value() == 0
+            metrics.current_dup_client_keys.get() == 0
         })
         .await;
     peer.send(key(2), b"four").await;
@@ -193,7 +188,7 @@ async fn a_key_may_not_hold_connections_without_end() {
     }
     first.expect_end().await;
     assert_eq!(relay.handle.stats().connections, 16);
-    assert_eq!(relay.handle.metrics().evicted_connections.value(), 1);
+    assert_eq!(relay.handle.metrics().evicted_connections.get(), 1);
 }
 
 #[tokio::test]
@@ -202,7 +197,7 @@ async fn pings_are_answered() {
     let mut a = relay.client(1).await;
     a.sync().await;
     a.sync().await;
-    assert_eq!(relay.handle.metrics().got_ping.value(), 2);
+    assert_eq!(relay.handle.metrics().got_ping.get(), 2);
 }
 
 #[tokio::test]
@@ -217,9 +212,9 @@ async fn a_denied_client_is_disconnected_after_the_handshake() {
     TestClient::connect(&relay, 3).await.expect_end().await;
     let metrics = relay.handle.metrics();
     relay
-        .wait_for("counted", |_| metrics.denied_unknown.value() == 1)
+        .wait_for("counted", |_| metrics.denied_unknown.get() == 1)
         .await;
-    assert_eq!(metrics.denied_expired.value(), 1);
+    assert_eq!(metrics.denied_expired.get(), 1);
     good.sync().await;
     assert_eq!(relay.handle.stats().connections, 1);
 }
@@ -273,14 +268,14 @@ async fn garbage_before_admission_ends_one_connection_and_nothing_else() {
     tcp.write_all(b"GET /derp HTTP/1.1\r\n\r\n").await.unwrap();
     read_to_end(&mut tcp).await;
     relay
-        .wait_for("tls error", |_| metrics.tls_handshake_errors.value() == 1)
+        .wait_for("tls error", |_| metrics.tls_handshake_errors.get() == 1)
         .await;
 
     let mut tls = dial(&relay, &[]).await.unwrap();
     tls.write_all(b"\0\x01\x02 nonsense\r\n\r\n").await.unwrap();
     assert!(read_to_end(&mut tls).await.starts_with("HTTP/1.1 400 "));
     relay
-        .wait_for("http error", |_| metrics.http_errors.value() == 1)
+        .wait_for("http error", |_| metrics.http_errors.get() == 1)
         .await;
 
     let first_frames = [
@@ -294,7 +289,7 @@ async fn garbage_before_admission_ends_one_connection_and_nothing_else() {
         client.send_frame(kind, &payload).await;
         client.expect_end().await;
         relay
-            .wait_for("counted", |_| metrics.handshake_errors.value() == number)
+            .wait_for("counted", |_| metrics.handshake_errors.get() == number)
             .await;
     }
     let mut client = TestClient::upgrade(&relay, 2).await;
@@ -321,7 +316,7 @@ async fn garbage_from_an_admitted_client_ends_its_connection_and_nothing_else() 
         client.send_frame(kind, &payload).await;
         client.expect_end().await;
         relay
-            .wait_for("counted", |_| metrics.frame_errors.value() == number)
+            .wait_for("counted", |_| metrics.frame_errors.get() == number)
             .await;
     }
     witness.sync().await;
