@@ -1,6 +1,9 @@
-//! Errors that end an import.
+//! Errors that end an import, and errors that only leave out a row or an object.
 
+use hydrascale_cluster::encryption::EncryptionError;
 use hydrascale_cluster::{ProposeError, ReadError};
+use hydrascale_core::state::ApplyError;
+use hydrascale_core::state::secret::SecretParseError;
 
 /// Error that ends an import. Only [`Self::Cluster`] can occur after something was written.
 #[derive(Debug, thiserror::Error)]
@@ -39,10 +42,71 @@ impl ImportError {
             reason: reason.to_string(),
         }
     }
+
+    pub(super) fn policy(reason: impl ToString) -> Self {
+        Self::Policy(reason.to_string())
+    }
+
+    pub(super) fn conflict(reason: impl ToString) -> Self {
+        Self::Conflict(reason.to_string())
+    }
 }
 
 impl From<ReadError> for ImportError {
     fn from(ReadError { reason }: ReadError) -> Self {
         Self::Cluster(ProposeError::Unavailable { reason })
     }
+}
+
+/// Reason why a row of headscale's database is not converted. It names columns but not their
+/// values, which may be secrets.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub(super) enum RowError {
+    #[error("the column {0} cannot be read")]
+    Unreadable(&'static str),
+    #[error("the row has the wrong number of values")]
+    WrongLength,
+    #[error("marked as deleted")]
+    Deleted,
+    #[error("revoked")]
+    Revoked,
+    #[error("another row has the same id")]
+    DuplicateId,
+    #[error("its prefix is empty or belongs to an older key")]
+    DuplicatePrefix,
+    #[error("its user {0} does not exist")]
+    UnknownUser(u64),
+    #[error("its node {0} does not exist")]
+    UnknownNode(u64),
+    #[error("it has neither a user nor tags")]
+    NoOwner,
+    #[error("it has no expiration")]
+    NoExpiration,
+    #[error("it has no usable bcrypt or Argon2id hash")]
+    NoUsableHash,
+}
+
+/// Reason why an object of a document is not merged into the state.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum MergeError {
+    /// The object has an origin but no row.
+    #[error("deleted here after an earlier import")]
+    DeletedHere,
+    #[error("its user {0} was skipped")]
+    UserSkipped(u64),
+    #[error("it has no secret")]
+    NoSecret,
+    #[error("the key is too long or does not match its prefix")]
+    InvalidPlaintext,
+    #[error("there is no tailnet")]
+    NoTailnet,
+    #[error(transparent)]
+    Secret(#[from] SecretParseError),
+    #[error(transparent)]
+    Encryption(#[from] EncryptionError),
+    #[error(transparent)]
+    Apply(#[from] ApplyError),
+    /// The state machine refuses the step, with this text.
+    #[error("{0}")]
+    Refused(String),
 }

@@ -53,7 +53,7 @@ pub(super) fn plan(
     if policy.is_some() && !is_atomic && (is_resumed || changes_identities(state, &planner.state)) {
         planner = Planner::new(document, state, &noise_key, now);
         let closed = planner.push(Some(Change::Policy(CLOSED.to_owned())), None, "");
-        closed.map_err(ImportError::Policy)?;
+        closed.map_err(ImportError::policy)?;
         merge(&mut planner)?;
         set_policy(&mut planner, policy)?;
         let problem = "it changes together with existing nodes or users";
@@ -74,7 +74,7 @@ pub(super) fn plan(
     if replacement.is_some() {
         planner
             .push(replacement, None, "")
-            .map_err(ImportError::Conflict)?;
+            .map_err(ImportError::conflict)?;
     }
     check_policy(&mut planner);
     let (steps, report) = planner.finish();
@@ -160,7 +160,7 @@ fn set_policy(planner: &mut Planner<'_>, policy: Option<&str>) -> Result<(), Imp
     let change = Change::Policy(text.to_owned());
     planner
         .push(Some(change), Some(origin), "")
-        .map_err(ImportError::Policy)
+        .map_err(ImportError::policy)
 }
 
 /// Returns true if a policy can match an existing node or user differently afterwards.

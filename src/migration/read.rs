@@ -20,7 +20,9 @@ const HEADER_BYTES: u64 = 512;
 pub(super) fn read(database: &HeadscaleDatabase) -> Result<Tables, ImportError> {
     match database {
         HeadscaleDatabase::File(path) => read_file(path).map_err(|error| chain(&error)),
-        HeadscaleDatabase::Postgres(server) => postgres::read(server),
+        HeadscaleDatabase::Postgres(server) => {
+            postgres::read(server).map_err(|error| chain(&error))
+        }
     }
     .map_err(|reason| ImportError::read(database, reason))
 }

@@ -58,7 +58,7 @@ impl Source {
         }
         let stored = stored_policy(&tables);
         let policy = match &self.policy {
-            PolicySource::Database => stored.clone().map_err(ImportError::Policy)?,
+            PolicySource::Database => stored.clone().map_err(ImportError::policy)?,
             PolicySource::File(path) => Some(read_text(path)?),
             PolicySource::None => None,
         };

@@ -10,6 +10,8 @@ use hydrascale_core::state::IMPORTED_ID_MAX;
 use hydrascale_core::types::Timestamp;
 use serde::de::DeserializeOwned;
 
+use super::error::RowError;
+
 /// Tables whose rows are lost without an import.
 const WITH_DATA: [&str; 8] = [
     "users",
@@ -30,7 +32,7 @@ const SUPPORTING: [&str; 5] = [
     "oauth_access_tokens",
 ];
 
-/// Tables by name. Those that headscale does not use are not read.
+/// Tables by name. Tables that headscale does not use are not read.
 #[derive(Default)]
 pub(super) struct Tables(pub(super) BTreeMap<String, Table>);
 
@@ -92,46 +94,51 @@ impl<'a> Row<'a> {
         decoded.map_or(Cow::Borrowed(text), Cow::Owned)
     }
 
-    pub(super) fn id(self) -> Result<u64, String> {
+    pub(super) fn id(self) -> Result<u64, RowError> {
         if self.cells.len() != self.columns.len() {
-            return Err("the row has the wrong number of values".to_owned());
+            return Err(RowError::WrongLength);
         }
-        self.reference("id")?.ok_or_else(|| unreadable("id"))
+        self.reference("id")?.ok_or(RowError::Unreadable("id"))
     }
 
     /// Returns the ID of another row; older versions write 0 for none.
-    pub(super) fn reference(self, column: &str) -> Result<Option<u64>, String> {
+    pub(super) fn reference(self, column: &'static str) -> Result<Option<u64>, RowError> {
         match (self.text(column), self.text(column).parse()) {
             ("" | "0", _) => Ok(None),
             (_, Ok(id @ 1..=IMPORTED_ID_MAX)) => Ok(Some(id)),
-            _ => Err(unreadable(column)),
+            _ => Err(RowError::Unreadable(column)),
         }
     }
 
-    pub(super) fn flag(self, column: &str) -> Result<bool, String> {
+    pub(super) fn flag(self, column: &'static str) -> Result<bool, RowError> {
         match self.text(column) {
             "" | "0" | "f" | "false" => Ok(false),
             "1" | "t" | "true" => Ok(true),
-            _ => Err(unreadable(column)),
+            _ => Err(RowError::Unreadable(column)),
         }
     }
 
-    pub(super) fn json<T: DeserializeOwned + Default>(self, column: &str) -> Result<T, String> {
+    pub(super) fn json<T: DeserializeOwned + Default>(
+        self,
+        column: &'static str,
+    ) -> Result<T, RowError> {
         match self.blob(column).trim() {
             "" | "null" => Ok(T::default()),
-            text => serde_json::from_str(text).map_err(|_| unreadable(column)),
+            text => serde_json::from_str(text).map_err(|_| RowError::Unreadable(column)),
         }
     }
 
-    pub(super) fn time(self, column: &str) -> Result<Option<Timestamp>, String> {
+    pub(super) fn time(self, column: &'static str) -> Result<Option<Timestamp>, RowError> {
         match self.text(column) {
             "" => Ok(None),
-            text => parse_time(text).map(Some).ok_or_else(|| unreadable(column)),
+            text => parse_time(text)
+                .map(Some)
+                .ok_or(RowError::Unreadable(column)),
         }
     }
 
     /// As [`Self::time`], where Go's zero time means none.
-    pub(super) fn nonzero_time(self, column: &str) -> Result<Option<Timestamp>, String> {
+    pub(super) fn nonzero_time(self, column: &'static str) -> Result<Option<Timestamp>, RowError> {
         Ok(self.time(column)?.filter(|at| !at.is_go_zero()))
     }
 
@@ -146,17 +153,6 @@ impl<'a> Row<'a> {
     pub(super) fn is_deleted(self) -> bool {
         self.nonzero_time("deleted_at") != Ok(None)
     }
-}
-
-const UNREADABLE: &str = "cannot be read";
-
-pub(super) fn unreadable(column: &str) -> String {
-    format!("the column {column} {UNREADABLE}")
-}
-
-/// Returns true for a problem from [`unreadable`].
-pub(super) fn is_unreadable(problem: &str) -> bool {
-    problem.ends_with(UNREADABLE)
 }
 
 fn parse_time(text: &str) -> Option<Timestamp> {

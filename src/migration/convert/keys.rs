@@ -10,7 +10,8 @@ use hydrascale_core::state::secret::{SecretKind, SecretText};
 use hydrascale_core::state::storable_text;
 
 use super::rows::convert_rows;
-use crate::tables::{Row, Tables, unreadable};
+use crate::error::RowError;
+use crate::tables::{Row, Tables};
 
 pub(super) fn pre_auth_keys(
     tables: &Tables,
@@ -32,7 +33,7 @@ pub(super) fn pre_auth_keys(
         |row, _, _| {
             let user_id = row.reference("user_id")?;
             if let Some(id) = user_id.filter(|id| !users.contains(id)) {
-                return Err(format!("its user {id} does not exist"));
+                return Err(RowError::UnknownUser(id));
             }
             let mut tags: BTreeSet<String> = row.json("tags")?;
             if tags.is_empty() {
@@ -46,7 +47,7 @@ pub(super) fn pre_auth_keys(
                 ),
                 text => {
                     let key = SecretText::parse(SecretKind::PreAuthKey, text)
-                        .map_err(|_| unreadable("key"))?;
+                        .map_err(|_| RowError::Unreadable("key"))?;
                     (key.prefix().to_owned(), None, Some(text.to_owned()))
                 }
             };
@@ -96,7 +97,7 @@ pub(super) fn oauth_clients(tables: &Tables, report: &mut Report) -> Vec<OauthCl
         report,
         |row, subject, report| {
             if row.time("revoked")?.is_some() {
-                return Err("revoked".to_owned());
+                return Err(RowError::Revoked);
             }
             let scopes: Vec<String> = row.json("scopes")?;
             for scope in scopes.iter().filter(|it| Rights::of_scope(it).is_err()) {
@@ -134,25 +135,25 @@ pub(super) fn oauth_tokens(tables: &Tables, report: &mut Report) -> Vec<OauthTok
     tokens
 }
 
-fn oauth_token(row: Row<'_>) -> Result<OauthToken, String> {
+fn oauth_token(row: Row<'_>) -> Result<OauthToken, RowError> {
     Ok(OauthToken {
         prefix: row.text("prefix").to_owned(),
         hash: hash(row, "hash")?,
         client_id: row.text("client_id").to_owned(),
         scopes: row.json("scopes")?,
         tags: row.json("tags")?,
-        expires_at: row.time("expiration")?.ok_or("it has no expiration")?,
+        expires_at: row.time("expiration")?.ok_or(RowError::NoExpiration)?,
     })
 }
 
-fn hash(row: Row<'_>, column: &str) -> Result<String, String> {
+fn hash(row: Row<'_>, column: &'static str) -> Result<String, RowError> {
     let hash = Some(row.blob(column).into_owned()).filter(|hash| is_supported(hash));
-    hash.ok_or_else(|| "it has no usable bcrypt or Argon2id hash".to_owned())
+    hash.ok_or(RowError::NoUsableHash)
 }
 
-fn unique(prefix: &str, seen: &mut BTreeSet<String>) -> Result<String, String> {
+fn unique(prefix: &str, seen: &mut BTreeSet<String>) -> Result<String, RowError> {
     if prefix.is_empty() || !seen.insert(prefix.to_owned()) {
-        return Err("its prefix is empty or that of an older key".to_owned());
+        return Err(RowError::DuplicatePrefix);
     }
     Ok(prefix.to_owned())
 }

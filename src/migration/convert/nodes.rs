@@ -13,7 +13,8 @@ use hydrascale_core::types::{DiscoKey, MachineKey, NodeKey};
 use ipnet::IpNet;
 
 use super::rows::convert_rows;
-use crate::tables::{Row, Tables, unreadable};
+use crate::error::RowError;
+use crate::tables::{Row, Tables};
 use crate::version::Version;
 
 /// Treatment of an unreadable value that comes from the client.
@@ -46,7 +47,7 @@ pub(super) fn nodes(
             if node.user_id.is_none() && node.tags.is_empty() {
                 // The upgrade to 0.29.0 deleted the users of some nodes; 0.29.1 repairs it this way.
                 let user = key.and_then(|key| key.reference("user_id").ok()?);
-                node.user_id = Some(user.ok_or("it has neither a user nor tags")?);
+                node.user_id = Some(user.ok_or(RowError::NoOwner)?);
                 report.note(
                     subject,
                     "it has no user",
@@ -57,7 +58,7 @@ pub(super) fn nodes(
                 .user_id
                 .filter(|id| !users.contains(id) && node.tags.is_empty())
             {
-                return Err(format!("its user {id} does not exist"));
+                return Err(RowError::UnknownUser(id));
             }
             if let Some(id) = node.pre_auth_key_id.take_if(|_| key.is_none()) {
                 report.note(
@@ -80,7 +81,7 @@ pub(super) fn nodes(
 }
 
 /// Reads the values without which a node is skipped.
-fn node(row: Row<'_>) -> Result<Node, String> {
+fn node(row: Row<'_>) -> Result<Node, RowError> {
     let tags = |column| row.json::<BTreeSet<String>>(column);
     let disco_key = key::<DiscoKey>(row, "disco_key", DiscoKey::PREFIX).ok();
     Ok(Node {
@@ -107,11 +108,11 @@ fn node(row: Row<'_>) -> Result<Node, String> {
 }
 
 /// Reads a key, which 0.22 stores without its prefix.
-fn key<T: FromStr>(row: Row<'_>, column: &str, prefix: &str) -> Result<T, String> {
+fn key<T: FromStr>(row: Row<'_>, column: &'static str, prefix: &str) -> Result<T, RowError> {
     let digits = row.text(column).trim_start_matches(prefix);
     format!("{prefix}{digits}")
         .parse()
-        .map_err(|_| unreadable(column))
+        .map_err(|_| RowError::Unreadable(column))
 }
 
 fn add_addresses(node: &mut Node, row: Row<'_>, subject: &str, report: &mut Report) {
@@ -151,7 +152,7 @@ fn add_optional_values(node: &mut Node, row: Row<'_>, subject: &str, report: &mu
     match row.blob("host_info").trim() {
         "" | "null" => {}
         text if is_hostinfo(text) => node.hostinfo = text.to_owned(),
-        _ => report.note(subject, unreadable("host_info"), REPORTED_AGAIN),
+        _ => report.note(subject, RowError::Unreadable("host_info"), REPORTED_AGAIN),
     }
     match row.json::<Vec<IpNet>>("approved_routes") {
         Ok(routes) => node.approved_routes = routes.iter().map(IpNet::trunc).collect(),
@@ -166,19 +167,19 @@ fn add_routes(nodes: &mut [Node], tables: &Tables, version: Version, report: &mu
     } else {
         "node_id"
     };
-    let mut add = |row: Row<'_>| -> Result<(), String> {
+    let mut add = |row: Row<'_>| -> Result<(), RowError> {
         row.id()?;
         if row.is_deleted() {
-            return Err("marked as deleted".to_owned());
+            return Err(RowError::Deleted);
         }
         let id = row.reference(column)?.unwrap_or_default();
         let at = nodes.binary_search_by_key(&id, |node| node.id).ok();
         let node = at.and_then(|at| nodes.get_mut(at));
-        let node = node.ok_or_else(|| format!("its node {id} does not exist"))?;
+        let node = node.ok_or(RowError::UnknownNode(id))?;
         let prefix: IpNet = row
             .blob("prefix")
             .parse()
-            .map_err(|_| unreadable("prefix"))?;
+            .map_err(|_| RowError::Unreadable("prefix"))?;
         if row.flag("enabled")? {
             node.approved_routes.insert(prefix.trunc());
         }

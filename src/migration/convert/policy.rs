@@ -10,12 +10,12 @@ use hydrascale_core::state::{self, POLICY_BYTES_MAX};
 use hydrascale_core::tailcfg::{self, Hostinfo};
 use hydrascale_core::types::UserId;
 
-use crate::error::ImportError;
+use crate::error::{ImportError, RowError};
 use crate::tables::Tables;
 use crate::version::Version;
 
 /// Returns the newest policy of the database. A damaged row is an error, as it may be the newest.
-pub(crate) fn stored_policy(tables: &Tables) -> Result<Option<String>, String> {
+pub(crate) fn stored_policy(tables: &Tables) -> Result<Option<String>, RowError> {
     let mut newest = None;
     for row in tables.rows("policies") {
         row.id()?;

@@ -4,14 +4,15 @@ use std::collections::BTreeSet;
 
 use hydrascale_api_types::migration::report::{Kind, Report};
 
-use crate::tables::{Row, is_unreadable};
+use crate::error::RowError;
+use crate::tables::Row;
 
-/// Converts rows, and reports those that are deleted or that `convert` refuses.
+/// Converts rows, and reports the rows that are deleted or that `convert` refuses.
 pub(super) fn convert_rows<T>(
     rows: Vec<Row<'_>>,
     kind: Kind,
     report: &mut Report,
-    mut convert: impl FnMut(Row<'_>, &str, &mut Report) -> Result<T, String>,
+    mut convert: impl FnMut(Row<'_>, &str, &mut Report) -> Result<T, RowError>,
 ) -> Vec<T> {
     let (mut converted, mut ids) = (Vec::new(), BTreeSet::new());
     for row in rows {
@@ -22,14 +23,14 @@ pub(super) fn convert_rows<T>(
         }
         let result = match row.id() {
             Err(problem) => Err(problem),
-            Ok(_) if row.is_deleted() => Err("marked as deleted".to_owned()),
-            Ok(id) if !ids.insert(id) => Err("another row has the same id".to_owned()),
+            Ok(_) if row.is_deleted() => Err(RowError::Deleted),
+            Ok(id) if !ids.insert(id) => Err(RowError::DuplicateId),
             Ok(_) => convert(row, &subject, report),
         };
         match result {
             Ok(value) => converted.push(value),
             Err(problem) => {
-                if let (Ok(id), true) = (row.id(), is_unreadable(&problem)) {
+                if let (Ok(id), RowError::Unreadable(_)) = (row.id(), problem) {
                     report.unreadable.insert((kind, id));
                 }
                 report.skip(kind, &subject, problem);

@@ -10,7 +10,8 @@ use hydrascale_core::state::secret::{SecretKind, SecretText, UNVERIFIED};
 use hydrascale_proto::state::v1::import_step::Change;
 use hydrascale_proto::state::v1::{OauthClientRow, OauthTokenRow, OriginRow};
 
-use super::planner::{DELETED_HERE, Planner, in_order, origin_name};
+use super::planner::{Planner, in_order, origin_name};
+use crate::error::MergeError;
 
 /// Maximum length of a pre-auth key in plaintext; those of headscale have 48 bytes.
 const PLAINTEXT_BYTES_MAX: usize = 255;
@@ -63,12 +64,12 @@ impl Planner<'_> {
         }
     }
 
-    fn merge_pre_auth_key(&mut self, key: &PreAuthKey) -> Result<u64, String> {
+    fn merge_pre_auth_key(&mut self, key: &PreAuthKey) -> Result<u64, MergeError> {
         let old = self.state.pre_auth_key_by_prefix(&key.prefix).cloned();
         let mut new = match old.as_deref() {
             Some(old) => old.clone(),
             None if key.hash.is_none() && key.plaintext.is_none() => {
-                return Err("it has no secret".to_owned());
+                return Err(MergeError::NoSecret);
             }
             None => state::PreAuthKey {
                 id: key.id.max(self.state.last_ids().pre_auth_key + 1),
@@ -105,22 +106,20 @@ impl Planner<'_> {
     }
 
     /// Stores the hash of a key, and an encrypted copy for an export.
-    fn store_plaintext(&self, text: &str, key: &mut state::PreAuthKey) -> Result<(), String> {
-        let secret =
-            SecretText::parse(SecretKind::PreAuthKey, text).map_err(|it| it.to_string())?;
+    fn store_plaintext(&self, text: &str, key: &mut state::PreAuthKey) -> Result<(), MergeError> {
+        let secret = SecretText::parse(SecretKind::PreAuthKey, text)?;
         if secret.prefix() != key.prefix || text.len() > PLAINTEXT_BYTES_MAX {
-            return Err("the key is too long or does not match its prefix".to_owned());
+            return Err(MergeError::InvalidPlaintext);
         }
         let label = plaintext_label(&key.prefix);
         if decrypt(self.noise_key, &label, &key.encrypted_key).is_err() {
-            key.secret_hash = secret.hash(self.state.secret_pepper().ok_or("there is no tailnet")?);
-            key.encrypted_key =
-                encrypt(self.noise_key, &label, text.as_bytes()).map_err(|it| it.to_string())?;
+            key.secret_hash = secret.hash(self.state.secret_pepper().ok_or(MergeError::NoTailnet)?);
+            key.encrypted_key = encrypt(self.noise_key, &label, text.as_bytes())?;
         }
         Ok(())
     }
 
-    fn merge_api_key(&mut self, key: &ApiKey) -> Result<u64, String> {
+    fn merge_api_key(&mut self, key: &ApiKey) -> Result<u64, MergeError> {
         let old = self.state.api_key_by_prefix(&key.prefix).cloned();
         let mut new = old.as_deref().cloned().unwrap_or_else(|| state::ApiKey {
             id: key.id.max(self.state.last_ids().api_key + 1),
@@ -141,7 +140,7 @@ impl Planner<'_> {
         )
     }
 
-    fn merge_oauth_client(&mut self, client: &OauthClient) -> Result<u64, String> {
+    fn merge_oauth_client(&mut self, client: &OauthClient) -> Result<u64, MergeError> {
         let old = self.state.oauth_client(&client.id).cloned();
         let new = old.clone().unwrap_or_else(|| OauthClientRow {
             id: client.id.clone(),
@@ -166,7 +165,7 @@ impl Planner<'_> {
         )
     }
 
-    fn add_oauth_token(&mut self, token: &OauthToken) -> Result<(), String> {
+    fn add_oauth_token(&mut self, token: &OauthToken) -> Result<(), MergeError> {
         if token.expires_at <= self.now || self.state.oauth_token(&token.prefix).is_some() {
             return Ok(());
         }
@@ -188,10 +187,10 @@ impl Planner<'_> {
         (prefix, id): (&str, u64),
         old: Option<Change>,
         new: Change,
-    ) -> Result<u64, String> {
+    ) -> Result<u64, MergeError> {
         let name = origin_name(kind, prefix);
         if old.is_none() && self.state.origin(&name).is_some() {
-            return Err(DELETED_HERE.to_owned());
+            return Err(MergeError::DeletedHere);
         }
         self.put(
             kind,

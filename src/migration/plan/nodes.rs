@@ -12,8 +12,8 @@ use hydrascale_proto::state::v1::import_step::Change;
 use hydrascale_proto::state::v1::{Endpoints, NodeRow, OriginRow};
 use prost::Message;
 
-use super::planner::{DELETED_HERE, Planner, changed, digest, in_order};
-use crate::error::ImportError;
+use super::planner::{Planner, changed, digest, in_order};
+use crate::error::{ImportError, MergeError};
 
 pub(super) fn origin_of(node: &Node) -> String {
     node_origin(node.machine_key, node.id)
@@ -44,7 +44,7 @@ impl Planner<'_> {
                     digests: Vec::new(),
                 };
                 self.push(None, Some(origin), &earlier)
-                    .map_err(ImportError::Conflict)?;
+                    .map_err(ImportError::conflict)?;
             }
         }
         Ok(())
@@ -62,7 +62,7 @@ impl Planner<'_> {
             let result = self.merge_node(node, &names);
             if result
                 .as_ref()
-                .is_err_and(|problem| problem != DELETED_HERE)
+                .is_err_and(|problem| !matches!(problem, MergeError::DeletedHere))
             {
                 self.refuse_taken_address(node)?;
             }
@@ -73,10 +73,14 @@ impl Planner<'_> {
         Ok(())
     }
 
-    fn merge_node(&mut self, node: &Node, names: &BTreeSet<&str>) -> Result<u64, String> {
+    fn merge_node(&mut self, node: &Node, names: &BTreeSet<&str>) -> Result<u64, MergeError> {
         let name = origin_of(node);
         let origin = self.state.origin(&name);
-        let old = origin.map(|it| self.state.node(NodeId(it.id)).ok_or(DELETED_HERE));
+        let old = origin.map(|it| {
+            self.state
+                .node(NodeId(it.id))
+                .ok_or(MergeError::DeletedHere)
+        });
         let old = old.transpose()?.map(|old| NodeRow::from(&**old));
         let mut row = old.clone().unwrap_or_else(|| NodeRow {
             id: node.id.max(self.state.last_ids().node + 1),

@@ -14,8 +14,7 @@ use hydrascale_proto::state::v1::{Command, ImportRows, ImportStep, OriginRow, Ti
 use hydrascale_raft::FEATURE_LEVELS;
 use serde::Serialize;
 
-/// Reason for skipping an object that has an origin but no row.
-pub(super) const DELETED_HERE: &str = "deleted here after an earlier import";
+use crate::error::MergeError;
 
 pub(super) struct Planner<'a> {
     pub(super) document: &'a Document,
@@ -69,13 +68,13 @@ impl<'a> Planner<'a> {
         planner
     }
 
-    /// Adds a step, or returns the text of its refusal.
+    /// Adds a step, unless the state refuses it.
     pub(super) fn push(
         &mut self,
         change: Option<Change>,
         origin: Option<OriginRow>,
         delete_origin: &str,
-    ) -> Result<(), String> {
+    ) -> Result<(), MergeError> {
         let replaces = change.as_ref().map(|it| self.state.replaced_digest(it));
         let step = ImportStep {
             change,
@@ -90,18 +89,16 @@ impl<'a> Planner<'a> {
         Ok(())
     }
 
-    fn apply(&mut self, op: Op) -> Result<(), String> {
+    fn apply(&mut self, op: Op) -> Result<(), MergeError> {
         let ctx = ApplyContext {
             index: 0,
             now: self.now,
             level: FEATURE_LEVELS.max,
         };
         let applied = self.state.apply(&ctx, &Command { op: Some(op) });
-        if let Some(outcome::Result::Refusal(refusal)) =
-            applied.map_err(|it| it.to_string())?.outcome.result
-        {
+        if let Some(outcome::Result::Refusal(refusal)) = applied?.outcome.result {
             self.needs_second_pass = true;
-            return Err(refusal.message);
+            return Err(MergeError::Refused(refusal.message));
         }
         Ok(())
     }
@@ -113,7 +110,7 @@ impl<'a> Planner<'a> {
         origin: OriginRow,
         old: Option<Change>,
         new: Change,
-    ) -> Result<(), String> {
+    ) -> Result<(), MergeError> {
         let effect = match old {
             None => Effect::New,
             Some(old) if old == new => Effect::Unchanged,
@@ -135,7 +132,7 @@ impl<'a> Planner<'a> {
         kind: Kind,
         subject: &str,
         wanted: u64,
-        result: Result<u64, String>,
+        result: Result<u64, MergeError>,
     ) -> Option<u64> {
         match &result {
             Ok(id) if *id == wanted => {}
@@ -150,12 +147,12 @@ impl<'a> Planner<'a> {
     }
 
     /// Returns the ID in this tailnet of an owner in the document.
-    pub(super) fn owner(&self, id: Option<u64>) -> Result<Option<UserId>, String> {
+    pub(super) fn owner(&self, id: Option<u64>) -> Result<Option<UserId>, MergeError> {
         let find = |id| {
             self.user_ids
                 .get(&id)
                 .copied()
-                .ok_or_else(|| format!("its user {id} was skipped"))
+                .ok_or(MergeError::UserSkipped(id))
         };
         id.map(find).transpose()
     }

@@ -9,8 +9,8 @@ use hydrascale_core::types::UserId;
 use hydrascale_proto::state::v1::OriginRow;
 use hydrascale_proto::state::v1::import_step::Change;
 
-use super::planner::{DELETED_HERE, Planner, changed, digest, in_order, origin_name};
-use crate::error::ImportError;
+use super::planner::{Planner, changed, digest, in_order, origin_name};
+use crate::error::{ImportError, MergeError};
 
 /// The time is part of the name because SQLite databases of older versions reuse IDs.
 pub(super) fn user_origin(user: &User) -> String {
@@ -61,7 +61,7 @@ impl Planner<'_> {
                 digests: Vec::new(),
             };
             self.push(None, Some(origin), &earlier)
-                .map_err(ImportError::Conflict)?;
+                .map_err(ImportError::conflict)?;
             self.report.note(
                 &subject(user),
                 format!("it exists here as user {id}"),
@@ -81,10 +81,15 @@ impl Planner<'_> {
         }
     }
 
-    fn merge_user(&mut self, user: &User) -> Result<u64, String> {
+    fn merge_user(&mut self, user: &User) -> Result<u64, MergeError> {
         let name = user_origin(user);
         let origin = self.state.origin(&name);
-        let old = origin.map(|it| self.state.user(UserId(it.id)).cloned().ok_or(DELETED_HERE));
+        let old = origin.map(|it| {
+            self.state
+                .user(UserId(it.id))
+                .cloned()
+                .ok_or(MergeError::DeletedHere)
+        });
         let old = old.transpose()?;
         let mut new = old.as_deref().cloned().unwrap_or_else(|| state::User {
             id: UserId(user.id.max(self.state.last_ids().user + 1)),

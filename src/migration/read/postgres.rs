@@ -1,15 +1,16 @@
 //! Connection to a PostgreSQL server.
 
+use std::io;
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
 use hydrascale_config::PostgresServer;
 use hydrascale_net::unverified_tls::AcceptAll;
-use hydrascale_raft::chain;
 use rustls::crypto::aws_lc_rs;
 use rustls::{ClientConfig, RootCertStore};
 use rustls_pki_types::CertificateDer;
-use rustls_pki_types::pem::PemObject as _;
+use rustls_pki_types::pem::{self, PemObject as _};
 use tokio_postgres::config::SslMode;
 use tokio_postgres::{Client, SimpleQueryMessage};
 use tokio_postgres_rustls::MakeRustlsConnect;
@@ -21,50 +22,65 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 /// Time limit for reading all tables; 10,000 nodes are about 20 MB.
 const READ_TIMEOUT: Duration = Duration::from_secs(120);
 
+/// Error of reading the tables from a server.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum PostgresError {
+    #[error("unknown sslmode {0:?}; use disable, require or verify-full")]
+    SslMode(String),
+    #[error("sslrootcert {0}: {1}")]
+    RootCertificate(PathBuf, pem::Error),
+    #[error(transparent)]
+    Tls(#[from] rustls::Error),
+    #[error(transparent)]
+    Server(#[from] tokio_postgres::Error),
+    #[error("no answer within {READ_TIMEOUT:?}")]
+    Timeout,
+    #[error(transparent)]
+    Runtime(io::Error),
+    #[error("the reader failed")]
+    Panic,
+}
+
 /// Runs on a thread of its own, so that callers can be inside a runtime or not.
-pub(super) fn read(server: &PostgresServer) -> Result<Tables, String> {
+pub(super) fn read(server: &PostgresServer) -> Result<Tables, PostgresError> {
     let run = || {
         let runtime = tokio::runtime::Builder::new_current_thread()
             .enable_all()
             .build();
-        runtime.map_err(|error| chain(&error))?.block_on(async {
+        runtime.map_err(PostgresError::Runtime)?.block_on(async {
             let read = tokio::time::timeout(READ_TIMEOUT, connect_and_read(server)).await;
-            read.map_err(|_| format!("no answer within {READ_TIMEOUT:?}"))?
+            read.map_err(|_| PostgresError::Timeout)?
         })
     };
     let ended = std::thread::scope(|scope| scope.spawn(run).join());
-    ended.map_err(|_| "the reader failed".to_owned())?
+    ended.map_err(|_| PostgresError::Panic)?
 }
 
-async fn connect_and_read(server: &PostgresServer) -> Result<Tables, String> {
+async fn connect_and_read(server: &PostgresServer) -> Result<Tables, PostgresError> {
     // As in libpq, only some modes verify the certificate.
     let (mode, verifies) = match server.ssl_mode.as_str() {
         "disable" => (SslMode::Disable, false),
         "allow" | "prefer" => (SslMode::Prefer, false),
         "require" => (SslMode::Require, server.root_certificate.is_some()),
         "verify-ca" | "verify-full" => (SslMode::Require, true),
-        other => {
-            return Err(format!(
-                "unknown sslmode {other:?}; use disable, require or verify-full"
-            ));
-        }
+        other => return Err(PostgresError::SslMode(other.to_owned())),
     };
     let roots = verifies.then(|| roots(server)).transpose()?;
-    let tls = tls(roots).map_err(|error| chain(&error))?;
+    let tls = tls(roots)?;
     let mut config = server.connection.clone();
     config.ssl_mode(mode).connect_timeout(CONNECT_TIMEOUT);
     let connected = config.connect(MakeRustlsConnect::new(tls)).await;
-    let (client, connection) = connected.map_err(|error| chain(&error))?;
+    let (client, connection) = connected?;
     // The connection ends when the client is dropped.
     let (tables, _) = tokio::join!(read_tables(client), connection);
-    tables.map_err(|error| chain(&error))
+    Ok(tables?)
 }
 
-fn roots(server: &PostgresServer) -> Result<RootCertStore, String> {
+fn roots(server: &PostgresServer) -> Result<RootCertStore, PostgresError> {
     let certificates: Vec<_> = match &server.root_certificate {
         Some(path) if path.as_os_str() != "system" => CertificateDer::pem_file_iter(path)
             .and_then(Iterator::collect)
-            .map_err(|error| format!("sslrootcert {}: {error}", path.display()))?,
+            .map_err(|error| PostgresError::RootCertificate(path.clone(), error))?,
         _ => rustls_native_certs::load_native_certs().certs,
     };
     let mut roots = RootCertStore::empty();
