@@ -3,6 +3,7 @@
 //! Earlier versions ignored these keys, so an invalid value must not stop a replica that has data.
 //! It is reported as unsupported, and the replica runs without ACME.
 
+use std::fmt::Display;
 use std::net::{IpAddr, SocketAddr};
 
 use axum::http::Uri;
@@ -11,7 +12,7 @@ use hydrascale_core::dns::CHALLENGE_PREFIX;
 use hydrascale_proto::state::v1::{AcmeChallengeType, AcmeSettings};
 use instant_acme::LetsEncrypt;
 
-use super::address::{ServerUrl, parse_ascii_domain, parse_listen_addr};
+use super::address::{DomainError, ServerUrl, UrlError, parse_ascii_domain, parse_listen_addr};
 use super::dns_provider::DnsProviderConfig;
 use super::reader::Reader;
 
@@ -74,7 +75,7 @@ impl AcmeConfig {
         if cache_dir.is_some() {
             reader.notice(format!(
                 "{CACHE_DIR}: no effect: account and certificate are in the replicated state, and \
-                 those in this folder are not imported"
+                 the files in this folder are not imported"
             ));
         }
         if !server_url.is_https() || server_url.host() != settings.hostname {
@@ -92,7 +93,7 @@ fn text(reader: &mut Reader<'_>, key: &str) -> Option<String> {
     Some(text).filter(|text| !text.is_empty())
 }
 
-fn usable<T>(reader: &mut Reader<'_>, key: &str, parsed: Result<T, String>) -> Option<T> {
+fn usable<T>(reader: &mut Reader<'_>, key: &str, parsed: Result<T, impl Display>) -> Option<T> {
     if let Err(problem) = &parsed {
         reader.unsupported(format!(
             "{key}: {problem}; this replica gets no certificate, so clients of an https server_url \
@@ -127,18 +128,29 @@ fn record_name(
     name
 }
 
-fn parse_hostname(text: &str) -> Result<String, String> {
+fn parse_hostname(text: &str) -> Result<String, AcmeValueError> {
     if text.parse::<IpAddr>().is_ok() {
-        return Err("must be a domain name, not an address".to_owned());
+        return Err(AcmeValueError::HostnameIsAddress);
     }
     Ok(parse_ascii_domain(text)?)
 }
 
-fn parse_url(text: String) -> Result<String, String> {
+fn parse_url(text: String) -> Result<String, AcmeValueError> {
     let is_valid = ServerUrl::parse(&text)?.is_https() && text.parse::<Uri>().is_ok();
-    is_valid
-        .then_some(text)
-        .ok_or_else(|| "must be an https URL".to_owned())
+    is_valid.then_some(text).ok_or(AcmeValueError::NotHttps)
+}
+
+/// Error in the host name or in the URL of the directory.
+#[derive(Debug, thiserror::Error)]
+enum AcmeValueError {
+    #[error("must be a domain name, not an address")]
+    HostnameIsAddress,
+    #[error(transparent)]
+    Hostname(#[from] DomainError),
+    #[error(transparent)]
+    Url(#[from] UrlError),
+    #[error("must be an https URL")]
+    NotHttps,
 }
 
 fn parse_challenge_type(text: &str) -> Result<AcmeChallengeType, &'static str> {

@@ -26,28 +26,27 @@ pub struct HostPort {
 }
 
 const URL_REMEDY: &str = "must be a URL such as https://tailnet.example.com:443";
+const HOST_PORT_REMEDY: &str = "must be host:port, such as replica-1.example.com:7443";
+const LISTEN_REMEDY: &str = "must be ip:port or :port, such as 0.0.0.0:8080";
 
 impl ServerUrl {
     /// Parses a URL with scheme http or https; a trailing slash is dropped.
     ///
     /// # Errors
-    /// A description of the expected format.
-    pub fn parse(text: &str) -> Result<Self, String> {
+    /// See [`UrlError`].
+    pub fn parse(text: &str) -> Result<Self, UrlError> {
         let (https, rest) = if let Some(rest) = text.strip_prefix("https://") {
             (true, rest)
         } else if let Some(rest) = text.strip_prefix("http://") {
             (false, rest)
         } else {
-            return Err(format!(
-                "must start with http:// or https://; it {URL_REMEDY}"
-            ));
+            return Err(UrlError::Scheme);
         };
         let authority = rest.split(['/', '?', '#']).next().unwrap_or("");
         if authority.contains('@') {
-            return Err("must not contain a user name or password".to_owned());
+            return Err(UrlError::Credentials);
         }
-        let (host, port) =
-            split_host_port(authority).map_err(|problem| format!("{problem}; it {URL_REMEDY}"))?;
+        let (host, port) = split_host_port(authority).map_err(UrlError::Authority)?;
         let default_port = if https { 443 } else { 80 };
         let text = text.trim_end_matches('/').to_owned();
         Ok(Self {
@@ -109,12 +108,10 @@ impl HostPort {
     /// Parses `host:port` or `[v6]:port`.
     ///
     /// # Errors
-    /// A description of the expected format.
-    pub fn parse(text: &str) -> Result<Self, String> {
-        const REMEDY: &str = "must be host:port, such as replica-1.example.com:7443";
-        let (host, port) =
-            split_host_port(text).map_err(|problem| format!("{problem}; it {REMEDY}"))?;
-        let port = port.ok_or(REMEDY)?;
+    /// See [`HostPortError`].
+    pub fn parse(text: &str) -> Result<Self, HostPortError> {
+        let (host, port) = split_host_port(text).map_err(HostPortError::Authority)?;
+        let port = port.ok_or(HostPortError::NoPort)?;
         Ok(Self { host, port })
     }
 }
@@ -131,42 +128,41 @@ impl fmt::Display for HostPort {
 
 /// Parses an address to listen on: `ip:port`, `:port` (all interfaces, IPv6 and IPv4) or
 /// `localhost:port`.
-pub(super) fn parse_listen_addr(text: &str) -> Result<SocketAddr, String> {
-    const REMEDY: &str = "must be ip:port or :port, such as 0.0.0.0:8080";
+pub(super) fn parse_listen_addr(text: &str) -> Result<SocketAddr, ListenAddrError> {
     if let Ok(addr) = text.parse() {
         return Ok(addr);
     }
-    let (host, port) = text.rsplit_once(':').ok_or(REMEDY)?;
+    let (host, port) = text.rsplit_once(':').ok_or(ListenAddrError::Syntax)?;
     let port: u16 = match port {
         "http" => 80,
         "https" => 443,
-        digits => digits.parse().map_err(|_| REMEDY)?,
+        digits => digits.parse().map_err(|_| ListenAddrError::Syntax)?,
     };
     match host {
         "" | "*" => Ok(SocketAddr::new(IpAddr::V6(Ipv6Addr::UNSPECIFIED), port)),
         "localhost" => Ok(SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), port)),
-        _ => Err(format!(
-            "{REMEDY}; host names other than localhost are not resolved"
-        )),
+        _ => Err(ListenAddrError::HostName),
     }
 }
 
 /// Splits `host[:port]`; the host is a name or an address, IPv6 in brackets.
-fn split_host_port(text: &str) -> Result<(String, Option<u16>), String> {
+fn split_host_port(text: &str) -> Result<(String, Option<u16>), AuthorityError> {
     let (host, port) = if let Some(rest) = text.strip_prefix('[') {
-        let (host, after) = rest.split_once(']').ok_or("has no closing bracket")?;
+        let (host, after) = rest
+            .split_once(']')
+            .ok_or(AuthorityError::UnclosedBracket)?;
         host.parse::<Ipv6Addr>()
-            .map_err(|_| "has no valid IPv6 address in its brackets")?;
+            .map_err(|_| AuthorityError::InvalidIpv6)?;
         let port = match after.strip_prefix(':') {
             Some(port) => Some(port),
             None if after.is_empty() => None,
-            None => return Err("has text other than a port after its brackets".to_owned()),
+            None => return Err(AuthorityError::TextAfterBrackets),
         };
         (host, port)
     } else {
         match text.split_once(':') {
             Some((_, port)) if port.contains(':') => {
-                return Err("needs brackets around an IPv6 address".to_owned());
+                return Err(AuthorityError::MissingBrackets);
             }
             Some((host, port)) => (host, Some(port)),
             None => (text, None),
@@ -174,21 +170,21 @@ fn split_host_port(text: &str) -> Result<(String, Option<u16>), String> {
     };
     let valid = |c: char| c.is_alphanumeric() || matches!(c, '.' | '-' | '_' | ':' | '%');
     if host.is_empty() || !host.chars().all(valid) {
-        return Err("has no valid host".to_owned());
+        return Err(AuthorityError::InvalidHost);
     }
     let port = port
         .map(|port| {
             port.parse()
                 .ok()
                 .filter(|port| *port > 0)
-                .ok_or("has no valid port")
+                .ok_or(AuthorityError::InvalidPort)
         })
         .transpose()?;
     Ok((host.to_owned(), port))
 }
 
 /// Parses a domain name: labels of letters, digits, `-` and `_`; dots at the ends are dropped.
-pub(super) fn parse_domain(text: &str) -> Result<String, &'static str> {
+pub(super) fn parse_domain(text: &str) -> Result<String, DomainError> {
     let domain = text.trim_matches('.').to_lowercase();
     let label = |label: &str| {
         (1..=63).contains(&label.len())
@@ -201,16 +197,84 @@ pub(super) fn parse_domain(text: &str) -> Result<String, &'static str> {
     if domain.len() <= 253 && domain.split('.').all(label) {
         Ok(domain)
     } else {
-        Err("must be a domain name such as tailnet.example.com")
+        Err(DomainError::Syntax)
     }
 }
 
 /// Parses a domain name in the form that DNS queries have.
-pub fn parse_ascii_domain(text: &str) -> Result<String, &'static str> {
+pub fn parse_ascii_domain(text: &str) -> Result<String, DomainError> {
     if !text.is_ascii() {
-        return Err("must be ASCII; write other labels in their xn-- form");
+        return Err(DomainError::NotAscii);
     }
     parse_domain(text)
+}
+
+/// Error of [`ServerUrl::parse`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum UrlError {
+    /// The scheme is missing, or is neither http nor https.
+    #[error("must start with http:// or https://; it {URL_REMEDY}")]
+    Scheme,
+    /// The URL contains credentials.
+    #[error("must not contain a user name or password")]
+    Credentials,
+    /// The host or the port is invalid.
+    #[error("{0}; it {URL_REMEDY}")]
+    Authority(AuthorityError),
+}
+
+/// Error of [`HostPort::parse`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum HostPortError {
+    /// The port is missing.
+    #[error("{HOST_PORT_REMEDY}")]
+    NoPort,
+    /// The host or the port is invalid.
+    #[error("{0}; it {HOST_PORT_REMEDY}")]
+    Authority(AuthorityError),
+}
+
+/// Error in `host[:port]`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum AuthorityError {
+    /// `[` is not followed by `]`.
+    #[error("has no closing bracket")]
+    UnclosedBracket,
+    /// The text in brackets is not an IPv6 address.
+    #[error("has no valid IPv6 address in its brackets")]
+    InvalidIpv6,
+    /// `]` is followed by something other than `:port`.
+    #[error("has text other than a port after its brackets")]
+    TextAfterBrackets,
+    /// There are several colons and no brackets.
+    #[error("needs brackets around an IPv6 address")]
+    MissingBrackets,
+    /// The host is empty or contains an invalid character.
+    #[error("has no valid host")]
+    InvalidHost,
+    /// The port is not a number from 1 to 65535.
+    #[error("has no valid port")]
+    InvalidPort,
+}
+
+/// Error of [`parse_listen_addr`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub(super) enum ListenAddrError {
+    #[error("{LISTEN_REMEDY}")]
+    Syntax,
+    #[error("{LISTEN_REMEDY}; host names other than localhost are not resolved")]
+    HostName,
+}
+
+/// Error in a domain name.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum DomainError {
+    /// The name or a label is empty, too long, or contains an invalid character.
+    #[error("must be a domain name such as tailnet.example.com")]
+    Syntax,
+    /// The name is not in the form that DNS queries have.
+    #[error("must be ASCII; write other labels in their xn-- form")]
+    NotAscii,
 }
 
 #[cfg(test)]
@@ -239,7 +303,7 @@ mod tests {
             "https://u:p@h",
             "http://a b",
         ] {
-            let problem = ServerUrl::parse(text).unwrap_err();
+            let problem = ServerUrl::parse(text).unwrap_err().to_string();
             assert!(problem.contains("must"), "{text}: {problem}");
         }
     }

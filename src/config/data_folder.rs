@@ -71,14 +71,12 @@ fn choose<'a>(
     (default, in_default): (&'a Path, Content),
     (beside, in_beside): (&'a Path, Content),
     prefers_default: bool,
-) -> Result<&'a Path, String> {
+) -> Result<&'a Path, TwoReplicas> {
     match (in_default, in_beside) {
-        (Content::Replica, Content::Replica) => Err(format!(
-            "is missing, but {} and {} both contain the data of a replica; set it to the folder to \
-             use",
-            default.display(),
-            beside.display()
-        )),
+        (Content::Replica, Content::Replica) => Err(TwoReplicas {
+            default: default.to_owned(),
+            beside: beside.to_owned(),
+        }),
         (Content::Replica, _) => Ok(default),
         (_, Content::Replica) => Ok(beside),
         // It may contain a replica, which must not be replaced by an empty one.
@@ -86,6 +84,18 @@ fn choose<'a>(
         (Content::Nothing, _) if prefers_default => Ok(default),
         (Content::Nothing, _) => Ok(beside),
     }
+}
+
+/// Error of [`choose`]: both folders contain a replica.
+#[derive(Debug, thiserror::Error)]
+#[error(
+    "is missing, but {} and {} both contain the data of a replica; set it to the folder to use",
+    default.display(),
+    beside.display()
+)]
+struct TwoReplicas {
+    default: PathBuf,
+    beside: PathBuf,
 }
 
 #[cfg(test)]
@@ -115,7 +125,10 @@ mod tests {
             let case = format!("{in_default:?}, {in_beside:?}, {prefers_default}: {chosen:?}");
             assert_eq!(chosen.as_ref().ok().copied(), expected, "{case}");
             if let Err(problem) = chosen {
-                assert!(problem.contains("/default and /lib/hydrascale"), "{case}");
+                assert!(
+                    problem.to_string().contains("/default and /lib/hydrascale"),
+                    "{case}"
+                );
             }
         }
     }

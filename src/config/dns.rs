@@ -6,9 +6,9 @@ use std::net::{IpAddr, SocketAddr};
 use hydrascale_core::dns::{DnsConfig, ExtraRecord};
 use hydrascale_core::tailcfg::DnsRecord;
 
-use super::address::{ServerUrl, parse_domain};
+use super::address::{DomainError, ServerUrl, parse_domain};
 use super::error::Origin;
-use super::extra_records::check_record;
+use super::extra_records::{ExtraRecordsError, check_record};
 use super::reader::{Reader, Setting, scalars};
 use super::tree::{Tree, Value};
 
@@ -135,14 +135,30 @@ fn read_split(reader: &mut Reader<'_>) -> BTreeMap<String, Vec<String>> {
     split
 }
 
-fn split_entry(domain: &str, value: &Value) -> Result<(String, Vec<String>), String> {
+fn split_entry(domain: &str, value: &Value) -> Result<(String, Vec<String>), SplitError> {
     let domain = parse_domain(domain)?;
-    let servers = scalars(value).ok_or("must be a list of resolvers")?;
+    let servers = scalars(value).ok_or(SplitError::NotAList)?;
     let servers = servers
-        .iter()
-        .map(|text| parse_nameserver(text).map_err(|problem| format!("{text:?} {problem}")))
+        .into_iter()
+        .map(|text| {
+            parse_nameserver(&text).map_err(|expected| SplitError::Resolver { text, expected })
+        })
         .collect::<Result<_, _>>()?;
     Ok((domain, servers))
+}
+
+/// Error in an entry of `dns.nameservers.split`.
+#[derive(Debug, thiserror::Error)]
+enum SplitError {
+    #[error(transparent)]
+    Domain(#[from] DomainError),
+    #[error("must be a list of resolvers")]
+    NotAList,
+    #[error("{text:?} {expected}")]
+    Resolver {
+        text: String,
+        expected: &'static str,
+    },
 }
 
 fn read_extra_records(reader: &mut Reader<'_>, has_records_file: bool) -> Vec<ExtraRecord> {
@@ -181,12 +197,12 @@ fn read_extra_records(reader: &mut Reader<'_>, has_records_file: bool) -> Vec<Ex
     records
 }
 
-fn read_record(item: &Tree) -> Result<Option<ExtraRecord>, String> {
-    let text = |key: &str| match item.find(key).map(|tree| &tree.value) {
+fn read_record(item: &Tree) -> Result<Option<ExtraRecord>, ExtraRecordsError> {
+    let text = |key: &'static str| match item.find(key).map(|tree| &tree.value) {
         Some(Value::Scalar(text)) => Ok(text.clone()),
-        Some(Value::Null | Value::List(_) | Value::Map(_)) | None => Err(format!(
-            "has a record without {key:?}; write {{name, type, value}}"
-        )),
+        Some(Value::Null | Value::List(_) | Value::Map(_)) | None => {
+            Err(ExtraRecordsError::MissingField(key))
+        }
     };
     check_record(&DnsRecord {
         name: text("name")?,

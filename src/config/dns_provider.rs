@@ -2,13 +2,14 @@
 
 use std::fmt;
 use std::net::SocketAddr;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use data_encoding::BASE64;
+use hickory_proto::dnssec::DnsSecError;
 use hickory_proto::rr::rdata::tsig::TsigAlgorithm;
 use hickory_proto::rr::{Name, TSigner};
 
-use super::address::{HostPort, parse_ascii_domain, parse_listen_addr};
+use super::address::{DomainError, HostPort, parse_ascii_domain, parse_listen_addr};
 use super::reader::Reader;
 
 const PROVIDER: &str = "dns.certificates.provider";
@@ -104,7 +105,7 @@ fn read_rfc2136(reader: &mut Reader<'_>, base: Name) -> Option<Rfc2136Config> {
     let check_servers = reader.parse_list(&key("check_servers"), parse_server);
     let zone = reader.parse(&key("zone"), |text| {
         let zone = Some(parse_name(text)?).filter(|zone| zone.zone_of(&base));
-        zone.ok_or("must be dns.base_domain or a domain above it")
+        zone.ok_or(NameError::NotAboveBaseDomain)
     });
     let name = reader.parse(&key("key_name"), parse_name);
     let algorithm = reader.parse(&key("key_algorithm"), parse_algorithm);
@@ -125,16 +126,16 @@ fn require(reader: &mut Reader<'_>, key: &str, value: &str) {
     }
 }
 
-fn read_key(path: &Path, name: Name, algorithm: TsigAlgorithm) -> Result<TSigner, String> {
-    let text = std::fs::read(path).map_err(|error| {
-        let path = path.display();
-        format!("cannot be read: {error}; create {path} or correct the path")
+fn read_key(path: &Path, name: Name, algorithm: TsigAlgorithm) -> Result<TSigner, KeyFileError> {
+    let text = std::fs::read(path).map_err(|error| KeyFileError::Read {
+        path: path.to_owned(),
+        error,
     })?;
     let secret = BASE64.decode(text.trim_ascii()).unwrap_or_default();
     if secret.is_empty() {
-        return Err("must contain only the secret of the key, in base64".to_owned());
+        return Err(KeyFileError::NotBase64);
     }
-    TSigner::new(secret, algorithm, name, FUDGE_S).map_err(|error| error.to_string())
+    TSigner::new(secret, algorithm, name, FUDGE_S).map_err(KeyFileError::Signer)
 }
 
 fn parse_server(text: &str) -> Result<HostPort, &'static str> {
@@ -150,6 +151,31 @@ fn parse_algorithm(text: &str) -> Result<TsigAlgorithm, &'static str> {
     }
 }
 
-fn parse_name(text: &str) -> Result<Name, &'static str> {
-    Name::from_ascii(parse_ascii_domain(text)? + ".").map_err(|_| "must be a domain name")
+fn parse_name(text: &str) -> Result<Name, NameError> {
+    Name::from_ascii(parse_ascii_domain(text)? + ".").map_err(|_| NameError::NotDnsName)
+}
+
+/// Error in the file with the TSIG secret.
+#[derive(Debug, thiserror::Error)]
+enum KeyFileError {
+    #[error("cannot be read: {error}; create {} or correct the path", path.display())]
+    Read {
+        path: PathBuf,
+        error: std::io::Error,
+    },
+    #[error("must contain only the secret of the key, in base64")]
+    NotBase64,
+    #[error(transparent)]
+    Signer(DnsSecError),
+}
+
+/// Error in the name of a zone, a key or a name server.
+#[derive(Debug, thiserror::Error)]
+enum NameError {
+    #[error(transparent)]
+    Domain(#[from] DomainError),
+    #[error("must be a domain name")]
+    NotDnsName,
+    #[error("must be dns.base_domain or a domain above it")]
+    NotAboveBaseDomain,
 }

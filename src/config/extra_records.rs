@@ -4,9 +4,9 @@ use std::net::IpAddr;
 
 use hydrascale_core::dns::ExtraRecord;
 use hydrascale_core::state::EXTRA_RECORDS_MAX;
-use hydrascale_core::tailcfg::{self, DnsRecord};
+use hydrascale_core::tailcfg::{self, DecodeError, DnsRecord};
 
-use super::address::parse_domain;
+use super::address::{DomainError, parse_domain};
 
 /// Additional DNS records of a file.
 #[derive(Debug, PartialEq, Eq)]
@@ -21,19 +21,15 @@ impl ExtraRecordsFile {
     /// Parses a JSON list of records with `name`, `type` and `value`.
     ///
     /// # Errors
-    /// The reason why the text is invalid, with the remedy.
-    pub fn parse(text: &str) -> Result<Self, String> {
+    /// See [`ExtraRecordsError`].
+    pub fn parse(text: &str) -> Result<Self, ExtraRecordsError> {
         // An empty file was not written completely, and `null` is the output of a failed query.
         if !text.trim_start().starts_with('[') {
-            return Err("the file is not a JSON list; write [] to have no records".to_owned());
+            return Err(ExtraRecordsError::NotAList);
         }
-        let listed: Vec<DnsRecord> =
-            tailcfg::decode(text.as_bytes()).map_err(|error| error.to_string())?;
+        let listed: Vec<DnsRecord> = tailcfg::decode(text.as_bytes())?;
         if listed.len() > EXTRA_RECORDS_MAX {
-            let count = listed.len();
-            return Err(format!(
-                "{count} records are more than the maximum of {EXTRA_RECORDS_MAX}; remove some"
-            ));
+            return Err(ExtraRecordsError::TooMany(listed.len()));
         }
         let mut file = Self {
             records: Vec::new(),
@@ -53,7 +49,7 @@ impl ExtraRecordsFile {
 /// Validates a record. Returns `None` for other types than `A` and `AAAA`, which clients ignore. An
 /// absent type follows from the value. The name is converted to lower case, because clients find no
 /// other.
-pub(super) fn check_record(record: &DnsRecord) -> Result<Option<ExtraRecord>, String> {
+pub(super) fn check_record(record: &DnsRecord) -> Result<Option<ExtraRecord>, ExtraRecordsError> {
     let DnsRecord {
         name,
         r#type: wanted,
@@ -69,17 +65,56 @@ pub(super) fn check_record(record: &DnsRecord) -> Result<Option<ExtraRecord>, St
         Err(_) => "",
     };
     if kind.is_empty() || !wanted.is_empty() && wanted != kind {
-        return Err(format!(
-            "record {name:?} has the value {value:?}; write an IPv4 address for type A, or an IPv6 \
-             address for type AAAA"
-        ));
+        return Err(ExtraRecordsError::Value {
+            name: name.clone(),
+            value: value.clone(),
+        });
     }
-    let name = parse_domain(name).map_err(|problem| format!("record name {name:?} {problem}"))?;
+    let name = parse_domain(name).map_err(|problem| ExtraRecordsError::Name {
+        name: name.clone(),
+        problem,
+    })?;
     Ok(Some(ExtraRecord {
         name,
         kind: kind.to_owned(),
         value: value.clone(),
     }))
+}
+
+/// Error in a list of records. Its text contains the remedy.
+#[derive(Debug, thiserror::Error)]
+pub enum ExtraRecordsError {
+    /// The file does not start with `[`.
+    #[error("the file is not a JSON list; write [] to have no records")]
+    NotAList,
+    /// The file is not valid JSON, or a field has the wrong type.
+    #[error(transparent)]
+    Decode(#[from] DecodeError),
+    /// The file has this number of records, which exceeds the limit.
+    #[error("{0} records are more than the maximum of {EXTRA_RECORDS_MAX}; remove some")]
+    TooMany(usize),
+    /// A record in the configuration lacks this field.
+    #[error("has a record without {0:?}; write {{name, type, value}}")]
+    MissingField(&'static str),
+    /// The value of a record is not an address of its type.
+    #[error(
+        "record {name:?} has the value {value:?}; write an IPv4 address for type A, or an IPv6 \
+         address for type AAAA"
+    )]
+    Value {
+        /// Name of the record.
+        name: String,
+        /// Invalid value.
+        value: String,
+    },
+    /// The name of a record is not a domain name.
+    #[error("record name {name:?} {problem}")]
+    Name {
+        /// Invalid name.
+        name: String,
+        /// Cause.
+        problem: DomainError,
+    },
 }
 
 #[cfg(test)]
@@ -106,7 +141,7 @@ mod tests {
             ],
             ignored: 1,
         };
-        assert_eq!(ExtraRecordsFile::parse(text), Ok(expected));
+        assert_eq!(ExtraRecordsFile::parse(text).unwrap(), expected);
     }
 
     #[test]
@@ -125,7 +160,7 @@ mod tests {
             (record("a b", "A", "100.64.0.9"), "must be a domain name"),
             (format!("[{many}]"), "maximum of 2048"),
         ] {
-            let error = ExtraRecordsFile::parse(&text).unwrap_err();
+            let error = ExtraRecordsFile::parse(&text).unwrap_err().to_string();
             assert!(error.contains(expected), "{text}: {error}");
         }
         assert_eq!(ExtraRecordsFile::parse(" []\n").unwrap().records, []);

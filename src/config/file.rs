@@ -114,20 +114,26 @@ pub(super) fn read(
         },
         key: String::new(),
         value: None,
-        problem,
+        problem: problem.to_string(),
     })?;
     Source::parse(&path, &text)
 }
 
-fn read_text(path: &Path) -> Result<String, String> {
-    let unreadable = |error: std::io::Error| {
-        format!("cannot be read: {error}; check the path given by --config or the environment")
-    };
-    let size = std::fs::metadata(path).map_err(unreadable)?.len();
+fn read_text(path: &Path) -> Result<String, FileError> {
+    let size = std::fs::metadata(path).map_err(FileError::Read)?.len();
     if size > FILE_BYTES_MAX {
-        return Err(format!("has {size} bytes; the maximum is {FILE_BYTES_MAX}"));
+        return Err(FileError::TooLarge(size));
     }
-    std::fs::read_to_string(path).map_err(unreadable)
+    std::fs::read_to_string(path).map_err(FileError::Read)
+}
+
+/// Error of reading the configuration file.
+#[derive(Debug, thiserror::Error)]
+enum FileError {
+    #[error("cannot be read: {0}; check the path given by --config or the environment")]
+    Read(std::io::Error),
+    #[error("has {0} bytes; the maximum is {FILE_BYTES_MAX}")]
+    TooLarge(u64),
 }
 
 fn search_path(environment: &Environment) -> Vec<PathBuf> {

@@ -56,7 +56,9 @@ use hydrascale_core::netmap::{FeatureConfig, NetmapConfig};
 
 pub use self::acme::AcmeConfig;
 pub use self::address::parse_ascii_domain;
-pub use self::address::{HostPort, ServerUrl};
+pub use self::address::{
+    AuthorityError, DomainError, HostPort, HostPortError, ServerUrl, UrlError,
+};
 pub use self::audit::{AuditConfig, AuditRetention, SyslogAddress};
 pub use self::backup::BackupConfig;
 pub use self::bootstrap::BootstrapConfig;
@@ -69,7 +71,7 @@ pub use self::dns::parse_nameserver;
 pub use self::dns_provider::{BuiltinDnsConfig, DnsProviderConfig, Rfc2136Config};
 pub use self::duration::{DurationError, parse_go_duration, parse_prometheus_duration};
 pub use self::error::{ConfigError, ConfigErrors, Notice, Origin};
-pub use self::extra_records::ExtraRecordsFile;
+pub use self::extra_records::{ExtraRecordsError, ExtraRecordsFile};
 pub use self::file::{Environment, find_config_file};
 pub use self::headscale_database::{HeadscaleDatabase, PostgresServer};
 pub use self::listeners::{Listeners, TlsFiles};
@@ -79,7 +81,7 @@ pub use self::policy::{PolicyConfig, PolicyMode};
 pub use self::probes::ProbeConfig;
 pub use self::proxy_protocol::ProxyProtocolConfig;
 use self::reader::Reader;
-pub use self::scim::{ScimConfig, read_scim_token};
+pub use self::scim::{ScimConfig, ScimTokenError, read_scim_token};
 pub use self::sealing::SealingKeySource;
 pub use self::tailnet::TailnetConfig;
 pub use self::telemetry_settings::{LogConfig, LogFormat, OtlpConfig};

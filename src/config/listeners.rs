@@ -89,15 +89,24 @@ fn parse_mode(text: &str) -> Result<u32, &'static str> {
         .ok_or("must be a file mode in octal, such as \"0770\"")
 }
 
-pub(super) fn parse_proxy(text: &str) -> Result<IpNet, String> {
+pub(super) fn parse_proxy(text: &str) -> Result<IpNet, ProxyNetworkError> {
     let net: IpNet = text
         .parse()
         .or_else(|_| text.parse::<IpAddr>().map(IpNet::from))
-        .map_err(|_| "must be a network such as 10.0.0.0/8")?;
+        .map_err(|_| ProxyNetworkError::Syntax)?;
     if net.prefix_len() == 0 {
-        return Err("trusts every address; list only the networks of your proxies".to_owned());
+        return Err(ProxyNetworkError::AllAddresses);
     }
     Ok(net)
+}
+
+/// Error of [`parse_proxy`].
+#[derive(Debug, thiserror::Error)]
+pub(super) enum ProxyNetworkError {
+    #[error("must be a network such as 10.0.0.0/8")]
+    Syntax,
+    #[error("trusts every address; list only the networks of your proxies")]
+    AllAddresses,
 }
 
 impl TlsFiles {

@@ -2,6 +2,7 @@
 //! known, and collects errors, so that the operator sees all of them at once.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::convert::Infallible;
 use std::fmt::Display;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -204,7 +205,7 @@ impl<'a> Reader<'a> {
 
     /// Reads text; empty text counts as absent.
     pub(super) fn string(&mut self, key: &str) -> Option<String> {
-        self.parse(key, |text| Ok::<_, String>(text.to_owned()))
+        self.parse(key, |text| Ok::<_, Infallible>(text.to_owned()))
     }
 
     pub(super) fn bool(&mut self, key: &str) -> Option<bool> {

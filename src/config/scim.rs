@@ -40,15 +40,27 @@ impl ScimConfig {
 /// Returns the hash of the token in a file.
 ///
 /// # Errors
-/// Describes the problem if the file cannot be read or the token is too short.
-pub fn read_scim_token(path: &Path) -> Result<blake3::Hash, String> {
-    let problem = match std::fs::read(path).as_deref().map(<[u8]>::trim_ascii) {
-        Ok(token) if token.len() >= TOKEN_BYTES_MIN => return Ok(blake3::hash(token)),
-        Ok(_) => format!("has fewer than {TOKEN_BYTES_MIN} characters"),
-        Err(error) => format!("cannot be read: {error}"),
-    };
-    let path = path.display();
-    Err(format!(
-        "{path} {problem}; write the output of `openssl rand -hex 32` to it"
-    ))
+/// The file cannot be read, or the token is too short.
+pub fn read_scim_token(path: &Path) -> Result<blake3::Hash, ScimTokenError> {
+    let path = path.to_owned();
+    match std::fs::read(&path) {
+        Ok(text) if text.trim_ascii().len() >= TOKEN_BYTES_MIN => {
+            Ok(blake3::hash(text.trim_ascii()))
+        }
+        Ok(_) => Err(ScimTokenError::TooShort(path)),
+        Err(error) => Err(ScimTokenError::Read(path, error)),
+    }
+}
+
+const TOKEN_REMEDY: &str = "write the output of `openssl rand -hex 32` to it";
+
+/// Error of [`read_scim_token`], with the path of the file.
+#[derive(Debug, thiserror::Error)]
+pub enum ScimTokenError {
+    /// The file cannot be read.
+    #[error("{0} cannot be read: {1}; {TOKEN_REMEDY}")]
+    Read(PathBuf, std::io::Error),
+    /// The token is short enough to be guessed.
+    #[error("{0} has fewer than {TOKEN_BYTES_MIN} characters; {TOKEN_REMEDY}")]
+    TooShort(PathBuf),
 }

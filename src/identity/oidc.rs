@@ -36,6 +36,7 @@ mod visit;
 mod tests;
 
 pub use self::context::Sso;
+pub use self::failure::Failure;
 pub use self::metrics::OidcMetrics;
 pub use self::mock::{MockProvider, MockUser};
 pub use self::provider::{check_available, check_client_secret};

@@ -8,6 +8,7 @@
 //! The text is compared at an interval. Notifications of the file system would miss a replaced
 //! symbolic link, with which Kubernetes updates mounted files.
 
+use std::error::Error;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -104,12 +105,12 @@ impl Follower {
     /// Reads the file, and applies it if its text is not the one handled last.
     async fn follow(&mut self, cluster: &Cluster) -> Result<(), Obstacle> {
         let text = read_text(&self.path, FILE_BYTES_MAX).await;
-        let text = text.map_err(|reason| self.unusable(reason))?;
+        let text = text.map_err(|error| self.unusable(&error))?;
         let digest = blake3::hash(text.as_bytes()).to_hex().to_string();
         if self.handled.as_ref() == Some(&digest) {
             return Ok(());
         }
-        let file = ExtraRecordsFile::parse(&text).map_err(|reason| self.unusable(reason))?;
+        let file = ExtraRecordsFile::parse(&text).map_err(|error| self.unusable(&error))?;
         let ignored = file.ignored;
         self.apply(cluster, file).await?;
         if ignored > 0 {
@@ -124,9 +125,9 @@ impl Follower {
         Ok(())
     }
 
-    fn unusable(&mut self, reason: String) -> Obstacle {
+    fn unusable(&mut self, error: &impl Error) -> Obstacle {
         self.was_unusable = true;
-        Obstacle::File(reason)
+        Obstacle::File(error.to_string())
     }
 
     async fn apply(&self, cluster: &Cluster, file: ExtraRecordsFile) -> Result<(), Obstacle> {
@@ -217,14 +218,17 @@ async fn follow(path: Option<PathBuf>, data_dir: PathBuf, cluster: Cluster) {
     }
 }
 
-/// Checks the file, if one is configured.
-pub(super) async fn check(config: &Config) -> Result<(), String> {
-    let Some(path) = &config.extra_records_path else {
-        return Ok(());
+/// Returns a warning if a file is configured that cannot be used.
+pub(super) async fn check(config: &Config) -> Option<String> {
+    let path = config.extra_records_path.as_ref()?;
+    let reason = match read_text(path, FILE_BYTES_MAX).await {
+        Ok(text) => ExtraRecordsFile::parse(&text).err()?.to_string(),
+        Err(error) => error.to_string(),
     };
-    let text = read_text(path, FILE_BYTES_MAX).await;
-    let parsed = text.and_then(|text| ExtraRecordsFile::parse(&text).map(drop));
-    parsed.map_err(|reason| format!("dns.extra_records_path: {}: {reason}", path.display()))
+    Some(format!(
+        "dns.extra_records_path: {}: {reason}",
+        path.display()
+    ))
 }
 
 fn message(record: ExtraRecord) -> pb::ExtraRecord {

@@ -32,7 +32,7 @@ pub(crate) async fn check_files(config: &Config) -> FileProblems {
         check_relay_key(config),
         check_join_token(config),
     ];
-    let mut warnings = Vec::from_iter(extra_records::check(config).await.err());
+    let mut warnings = Vec::from_iter(extra_records::check(config).await);
     warnings.extend(derp_sources::check(config).await);
     warnings.extend(config.lasting_access_warnings());
     for provider in &config.oidc.providers {

@@ -61,7 +61,7 @@ pub(super) async fn run(
     }
     let owned = config.clone();
     let loaded = tokio::task::spawn_blocking(move || headscale_data::load(&owned)).await;
-    match loaded.unwrap_or_else(|error| Err(error.to_string())) {
+    match loaded.map_err(|error| BootError::Import(error.to_string()))? {
         Ok(Some((document, report))) => import(config, &cluster, Arc::new(document), &report).await,
         Ok(None) if cluster.state().origin(UNFINISHED).is_none() => Ok(()),
         Ok(None) => Err(BootError::Import(
@@ -69,7 +69,7 @@ pub(super) async fn run(
              or delete the data folder"
                 .to_owned(),
         )),
-        Err(reason) => Err(BootError::Import(reason)),
+        Err(error) => Err(BootError::Import(error.to_string())),
     }
 }
 

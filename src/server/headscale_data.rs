@@ -7,7 +7,7 @@ use hydrascale_api_types::migration::document::Document;
 use hydrascale_api_types::migration::report::Report;
 use hydrascale_config::Config;
 use hydrascale_core::state::required_level;
-use hydrascale_migration::{PolicySource, Source};
+use hydrascale_migration::{ImportError, PolicySource, Source};
 use hydrascale_proto::state::v1::ImportRows;
 use hydrascale_proto::state::v1::command::Op;
 
@@ -42,43 +42,76 @@ pub(super) fn is_declined(config: &Config) -> bool {
 }
 
 /// Reads the tailnet that a new cluster imports; `None` if there is none. Blocks.
-pub(super) fn load(config: &Config) -> Result<Option<(Document, Report)>, String> {
+pub(super) fn load(config: &Config) -> Result<Option<(Document, Report)>, LoadError> {
     let Some(source) = source(config) else {
         return Ok(None);
     };
-    let refusal = |reason| format!("{} cannot be imported: {reason}", source.database);
-    let Some((document, report)) = source.load().map_err(|it| refusal(it.to_string()))? else {
+    let refusal = |reason| LoadError {
+        database: source.database.to_string(),
+        reason,
+    };
+    let loaded = source
+        .load()
+        .map_err(LoadRefusal::Source)
+        .map_err(refusal)?;
+    let Some((document, report)) = loaded else {
         return Ok(None);
     };
     let is_recorded =
         |path: &PathBuf| fs::read_to_string(path).is_ok_and(|it| it == document.digest());
     let level = required_level(&Op::ImportRows(ImportRows::default()));
     let reason = if let Some(path) = record_path(config).filter(is_recorded) {
-        format!(
-            "it was imported before, and all later changes would be undone; to import it again, delete {}",
-            path.display()
-        )
+        LoadRefusal::ImportedBefore(path)
     } else if is_formed_by_several(config) {
-        "cluster.bootstrap_expect is above 1; start one replica and let the others join it, or run \
-         `import headscale` on a cluster that was started with --new-tailnet"
-            .to_owned()
+        LoadRefusal::SeveralReplicas
     } else if config.cluster.feature_level_max < level {
-        format!("cluster.feature_level_max is below {level}")
+        LoadRefusal::FeatureLevel(level)
     } else if document.has_nodes() && document.noise_private_key.is_none() {
-        "noise.private_key_path names no file, so running clients could not connect; restore it, or \
-         fill it by `generate private-key` and restart all clients"
-            .to_owned()
+        LoadRefusal::NoNoiseKey
     } else if let (PolicySource::File(path), Some(_)) = (&source.policy, &report.translated_policy)
     {
-        format!(
-            "the policy {} needs a translation; replace it by `translatedPolicy` in the output of \
-             `import headscale --dry-run -o json`",
-            path.display()
-        )
+        LoadRefusal::PolicyNeedsTranslation(path.clone())
     } else {
         return Ok(Some((document, report)));
     };
     Err(refusal(reason))
+}
+
+/// Error of [`load`].
+#[derive(Debug, thiserror::Error)]
+#[error("{database} cannot be imported: {reason}")]
+pub(super) struct LoadError {
+    database: String,
+    reason: LoadRefusal,
+}
+
+/// Reason why a new cluster does not import a database.
+#[derive(Debug, thiserror::Error)]
+enum LoadRefusal {
+    #[error(transparent)]
+    Source(ImportError),
+    #[error(
+        "it was imported before, and all later changes would be undone; to import it again, \
+         delete {0}"
+    )]
+    ImportedBefore(PathBuf),
+    #[error(
+        "cluster.bootstrap_expect is above 1; start one replica and let the others join it, or run \
+         `import headscale` on a cluster that was started with --new-tailnet"
+    )]
+    SeveralReplicas,
+    #[error("cluster.feature_level_max is below {0}")]
+    FeatureLevel(u32),
+    #[error(
+        "noise.private_key_path names no file, so running clients could not connect; restore it, \
+         or fill it by `generate private-key` and restart all clients"
+    )]
+    NoNoiseKey,
+    #[error(
+        "the policy {0} needs a translation; replace it by `translatedPolicy` in the output of \
+         `import headscale --dry-run -o json`"
+    )]
+    PolicyNeedsTranslation(PathBuf),
 }
 
 /// Records a finished import outside the data folder. A replica that has lost this folder then does

@@ -77,7 +77,7 @@ pub(crate) fn check_init(config: &Config) -> Result<Vec<Notice>, BootError> {
     if let Some(database) = database {
         // This check is offline: a server is contacted by `check_providers`.
         match database.path().map(|_| headscale_data::load(config)) {
-            Some(Err(reason)) => losses.push(reason),
+            Some(Err(error)) => losses.push(error.to_string()),
             Some(Ok(None)) => {}
             Some(Ok(Some(_))) | None => warnings.push(Notice(format!(
                 "the new cluster imports {database}; `import headscale --dry-run` prints a report"
@@ -118,9 +118,9 @@ pub(crate) async fn check_providers(config: &Config) -> Result<(), BootError> {
     }
     for provider in &config.oidc.providers {
         if provider.only_start_if_oidc_is_available
-            && let Err(reason) = oidc::check_available(provider).await
+            && let Err(error) = oidc::check_available(provider).await
         {
-            let name = provider.name.clone();
+            let (name, reason) = (provider.name.clone(), error.to_string());
             return Err(BootError::Provider { name, reason });
         }
     }

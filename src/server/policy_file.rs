@@ -7,6 +7,7 @@
 //! SIGHUP that is meant for the sealing keys.
 
 use std::convert::Infallible;
+use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
@@ -103,9 +104,9 @@ impl PolicyFile {
 
     async fn read(&mut self) -> Result<(), PolicyFileError> {
         let text = read_text(&self.path, POLICY_BYTES_MAX).await;
-        let text = text.map_err(|reason| PolicyFileError::Read {
+        let text = text.map_err(|error| PolicyFileError::Read {
             path: self.path.clone(),
-            reason,
+            reason: error.to_string(),
         })?;
         let read = move || Document::parse(&text, &PolicyUsers::default()).map(|_| text);
         let text = self.run_blocking(read).await?;
@@ -276,17 +277,24 @@ async fn run(
 }
 
 /// Reads a text file of at most `bytes_max` bytes.
-pub(super) async fn read_text(path: &Path, bytes_max: usize) -> Result<String, String> {
-    let file = tokio::fs::File::open(path).await;
-    let file = file.map_err(|error| error.to_string())?;
+pub(super) async fn read_text(path: &Path, bytes_max: usize) -> Result<String, ReadTextError> {
+    let file = tokio::fs::File::open(path).await?;
     let mut text = String::new();
     let limit = bytes_max as u64 + 1;
-    let read = file.take(limit).read_to_string(&mut text).await;
-    read.map_err(|error| error.to_string())?;
+    file.take(limit).read_to_string(&mut text).await?;
     if text.len() > bytes_max {
-        return Err(format!("file is longer than {bytes_max} bytes"));
+        return Err(ReadTextError::TooLong { bytes_max });
     }
     Ok(text)
+}
+
+/// Error of [`read_text`].
+#[derive(Debug, thiserror::Error)]
+pub(super) enum ReadTextError {
+    #[error(transparent)]
+    Io(#[from] io::Error),
+    #[error("file is longer than {bytes_max} bytes")]
+    TooLong { bytes_max: usize },
 }
 
 /// Returns true if `text` became the policy after `version`. It may have been replaced since.

@@ -2,7 +2,8 @@
 
 use std::sync::Arc;
 
-use hydrascale_config::Config;
+use hydrascale_config::{Config, ConfigErrors};
+use hydrascale_net::certificate::CertificateError;
 use hydrascale_net::reloadable::Reloadable;
 use hydrascale_net::tasks::joined;
 use hydrascale_raft::chain;
@@ -70,6 +71,7 @@ fn reload(old: &Config) -> Config {
     let config = match read_and_check(old) {
         Ok(config) => config,
         Err(error) => {
+            let error = chain(&error);
             tracing::error!(error, "cannot reload configuration, keeping the old one");
             let mut config = old.clone();
             config.reload_error = Some(error);
@@ -89,14 +91,21 @@ fn reload(old: &Config) -> Config {
     config
 }
 
-fn read_and_check(old: &Config) -> Result<Config, String> {
-    let config = old
-        .reload()
-        .map_err(|errors| errors.to_string().replace('\n', "; "))?;
+fn read_and_check(old: &Config) -> Result<Config, ReloadError> {
+    let config = old.reload().map_err(ReloadError::Config)?;
     if config.tls != old.tls {
-        check_tls(&config).map_err(|error| chain(&error))?;
+        check_tls(&config)?;
     }
     Ok(config)
+}
+
+/// Reason why the old configuration stays in use, in one line.
+#[derive(Debug, thiserror::Error)]
+enum ReloadError {
+    #[error("{}", .0.to_string().replace('\n', "; "))]
+    Config(ConfigErrors),
+    #[error(transparent)]
+    Certificate(#[from] CertificateError),
 }
 
 #[cfg(test)]

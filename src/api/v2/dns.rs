@@ -257,6 +257,6 @@ fn parse_domain(text: &str, location: &str) -> Result<String, ApiError> {
     parse_ascii_domain(text).map_err(|problem| invalid(text, problem, location))
 }
 
-fn invalid(text: &str, problem: &str, location: &str) -> ApiError {
+fn invalid(text: &str, problem: impl std::fmt::Display, location: &str) -> ApiError {
     ApiError::bad_request(format!("\"{text:.64}\" {problem}")).at(location)
 }

@@ -20,7 +20,7 @@ use tokio::time::{sleep, timeout};
 use super::metrics::WebhookMetrics;
 use super::options::{Field, SecretError, WebhookOptions};
 use super::payload::{Names, Size, sign};
-use super::transport::{Http, Post, Transport};
+use super::transport::{Http, Post, Transport, TransportError};
 
 /// Interval at which the queues and the leader role are checked.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
@@ -63,8 +63,8 @@ enum Failure {
     Status(StatusCode),
     #[error("no answer within {REQUEST_TIMEOUT:?}")]
     Timeout,
-    #[error("{0}")]
-    Transport(String),
+    #[error(transparent)]
+    Transport(TransportError),
     #[error(transparent)]
     Secret(#[from] SecretError),
 }
@@ -164,7 +164,7 @@ impl Delivery {
         match timeout(REQUEST_TIMEOUT, self.transport.post(post)).await {
             Ok(Ok(status)) if status.is_success() => Ok(()),
             Ok(Ok(status)) => Err(Failure::Status(status)),
-            Ok(Err(reason)) => Err(Failure::Transport(reason)),
+            Ok(Err(error)) => Err(Failure::Transport(error)),
             Err(_) => Err(Failure::Timeout),
         }
     }

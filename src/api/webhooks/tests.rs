@@ -19,7 +19,7 @@ use super::delivery::{Delivery, EVENT_AGE_MAX};
 use super::metrics::WebhookMetrics;
 use super::options::{Field, WebhookOptions};
 use super::payload::{Names, sign};
-use super::transport::{Post, Transport};
+use super::transport::{Post, Transport, TransportError};
 
 #[tokio::test(start_paused = true)]
 async fn an_endpoint_that_was_down_for_an_hour_gets_every_event_over_two_leader_changes() {
@@ -142,7 +142,7 @@ struct Endpoints {
 }
 
 impl Transport for Endpoints {
-    fn post(&self, post: Post) -> BoxFuture<'_, Result<StatusCode, String>> {
+    fn post(&self, post: Post) -> BoxFuture<'_, Result<StatusCode, TransportError>> {
         let status = self.answer.lock().and_then(|answer| answer(&post));
         self.requests.lock().push(post);
         match status {

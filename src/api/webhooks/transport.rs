@@ -8,7 +8,7 @@ use reqwest::header::CONTENT_TYPE;
 use reqwest::{Client, StatusCode, redirect};
 use tokio::net::lookup_host;
 use tokio::sync::OnceCell;
-use tokio::task::spawn_blocking;
+use tokio::task::{JoinError, spawn_blocking};
 use zeroize::Zeroizing;
 
 use super::destination::{DestinationError, Destinations};
@@ -22,8 +22,8 @@ pub(super) struct Post {
 
 /// Network between a replica and the endpoints.
 pub(super) trait Transport: Send + Sync {
-    /// Returns the status of the response, or a reason that does not contain the URL.
-    fn post(&self, post: Post) -> BoxFuture<'_, Result<StatusCode, String>>;
+    /// Returns the status of the response.
+    fn post(&self, post: Post) -> BoxFuture<'_, Result<StatusCode, TransportError>>;
 }
 
 /// Transport that connects only to allowed addresses.
@@ -41,9 +41,8 @@ impl Http {
         }
     }
 
-    async fn send(&self, post: Post) -> Result<StatusCode, String> {
-        let url = self.destinations.parse(&post.url);
-        let url = url.map_err(|error| error.to_string())?;
+    async fn send(&self, post: Post) -> Result<StatusCode, TransportError> {
+        let url = self.destinations.parse(&post.url)?;
         let has_tls = url.scheme() == "https";
         let client = &self.clients[usize::from(has_tls)];
         let client = client.get_or_try_init(|| self.client(has_tls)).await?;
@@ -52,10 +51,10 @@ impl Http {
             .header(CONTENT_TYPE, "application/json")
             .header("Tailscale-Webhook-Signature", post.signature)
             .body(post.body);
-        Ok(request.send().await.map_err(reason)?.status())
+        Ok(request.send().await?.status())
     }
 
-    async fn client(&self, has_tls: bool) -> Result<Client, String> {
+    async fn client(&self, has_tls: bool) -> Result<Client, TransportError> {
         // A proxy or a redirect could reach an address that was not checked.
         let builder = Client::builder()
             .no_proxy()
@@ -66,19 +65,31 @@ impl Http {
             })
             .user_agent("hydrascale");
         // Building reads the system's certificate authorities from disk.
-        let client = spawn_blocking(|| builder.build()).await;
-        client.map_err(|error| error.to_string())?.map_err(reason)
+        Ok(spawn_blocking(|| builder.build()).await??)
     }
 }
 
 impl Transport for Http {
-    fn post(&self, post: Post) -> BoxFuture<'_, Result<StatusCode, String>> {
+    fn post(&self, post: Post) -> BoxFuture<'_, Result<StatusCode, TransportError>> {
         self.send(post).boxed()
     }
 }
 
-fn reason(error: reqwest::Error) -> String {
-    chain(&error.without_url())
+/// Reason why a request got no response. It never contains the URL, which may be a secret.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum TransportError {
+    #[error(transparent)]
+    Destination(#[from] DestinationError),
+    #[error("{}", chain(.0))]
+    Request(reqwest::Error),
+    #[error(transparent)]
+    Task(#[from] JoinError),
+}
+
+impl From<reqwest::Error> for TransportError {
+    fn from(error: reqwest::Error) -> Self {
+        Self::Request(error.without_url())
+    }
 }
 
 /// Resolver that returns only allowed addresses, so that a connection uses the checked ones.
@@ -131,7 +142,7 @@ mod tests {
         };
         assert_eq!(post("http", "127.0.0.1/32").await.unwrap(), 307);
         for scheme in ["http", "https"] {
-            let reason = post(scheme, "10.0.0.0/8").await.unwrap_err();
+            let reason = post(scheme, "10.0.0.0/8").await.unwrap_err().to_string();
             assert!(reason.contains("allowed_networks"), "{reason}");
             assert!(!reason.contains("token"), "{reason}");
         }

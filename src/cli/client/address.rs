@@ -1,15 +1,16 @@
 //! Addresses of the REST API.
 
-use std::error::Error;
 use std::fmt;
 use std::path::PathBuf;
+
+use hydrascale_config::{ServerUrl, UrlError};
 
 /// Text that is not an address.
 #[derive(Debug, thiserror::Error)]
 #[error("{text:?} {problem}")]
 pub struct AddressError {
     text: String,
-    problem: Box<dyn Error + Send + Sync>,
+    problem: UrlError,
 }
 
 /// Local socket, or a host with or without TLS.
@@ -31,9 +32,9 @@ impl Address {
         } else {
             format!("https://{text}")
         };
-        let url = hydrascale_config::ServerUrl::parse(&url).map_err(|problem| AddressError {
+        let url = ServerUrl::parse(&url).map_err(|problem| AddressError {
             text: text.to_owned(),
-            problem: problem.into(),
+            problem,
         })?;
         Ok(Self::Host {
             tls: url.is_https(),

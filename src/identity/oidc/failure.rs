@@ -35,7 +35,7 @@ pub(super) enum Reason {
 /// Failed step of a sign-in or of a token refresh.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{detail}")]
-pub(super) struct Failure {
+pub struct Failure {
     pub(super) reason: Reason,
     /// Cause, for the audit log and for alarms.
     pub(super) detail: String,

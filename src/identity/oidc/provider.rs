@@ -367,20 +367,15 @@ impl Provider {
 }
 
 /// Checks that the client secret can be read and that the provider answers.
-pub async fn check_available(config: &ProviderConfig) -> Result<(), String> {
-    let check = async {
-        client_secret(config).await?;
-        Discovered::fetch(&config.issuer, Http::new(&config.issuer).await?).await
-    };
-    check.await.map(drop).map_err(|failure| failure.detail)
+pub async fn check_available(config: &ProviderConfig) -> Result<(), Failure> {
+    client_secret(config).await?;
+    let http = Http::new(&config.issuer).await?;
+    Discovered::fetch(&config.issuer, http).await.map(drop)
 }
 
 /// Checks that the client secret can be read.
-pub async fn check_client_secret(config: &ProviderConfig) -> Result<(), String> {
-    client_secret(config)
-        .await
-        .map(drop)
-        .map_err(|it| it.detail)
+pub async fn check_client_secret(config: &ProviderConfig) -> Result<(), Failure> {
+    client_secret(config).await.map(drop)
 }
 
 pub(super) async fn client_secret(config: &ProviderConfig) -> Result<String, Failure> {

@@ -3,37 +3,35 @@
 use std::time::Duration;
 
 use hydrascale_config::DerpLocation;
-use hydrascale_core::policy::parse_derp_source;
+use hydrascale_core::policy::{PolicyErrors, parse_derp_source};
 use hydrascale_core::state::SourceRegions;
 use hydrascale_raft::chain;
 use reqwest::{Client, StatusCode, Url};
-use tokio::task::spawn_blocking;
+use tokio::task::{JoinError, spawn_blocking};
 use tokio::time::timeout;
 
-use crate::server::policy_file::read_text;
+use crate::server::policy_file::{ReadTextError, read_text};
 
 /// Time limit for reading one source. The other sources take effect only after it.
 const READ_TIMEOUT: Duration = Duration::from_secs(10);
 /// Maximum size of a map with its comments and indentation, in bytes.
 pub(super) const TEXT_BYTES_MAX: usize = 512 * 1024;
 
-/// Returns the regions of a source, or a reason that does not contain its URL.
-pub(super) async fn fetch(location: &DerpLocation) -> Result<SourceRegions, String> {
+/// Returns the regions of a source.
+pub(super) async fn fetch(location: &DerpLocation) -> Result<SourceRegions, FetchError> {
     let read = async {
         match location {
             DerpLocation::Url(url) => download(url).await,
-            DerpLocation::File(path) => read_text(path, TEXT_BYTES_MAX).await,
+            DerpLocation::File(path) => Ok(read_text(path, TEXT_BYTES_MAX).await?),
         }
     };
     let text = timeout(READ_TIMEOUT, read).await;
-    let text = text.map_err(|_| format!("no complete answer within {READ_TIMEOUT:?}"))??;
-    let parsed = spawn_blocking(move || parse_derp_source(&text)).await;
-    let parsed = parsed.map_err(|error| error.to_string())?;
-    parsed.map_err(|errors| errors.iter().take(1).map(ToString::to_string).collect())
+    let text = text.map_err(|_| FetchError::Timeout)??;
+    let parsed = spawn_blocking(move || parse_derp_source(&text)).await?;
+    parsed.map_err(FetchError::Invalid)
 }
 
-async fn download(url: &Url) -> Result<String, String> {
-    let reason = |error: reqwest::Error| chain(&error.without_url());
+async fn download(url: &Url) -> Result<String, FetchError> {
     // A redirect must neither leave TLS nor reveal the URL.
     let mut builder = Client::builder()
         .https_only(url.scheme() == "https")
@@ -43,23 +41,54 @@ async fn download(url: &Url) -> Result<String, String> {
         builder = builder.no_proxy();
     }
     // Building reads the system's certificate authorities from disk.
-    let client = spawn_blocking(|| builder.build()).await;
-    let client = client.map_err(|error| error.to_string())?.map_err(reason)?;
-    let sent = client.get(url.clone()).send().await;
-    let mut response = sent.map_err(|error| match error.is_redirect() {
-        // The cause of this error contains the target of the redirect.
-        true => "the server redirects too often or to a less secure URL".to_owned(),
-        false => reason(error),
-    })?;
+    let client = spawn_blocking(|| builder.build()).await??;
+    let mut response = client.get(url.clone()).send().await?;
     if response.status() != StatusCode::OK {
-        return Err(format!("the server answers {}", response.status()));
+        return Err(FetchError::Status(response.status()));
     }
     let mut body = Vec::new();
-    while let Some(chunk) = response.chunk().await.map_err(reason)? {
+    while let Some(chunk) = response.chunk().await? {
         if body.len() + chunk.len() > TEXT_BYTES_MAX {
-            return Err(format!("the answer is longer than {TEXT_BYTES_MAX} bytes"));
+            return Err(FetchError::TooLong);
         }
         body.extend_from_slice(&chunk);
     }
-    String::from_utf8(body).map_err(|_| "the answer is not UTF-8".to_owned())
+    String::from_utf8(body).map_err(|_| FetchError::NotUtf8)
+}
+
+/// Reason why a source cannot be used. It never contains the URL, which may be a secret.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum FetchError {
+    #[error(transparent)]
+    File(#[from] ReadTextError),
+    #[error("{}", chain(.0))]
+    Request(reqwest::Error),
+    #[error("the server redirects too often or to a less secure URL")]
+    Redirect,
+    #[error("the server answers {0}")]
+    Status(StatusCode),
+    #[error("the answer is longer than {TEXT_BYTES_MAX} bytes")]
+    TooLong,
+    #[error("the answer is not UTF-8")]
+    NotUtf8,
+    #[error("no complete answer within {READ_TIMEOUT:?}")]
+    Timeout,
+    #[error("{}", first_error(.0))]
+    Invalid(PolicyErrors),
+    #[error(transparent)]
+    Task(#[from] JoinError),
+}
+
+impl From<reqwest::Error> for FetchError {
+    fn from(error: reqwest::Error) -> Self {
+        match error.is_redirect() {
+            // The cause of this error contains the target of the redirect.
+            true => Self::Redirect,
+            false => Self::Request(error.without_url()),
+        }
+    }
+}
+
+fn first_error(errors: &PolicyErrors) -> String {
+    errors.iter().take(1).map(ToString::to_string).collect()
 }
