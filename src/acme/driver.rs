@@ -194,8 +194,8 @@ impl Driver {
         }
     }
 
-    /// Proposes the progress until it or another one has replaced that of `state`. Repeating the
-    /// step instead would create another order.
+    /// Proposes the progress until the progress in `state` has been replaced, by this proposal or
+    /// by another one. Repeating the step instead would create another order.
     async fn commit(&self, state: &State, progress: AcmeProgress) {
         let replaces = state.acme().progress_version;
         let op = Op::SetAcmeProgress(SetAcmeProgress {

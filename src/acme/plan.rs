@@ -63,7 +63,7 @@ pub(super) fn adopt(
         failure.count = 0;
         failure.retry_at_ms = failure.limited_until_ms.max(now.unix_ms());
     }
-    // The settings may have returned to those of the certificate.
+    // The settings may have been changed back to the settings of the certificate.
     if progress.account.is_some() && progress.order.is_none() && !needs_certificate(progress, now) {
         progress
             .failure

@@ -32,7 +32,7 @@ impl Cluster {
     }
 
     /// Raises or clears the alarm of this replica whose subject is `prefix` and its id. The leader
-    /// also clears those of removed replicas.
+    /// also clears the alarms of removed replicas.
     pub async fn set_replica_alarm(&self, prefix: &str, text: Option<&str>) {
         let (state, status) = (self.state(), self.status());
         let level = required_level(&Op::SetAlarm(SetAlarm::default()));

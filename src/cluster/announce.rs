@@ -1,7 +1,8 @@
 //! Announces a starting replica: creates the tailnet if there is none, then records the replica's
 //! incarnation and relay. It announces the replica again when the cluster has declared it dead or
 //! the relay has a new certificate or the configuration has changed. It replaces the tailnet's
-//! settings by those of the replica's configuration after each start, and when a reload changes them.
+//! settings with the settings in the replica's configuration after each start, and when a reload
+//! changes them.
 
 use std::pin::pin;
 use std::time::Duration;
@@ -107,7 +108,7 @@ async fn keep_announced(
         if is_partial {
             announcement.up.config = None;
         }
-        // Unchanged settings must not replace those that another replica has set since.
+        // Unchanged settings must not replace the settings that another replica has set since.
         let mut settings_due = settings != announcement.init.settings;
         settings.clone_from(&announcement.init.settings);
         let mut next_check = pin!(sleep(LEVEL_CHECK_INTERVAL));
@@ -250,7 +251,8 @@ async fn require_tailnet(cluster: &Cluster, reason: &str) -> Result<(), Failure>
     }
 }
 
-/// Replaces the tailnet's settings by those of this replica's configuration if they differ.
+/// Replaces the tailnet's settings with the settings in this replica's configuration if they
+/// differ.
 async fn propose_settings(cluster: &Cluster, init: &pb::InitTailnet) -> Result<(), Failure> {
     let committed = cluster.state().settings().map(pb::Settings::from);
     if committed == init.settings {

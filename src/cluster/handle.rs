@@ -166,7 +166,7 @@ impl Cluster {
     }
 
     /// Returns the reason and the remedy if this replica must not serve, because its state differs
-    /// from that of a majority.
+    /// from the state of a majority.
     pub fn halted(&self) -> Option<&str> {
         self.inner.consensus.halted()
     }

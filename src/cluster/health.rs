@@ -39,15 +39,15 @@ fn state(status: &Status, member: &MemberStatus) -> Option<String> {
         None
     } else if member.halted {
         Some(format!(
-            "the state of replica {id} ({name}) differs from that of a majority, so it has stopped \
-             serving: keep a copy of its data folder, then run `cluster replace {id}`"
+            "the state of replica {id} ({name}) differs from the majority's state, so it has \
+             stopped serving: keep a copy of its data folder, then run `cluster replace {id}`"
         ))
     } else {
         member.state_differs.then(|| {
             format!(
-                "the state of replica {id} ({name}) differs from that of replica {}: compare their \
-                 data, keep copies of both data folders, and replace the wrong one (`cluster \
-                 replace`)",
+                "the state of replica {id} ({name}) differs from the state of replica {}: \
+                 compare their data, keep copies of both data folders, and replace the wrong one \
+                 (`cluster replace`)",
                 status.replica_id
             )
         })

@@ -2,7 +2,7 @@
 
 use argon2::{ARGON2ID_IDENT, Argon2, Params, PasswordHash, PasswordVerifier};
 
-// A hash states its own cost. The limits allow about four times that of headscale's hashes.
+// A hash states its own cost. The limits allow about four times the cost of headscale's hashes.
 const BCRYPT_COST_MAX: u32 = 12;
 const ARGON2_MEMORY_KIB_MAX: u32 = 64 * 1024;
 const ARGON2_PASSES_MAX: u32 = 3;

@@ -255,17 +255,18 @@ impl LocalControl {
         })
     }
 
-    /// Simulates that no replica gets answers from the others, or ends that.
+    /// Simulates that no replica gets answers from the others, while `cut_off` is true.
     pub fn set_cut_off(&self, cut_off: bool) {
         self.log.lock().status.cut_off = cut_off;
     }
 
-    /// Simulates that all replicas are this many entries behind a working leader; zero ends that.
+    /// Simulates that all replicas are this many entries behind a working leader; zero ends the
+    /// simulation.
     pub fn set_behind(&self, entries: u64) {
         self.log.lock().behind = entries;
     }
 
-    /// From now on applies commands without an outcome for their proposers, or ends that.
+    /// While `discard` is true, applies commands without returning an outcome to their proposers.
     pub fn set_forgetful(&self, forgetful: bool) {
         self.log.lock().loses_outcomes = forgetful;
     }

@@ -60,7 +60,7 @@ impl RefusedReports {
     }
 
     /// Returns the reports of nodes whose newest map stream is now recorded on this replica, and
-    /// discards those of nodes that have moved on.
+    /// discards the reports of nodes that have opened a newer stream elsewhere.
     pub(super) fn take_resolved(&mut self, state: &State, here: ReplicaId) -> Vec<pb::UpdateNode> {
         let mut resolved = Vec::new();
         self.reports.retain(|node_id, (refused_for, update)| {

@@ -53,7 +53,7 @@ enum Entry {
 }
 
 impl Queue {
-    /// Adds a report; its fields override those of a queued one.
+    /// Adds a report; its fields override the fields of a queued report.
     fn add_newer(&mut self, update: pb::UpdateNode) {
         match self.updates.get_mut(&update.node_id) {
             Some(older) => merge(older, update),

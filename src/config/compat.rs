@@ -110,8 +110,8 @@ const TUNING_KEYS: &[&str] = &[
     "tuning.node_store_batch_timeout",
 ];
 
-/// Keys and groups without effect that cost people access or names, and the next step. They prevent
-/// the creation of a new cluster.
+/// Unsupported keys and groups without which users lose access or names, and the next step. They
+/// prevent the creation of a new cluster.
 const COSTLY: [(&str, &str); 2] = [
     ("dns_config.use_username_in_magic_dns", USER_NAMES_IN_DNS),
     ("dns.use_username_in_magic_dns", USER_NAMES_IN_DNS),

@@ -1,4 +1,5 @@
-//! Relay and STUN server of this replica: headscale's `derp.server` and our `cluster.derp`.
+//! Relay and STUN server of this replica: headscale's `derp.server` and Hydrascale's
+//! `cluster.derp`.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::path::{Path, PathBuf};
@@ -29,9 +30,9 @@ pub struct DerpConfig {
     pub public_ipv4: Option<Ipv4Addr>,
     /// IPv6 address sent to clients in addition to the host.
     pub public_ipv6: Option<Ipv6Addr>,
-    /// TCP port that clients connect to; default: that of `listen`.
+    /// TCP port that clients connect to; default: the port of `listen`.
     pub public_port: u16,
-    /// UDP port to which clients send STUN requests; default: that of `stun_listen`.
+    /// UDP port to which clients send STUN requests; default: the port of `stun_listen`.
     pub stun_port: u16,
     /// Certificate of the relay.
     pub certificate: RelayCertificate,

@@ -45,7 +45,8 @@ pub struct Rfc2136Config {
     pub zone: Name,
     /// TSIG key (`key_name`, `key_algorithm`, `key_file`).
     pub key: TSigner,
-    /// Servers that must have a new record (`check_servers`); empty = those of the NS records.
+    /// Servers that must have a new record (`check_servers`); empty = the servers in the NS
+    /// records.
     pub check_servers: Vec<HostPort>,
 }
 

@@ -141,8 +141,8 @@ pub struct Config {
     pub client: ClientConfig,
     /// Messages for the operator: renamed, unknown and ineffective keys.
     pub notices: Vec<Notice>,
-    /// Ineffective keys that cost people access or names, each with the next step. They prevent the
-    /// creation of a new cluster.
+    /// Unsupported keys without which users lose access or names, each with the next step. They
+    /// prevent the creation of a new cluster.
     pub unsupported: Vec<Notice>,
     /// True if a new cluster may be created although that loses data, access or names. Set by the
     /// flag `--new-tailnet`, not by the file.

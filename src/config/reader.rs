@@ -106,7 +106,7 @@ impl<'a> Reader<'a> {
         self.notices.push(Notice(text.into()));
     }
 
-    /// Reports a key without effect that costs people access or names.
+    /// Reports an unsupported key without which users lose access or names.
     pub(super) fn unsupported(&mut self, text: String) {
         self.unsupported.push(Notice(text));
     }

@@ -56,7 +56,7 @@ impl Config {
     /// Keys that need a restart keep their values and are listed in [`Self::pending_keys`]. Blocks.
     ///
     /// # Errors
-    /// The file is invalid, or its changes are invalid without those that need a restart.
+    /// The file is invalid, or its changes are invalid without the changes that need a restart.
     pub fn reload(&self) -> Result<Self, ConfigErrors> {
         let Some(path) = self.path() else {
             return Ok(self.clone());

@@ -198,7 +198,7 @@ fn read_node_expiry(reader: &mut Reader<'_>) -> Option<Duration> {
     }
 }
 
-/// Reads the features that clients are told about.
+/// Reads the features that are announced to clients.
 pub(super) fn read_features(reader: &mut Reader<'_>) -> FeatureConfig {
     FeatureConfig {
         logtail: reader.bool("logtail.enabled").unwrap_or(false),

@@ -10,7 +10,7 @@ use super::session::Session;
 
 pub(super) async fn handle(session: &Session, path: &str, body: RecvStream) -> Reply {
     let Some(request) = parse(path) else {
-        let reason = "the path must be that of PingRequest.URL: /machine/c2n/REPLICA/TOKEN";
+        let reason = "the path must be the path of PingRequest.URL: /machine/c2n/REPLICA/TOKEN";
         return Reply::text(StatusCode::BAD_REQUEST, reason);
     };
     let http = match session.read_body_up_to(body, ANSWER_BYTES_MAX).await {

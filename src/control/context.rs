@@ -120,8 +120,8 @@ impl Control {
         &self.inner.tls_pacer
     }
 
-    /// Returns the pacer of Noise handshakes. It is not that of TLS, so that a health check on a new
-    /// connection does not wait for them.
+    /// Returns the pacer of Noise handshakes. It is separate from the pacer of TLS handshakes, so
+    /// that a health check on a new connection does not wait for them.
     pub(super) fn noise_pacer(&self) -> &Pacer {
         &self.inner.noise_pacer
     }

@@ -20,7 +20,7 @@ use super::listener::{Transport, accept, serve_connection};
 use super::metrics::Limit;
 use super::request_limit::limit_requests;
 
-/// Accepts connections until the replica drains. `transport` is that of the client port.
+/// Accepts connections until the replica drains. `transport` is the transport of the client port.
 pub async fn serve_grpc(
     control: Control,
     listener: (TcpListener, Acceptor),

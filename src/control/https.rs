@@ -13,7 +13,7 @@ use super::session::Session;
 
 /// Length of the SHA-256 digest in a challenge (RFC 8555, section 8.4).
 const DIGEST_BYTES: usize = 32;
-/// Delay that a node is told after a failure of the cluster or of the DNS provider.
+/// Retry delay that is sent to a node after a failure of the cluster or of the DNS provider.
 const FAILURE_WAIT_S: u32 = 30;
 
 const NO_CERTIFICATES: &str = "\

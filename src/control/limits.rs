@@ -39,8 +39,8 @@ pub const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 /// Maximum number of open requests in one session, as in Go's server: clients never open a second
 /// connection, so a small number would lock them out.
 pub const REQUESTS_PER_SESSION_MAX: u32 = 250;
-/// The same for an anonymous session, whose machine key is not that of a node with access. Such a
-/// client waits for a login or for its approval.
+/// The same for an anonymous session, whose machine key does not belong to a node with access. Such
+/// a client waits for a login or for its approval.
 pub const ANONYMOUS_REQUESTS_MAX: u32 = 4;
 /// Maximum number of bodies read at once in one session; further ones wait in HTTP/2 flow control.
 pub const BODIES_PER_SESSION_MAX: usize = 8;

@@ -13,7 +13,7 @@ use super::limits::{LOCK_COMPUTATIONS_MAX, LOCK_REQUESTS_PER_MINUTE, LOCK_SECRET
 use super::metrics::{ControlMetrics, Limit};
 use super::reply::Reply;
 
-/// Number of tracked nodes above which those without recent requests are forgotten.
+/// Number of tracked nodes above which the nodes without recent requests are forgotten.
 const TRACKED_NODES: usize = 16_384;
 
 /// Rate limiters per node, and the slots for cryptography.

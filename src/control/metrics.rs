@@ -64,7 +64,7 @@ pub enum Limit {
     Barrier,
     /// `STALE_SERVICE_MAX`
     StaleService,
-    /// Map requests with a newer Tailnet Lock than that of this replica
+    /// Map requests with a newer Tailnet Lock than this replica has
     StaleLock,
     /// `LOCK_REQUESTS_PER_MINUTE`
     LockRequests,

@@ -23,8 +23,8 @@ use super::limits::{BODY_BYTES_MAX, BODY_TIMEOUT, VERIFY_BODY_BYTES_MAX};
 use super::metrics::Limit;
 use super::ts2021;
 
-/// Returns the routes of the client port except those of the API. Apply [`with_security_headers`]
-/// to the merged router.
+/// Returns the routes of the client port except the routes of the API. Apply
+/// [`with_security_headers`] to the merged router.
 pub fn router(control: Control) -> Router {
     Router::new()
         .route("/key", get(key::key))

@@ -84,7 +84,8 @@ pub(super) fn plan(
     })
 }
 
-/// Merges all rows. A second pass handles those that depend on a later row, such as swapped names.
+/// Merges all rows. A second pass handles the rows that depend on a later row, such as swapped
+/// names.
 fn merge(planner: &mut Planner<'_>) -> Result<(), ImportError> {
     planner.link_users()?;
     planner.link_nodes()?;
@@ -178,13 +179,13 @@ fn changes_identities(before: &State, after: &State) -> bool {
 fn describe_policy(document: &Document, state: &State, changed: Option<&str>) -> &'static str {
     match (changed, state.policy()) {
         (Some(text), Some(old)) if old.text != text => {
-            "replaces that of the cluster, which stays in `policy history`"
+            "replaces the cluster's policy, which stays in `policy history`"
         }
         (Some(_), _) => "imported",
         (None, _) if document.policy.is_some() => {
-            "unchanged in headscale; that of the cluster stays"
+            "unchanged in headscale; the cluster's policy stays"
         }
-        (None, Some(_)) => "none found; that of the cluster stays",
+        (None, Some(_)) => "none found; the cluster's policy stays",
         (None, None) => {
             "NONE FOUND: all nodes can connect to each other; name a file with --config or --policy"
         }

@@ -115,7 +115,7 @@ impl Acceptor {
 }
 
 impl Connection {
-    /// Returns true if `address` is that of a balancer that has named no client.
+    /// Returns true if `address` belongs to a balancer that has named no client.
     pub fn is_balancer(&self, address: IpAddr) -> bool {
         self.is_of_balancer && address == self.remote.ip()
     }

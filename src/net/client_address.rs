@@ -20,7 +20,7 @@ pub struct ClientAddress(pub IpAddr);
 
 impl ClientAddress {
     /// Returns the address or IPv6 network by which the client is limited; `None` for a private
-    /// address, which may be that of a load balancer.
+    /// address, which may belong to a load balancer.
     pub fn network(self) -> Option<IpAddr> {
         let source = Source::from(self.0);
         source.is_public().then(|| source.address())
@@ -34,7 +34,8 @@ impl ClientAddress {
         Self(reported.flatten().unwrap_or(remote))
     }
 
-    /// Returns the source of the address; `None` for that of a proxy, which all clients share.
+    /// Returns the source of the address; `None` for the address of a proxy, which all clients
+    /// share.
     pub fn source(self, proxies: &[IpNet]) -> Option<Source> {
         let is_proxy = proxies.iter().any(|net| net.contains(&self.0));
         (!is_proxy).then(|| self.0.into())

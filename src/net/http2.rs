@@ -24,8 +24,8 @@ use crate::write_progress::{WriteProgress, while_progressing};
 const REQUESTS_MAX: u32 = 8;
 /// Maximum size of a request head, as for HTTP/1.1.
 const HEAD_BYTES_MAX: u32 = 16 * 1024;
-/// Unread bytes per request. The connection has room for those of all requests, so that one that
-/// waits does not stop the others.
+/// Unread bytes per request. The connection has room for the unread bytes of all requests, so that
+/// a waiting request does not stop the others.
 const WINDOW_BYTES: u32 = 64 * 1024;
 /// Size of the frames of a response. A client must accept one within the stall timeout.
 const FRAME_BYTES_MAX: usize = 16 * 1024;

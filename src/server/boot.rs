@@ -121,7 +121,7 @@ impl BootError {
     }
 }
 
-/// A new cluster was not created, because that would cost people data, access or names.
+/// A new cluster was not created, because users would lose data, access or names.
 #[derive(Debug, thiserror::Error)]
 #[error(
     "no new cluster created in {}, because people would lose data or access:\n{}\nCorrect this, \
@@ -136,7 +136,7 @@ pub struct NewClusterRefused {
     pub(super) reasons: Vec<String>,
 }
 
-/// Converts the configuration to that of the consensus layer.
+/// Converts the configuration for the consensus layer.
 ///
 /// # Errors
 /// The sealing keys cannot be read.

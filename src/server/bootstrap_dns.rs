@@ -1,4 +1,4 @@
-//! Names and addresses for `/bootstrap-dns`, on the client port and on the relay: those of the
+//! Names and addresses for `/bootstrap-dns`, on the client port and on the relay: the names of the
 //! control plane and of the replicas' relays.
 
 use std::net::IpAddr;

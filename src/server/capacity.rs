@@ -36,7 +36,7 @@ pub(super) fn raise_open_files_limit() {
     }
 }
 
-/// Returns the limits of the client port, which are also those of the relay.
+/// Returns the limits of the client port, which also apply to the relay.
 pub(super) fn connection_limits() -> Limits {
     let files = getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX);
     let memory = memory_limit(Path::new("/"));

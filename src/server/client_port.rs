@@ -46,7 +46,7 @@ impl ClientPort {
     }
 }
 
-/// Moves a socket to a descriptor that is higher than those of all connections.
+/// Moves a socket to a descriptor that is higher than the descriptors of all connections.
 ///
 /// Linux closes the files of a killed process one after another, the highest descriptor first. With
 /// a low descriptor, the listener would still accept and then reset connections of clients that

@@ -1,5 +1,5 @@
-//! Check before a start that would create a new cluster: it is refused if the new, empty tailnet
-//! would cost people data, access or names. A replica with data always starts.
+//! Check before a start that would create a new cluster: it is refused if users would lose data,
+//! access or names in the new, empty tailnet. A replica with data always starts.
 
 use hydrascale_config::{ClusterConfig, Config, HeadscaleDatabase, Notice};
 use hydrascale_identity::oidc;

@@ -224,8 +224,8 @@ pub(super) fn spawn_evictor(cluster: Cluster, relay: RelayHandle, tasks: &mut Jo
 }
 
 /// Starts the task that moves the relay's clients to other relays while the replica is drained. The
-/// region's score in the DERP map moves most of them first; this task moves those that did not
-/// receive it. It also closes the relay of a replica that has halted.
+/// region's score in the DERP map moves most of them first; this task moves the clients that did
+/// not receive it. It also closes the relay of a replica that has halted.
 pub(super) fn spawn_drainer(cluster: Cluster, relay: RelayHandle, tasks: &mut JoinSet<()>) {
     tasks.spawn(async move {
         let mut ticks = interval(DRAIN_CHECK_INTERVAL);
@@ -380,7 +380,7 @@ mod tests {
         tailnet.propose(Op::ApproveLogin(approval)).await;
         let mut tasks = JoinSet::new();
         spawn_evictor(tailnet.cluster.clone(), relay.handle.clone(), &mut tasks);
-        // The first periodic check closes only the stranger's connection.
+        // The first periodic check closes only the connection of the unknown node.
         stranger_closed.await;
         assert_eq!(
             verdict_for(&tailnet.cluster.state(), &key, now()),

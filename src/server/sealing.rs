@@ -76,8 +76,8 @@ async fn check_noise_key(keyring: &Keyring, cluster: &Cluster) -> Result<(), Uns
     check()
 }
 
-/// Replaces the keys with those of the source, unless the sealed secrets cannot be unsealed with
-/// them.
+/// Replaces the keys with the keys from the source, unless the sealed secrets cannot be unsealed
+/// with them.
 async fn reload_keys(source: Arc<Option<SealingKeySource>>, keyring: &Keyring, cluster: &Cluster) {
     if source.is_none() && keyring.keys().current().is_none() {
         return;

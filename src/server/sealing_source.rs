@@ -40,7 +40,7 @@ pub enum SealingSourceError {
         /// Cause.
         source: io::Error,
     },
-    /// The text is not that of a key file.
+    /// The text does not have the format of a key file.
     #[error(
         "line {line} from {origin} {reason}: a key is `hssealkey:` and 64 hex digits; generate one \
          with `hydrascale generate sealing-key`"
@@ -93,7 +93,8 @@ fn read_with(
     })
 }
 
-/// Runs a program and returns its output. Its error output goes to that of this process.
+/// Runs a program and returns its output. Its error output goes to the error output of this
+/// process.
 fn run(words: &[String], limit: Duration) -> io::Result<Zeroizing<String>> {
     let (program, arguments) = words.split_first().ok_or(io::ErrorKind::InvalidInput)?;
     let mut command = Command::new(program);

@@ -107,7 +107,8 @@ pub(super) fn spawn(
     reload
 }
 
-/// Checks the configured certificates, and returns notices about those that must be renewed.
+/// Checks the configured certificates, and returns notices about the certificates that must be
+/// renewed.
 ///
 /// # Errors
 /// A certificate cannot be used, so that the replica would not start.

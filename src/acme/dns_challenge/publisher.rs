@@ -23,7 +23,7 @@ const REQUESTS_PER_MINUTE: NonZeroU32 = NonZeroU32::new(10).expect("the rate is 
 /// Maximum number of challenges that this replica publishes at the same time. Each has connections
 /// to the provider.
 const PUBLICATIONS_MAX: usize = 128;
-/// Delay that a node is told if there is no room for its challenge.
+/// Retry delay that is sent to a node if the limit on challenges is reached.
 const FULL_WAIT: Duration = Duration::from_mins(1);
 /// Interval between two searches for challenges to delete.
 const CLEANUP_INTERVAL: Duration = Duration::from_secs(5);

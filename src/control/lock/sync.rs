@@ -1,4 +1,4 @@
-//! Exchange of updates with a client whose head differs from that of its netmap.
+//! Exchange of updates with a client whose head differs from the head in its netmap.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! Audit records of registrations: those that are refused, and those that change a node's owner.
+//! Audit records of registrations that are refused or that change a node's owner.
 
 use hydrascale_cluster::AuditEvent;
 use hydrascale_core::state::State;

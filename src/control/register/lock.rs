@@ -152,7 +152,7 @@ impl Registration {
 }
 
 /// Verifies a signature as clients do: their check of rotations has no cofactor, and is stricter than
-/// that of the core (ZIP 215). One signature that they refuse would make `lock remove` fail.
+/// the check in the core (ZIP 215). One signature that they refuse would make `lock remove` fail.
 fn is_authentic(signature: &KeySignature) -> bool {
     signature.verify().is_ok()
         && signature.rotations().all(|(key, digest, signature)| {

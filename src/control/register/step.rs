@@ -100,7 +100,7 @@ fn admit(
     request: &RegisterRequest,
     now: Timestamp,
 ) -> Step {
-    // Any text could be an old key of headscale, but none of those is too new for this state.
+    // Any text could be an old key of headscale, but no such key is too new for this state.
     let key = SecretText::parse(SecretKind::PreAuthKey, text).ok();
     let has_prefix = |key: &SecretText| key.expose_secret().len() < text.len();
     let key = key.filter(|key| has_prefix(key) || state.has_secret(key));

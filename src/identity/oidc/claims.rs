@@ -155,7 +155,8 @@ impl Claims {
         }
     }
 
-    /// Returns the values that identify the account in SCIM, without those that its user can choose.
+    /// Returns the values that identify the account in SCIM, without the values that its user can
+    /// choose.
     fn scim_identity(&self) -> ScimIdentity {
         let email = self
             .email

@@ -27,7 +27,7 @@ use super::visit::Visit;
 
 /// Letters of a user code, which form no words and resemble no digits (RFC 8628, section 6.1).
 const LETTERS: &[u8] = b"BCDFGHJKLMNPQRSTVWXZ";
-/// Maximum length of the reported host name, that of a DNS label.
+/// Maximum length of the reported host name: the maximum length of a DNS label.
 const HOST_CHARS_MAX: usize = 63;
 
 #[derive(Deserialize)]

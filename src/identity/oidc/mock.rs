@@ -41,7 +41,8 @@ pub struct MockProvider {
     pub clock: Clock,
 }
 
-/// Account. It is read with the names of `MOCKOIDC_USERS`, and written with those of the claims.
+/// Account. It is read with the names of `MOCKOIDC_USERS`, and written with the names of the
+/// claims.
 #[derive(Clone, Default, Deserialize, Serialize)]
 #[serde(default, rename_all(deserialize = "PascalCase"))]
 pub struct MockUser {

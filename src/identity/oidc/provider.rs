@@ -405,7 +405,8 @@ fn auth_type(found: &Discovered, swaps: bool) -> AuthType {
     }
 }
 
-/// Returns the failure of a refresh if it is other than that of a login with the same answer.
+/// Returns the failure of a refresh if it differs from the failure that the same answer causes in a
+/// login.
 fn refresh_refusal(answer: &StandardErrorResponse<CoreErrorResponseType>) -> Option<Failure> {
     let code = answer.error().as_ref();
     let is_declined = REFRESH_REFUSALS.contains(&code);

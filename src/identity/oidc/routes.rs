@@ -132,7 +132,7 @@ async fn offer_task(mut visit: Visit, uri: Uri) -> Response {
         None => Some(AdminTask::ApproveDevices),
     };
     let Some(task) = task else {
-        return visit.refuse(&Reason::Malformed.because("the link is not that of a login"));
+        return visit.refuse(&Reason::Malformed.because("the link does not belong to a login"));
     };
     let other_account = uri.query() == Some(OTHER_ACCOUNT);
     let page = match visit.sso.is_on() {

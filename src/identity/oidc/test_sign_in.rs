@@ -116,7 +116,7 @@ impl Visit {
             _ => problem_of_account(config, groups),
         };
         let nameless = user.email.is_empty().then_some(
-            "the user gets no e-mail address: it is missing, not verified, or that of another user",
+            "the user gets no e-mail address: it is missing, not verified, or used by another user",
         );
         let role = user.role.as_str_name().trim_start_matches("USER_ROLE_");
         let report = TestReport {

@@ -57,7 +57,8 @@ impl Call {
         ScimError::not_found(self.resource.name(), &format_id(id))
     }
 
-    /// Adds `schemas`, `id` and `meta`. The times are those of the creation and the last change.
+    /// Adds `schemas`, `id` and `meta`. `meta` has the times of the creation and of the last
+    /// change.
     pub(super) fn complete(&self, mut resource: Value, id: u64, times_ms: [i64; 2]) -> Value {
         let (name, id) = (self.resource.name(), format_id(id));
         let [created, modified] = times_ms.map(Timestamp::from_unix_ms);

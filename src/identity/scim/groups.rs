@@ -81,7 +81,7 @@ pub(super) async fn delete(call: &Call, id: u64) -> Result<Response, ScimError> 
     Ok(StatusCode::NO_CONTENT.into_response())
 }
 
-/// Returns the operations that replace every attribute with that of `body`.
+/// Returns the operations that replace every attribute with its value in `body`.
 fn replacements(call: &Call, body: &Map<String, Value>) -> Result<Vec<Operation>, ScimError> {
     let operations = call.resource.attributes().iter().map(|attribute| {
         Ok(Operation {

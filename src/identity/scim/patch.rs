@@ -27,8 +27,8 @@ pub(super) struct Operation {
     pub(super) value: Value,
 }
 
-/// Returns the operations of a request. Those on attributes that are not stored are skipped, so
-/// that they cannot hold back a deactivation in the same request.
+/// Returns the operations of a request. Operations on attributes that are not stored are skipped,
+/// so that they cannot hold back a deactivation in the same request.
 pub(super) fn parse(
     resource: ResourceType,
     body: &Map<String, Value>,

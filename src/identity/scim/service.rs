@@ -234,7 +234,7 @@ async fn dispatch(
     }
 }
 
-/// Responds for the endpoints other than those of users and groups.
+/// Responds for all endpoints except users and groups.
 fn describe(base: &str, method: &Method, endpoint: &str, id: &str) -> Result<Response, ScimError> {
     let select = |documents: Vec<Value>| match documents.iter().find(|it| it["id"] == id) {
         Some(document) => Ok(respond(StatusCode::OK, document)),

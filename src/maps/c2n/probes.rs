@@ -45,7 +45,7 @@ impl Prober {
     pub async fn round(&self) {
         let term = self.cluster.status().term;
         let changes = self.changes().await;
-        // After an election the results may be older than those of the new leader.
+        // After an election the results may be older than the results of the new leader.
         if changes == SetRouterHealth::default() || self.cluster.status().term != term {
             return;
         }

@@ -65,9 +65,9 @@ pub(super) struct StreamContext {
     pub(super) clock: Clock,
     pub(super) feed: Feed,
     pub(super) full_maps: FullMaps,
-    /// Concurrency limit for computing heavy deltas. It is separate from that of full maps: a full
-    /// map keeps its permit while it waits for memory, and a delta that revokes access must not
-    /// wait for that.
+    /// Concurrency limit for computing heavy deltas. It is separate from the limit for full maps: a
+    /// full map keeps its permit while it waits for memory, and a delta that revokes access must
+    /// not wait for that.
     pub(super) delta_compute_limit: ComputeLimit,
     pub(super) metrics: MapMetrics,
     pub(super) keep_alive: KeepAlive,

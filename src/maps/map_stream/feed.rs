@@ -284,7 +284,7 @@ async fn wake_on_change<T>(mut value: watch::Receiver<T>, items: broadcast::Send
 }
 
 /// Computes the next basis and the delta that leads to it. `before` contains the paths of the first
-/// reports, and the next basis those of the second.
+/// reports, and the next basis contains the paths of the second.
 fn compute_delta(
     before: Arc<Basis>,
     (index, mut state): (u64, Arc<State>),

@@ -34,12 +34,12 @@ const FRESH_BYTES_MAX: u32 = 128 * 1024 * 1024;
 /// Budget for frames of slow clients, in bytes: a hundred netmaps of the largest tailnet on slow
 /// links.
 pub(super) const SLOW_BYTES_MAX: u32 = 256 * 1024 * 1024;
-/// Minimum average rate of a slow client, in bytes per second: that of the slowest mobile links. A
-/// client below it never catches up with a large tailnet and occupies memory for nothing.
+/// Minimum average rate of a slow client, in bytes per second: the rate of the slowest mobile
+/// links. A client below it never catches up with a large tailnet and only occupies memory.
 const RATE_MIN: u64 = 4 * 1024;
 /// Additional time for a slow client: a link may be interrupted this long without being slow.
 const RATE_SLACK: Duration = Duration::from_secs(60);
-/// Maximum size of the shared pages of one state, in bytes: those of 100,000 nodes in a few
+/// Maximum size of the shared pages of one state, in bytes: the pages of 100,000 nodes in a few
 /// classes. Further pages are encoded for each viewer.
 const SHARED_BYTES_MAX: usize = 128 * 1024 * 1024;
 

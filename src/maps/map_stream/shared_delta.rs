@@ -69,8 +69,8 @@ impl SharedDelta {
             || (self.delta.is_heavy() && !made())
     }
 
-    /// Returns the frames for a viewer if they are those of its whole group, which needs no lookup
-    /// of its node.
+    /// Returns the frames for a viewer if they are the same for its whole group, which needs no
+    /// lookup of its node.
     pub(super) fn shared_frames(
         &self,
         config: &NetmapConfig,

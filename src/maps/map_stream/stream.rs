@@ -57,7 +57,7 @@ pub(super) struct MapStream {
     /// each stream one pointer, and no list of sent peers is needed.
     basis: Option<Arc<Basis>>,
     service: ServiceState,
-    /// True if the last full map was that of an expired node, which gets no deltas.
+    /// True if the last full map was for an expired node, which gets no deltas.
     is_expired: bool,
     /// True if several clients run with the keys of the node.
     is_duplicated: bool,

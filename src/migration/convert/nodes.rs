@@ -244,7 +244,7 @@ fn make_names_unique(nodes: &mut [Node], report: &mut Report) {
             &node.name
         };
         let name = free_label(base, |label| taken.contains(label));
-        let problem = "the name is that of an older node, or not a DNS label in lower case";
+        let problem = "the name belongs to an older node, or is not a DNS label in lower case";
         report.note(&node.subject(), problem, format!("renamed to {name}"));
         taken.insert(name.clone());
         node.name = name;

@@ -14,7 +14,7 @@ pub(super) fn users(tables: &Tables, report: &mut Report) -> Vec<User> {
     let all_names: BTreeSet<&str> = rows.iter().map(|row| row.text("name")).collect();
     let (mut local_names, mut identities) = (BTreeSet::new(), BTreeSet::new());
     convert_rows(rows, Kind::Users, report, |row, subject, report| {
-        // A shortened name or address could be that of another user in the policy.
+        // A shortened name or address could refer to another user in the policy.
         let mut whole = |column| {
             let text = row.text(column);
             if storable_text(text) == text {
@@ -60,7 +60,7 @@ pub(super) fn users(tables: &Tables, report: &mut Report) -> Vec<User> {
             }
             report.note(
                 subject,
-                "the name is empty or that of an older user",
+                "the name is empty or belongs to an older user",
                 format!("renamed to {name}"),
             );
             user.name = name;

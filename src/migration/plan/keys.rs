@@ -13,7 +13,7 @@ use hydrascale_proto::state::v1::{OauthClientRow, OauthTokenRow, OriginRow};
 use super::planner::{Planner, in_order, origin_name};
 use crate::error::MergeError;
 
-/// Maximum length of a pre-auth key in plaintext; those of headscale have 48 bytes.
+/// Maximum length of a pre-auth key in plaintext; the keys of headscale have 48 bytes.
 const PLAINTEXT_BYTES_MAX: usize = 255;
 
 impl Planner<'_> {

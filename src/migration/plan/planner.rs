@@ -28,7 +28,7 @@ pub(super) struct Planner<'a> {
     pub(super) pass: Report,
     pub(super) needs_second_pass: bool,
     pub(super) is_second_pass: bool,
-    /// IDs in this tailnet by those of the document.
+    /// IDs in this tailnet by the IDs in the document.
     pub(super) user_ids: BTreeMap<u64, UserId>,
     pub(super) key_ids: BTreeMap<u64, u64>,
     /// Effects by the name of the origin.
@@ -212,8 +212,8 @@ pub(super) fn changed<const N: usize>(origin: Option<&OriginRow>, digests: &[u64
     std::array::from_fn(|at| origin.and_then(|it| it.digests.get(at)) != digests.get(at))
 }
 
-/// Sorts objects so that most keep their IDs, which can only grow: first those that exist, then
-/// those whose ID is above `last`, then the others.
+/// Sorts objects so that most keep their IDs, which can only grow: first the existing objects, then
+/// the objects whose ID is above `last`, then the others.
 pub(super) fn in_order<T>(
     objects: &[T],
     last: u64,

@@ -25,8 +25,8 @@ fn subject(user: &User) -> String {
 }
 
 impl Planner<'_> {
-    /// Links users without an origin to existing ones: those from which they were exported, or
-    /// those that were created here with the same identity.
+    /// Links users without an origin to the existing users from which they were exported, or to
+    /// users that were created here with the same identity.
     pub(super) fn link_users(&mut self) -> Result<(), ImportError> {
         let wanted: BTreeSet<String> = self.document.users.iter().map(user_origin).collect();
         let start = origin_name(Kind::Users, "");

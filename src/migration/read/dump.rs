@@ -34,7 +34,7 @@ pub(crate) fn read_plain(input: impl BufRead) -> io::Result<Tables> {
         if let Some((name, table)) = block.take_if(|_| line == "\\.") {
             if Tables::names().any(|it| it == name) && tables.0.insert(name, table).is_some() {
                 return Err(io::Error::other(
-                    "it has several databases or schemas; dump only that of headscale",
+                    "it has several databases or schemas; dump only headscale's database",
                 ));
             }
         } else if let Some((_, table)) = &mut block {

@@ -102,7 +102,11 @@ async fn each_claim_of_the_id_token_is_checked() {
         (json!({"iss": "https://x.example"}), 403, "not be verified"),
         (json!({"nonce": "other"}), 403, "not be verified"),
         (json!({"nonce": null}), 403, "not be verified"),
-        (json!({"sub": "not that of userinfo"}), 503, "an error"),
+        (
+            json!({"sub": "not the subject of userinfo"}),
+            503,
+            "an error",
+        ),
         (json!({"iat": NOW + 121}), 403, "clocks"),
         (json!({"exp": NOW - 121}), 403, "clocks"),
         (json!({"iat": NOW + 120}), 303, ""),

@@ -218,7 +218,7 @@ mod tests {
     fn a_websocket_is_accepted_with_its_subprotocol() {
         let asked = "GET /derp HTTP/1.1\r\nUpgrade: websocket\r\nConnection: Upgrade\r\n\
                      Sec-WebSocket-Protocol: derp\r\nOrigin: https://elsewhere.example";
-        // Key and response are those of RFC 6455 §1.3.
+        // Key and response are the example in RFC 6455 §1.3.
         let key = "Sec-WebSocket-Key: dGhlIHNhbXBsZSBub25jZQ==";
         assert_eq!(
             ask(&format!("{asked}\r\nSec-WebSocket-Version: 13\r\n{key}")),

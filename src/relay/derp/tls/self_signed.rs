@@ -81,7 +81,7 @@ fn generate(names: &[String], now: Timestamp) -> Result<Zeroizing<Vec<u8>>, rcge
     params.distinguished_name = subject;
     let now =
         OffsetDateTime::from_unix_timestamp(seconds(now)).unwrap_or(OffsetDateTime::UNIX_EPOCH);
-    // The clock of this host may be ahead, and those of clients behind.
+    // The clock of this host may be ahead, and the clocks of clients behind.
     params.not_before = OffsetDateTime::UNIX_EPOCH;
     params.not_after = now + Duration::days(CERTIFICATE_DAYS);
     let certificate = params.self_signed(&key)?;
