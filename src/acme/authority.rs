@@ -90,7 +90,7 @@ impl Authority<'_> {
             url, encrypted_key, ..
         } = progress.order.clone().unwrap_or_default();
         let mut order = self.account(progress).await?.order(url).await?;
-        let is_old = plan::order_age(progress, (self.clock)()) >= plan::ORDER_LIFE;
+        let is_old = plan::order_age(progress, (self.clock)()) >= plan::ORDER_LIFETIME;
         match order.state().status {
             OrderStatus::Invalid => Err(Failure::of_order(invalid_because(&mut order).await)),
             OrderStatus::Valid => {
@@ -161,7 +161,10 @@ impl Authority<'_> {
     }
 
     /// Follows the authority's renewal information, if it has any.
-    pub(super) async fn ask_window(&self, progress: &mut AcmeProgress) -> Result<(), Failure> {
+    pub(super) async fn fetch_renewal_window(
+        &self,
+        progress: &mut AcmeProgress,
+    ) -> Result<(), Failure> {
         let account = self.account(progress).await?;
         let id = progress.certificate.as_ref().and_then(identifier);
         let Some((certificate, id)) = progress.certificate.as_mut().zip(id) else {
@@ -178,7 +181,7 @@ impl Authority<'_> {
             start_ms: window.start.unix_timestamp() * 1000,
             end_ms: window.end.unix_timestamp() * 1000,
         };
-        plan::follow_window(certificate, window, rand::random());
+        plan::apply_renewal_window(certificate, window, rand::random());
         Ok(())
     }
 

@@ -120,7 +120,7 @@ impl Driver {
             self.commit(state, progress).await;
         } else if step == Some(Step::ContinueOrder) {
             let pause = self
-                .demanded_delay()
+                .retry_after_delay()
                 .max(plan::order_age(&progress, (self.clock)()) / 60);
             sleep(pause.clamp(POLL_MIN, POLL_MAX)).await;
         }
@@ -145,7 +145,7 @@ impl Driver {
             Step::CreateAccount => authority.create_account(progress).await,
             Step::CreateOrder => authority.create_order(progress).await,
             Step::ContinueOrder => authority.continue_order(progress).await,
-            Step::AskRenewalWindow => authority.ask_window(progress).await,
+            Step::AskRenewalWindow => authority.fetch_renewal_window(progress).await,
             Step::WithdrawChallenge => match authority
                 .provider
                 .zip(withdrawn.as_ref().and_then(txt_record))
@@ -163,7 +163,7 @@ impl Driver {
         result: Result<(), Failure>,
         progress: &mut AcmeProgress,
     ) {
-        let (now, demanded) = ((self.clock)(), self.demanded_delay());
+        let (now, demanded) = ((self.clock)(), self.retry_after_delay());
         self.metrics.failures.inc_by(result.is_err().into());
         if step == Step::AskRenewalWindow {
             self.ask_window_at =
@@ -213,10 +213,10 @@ impl Driver {
         }
     }
 
-    fn demanded_delay(&self) -> Duration {
+    fn retry_after_delay(&self) -> Duration {
         self.transport
             .as_ref()
-            .map_or(Duration::ZERO, Transport::demanded_delay)
+            .map_or(Duration::ZERO, Transport::retry_after_delay)
     }
 }
 

@@ -8,12 +8,12 @@ use hydrascale_raft::chain;
 #[derive(Debug)]
 pub(super) struct Failure {
     pub(super) text: String,
-    pub(super) loss: Loss,
+    pub(super) invalidated: Invalidated,
 }
 
 /// Stored data that a failure has made useless.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Loss {
+pub(super) enum Invalidated {
     Nothing,
     Order,
     /// The account with its order.
@@ -25,7 +25,7 @@ impl Failure {
     pub(super) fn new(text: impl Into<String>) -> Self {
         Self {
             text: text.into(),
-            loss: Loss::Nothing,
+            invalidated: Invalidated::Nothing,
         }
     }
 
@@ -33,7 +33,7 @@ impl Failure {
     pub(super) fn of_order(text: impl Into<String>) -> Self {
         Self {
             text: text.into(),
-            loss: Loss::Order,
+            invalidated: Invalidated::Order,
         }
     }
 }
@@ -44,14 +44,14 @@ impl<E: Error + 'static> From<E> for Failure {
         let Some(instant_acme::Error::Api(problem)) = error.downcast_ref() else {
             return Self::new(chain(error));
         };
-        let loss = match (problem.r#type.as_deref(), problem.status) {
-            (Some("urn:ietf:params:acme:error:accountDoesNotExist"), _) => Loss::Account,
-            (_, Some(404)) => Loss::Order,
-            _ => Loss::Nothing,
+        let invalidated = match (problem.r#type.as_deref(), problem.status) {
+            (Some("urn:ietf:params:acme:error:accountDoesNotExist"), _) => Invalidated::Account,
+            (_, Some(404)) => Invalidated::Order,
+            _ => Invalidated::Nothing,
         };
         Self {
             text: format!("the authority answers with {problem}"),
-            loss,
+            invalidated,
         }
     }
 }

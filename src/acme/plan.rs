@@ -7,7 +7,7 @@ use hydrascale_proto::state::v1::{
     AcmeCertificate, AcmeFailure, AcmeProgress, AcmeSettings, AcmeWindow,
 };
 
-use super::failure::{Failure, Loss};
+use super::failure::{Failure, Invalidated};
 
 /// Delay after the first failure, doubled for each further one.
 const RETRY: Duration = Duration::from_secs(5);
@@ -16,7 +16,7 @@ const RETRY_ORDER: Duration = Duration::from_mins(2);
 /// Maximum delay. It leaves 48 attempts for a certificate of six days.
 const RETRY_MAX: Duration = Duration::from_hours(1);
 /// Age at which an order is given up if it fails or still waits. An order usually takes seconds.
-pub(super) const ORDER_LIFE: Duration = Duration::from_hours(6);
+pub(super) const ORDER_LIFETIME: Duration = Duration::from_hours(6);
 /// Maximum length of the text of a failure, in characters. It quotes the authority.
 const TEXT_CHARS_MAX: usize = 512;
 
@@ -118,7 +118,11 @@ pub(super) fn complete(progress: &mut AcmeProgress, mut certificate: AcmeCertifi
 }
 
 /// Moves the renewal into a window that the authority suggests. `random` is at least 0 and below 1.
-pub(super) fn follow_window(certificate: &mut AcmeCertificate, window: AcmeWindow, random: f64) {
+pub(super) fn apply_renewal_window(
+    certificate: &mut AcmeCertificate,
+    window: AcmeWindow,
+    random: f64,
+) {
     if certificate.window == Some(window) {
         return;
     }
@@ -149,9 +153,12 @@ pub(super) fn fail(
     demanded: Duration,
     now: Timestamp,
 ) {
-    let ends_order = failure.loss != Loss::Nothing || order_age(progress, now) >= ORDER_LIFE;
+    let ends_order =
+        failure.invalidated != Invalidated::Nothing || order_age(progress, now) >= ORDER_LIFETIME;
     let ended = progress.order.take_if(|_| ends_order);
-    progress.account.take_if(|_| failure.loss == Loss::Account);
+    progress
+        .account
+        .take_if(|_| failure.invalidated == Invalidated::Account);
     let earlier = progress.failure.as_ref().map_or(0, |it| it.count);
     let first = if ended.is_some() { RETRY_ORDER } else { RETRY };
     let delay = first.saturating_mul(2_u32.saturating_pow(earlier));

@@ -57,7 +57,7 @@ impl Transport {
     }
 
     /// Returns the delay that the last response demands.
-    pub(super) fn demanded_delay(&self) -> Duration {
+    pub(super) fn retry_after_delay(&self) -> Duration {
         self.demanded.lock().unwrap_or_default()
     }
 
@@ -81,7 +81,7 @@ impl Transport {
             .headers
             .get(RETRY_AFTER)
             .and_then(|it| it.to_str().ok());
-        let delay = demanded_delay(parts.status, header.unwrap_or_default(), (self.clock)());
+        let delay = retry_after_delay(parts.status, header.unwrap_or_default(), (self.clock)());
         *self.demanded.lock() = Some(delay);
         // The library refuses renewal information without this header.
         parts.headers.insert(RETRY_AFTER, delay.as_secs().into());
@@ -130,7 +130,7 @@ fn fields(body: &[u8]) -> Option<Value> {
     }
 }
 
-fn demanded_delay(status: StatusCode, retry_after: &str, now: Timestamp) -> Duration {
+fn retry_after_delay(status: StatusCode, retry_after: &str, now: Timestamp) -> Duration {
     let delay = if let Ok(seconds) = retry_after.parse() {
         Duration::from_secs(seconds)
     } else if let Ok(date) = OffsetDateTime::parse(retry_after, &Rfc2822) {
@@ -167,7 +167,7 @@ mod tests {
             (429, "", 3600),
             (500, "soon", 0),
         ] {
-            let delay = demanded_delay(StatusCode::from_u16(status).unwrap(), header, now);
+            let delay = retry_after_delay(StatusCode::from_u16(status).unwrap(), header, now);
             assert_eq!(delay.as_secs(), seconds, "{header}");
         }
     }

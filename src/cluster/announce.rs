@@ -278,7 +278,7 @@ mod tests {
     use super::*;
     use crate::plain_tailnet;
 
-    const PATIENCE: Duration = Duration::from_secs(10);
+    const WAIT_TIMEOUT: Duration = Duration::from_secs(10);
 
     /// Returns the certificate pins in the DERP map.
     fn pins(cluster: &Cluster) -> Vec<String> {
@@ -294,7 +294,7 @@ mod tests {
                 changes.recv().await.unwrap();
             }
         };
-        let waited = tokio::time::timeout(PATIENCE, wait).await;
+        let waited = tokio::time::timeout(WAIT_TIMEOUT, wait).await;
         assert!(waited.is_ok(), "{:?} instead of {pin}", pins(cluster));
     }
 
@@ -336,7 +336,7 @@ mod tests {
             up: up(6),
         };
         let answer = announce_in(&cluster, announcement, &mut tasks);
-        let refused = tokio::time::timeout(PATIENCE, answer).await.unwrap();
+        let refused = tokio::time::timeout(WAIT_TIMEOUT, answer).await.unwrap();
         let text = refused.unwrap().to_string();
         assert!(text.contains("is an old copy"), "{text}");
         tasks.join_next().await.unwrap().unwrap();
@@ -381,7 +381,7 @@ mod tests {
                 changes.recv().await.unwrap();
             }
         };
-        let waited = tokio::time::timeout(PATIENCE, changed).await;
+        let waited = tokio::time::timeout(WAIT_TIMEOUT, changed).await;
         assert!(waited.is_ok(), "{:?}", committed());
     }
 
@@ -410,10 +410,10 @@ mod tests {
         let (wanted, mut tasks) = (Reloadable::from(with_notice("first")), JoinSet::new());
         let pin = watch::channel(None).1;
         let _answer = spawn_announcer(cluster.clone(), wanted.clone(), pin, &mut tasks);
-        sleep(PATIENCE).await;
+        sleep(WAIT_TIMEOUT).await;
         assert_eq!(stored(), None);
         cluster.finalize_upgrade().await.unwrap();
-        sleep(PATIENCE).await;
+        sleep(WAIT_TIMEOUT).await;
         assert_eq!(stored(), wanted.get().up.config);
 
         let mut settings = plain_tailnet().settings;
@@ -421,7 +421,7 @@ mod tests {
         let of_another_replica = Op::UpdateSettings(pb::UpdateSettings { settings });
         cluster.propose(of_another_replica).await.unwrap();
         wanted.set(with_notice("second"));
-        sleep(PATIENCE).await;
+        sleep(WAIT_TIMEOUT).await;
         assert_eq!(stored(), wanted.get().up.config);
         assert!(cluster.state().node_expiry().is_some());
     }

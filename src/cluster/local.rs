@@ -267,8 +267,8 @@ impl LocalControl {
     }
 
     /// While `discard` is true, applies commands without returning an outcome to their proposers.
-    pub fn set_forgetful(&self, forgetful: bool) {
-        self.log.lock().loses_outcomes = forgetful;
+    pub fn set_discard_outcomes(&self, discard: bool) {
+        self.log.lock().loses_outcomes = discard;
     }
 
     /// Advances the log's clock.

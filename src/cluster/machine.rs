@@ -46,7 +46,7 @@ pub enum AppliedChange {
 
 /// State of the tailnet, driven by the replicated state machine.
 pub struct Machine {
-    working: Mutex<Working>,
+    working: Mutex<WorkingState>,
     published: ArcSwap<Published>,
     changes: broadcast::Sender<Arc<Applied>>,
     /// Index of the published state; entries that change nothing advance it, too.
@@ -60,7 +60,7 @@ struct Published {
     state: Arc<State>,
 }
 
-struct Working {
+struct WorkingState {
     state: State,
     change: Change,
     reset: bool,
@@ -82,7 +82,7 @@ impl Machine {
                 changed: 0,
                 state: Arc::new(state.clone()),
             }),
-            working: Mutex::new(Working {
+            working: Mutex::new(WorkingState {
                 state,
                 change: Change::default(),
                 reset: false,
@@ -128,7 +128,7 @@ impl StateMachine for Machine {
     ) -> Result<(), MachineError> {
         let state = load(rows)?;
         let mut working = self.working.lock();
-        *working = Working {
+        *working = WorkingState {
             state,
             change: Change::default(),
             reset: true,
@@ -241,7 +241,7 @@ mod tests {
     use super::*;
     use hydrascale_config::telemetry::testing::Exports;
 
-    const PATIENCE: Duration = Duration::from_secs(10);
+    const WAIT_TIMEOUT: Duration = Duration::from_secs(10);
 
     #[test]
     fn applying_a_command_exports_a_span() {
@@ -267,7 +267,7 @@ mod tests {
             .unwrap();
         let mut changes = cluster.subscribe();
         let index = cluster.applied_index() + 1;
-        let reached = timeout(PATIENCE, cluster.wait_applied(index));
+        let reached = timeout(WAIT_TIMEOUT, cluster.wait_applied(index));
         let (reached, _) = tokio::join!(reached, cluster.propose(Op::Tick(pb::Tick {})));
         assert!(reached.is_ok(), "stopped at {}", cluster.applied_index());
         assert!(

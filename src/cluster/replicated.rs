@@ -63,18 +63,18 @@ impl Consensus for Replica {
         ttl: Duration,
         replaces: Option<ReplicaId>,
     ) -> BoxFuture<'_, Result<String, ProposeError>> {
-        administered(async move {
+        map_admin_error(async move {
             let token = Self::create_join_token(self, ttl, replaces).await?;
             Ok(token.to_string())
         })
     }
 
     fn join_tokens(&self) -> BoxFuture<'_, Result<Vec<JoinTokenStatus>, ProposeError>> {
-        administered(Self::join_tokens(self))
+        map_admin_error(Self::join_tokens(self))
     }
 
     fn revoke_join_token(&self, id: String) -> BoxFuture<'_, Result<(), ProposeError>> {
-        administered(async move { Self::revoke_join_token(self, &id).await })
+        map_admin_error(async move { Self::revoke_join_token(self, &id).await })
     }
 
     fn change_member(
@@ -82,7 +82,7 @@ impl Consensus for Replica {
         change: MemberChange,
         expected: Option<u64>,
     ) -> BoxFuture<'_, Result<ReplicaId, ProposeError>> {
-        administered(async move {
+        map_admin_error(async move {
             match change {
                 MemberChange::Remove(id) => self.remove_member(id, expected).await?,
                 MemberChange::Promote(id) => self.set_voting(id, true, expected).await?,
@@ -111,7 +111,7 @@ impl Consensus for Replica {
     }
 
     fn plan_sealing(&self, seal: bool) -> BoxFuture<'_, Result<SealingPlan, ProposeError>> {
-        administered(async move {
+        map_admin_error(async move {
             Ok(SealingPlan {
                 key: Self::plan_sealing(self, seal).await?,
                 keys: self.keyring().keys(),
@@ -120,24 +120,24 @@ impl Consensus for Replica {
     }
 
     fn reseal_authority(&self, key: Option<KeyId>) -> BoxFuture<'_, Result<(), ProposeError>> {
-        administered(Self::reseal_authority(self, key))
+        map_admin_error(Self::reseal_authority(self, key))
     }
 
     fn renew_certificates(&self, of: Option<ReplicaId>) -> BoxFuture<'_, Result<(), ProposeError>> {
-        administered(async move { Self::renew_certificates(self, of.as_slice()).await })
+        map_admin_error(async move { Self::renew_certificates(self, of.as_slice()).await })
     }
 
     fn rotate_authority(&self, replaces: Vec<u8>) -> BoxFuture<'_, Result<(), ProposeError>> {
-        administered(async move { Self::rotate_authority(self, &replaces).await })
+        map_admin_error(async move { Self::rotate_authority(self, &replaces).await })
     }
 
     fn raise_level(&self) -> BoxFuture<'_, Result<u32, ProposeError>> {
-        administered(Self::raise_level(self))
+        map_admin_error(Self::raise_level(self))
     }
 }
 
 /// Converts the error of an administrative request.
-fn administered<'a, T: 'a>(
+fn map_admin_error<'a, T: 'a>(
     request: impl Future<Output = Result<T, AdminError>> + Send + 'a,
 ) -> BoxFuture<'a, Result<T, ProposeError>> {
     request

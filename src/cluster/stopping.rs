@@ -13,13 +13,13 @@ use super::handle::Cluster;
 
 impl Cluster {
     /// Announces that this replica is stopping, so that nodes choose another home relay, and waits
-    /// until no online node uses this one: at most `patience`, and not at all if no other replica
-    /// accepts clients.
-    pub async fn move_home_nodes(&self, patience: Duration) {
+    /// until no online node uses this one: at most `grace_period`, and not at all if no other
+    /// replica accepts clients.
+    pub async fn move_home_nodes(&self, grace_period: Duration) {
         let me = self.replica_id();
         if self.has_other_serving_replica(me) {
             // Nodes that remain after the timeout have no other relay or do not react.
-            let _ = timeout(patience, self.announce_stop_and_wait(me)).await;
+            let _ = timeout(grace_period, self.announce_stop_and_wait(me)).await;
         }
     }
 

@@ -72,7 +72,7 @@ pub(super) async fn import(
             context
                 .out
                 .note(&format!("notice: the report is for a new cluster: {error}"));
-            hydrascale_migration::rehearse(&document, config.as_ref(), Clock::system().now())?
+            hydrascale_migration::dry_run(&document, config.as_ref(), Clock::system().now())?
         }
         Err(error) => bail!(
             "nothing was imported: {error}; the first `serve` with headscale's configuration \

@@ -50,11 +50,11 @@ impl AcmeConfig {
         let challenge_type = reader
             .parse(CHALLENGE_TYPE, parse_challenge_type)
             .unwrap_or_default();
-        let hostname = usable(reader, HOSTNAME, parse_hostname(&hostname?))?;
+        let hostname = value_or_report(reader, HOSTNAME, parse_hostname(&hostname?))?;
         let url = url.unwrap_or_else(|| LetsEncrypt::Production.url().to_owned());
         let mut settings = AcmeSettings {
             hostname,
-            directory_url: usable(reader, "acme_url", parse_url(url))?,
+            directory_url: value_or_report(reader, "acme_url", parse_url(url))?,
             email: email.unwrap_or_default(),
             profile: profile.unwrap_or_default(),
             challenge_type: challenge_type.into(),
@@ -63,7 +63,7 @@ impl AcmeConfig {
         let listen = match challenge_type {
             AcmeChallengeType::Http => {
                 let parsed = parse_listen_addr(listen.as_deref().unwrap_or(":http"));
-                Some(usable(reader, LISTEN, parsed)?)
+                Some(value_or_report(reader, LISTEN, parsed)?)
             }
             AcmeChallengeType::TlsAlpn => None,
             AcmeChallengeType::Dns => {
@@ -93,7 +93,11 @@ fn text(reader: &mut Reader<'_>, key: &str) -> Option<String> {
     Some(text).filter(|text| !text.is_empty())
 }
 
-fn usable<T>(reader: &mut Reader<'_>, key: &str, parsed: Result<T, impl Display>) -> Option<T> {
+fn value_or_report<T>(
+    reader: &mut Reader<'_>,
+    key: &str,
+    parsed: Result<T, impl Display>,
+) -> Option<T> {
     if let Err(problem) = &parsed {
         reader.unsupported(format!(
             "{key}: {problem}; this replica gets no certificate, so clients of an https server_url \

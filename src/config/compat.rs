@@ -112,7 +112,7 @@ const TUNING_KEYS: &[&str] = &[
 
 /// Unsupported keys and groups without which users lose access or names, and the next step. They
 /// prevent the creation of a new cluster.
-const COSTLY: [(&str, &str); 2] = [
+const BLOCKING_KEYS: [(&str, &str); 2] = [
     ("dns_config.use_username_in_magic_dns", USER_NAMES_IN_DNS),
     ("dns.use_username_in_magic_dns", USER_NAMES_IN_DNS),
 ];
@@ -128,8 +128,8 @@ pub(super) fn newer_name(older: &str) -> Option<&'static str> {
     renamed().find(|pair| pair.1 == older).map(|pair| pair.0)
 }
 
-pub(super) fn is_costly(key: &str) -> bool {
-    COSTLY.iter().any(|(costly, _)| *costly == key)
+pub(super) fn is_blocking_key(key: &str) -> bool {
+    BLOCKING_KEYS.iter().any(|(blocking, _)| *blocking == key)
 }
 
 /// Accepts the key names of headscale 0.22 and adds a notice for each.
@@ -185,10 +185,10 @@ pub(super) fn check_ignored(reader: &mut Reader<'_>) {
 }
 
 /// Reports a key or group without effect: as a notice, or as unsupported if it is on and listed in
-/// [`COSTLY`].
+/// [`BLOCKING_KEYS`].
 fn report(reader: &mut Reader<'_>, name: &str, is_on: bool, text: String) {
-    let costly = COSTLY.iter().find(|(costly, _)| *costly == name);
-    match costly.filter(|_| is_on) {
+    let blocking = BLOCKING_KEYS.iter().find(|(blocking, _)| *blocking == name);
+    match blocking.filter(|_| is_on) {
         Some((_, next)) => reader.unsupported(format!("{text}; {next}")),
         None => reader.notice(text),
     }

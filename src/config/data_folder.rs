@@ -46,8 +46,8 @@ pub(super) fn read(
     // The systemd unit makes all other folders read-only.
     let is_unit = reader.environment().variable("STATE_DIRECTORY") == Some(DEFAULT);
     match choose(
-        (default, look(default)),
-        (beside.as_path(), look(&beside)),
+        (default, inspect(default)),
+        (beside.as_path(), inspect(&beside)),
         explicit || is_unit,
     ) {
         Ok(chosen) => chosen.to_owned(),
@@ -58,7 +58,7 @@ pub(super) fn read(
     }
 }
 
-fn look(folder: &Path) -> Content {
+fn inspect(folder: &Path) -> Content {
     match Replica::is_initialised(folder) {
         Ok(true) => Content::Replica,
         Ok(false) => Content::Nothing,

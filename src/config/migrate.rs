@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use super::Config;
-use super::compat::{REMOVED, is_costly, renamed};
+use super::compat::{REMOVED, is_blocking_key, renamed};
 use super::editor::{Editor, NotBlockStyle};
 use super::error::ConfigErrors;
 use super::file::Environment;
@@ -97,7 +97,7 @@ impl File {
             let Some(value) = self.editor.value(key) else {
                 continue;
             };
-            if !(is_costly(key) && value == Value::Scalar("true".to_owned())) {
+            if !(is_blocking_key(key) && value == Value::Scalar("true".to_owned())) {
                 self.disable(key, &format!("no effect: {why}"))?;
             }
         }

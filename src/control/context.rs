@@ -40,7 +40,7 @@ struct Inner {
     login_limiter: LoginLimiter,
     ssh_check_limiter: LoginLimiter,
     source_limiter: SourceLimiter,
-    stranger_limiter: SourceLimiter,
+    unknown_source_limiter: SourceLimiter,
     tls_pacer: Pacer,
     noise_pacer: Pacer,
     large_bodies: Semaphore,
@@ -69,7 +69,7 @@ impl Control {
             login_limiter: LoginLimiter::new(),
             ssh_check_limiter: LoginLimiter::new(),
             source_limiter: SourceLimiter::new(metrics.clone()),
-            stranger_limiter: SourceLimiter::of_strangers(metrics.clone()),
+            unknown_source_limiter: SourceLimiter::of_unknown_sources(metrics.clone()),
             tls_pacer: Pacer::default(),
             noise_pacer: Pacer::default(),
             large_bodies: Semaphore::new(limits::LARGE_BODIES_MAX),
@@ -167,7 +167,7 @@ impl Control {
         if is_preferred {
             &self.inner.source_limiter
         } else {
-            &self.inner.stranger_limiter
+            &self.inner.unknown_source_limiter
         }
     }
 
@@ -222,7 +222,7 @@ impl Control {
 
     /// Returns true if clients should use another replica while this one cannot confirm that it is
     /// current: a leader was active within this time, and another replica is reachable.
-    pub(super) fn others_serve_better(&self, within: Duration) -> bool {
+    pub(super) fn prefers_other_replicas(&self, within: Duration) -> bool {
         let status = self.inner.cluster.status();
         let heard = Duration::from_millis(status.leaderless_ms) < within;
         let me = status.replica_id;

@@ -122,7 +122,8 @@ async fn drive<T: AsyncRead + AsyncWrite + Unpin>(
     mut connection: Connection<T>,
 ) -> SessionEnd {
     let mut work = Work::new();
-    let silent = keep_alive::until_silent(connection.ping_pong(), session.progress.clone());
+    let silent =
+        keep_alive::wait_for_ping_timeout(connection.ping_pong(), session.progress.clone());
     work.push(Box::pin(silent.map(|()| Event::Silent)));
     work.push(Box::pin(leave(Arc::clone(session))));
     let wakeups = Wakeups::new();

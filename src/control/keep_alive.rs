@@ -36,7 +36,7 @@ impl Progress {
 ///
 /// The first ping follows after a random part of the interval, so that clients that connected
 /// together are pinged at different times.
-pub(super) async fn until_silent(pings: Option<PingPong>, progress: Progress) {
+pub(super) async fn wait_for_ping_timeout(pings: Option<PingPong>, progress: Progress) {
     let Some(mut pings) = pings else {
         return std::future::pending().await;
     };
@@ -84,7 +84,7 @@ mod tests {
                 taken.note();
             }
         });
-        until_silent(pings, progress).await;
+        wait_for_ping_timeout(pings, progress).await;
         let silent = start.elapsed();
         assert!(
             silent >= 10 * TIMEOUT && silent <= 13 * TIMEOUT,

@@ -69,17 +69,17 @@ pub const SOURCE_LOGINS_PER_SECOND: u32 = 2;
 pub const SOURCE_LOGINS_BURST: u32 = 50;
 /// Time between two logins from a source that is not preferred: an attacker needs 600 addresses to
 /// use up the limit of the replica.
-pub const STRANGER_LOGIN_INTERVAL: Duration = Duration::from_secs(30);
+pub const UNKNOWN_SOURCE_LOGIN_INTERVAL: Duration = Duration::from_secs(30);
 /// Burst of logins from such a source. The first one that succeeds makes it preferred.
-pub const STRANGER_LOGINS_BURST: u32 = 10;
+pub const UNKNOWN_SOURCE_LOGINS_BURST: u32 = 10;
 /// Maximum number of sources that are tracked until their burst is available again, at some tens of
 /// bytes each. With more sources, only the limit of the replica applies.
 pub const LOGIN_SOURCES_MAX: usize = 4096;
 /// Requests about SSH logins per second and session: each waits for the cluster.
-pub const SSH_ASKS_PER_SECOND: u32 = 5;
+pub const SSH_REQUESTS_PER_SECOND: u32 = 5;
 /// Burst of requests about SSH logins from one session after an idle time: a script, or all logins
 /// that waited at a replica that has failed.
-pub const SSH_ASKS_BURST: u32 = 100;
+pub const SSH_REQUESTS_BURST: u32 = 100;
 /// Identity tokens, updates of device attributes and sign-ins to the web client per second and
 /// node: each costs an RSA signature or a write.
 pub const IDENTITY_REQUESTS_PER_SECOND: u32 = 2;

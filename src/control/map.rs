@@ -95,7 +95,7 @@ pub(super) async fn handle(
     }
     // Before the report is compared and stamped: a lagging replica compares it with outdated
     // values, and stamps it as older than the node's move to this replica.
-    let stale = !pass_barrier(session).await?;
+    let stale = !wait_for_read_barrier(session).await?;
     // A report is accepted at any time: open streams need the paths in it.
     if !is_report {
         session.refuse_if_too_stale()?;
@@ -228,7 +228,7 @@ fn storable_hostinfo(session: &Session, body: &[u8]) -> Bytes {
 /// # Errors
 /// Returns the response to send instead if a leader is active and this replica lags behind it:
 /// other replicas serve better.
-async fn pass_barrier(session: &Session) -> Result<bool, Reply> {
+async fn wait_for_read_barrier(session: &Session) -> Result<bool, Reply> {
     let control = &session.control;
     let fresh = timeout(BARRIER_TIMEOUT, control.cluster().linearizable()).await;
     let reason = match fresh {
@@ -237,7 +237,7 @@ async fn pass_barrier(session: &Session) -> Result<bool, Reply> {
         Err(_) => "this replica did not catch up in time".to_owned(),
     };
     control.metrics().limit_hit(Limit::Barrier);
-    if control.others_serve_better(BARRIER_TIMEOUT) {
+    if control.prefers_other_replicas(BARRIER_TIMEOUT) {
         return Err(Reply::text(StatusCode::SERVICE_UNAVAILABLE, reason));
     }
     tracing::debug!(reason, "map stream started from a stale state");

@@ -58,7 +58,7 @@ pub enum Limit {
     DeviceAttributes,
     /// `LOGIN_SOURCES_MAX`
     LoginSources,
-    /// `SSH_ASKS_PER_SECOND`
+    /// `SSH_REQUESTS_PER_SECOND`
     SshAsks,
     /// `BARRIER_TIMEOUT`
     Barrier,

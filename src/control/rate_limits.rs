@@ -11,8 +11,8 @@ use hydrascale_core::types::NodeId;
 use super::limits::{
     IDENTITY_REQUESTS_BURST, IDENTITY_REQUESTS_PER_SECOND, LOGIN_SOURCES_MAX, LOGINS_BURST,
     LOGINS_PER_SECOND, NODE_CHANGES_BURST, NODE_CHANGES_PER_SECOND, SOURCE_LOGINS_BURST,
-    SOURCE_LOGINS_PER_SECOND, SSH_ASKS_BURST, SSH_ASKS_PER_SECOND, STRANGER_LOGIN_INTERVAL,
-    STRANGER_LOGINS_BURST,
+    SOURCE_LOGINS_PER_SECOND, SSH_REQUESTS_BURST, SSH_REQUESTS_PER_SECOND,
+    UNKNOWN_SOURCE_LOGIN_INTERVAL, UNKNOWN_SOURCE_LOGINS_BURST,
 };
 use super::metrics::{ControlMetrics, Limit};
 
@@ -33,8 +33,9 @@ impl LoginLimiter {
     /// Creates the limiter for the requests of one session about SSH logins.
     pub(super) fn of_session() -> Self {
         const RATE: NonZeroU32 =
-            NonZeroU32::new(SSH_ASKS_PER_SECOND).expect("the rate is not zero");
-        const BURST: NonZeroU32 = NonZeroU32::new(SSH_ASKS_BURST).expect("the burst is not zero");
+            NonZeroU32::new(SSH_REQUESTS_PER_SECOND).expect("the rate is not zero");
+        const BURST: NonZeroU32 =
+            NonZeroU32::new(SSH_REQUESTS_BURST).expect("the burst is not zero");
         Self::with(RATE, BURST)
     }
 
@@ -101,10 +102,11 @@ pub(super) struct SourceLimiter {
 
 impl SourceLimiter {
     /// Creates the limiter for sources that are not preferred.
-    pub(super) fn of_strangers(metrics: ControlMetrics) -> Self {
+    pub(super) fn of_unknown_sources(metrics: ControlMetrics) -> Self {
         const BURST: NonZeroU32 =
-            NonZeroU32::new(STRANGER_LOGINS_BURST).expect("the burst is not zero");
-        let quota = Quota::with_period(STRANGER_LOGIN_INTERVAL).expect("the interval is not zero");
+            NonZeroU32::new(UNKNOWN_SOURCE_LOGINS_BURST).expect("the burst is not zero");
+        let quota =
+            Quota::with_period(UNKNOWN_SOURCE_LOGIN_INTERVAL).expect("the interval is not zero");
         Self {
             limiter: RateLimiter::keyed(quota.allow_burst(BURST)),
             metrics,
@@ -126,7 +128,7 @@ impl SourceLimiter {
     /// Takes one login if the source is known; returns the seconds until one is available as the
     /// error.
     pub(super) fn check(&self, source: Option<Source>) -> Result<(), u32> {
-        let Some(source) = source.filter(|_| self.has_room()) else {
+        let Some(source) = source.filter(|_| self.has_capacity()) else {
             return Ok(());
         };
         self.limiter.check_key(&source.site()).map_err(|not_until| {
@@ -138,16 +140,16 @@ impl SourceLimiter {
 
     /// Returns true if another source can be tracked. Otherwise only the limit of the replica
     /// applies.
-    fn has_room(&self) -> bool {
+    fn has_capacity(&self) -> bool {
         if self.limiter.len() < LOGIN_SOURCES_MAX {
             return true;
         }
         self.limiter.retain_recent();
-        let has_room = self.limiter.len() < LOGIN_SOURCES_MAX;
-        if !has_room {
+        let has_capacity = self.limiter.len() < LOGIN_SOURCES_MAX;
+        if !has_capacity {
             self.metrics.limit_hit(Limit::LoginSources);
         }
-        has_room
+        has_capacity
     }
 }
 
@@ -192,10 +194,10 @@ mod tests {
 
     #[test]
     fn the_networks_of_one_ipv6_site_do_not_use_up_the_logins_of_the_replica() {
-        let limiter = SourceLimiter::of_strangers(ControlMetrics::default());
+        let limiter = SourceLimiter::of_unknown_sources(ControlMetrics::default());
         let network = |number| std::net::IpAddr::from([0x2001, 0xdb8, 1, number, 0, 0, 0, 1]);
         let passed = (0..256).filter(|it| limiter.check(Some(network(*it).into())).is_ok());
-        assert_eq!(passed.count(), STRANGER_LOGINS_BURST as usize);
+        assert_eq!(passed.count(), UNKNOWN_SOURCE_LOGINS_BURST as usize);
     }
 
     #[test]

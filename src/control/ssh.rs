@@ -113,7 +113,7 @@ impl Handler<'_> {
         let is_fresh = matches!(fresh, Ok(Ok(_)));
         if !is_fresh {
             control.metrics().limit_hit(Limit::Barrier);
-            if control.others_serve_better(BARRIER_TIMEOUT) {
+            if control.prefers_other_replicas(BARRIER_TIMEOUT) {
                 return Err(Reply::unavailable("this replica did not catch up in time"));
             }
         }

@@ -36,7 +36,7 @@ use hydrascale_net::clock::Clock;
 use hydrascale_net::version::VersionInfo;
 
 /// Timeout for any expected event.
-pub(super) const PATIENCE: Duration = Duration::from_secs(10);
+pub(super) const WAIT_TIMEOUT: Duration = Duration::from_secs(10);
 /// Capability version of current clients.
 pub(super) const CAPVER: u16 = CURRENT_CAPVER;
 
@@ -238,7 +238,7 @@ fn test_streams(cluster: &Cluster) -> MapStreams {
 
 /// Awaits `future`; fails the test after a timeout.
 pub(super) async fn within<F: Future>(future: F) -> F::Output {
-    tokio::time::timeout(PATIENCE, future)
+    tokio::time::timeout(WAIT_TIMEOUT, future)
         .await
         .expect("the test timed out")
 }

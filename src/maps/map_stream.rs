@@ -161,7 +161,7 @@ impl MapStreams {
         log_end(reason);
         if reason == StreamEnd::Replaced && context.cluster.state().is_duplicated(node) {
             // The client reconnects at once, and replaces the stream of the other one.
-            sleep(duplicates::TURN).await;
+            sleep(duplicates::TAKEOVER_DELAY).await;
         }
         reason
     }

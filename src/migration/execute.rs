@@ -73,7 +73,7 @@ async fn propose(cluster: &Cluster, commands: Vec<ImportRows>) -> Result<(), Pro
 }
 
 /// Returns the report of an import into a new tailnet with this configuration.
-pub fn rehearse(
+pub fn dry_run(
     document: &Document,
     config: Option<&Config>,
     now: Timestamp,

@@ -24,7 +24,7 @@ pub mod fuzz;
 mod tests;
 
 pub use self::error::ImportError;
-pub use self::execute::{import, rehearse};
+pub use self::execute::{dry_run, import};
 pub use self::export::export;
 pub use self::source::{PolicySource, Source};
 pub use self::write::{create_private, write_headscale};

@@ -178,7 +178,7 @@ async fn listen(
     errors: watch::Sender<String>,
 ) {
     loop {
-        wait_switched(&cluster, true).await;
+        wait_for_acme_enabled(&cluster, true).await;
         match TcpListener::bind(addr).await {
             Ok(listener) => {
                 errors.send_replace(String::new());
@@ -192,7 +192,7 @@ async fn listen(
                 tokio::select! {
                     // The replica drains.
                     () = serving => pending().await,
-                    () = wait_switched(&cluster, false) => {}
+                    () = wait_for_acme_enabled(&cluster, false) => {}
                 }
             }
             Err(error) => {
@@ -213,7 +213,7 @@ async fn listen(
     }
 }
 
-async fn wait_switched(cluster: &Cluster, on: bool) {
+async fn wait_for_acme_enabled(cluster: &Cluster, on: bool) {
     let mut state = cluster.state();
     while (state.acme().mode() != AcmeMode::Off) != on {
         next_change(cluster, &state).await;

@@ -275,7 +275,7 @@ async fn a_replica_is_not_recovered_where_it_could_not_start_for_lack_of_the_sea
 
 /// Adds a second member, so that there is a quorum to lose.
 async fn join(first: &Replica, data_dir: &Path) -> Replica {
-    let token = first.create_join_token(PATIENCE, None).await.unwrap();
+    let token = first.create_join_token(WAIT_TIMEOUT, None).await.unwrap();
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let addr = listener.local_addr().unwrap().to_string();
     let mut config = ReplicaConfig::new(data_dir, "other", addr);
@@ -285,7 +285,7 @@ async fn join(first: &Replica, data_dir: &Path) -> Replica {
     let other = Replica::start(config, listener, machine).await.unwrap();
     let mut status = first.status();
     let member = status.wait_for(|now| now.members.len() == 2);
-    timeout(PATIENCE, member).await.unwrap().unwrap();
+    timeout(WAIT_TIMEOUT, member).await.unwrap().unwrap();
     other
 }
 
@@ -296,5 +296,5 @@ fn names(folder: &Path) -> BTreeSet<OsString> {
 
 const KEY_FILE: &str = "sealing.key";
 /// Timeout of operations that are much faster if they work.
-const PATIENCE: Duration = Duration::from_secs(30);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(30);
 const IN_2100_MS: i64 = 4_102_444_800_000;

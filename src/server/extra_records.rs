@@ -37,7 +37,7 @@ const ALARM: &str = "DNS records file of replica ";
 
 /// Reason why the file was not applied yet.
 #[derive(Debug, PartialEq, Eq)]
-enum Obstacle {
+enum NotApplied {
     /// The file cannot be read or is invalid.
     File(String),
     /// The cluster contains replicas of a version without these records.
@@ -67,7 +67,7 @@ struct Follower {
     /// True if the file was missing or invalid since the start: a valid text is then a change.
     was_unusable: bool,
     /// Obstacle that was logged last.
-    logged: Option<Obstacle>,
+    logged: Option<NotApplied>,
 }
 
 impl Follower {
@@ -88,7 +88,7 @@ impl Follower {
     async fn step(&mut self, cluster: &Cluster) {
         let result = self.follow(cluster).await;
         match &result {
-            Err(obstacle @ Obstacle::File(reason)) if self.logged.as_ref() == Some(obstacle) => {
+            Err(failure @ NotApplied::File(reason)) if self.logged.as_ref() == Some(failure) => {
                 let path = self.path.display();
                 let text = format!("{path}: {reason}; the previous records stay in use");
                 cluster.set_replica_alarm(ALARM, Some(&text)).await;
@@ -98,12 +98,12 @@ impl Follower {
         }
         match result {
             Ok(()) => self.logged = None,
-            Err(obstacle) => self.log(obstacle),
+            Err(failure) => self.log(failure),
         }
     }
 
     /// Reads the file, and applies it if its text is not the one handled last.
-    async fn follow(&mut self, cluster: &Cluster) -> Result<(), Obstacle> {
+    async fn follow(&mut self, cluster: &Cluster) -> Result<(), NotApplied> {
         let text = read_text(&self.path, FILE_BYTES_MAX).await;
         let text = text.map_err(|error| self.unusable(&error))?;
         let digest = blake3::hash(text.as_bytes()).to_hex().to_string();
@@ -125,14 +125,14 @@ impl Follower {
         Ok(())
     }
 
-    fn unusable(&mut self, error: &impl Error) -> Obstacle {
+    fn unusable(&mut self, error: &impl Error) -> NotApplied {
         self.was_unusable = true;
-        Obstacle::File(error.to_string())
+        NotApplied::File(error.to_string())
     }
 
-    async fn apply(&self, cluster: &Cluster, file: ExtraRecordsFile) -> Result<(), Obstacle> {
+    async fn apply(&self, cluster: &Cluster, file: ExtraRecordsFile) -> Result<(), NotApplied> {
         let state = cluster.linearizable().await;
-        let state = state.map_err(|error| Obstacle::Cluster(error.to_string()))?;
+        let state = state.map_err(|error| NotApplied::Cluster(error.to_string()))?;
         let path = self.path.display();
         // No other replica can have a newer file after a restore, for example.
         let is_alone = cluster.status().members.len() == 1;
@@ -159,36 +159,36 @@ impl Follower {
         });
         let level = cluster.status().feature_level;
         if level.is_some_and(|level| level < required_level(&op)) {
-            return Err(Obstacle::Upgrade);
+            return Err(NotApplied::Upgrade);
         }
         let proposed = cluster.propose(op).await;
-        proposed.map_err(|error| Obstacle::Cluster(error.to_string()))?;
+        proposed.map_err(|error| NotApplied::Cluster(error.to_string()))?;
         tracing::info!(%path, records, "DNS records file applied");
         Ok(())
     }
 
     /// Logs an obstacle, unless it is the same as before.
-    fn log(&mut self, obstacle: Obstacle) {
-        if self.logged.as_ref() == Some(&obstacle) {
+    fn log(&mut self, failure: NotApplied) {
+        if self.logged.as_ref() == Some(&failure) {
             return;
         }
         let path = self.path.display();
-        match &obstacle {
-            Obstacle::File(reason) => tracing::error!(
+        match &failure {
+            NotApplied::File(reason) => tracing::error!(
                 %path,
                 reason,
                 "cannot apply DNS records file, keeping the current records"
             ),
-            Obstacle::Upgrade => tracing::warn!(
+            NotApplied::Upgrade => tracing::warn!(
                 %path,
                 "DNS records file takes effect when the upgrade of the cluster is complete; see \
                  `cluster upgrade status`"
             ),
-            Obstacle::Cluster(reason) => {
+            NotApplied::Cluster(reason) => {
                 tracing::debug!(%path, reason, "cannot set DNS records, retrying");
             }
         }
-        self.logged = Some(obstacle);
+        self.logged = Some(failure);
     }
 }
 
@@ -352,8 +352,8 @@ mod tests {
         let path = site.follower.path.clone();
         for text in ["", "[", r#"[{"name":"wiki"#, "[{}]"] {
             std::fs::write(&path, text).unwrap();
-            let obstacle = site.follower.follow(&cluster).await.unwrap_err();
-            assert!(matches!(obstacle, Obstacle::File(_)), "{obstacle:?}");
+            let failure = site.follower.follow(&cluster).await.unwrap_err();
+            assert!(matches!(failure, NotApplied::File(_)), "{failure:?}");
         }
         std::fs::remove_file(&path).unwrap();
         assert!(site.follower.follow(&cluster).await.is_err());
@@ -367,8 +367,8 @@ mod tests {
     async fn the_records_wait_for_the_end_of_an_upgrade() {
         let cluster = old_cluster().await;
         let mut site = Site::with("100.64.0.9").await;
-        let obstacle = site.follower.follow(&cluster).await;
-        assert_eq!(obstacle, Err(Obstacle::Upgrade));
+        let failure = site.follower.follow(&cluster).await;
+        assert_eq!(failure, Err(NotApplied::Upgrade));
         assert_eq!(cluster.state().extra_records(), None);
         cluster.finalize_upgrade().await.unwrap();
         assert_eq!(site.follow(&cluster).await, "100.64.0.9");

@@ -28,7 +28,7 @@ use super::socket_authority;
 /// ones wait to be accepted.
 const CONNECTIONS_MAX: usize = 64;
 /// Age at which a connection is closed, between two requests; the client can reconnect.
-const CONNECTION_LIFE: Duration = Duration::from_secs(300);
+const CONNECTION_LIFETIME: Duration = Duration::from_secs(300);
 
 /// Serves `router` on the connections of `listener`. Never returns; dropping the future closes the
 /// connections.
@@ -68,7 +68,7 @@ where
     if !is_http2 {
         serve_http1(io, router, extend).await;
     } else if let Ok(Ok(io)) = timeout(HEAD_TIMEOUT, socket_authority::replace(io)).await {
-        http2::serve(io, router, extend, sleep(CONNECTION_LIFE)).await;
+        http2::serve(io, router, extend, sleep(CONNECTION_LIFETIME)).await;
     }
 }
 
@@ -92,7 +92,7 @@ where
     let mut serving = pin!(serving);
     let served = tokio::select! {
         served = serving.as_mut() => served,
-        () = sleep(CONNECTION_LIFE) => {
+        () = sleep(CONNECTION_LIFETIME) => {
             serving.as_mut().graceful_shutdown();
             let Some(served) = while_progressing(serving, &progress).await else {
                 tracing::debug!("local connection timed out");
@@ -207,7 +207,7 @@ mod tests {
             bytes += read;
             sleep(STALL_TIMEOUT / 2).await;
         }
-        assert!(start.elapsed() > CONNECTION_LIFE + STALL_TIMEOUT);
+        assert!(start.elapsed() > CONNECTION_LIFETIME + STALL_TIMEOUT);
         assert!(bytes > ANSWER_BYTES, "{bytes}");
     }
 
@@ -216,7 +216,7 @@ mod tests {
         let server = Server::start();
         let mut stuck = server.connect().await;
         stuck.write_all(REQUEST).await.unwrap();
-        sleep(CONNECTION_LIFE + STALL_TIMEOUT).await;
+        sleep(CONNECTION_LIFETIME + STALL_TIMEOUT).await;
         tokio::task::yield_now().await;
         let (bytes, _) = read_all(stuck).await;
         assert!(bytes <= PIPE_BYTES, "{bytes}");

@@ -14,9 +14,9 @@ use tokio::net::{UnixListener, UnixStream};
 const STAGED_NAME: &str = "s";
 
 /// Listener whose connections have the user of their process as their address.
-pub(super) struct WithUsers(pub(super) UnixListener);
+pub(super) struct PeerUserListener(pub(super) UnixListener);
 
-impl Listener for WithUsers {
+impl Listener for PeerUserListener {
     type Io = UnixStream;
     type Addr = LocalUser;
 

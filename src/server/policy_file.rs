@@ -84,14 +84,14 @@ impl PolicyFile {
     /// # Errors
     /// See [`PolicyFileError`].
     pub(super) async fn open(config: &Config) -> Result<Option<Self>, PolicyFileError> {
-        let mut file = Self::unread(config);
+        let mut file = Self::from_config(config);
         if let Some(file) = &mut file {
             file.read().await?;
         }
         Ok(file)
     }
 
-    fn unread(config: &Config) -> Option<Self> {
+    fn from_config(config: &Config) -> Option<Self> {
         let path = config.policy.path.clone();
         let name = config.cluster.replica_name.chars().take(NAME_CHARS_MAX);
         Some(Self {
@@ -265,7 +265,7 @@ async fn run(
         }
         failure = None;
         // A file at a new path counts as changed.
-        file = PolicyFile::unread(&config.get())
+        file = PolicyFile::from_config(&config.get())
             .map(|new| file.filter(|old| old.path == new.path).unwrap_or(new));
         let Some(file) = &mut file else { continue };
         tracing::info!(path = %file.path.display(), "reloading policy file");

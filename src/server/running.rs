@@ -42,7 +42,7 @@ use super::boot::BootError;
 use super::error::ServeError;
 use super::http_metrics::HttpMetrics;
 use super::listeners::{ClientListeners, Listeners, cannot_listen};
-use super::local_socket::WithUsers;
+use super::local_socket::PeerUserListener;
 use super::metrics::{MetricsSources, metrics_router};
 use super::policy_file::{self, PolicyFile, PolicyFileError};
 use super::reload::Reloader;
@@ -347,7 +347,7 @@ fn serve_clients(
     let local = hydrascale_control::router(control.clone())
         .merge(with_grpc(hydrascale_api::router(api_state.local())))
         .merge(hydrascale_api::grpc::reflection());
-    tasks.spawn(http::serve(WithUsers(listeners.local_socket), local));
+    tasks.spawn(http::serve(PeerUserListener(listeners.local_socket), local));
     Ok(ClientServices {
         control,
         sso,

@@ -14,13 +14,13 @@ pub(super) enum Limit {
     Challenges,
     /// `PUBLICATIONS_MAX`
     Publications,
-    /// `CLEANUP_PATIENCE`
+    /// `CLEANUP_TIMEOUT`
     Cleanup,
     /// `DATAGRAMS_MAX`
     Datagrams,
     /// `CONNECTIONS_MAX`
     Connections,
-    /// `CONNECTION_LIFE`
+    /// `CONNECTION_LIFETIME`
     ConnectionTime,
 }
 

@@ -22,7 +22,7 @@ const DATAGRAMS_MAX: usize = 256;
 /// Maximum number of connections. A new one replaces the oldest, so idle ones block no resolver.
 const CONNECTIONS_MAX: usize = 128;
 /// Maximum duration of a connection; a resolver sends a few queries at once.
-const CONNECTION_LIFE: Duration = Duration::from_secs(10);
+const CONNECTION_LIFETIME: Duration = Duration::from_secs(10);
 /// Pause after an error of a socket, such as a lack of file descriptors.
 const ERROR_PAUSE: Duration = Duration::from_millis(50);
 
@@ -95,7 +95,7 @@ pub(super) async fn serve_tcp(listener: TcpListener, zone: Arc<Zone>) {
         }
         let zone = Arc::clone(&zone);
         connections.push_back(AbortOnDropHandle::new(tokio::spawn(async move {
-            let served = timeout(CONNECTION_LIFE, serve_connection(stream, &zone)).await;
+            let served = timeout(CONNECTION_LIFETIME, serve_connection(stream, &zone)).await;
             if served.is_err() {
                 zone.metrics.limit_hit(Limit::ConnectionTime);
             }

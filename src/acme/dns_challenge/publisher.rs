@@ -24,13 +24,13 @@ const REQUESTS_PER_MINUTE: NonZeroU32 = NonZeroU32::new(10).expect("the rate is 
 /// to the provider.
 const PUBLICATIONS_MAX: usize = 128;
 /// Retry delay that is sent to a node if the limit on challenges is reached.
-const FULL_WAIT: Duration = Duration::from_mins(1);
+const LIMIT_RETRY_DELAY: Duration = Duration::from_mins(1);
 /// Interval between two searches for challenges to delete.
 const CLEANUP_INTERVAL: Duration = Duration::from_secs(5);
 /// Pause of the cleanup after a failure.
 const CLEANUP_RETRY: Duration = Duration::from_mins(1);
 /// Time after the expiry of a challenge at which the attempts to delete its record end.
-const CLEANUP_PATIENCE: Duration = Duration::from_hours(24);
+const CLEANUP_TIMEOUT: Duration = Duration::from_hours(24);
 
 /// Alarm about failed updates; the next successful one clears it.
 const UPDATE_ALARM: &str = "DNS provider";
@@ -98,7 +98,7 @@ impl Publisher {
             self.too_many(Limit::Requests, wait)
         })?;
         let slot = self.publications.try_acquire();
-        let _slot = slot.map_err(|_| self.too_many(Limit::Publications, FULL_WAIT))?;
+        let _slot = slot.map_err(|_| self.too_many(Limit::Publications, LIMIT_RETRY_DELAY))?;
         let name = &self.name_for(node);
         let op = Op::AddDnsChallenge(AddDnsChallenge {
             node_id: node.id.0,
@@ -109,7 +109,7 @@ impl Publisher {
             if self.cluster.state().has_room_for_dns_challenge(node.id) {
                 return Err(error.into());
             }
-            return Err(self.too_many(Limit::Challenges, FULL_WAIT));
+            return Err(self.too_many(Limit::Challenges, LIMIT_RETRY_DELAY));
         }
         if let Some(provider) = &self.provider {
             let record = TxtRecord { name, value };
@@ -163,7 +163,7 @@ impl Publisher {
                 if self.cluster.status().role != Role::Leader {
                     break;
                 }
-                if self.is_worth_retrying(challenge, now) {
+                if self.should_retry(challenge, now) {
                     continue;
                 }
                 self.metrics.limit_hit(Limit::Cleanup);
@@ -195,11 +195,11 @@ impl Publisher {
         Ok(())
     }
 
-    fn is_worth_retrying(&self, challenge: &DnsChallenge, now: Timestamp) -> bool {
+    fn should_retry(&self, challenge: &DnsChallenge, now: Timestamp) -> bool {
         let overdue = now.saturating_since(Timestamp::from_unix_ms(challenge.expires_at_ms));
         // The record of an earlier base domain may be outside the zone.
         let domain = challenge.name.splitn(3, '.').nth(2);
-        overdue <= CLEANUP_PATIENCE && domain == Some(self.base_domain.as_str())
+        overdue <= CLEANUP_TIMEOUT && domain == Some(self.base_domain.as_str())
     }
 
     /// Raises or clears an alarm by the result of the provider.

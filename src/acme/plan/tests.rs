@@ -45,7 +45,7 @@ fn a_window_moves_the_renewal_but_causes_neither_a_series_of_orders_nor_an_expir
             start_ms: start * DAY_MS,
             end_ms: end * DAY_MS,
         };
-        follow_window(&mut certificate, window, random);
+        apply_renewal_window(&mut certificate, window, random);
         assert_eq!(certificate.renew_at_ms, due * DAY_MS, "{window:?}");
     }
 }
@@ -78,7 +78,7 @@ fn an_outage_keeps_the_order_and_doubles_the_delay() {
         &mut progress,
         &Failure::new("down"),
         Duration::ZERO,
-        START.saturating_add(ORDER_LIFE),
+        START.saturating_add(ORDER_LIFETIME),
     );
     assert_eq!(progress.order, None);
 }

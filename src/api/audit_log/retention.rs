@@ -15,7 +15,7 @@ use tokio::time::sleep;
 const CHECK_INTERVAL: Duration = Duration::from_secs(30);
 
 /// Time by which records can exceed the maximum age.
-const AGE_SLACK: Duration = Duration::from_secs(3600);
+const AGE_TOLERANCE: Duration = Duration::from_secs(3600);
 
 /// Deletes records while this replica is the leader. Never returns.
 pub async fn run(retention: Reloadable<AuditRetention>, cluster: Cluster) {
@@ -35,7 +35,7 @@ pub(super) async fn trim(cluster: &Cluster, retention: AuditRetention, now: Time
     };
     // Each deletion adds a record, so it waits until it can delete many.
     let due = limits(
-        retention.age_max.saturating_add(AGE_SLACK),
+        retention.age_max.saturating_add(AGE_TOLERANCE),
         retention.bytes_max,
     );
     let limits = limits(retention.age_max, retention.bytes_max / 10 * 9);

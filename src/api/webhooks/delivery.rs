@@ -40,7 +40,7 @@ const ALARM_FAILURES: u32 = 4;
 /// Interval at which the alarms about drops and deleted webhooks are updated.
 const ALARM_INTERVAL: Duration = Duration::from_secs(10);
 /// Time for which `cluster status` reports a drop.
-const DROP_ALARM_LIFE: Duration = Duration::from_hours(24);
+const DROP_ALARM_DURATION: Duration = Duration::from_hours(24);
 
 const DROP_ALARM: &str = "webhooks";
 /// Start of the subject of an alarm about failures; the ID of the webhook follows.
@@ -113,7 +113,7 @@ impl Delivery {
             let state = self.cluster.state();
             self.metrics.observe(state.webhooks());
             for id in state.webhooks().iter().map(|webhook| webhook.id) {
-                if state.webhooks().queue_len(id) > 0 && self.leads() && busy.insert(id) {
+                if state.webhooks().queue_len(id) > 0 && self.is_leader() && busy.insert(id) {
                     running.push(self.drain(id).map(move |()| id));
                 }
             }
@@ -123,7 +123,7 @@ impl Delivery {
     /// Sends the queue of a webhook until it is empty or this replica no longer leads.
     async fn drain(&self, id: u64) {
         let (mut failures, mut size) = (0, Size::Full);
-        while self.leads() {
+        while self.is_leader() {
             // A deposed leader may have a deleted webhook or a replaced secret.
             let Ok(state) = self.cluster.linearizable().await else {
                 return sleep(RETRY_MIN).await;
@@ -172,7 +172,7 @@ impl Delivery {
     async fn report(&self, id: u64, failures: u32, failure: &Failure) {
         self.metrics.failures.inc();
         tracing::debug!(webhook.id = id, error = %failure, "webhook request failed");
-        if failures >= ALARM_FAILURES && failures.is_power_of_two() && self.leads() {
+        if failures >= ALARM_FAILURES && failures.is_power_of_two() && self.is_leader() {
             let text = format!("{failure}; repair the endpoint or run `webhooks delete {id}`");
             self.cluster.raise_alarm(&failure_alarm(id), &text).await;
         }
@@ -194,7 +194,7 @@ impl Delivery {
             last_number,
             dropped,
         });
-        while self.cluster.propose(op.clone()).await.is_err() && self.leads() {
+        while self.cluster.propose(op.clone()).await.is_err() && self.is_leader() {
             sleep(RETRY_MIN).await;
         }
     }
@@ -202,7 +202,7 @@ impl Delivery {
     async fn run_alarms(&self) {
         loop {
             sleep(ALARM_INTERVAL).await;
-            if self.leads() {
+            if self.is_leader() {
                 let state = self.cluster.state();
                 self.clear_alarms_of_deleted(&state).await;
                 self.report_drops(&state).await;
@@ -222,7 +222,7 @@ impl Delivery {
     }
 
     async fn report_drops(&self, state: &State) {
-        let is_recent = |at_ms| self.age(at_ms) < DROP_ALARM_LIFE;
+        let is_recent = |at_ms| self.age(at_ms) < DROP_ALARM_DURATION;
         let ids: Vec<String> = state
             .webhooks()
             .iter()
@@ -245,7 +245,7 @@ impl Delivery {
             .saturating_since(Timestamp::from_unix_ms(at_ms))
     }
 
-    fn leads(&self) -> bool {
+    fn is_leader(&self) -> bool {
         self.cluster.status().role == Role::Leader
     }
 }

@@ -62,14 +62,14 @@ impl Destinations {
     }
 
     pub(super) fn allows(&self, address: IpAddr, has_tls: bool) -> bool {
-        let address = without_translation(address);
+        let address = canonical_address(address);
         let is_in = |networks: &[IpNet]| networks.iter().any(|it| it.contains(&address));
         is_in(&self.0.get()) || (has_tls && !is_in(&NOT_PUBLIC))
     }
 }
 
 /// Returns the IPv4 address for which an IPv4-mapped or NAT64 address (RFC 6052) stands.
-fn without_translation(address: IpAddr) -> IpAddr {
+fn canonical_address(address: IpAddr) -> IpAddr {
     match address {
         IpAddr::V6(v6) if v6.segments().starts_with(&[0x64, 0xff9b, 0, 0, 0, 0]) => {
             Ipv4Addr::from_bits(v6.to_bits() as u32).into()

@@ -157,8 +157,8 @@ async fn an_abandoned_proposal_is_not_made_later() {
     let mut tasks = JoinSet::new();
     occupy(&cluster, &log, &mut tasks).await;
     for _ in 0..3 {
-        let patience = Duration::from_millis(10);
-        let given_up = tokio::time::timeout(patience, cluster.propose(report(1))).await;
+        let time_limit = Duration::from_millis(10);
+        let given_up = tokio::time::timeout(time_limit, cluster.propose(report(1))).await;
         assert!(given_up.is_err());
     }
     log.gate.add_permits(100);

@@ -6,7 +6,7 @@ use tokio::sync::broadcast;
 use super::super::{Applied, LocalControl};
 use super::*;
 
-const PATIENCE: Duration = Duration::from_secs(10);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(10);
 const PEPPER: [u8; 32] = [2; 32];
 const POLICY: &str = r#"{
     "tagOwners": {"tag:router": []},
@@ -113,7 +113,7 @@ impl World {
                 let _ = self.changes.recv().await;
             }
         };
-        let waited = tokio::time::timeout(PATIENCE, wait).await;
+        let waited = tokio::time::timeout(WAIT_TIMEOUT, wait).await;
         assert!(waited.is_ok(), "{:?}", self.approved(node));
     }
 }

@@ -24,7 +24,7 @@ pub(crate) const DISCOVERY_PATH: &str = "/.well-known/openid-configuration";
 /// Path of the public keys.
 pub(crate) const KEYS_PATH: &str = "/.well-known/jwks.json";
 /// Time for which a retired key stays published: much longer than its tokens are valid.
-const RETIRED_KEY_LIFE: Duration = Duration::from_hours(1);
+const RETIRED_KEY_LIFETIME: Duration = Duration::from_hours(1);
 
 /// Serves the discovery document.
 pub(crate) async fn discovery(State(control): State<Control>) -> Json<Value> {
@@ -68,7 +68,7 @@ fn published(control: &Control) -> Vec<Value> {
     let Some(keys) = state.token_keys() else {
         return Vec::new();
     };
-    let until = Timestamp::from_unix_ms(keys.retired_at_ms).saturating_add(RETIRED_KEY_LIFE);
+    let until = Timestamp::from_unix_ms(keys.retired_at_ms).saturating_add(RETIRED_KEY_LIFETIME);
     let retired = keys.retired_jwk.as_ref().filter(|_| control.now() < until);
     let current = keys.current.iter().map(|key| &key.public_jwk);
     let all = current.chain(retired);

@@ -21,7 +21,7 @@ use crate::reply::Reply;
 use crate::session::Session;
 
 /// Lifetime of a token in seconds. It is short because a single token cannot be revoked.
-const TOKEN_LIFE_S: i64 = 300;
+const TOKEN_LIFETIME_S: i64 = 300;
 /// Seconds by which the clock of a verifier may be behind.
 const CLOCK_SKEW_S: i64 = 60;
 
@@ -66,7 +66,7 @@ fn claims(control: &Control, state: &State, node: &Node, audience: &str, jti: &s
         "aud": audience,
         "iat": now,
         "nbf": now - CLOCK_SKEW_S,
-        "exp": key_expiry.min(now + TOKEN_LIFE_S),
+        "exp": key_expiry.min(now + TOKEN_LIFETIME_S),
         "jti": jti,
         "key": node.node_key,
         "addresses": addresses.iter().flatten().collect::<Vec<_>>(),

@@ -9,7 +9,7 @@ use serde_json::value::RawValue;
 pub(super) const BYTES_MAX: usize = 4096;
 /// Members on which the approval depends. The client reports all others again with its first map
 /// request.
-const NEEDED: [&str; 6] = [
+const APPROVAL_FIELDS: [&str; 6] = [
     "Hostname",
     "OS",
     "OSVersion",
@@ -24,7 +24,11 @@ pub(super) fn shorten(json: &Bytes) -> Option<Bytes> {
         return Some(json.clone());
     }
     let mut members: BTreeMap<String, &RawValue> = serde_json::from_slice(json).ok()?;
-    members.retain(|name, _| NEEDED.iter().any(|it| it.eq_ignore_ascii_case(name)));
+    members.retain(|name, _| {
+        APPROVAL_FIELDS
+            .iter()
+            .any(|it| it.eq_ignore_ascii_case(name))
+    });
     let short = serde_json::to_vec(&members).ok()?;
     (short.len() <= BYTES_MAX).then(|| short.into())
 }

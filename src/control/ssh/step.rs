@@ -14,7 +14,7 @@ use super::login_request::LoginRequest;
 /// Message for a user whose login was rejected.
 const REJECTED: &str = "This login was rejected.\n";
 /// Message for a user whose login was not decided in time.
-const RAN_OUT: &str = "This login was not approved in time. Log in again.\n";
+const LOGIN_EXPIRED: &str = "This login was not approved in time. Log in again.\n";
 /// Message for a user who logs in to a node with an expired key.
 const EXPIRED: &str = "The key of this device has expired.\n";
 /// Message for a user whose node was deleted or has expired.
@@ -99,7 +99,7 @@ pub(super) fn decide(
     }
     match check {
         Some(_) => Step::Wait,
-        None if has_waited => reject(RAN_OUT),
+        None if has_waited => reject(LOGIN_EXPIRED),
         None => Step::Begin,
     }
 }

@@ -17,7 +17,7 @@ use serde_json::json;
 use tokio::task::JoinSet;
 
 use super::super::testing::{
-    PATIENCE, SERVER_URL, TestClient, TestFrames, TestServer, TestSession,
+    SERVER_URL, TestClient, TestFrames, TestServer, TestSession, WAIT_TIMEOUT,
 };
 use super::map::{join, server_with_key, stored};
 
@@ -51,8 +51,8 @@ impl Tailnet {
             c2n: c2n(&leader),
             config: ProbeConfig {
                 enabled: true,
-                interval: PATIENCE,
-                timeout: PATIENCE / 2,
+                interval: WAIT_TIMEOUT,
+                timeout: WAIT_TIMEOUT / 2,
             },
         };
         let links = connect(&leader, &second);
@@ -167,7 +167,7 @@ async fn an_answer_is_accepted_once_at_any_replica_and_only_from_the_asked_machi
     let asking = tailnet
         .prober
         .c2n
-        .ask(state.node(NodeId(1)).unwrap(), ECHO, PATIENCE);
+        .ask(state.node(NodeId(1)).unwrap(), ECHO, WAIT_TIMEOUT);
     assert_eq!(tokio::join!(asking, answering).0.unwrap(), "real");
 }
 

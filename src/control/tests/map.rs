@@ -11,7 +11,9 @@ use hydrascale_proto::state::v1::command::Op;
 use serde_json::{Value, json};
 
 use super::super::limits;
-use super::super::testing::{PATIENCE, TestClient, TestFrames, TestServer, TestSession, within};
+use super::super::testing::{
+    TestClient, TestFrames, TestServer, TestSession, WAIT_TIMEOUT, within,
+};
 
 /// Starts a server with a reusable auth key.
 pub(super) async fn server_with_key() -> (TestServer, String) {
@@ -65,7 +67,7 @@ pub(super) async fn stored(
             changes.recv().await.unwrap();
         }
     };
-    tokio::time::timeout(PATIENCE, waiting)
+    tokio::time::timeout(WAIT_TIMEOUT, waiting)
         .await
         .expect("the report was not stored in time");
 }

@@ -243,7 +243,7 @@ async fn a_session_that_asks_beyond_its_rate_is_told_to_come_back() {
     let session = client.dial(&server).await;
     let refused = "/machine/ssh/action/1/to/2?local_user=root";
     let mut last = StatusCode::OK;
-    for _ in 0..limits::SSH_ASKS_BURST * 2 {
+    for _ in 0..limits::SSH_REQUESTS_BURST * 2 {
         last = within(session.exchange(Method::GET, refused, "")).await.0;
         if last != StatusCode::OK {
             break;
@@ -262,7 +262,7 @@ async fn a_crowd_of_logins_is_told_so_and_then_met_by_the_rate_of_the_replica() 
     let mut asked = 0;
     while metrics.limit_hits(Limit::SshChecks) == 0 && asked < limits::LOGINS_BURST * 4 {
         let session = client.dial(&server).await;
-        for _ in 0..limits::SSH_ASKS_BURST {
+        for _ in 0..limits::SSH_REQUESTS_BURST {
             within(session.exchange(Method::GET, ASK, "")).await;
             asked += 1;
         }

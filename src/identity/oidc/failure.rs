@@ -88,9 +88,10 @@ impl Reason {
 
     /// Returns the title of the page, and the next step.
     const fn texts(self) -> (&'static str, &'static str) {
-        const AGAIN: &str = "Try again. If this page returns, tell your administrator.";
-        const LATER: &str = "Try again in a minute. Connected devices are not affected.";
-        const ASK: &str = "Use another account, or ask your administrator for access.";
+        const RETRY_ADVICE: &str = "Try again. If this page returns, tell your administrator.";
+        const RETRY_LATER_ADVICE: &str =
+            "Try again in a minute. Connected devices are not affected.";
+        const ACCESS_ADVICE: &str = "Use another account, or ask your administrator for access.";
         match self {
             Self::Malformed => (
                 "This link is not valid",
@@ -104,31 +105,39 @@ impl Reason {
                 "This link has expired or was already used",
                 "If your device still waits, log in there again to get a new link.",
             ),
-            Self::Declined => ("The identity provider did not sign you in", AGAIN),
-            Self::InvalidGrant | Self::InvalidToken => ("The sign-in could not be verified", AGAIN),
+            Self::Declined => ("The identity provider did not sign you in", RETRY_ADVICE),
+            Self::InvalidGrant | Self::InvalidToken => {
+                ("The sign-in could not be verified", RETRY_ADVICE)
+            }
             Self::Clock => (
                 "The sign-in has a wrong time",
                 "Ask your administrator to check the clocks of this server and of the provider.",
             ),
-            Self::NotFresh => ("The identity provider did not confirm a new sign-in", AGAIN),
-            Self::NotAllowed => ("This account is not allowed in this network", ASK),
+            Self::NotFresh => (
+                "The identity provider did not confirm a new sign-in",
+                RETRY_ADVICE,
+            ),
+            Self::NotAllowed => ("This account is not allowed in this network", ACCESS_ADVICE),
             Self::NotOwner => (
                 "This account does not own the device",
                 "Sign in with the account that connected the device.",
             ),
-            Self::NoRole => ("This account lacks the necessary role", ASK),
-            Self::Suspended => ("This account is suspended", ASK),
-            Self::NoRefreshToken => ("This network needs offline access to your account", AGAIN),
+            Self::NoRole => ("This account lacks the necessary role", ACCESS_ADVICE),
+            Self::Suspended => ("This account is suspended", ACCESS_ADVICE),
+            Self::NoRefreshToken => (
+                "This network needs offline access to your account",
+                RETRY_ADVICE,
+            ),
             Self::OfflineRefused => (
                 "The identity provider refuses offline access for this account",
                 "Ask your administrator to allow it; in Keycloak it is the role offline_access.",
             ),
-            Self::Disabled => ("This account is disabled", ASK),
-            Self::Refused => ("The request was refused", AGAIN),
-            Self::ProviderDown => ("The identity provider does not answer", LATER),
-            Self::ProviderError => ("The identity provider reports an error", AGAIN),
-            Self::Busy => ("There are too many sign-ins at once", LATER),
-            Self::Unavailable => ("Signing in is not possible right now", LATER),
+            Self::Disabled => ("This account is disabled", ACCESS_ADVICE),
+            Self::Refused => ("The request was refused", RETRY_ADVICE),
+            Self::ProviderDown => ("The identity provider does not answer", RETRY_LATER_ADVICE),
+            Self::ProviderError => ("The identity provider reports an error", RETRY_ADVICE),
+            Self::Busy => ("There are too many sign-ins at once", RETRY_LATER_ADVICE),
+            Self::Unavailable => ("Signing in is not possible right now", RETRY_LATER_ADVICE),
         }
     }
 }

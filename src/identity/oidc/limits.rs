@@ -47,6 +47,6 @@ pub(super) const WAITING_DEVICES_SHOWN: usize = 12;
 /// be a short fault of the provider.
 pub(super) const FAILED_REFRESHES_MAX: u32 = 3;
 /// Refusals in one round that are many if they are more than half of the answers.
-pub(super) const MANY_REFUSALS_OF_MOST: usize = 2;
+pub(super) const MAJORITY_REFUSALS_MIN: usize = 2;
 /// Refusals in one round that are many if they are at least a tenth of the answers.
-pub(super) const MANY_REFUSALS_OF_SOME: usize = 10;
+pub(super) const MINORITY_REFUSALS_MIN: usize = 10;

@@ -14,7 +14,7 @@ use super::provider::{Provider, client_secret};
 /// Interval at which leadership is checked and alarms are updated; it limits their writes.
 const TICK: Duration = Duration::from_secs(1);
 /// Time that a new leader leaves the former one to store its rotated tokens.
-const HANDOVER: Duration = Duration::from_secs(15);
+const LEADER_CHANGE_DELAY: Duration = Duration::from_secs(15);
 /// Longest pause after a round of refreshes that a failure of the provider has ended.
 const RETRY_PAUSE: Duration = Duration::from_secs(5 * 60);
 
@@ -58,11 +58,11 @@ impl Sso {
         let Some(interval) = provider.config.refresh_interval else {
             return;
         };
-        let (mut since, mut pause) = (Instant::now(), HANDOVER);
+        let (mut since, mut pause) = (Instant::now(), LEADER_CHANGE_DELAY);
         loop {
             sleep(TICK).await;
             if !self.is_leader() || !self.is_on() {
-                (since, pause) = (Instant::now(), HANDOVER);
+                (since, pause) = (Instant::now(), LEADER_CHANGE_DELAY);
             } else if since.elapsed() >= pause.min(interval) {
                 since = Instant::now();
                 let result = self.refresh_all(provider).await;

@@ -54,7 +54,7 @@ impl<'a> Account<'a> {
             return Ok(Offline::Issued(grant));
         }
         if let Some(stored) = self.stored.as_ref().filter(|_| !self.is_refused)
-            && !provider.calls_inactive(&stored.token).await
+            && !provider.is_token_inactive(&stored.token).await
         {
             return Ok(Offline::Stored);
         }

@@ -267,7 +267,7 @@ impl Provider {
 
     /// Returns true if the provider says that a refresh token is not valid (RFC 7662). Unlike a
     /// refresh, this does not rotate the token, so every replica can ask.
-    pub(super) async fn calls_inactive(&self, token: &RefreshToken) -> bool {
+    pub(super) async fn is_token_inactive(&self, token: &RefreshToken) -> bool {
         let answer = self
             .send_token(token, |it| &it.introspection_endpoint)
             .await;
@@ -412,7 +412,7 @@ fn refresh_refusal(answer: &StandardErrorResponse<CoreErrorResponseType>) -> Opt
     let is_declined = REFRESH_REFUSALS.contains(&code);
     let is_disabled = answer
         .error_description()
-        .is_some_and(|it| calls_disabled(it));
+        .is_some_and(|it| describes_disabled_account(it));
     if is_disabled && (is_declined || code == "invalid_grant") {
         return Some(Reason::Disabled.because("the provider calls the account disabled"));
     }
@@ -421,7 +421,7 @@ fn refresh_refusal(answer: &StandardErrorResponse<CoreErrorResponseType>) -> Opt
 
 /// No error code means a disabled account, so this reads the description: "User disabled" from
 /// Keycloak, for example. A text that also names a client may be about all accounts.
-fn calls_disabled(description: &str) -> bool {
+fn describes_disabled_account(description: &str) -> bool {
     let text = description.to_ascii_lowercase();
     let has = |words: &[&str]| {
         text.split(|c: char| !c.is_ascii_alphabetic())

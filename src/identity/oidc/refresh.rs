@@ -176,7 +176,7 @@ impl Refresh<'_> {
         }
     }
 
-    pub(super) async fn give_grace(&self, failure: &Failure) -> Result<(), Failure> {
+    pub(super) async fn start_grace_period(&self, failure: &Failure) -> Result<(), Failure> {
         let length = self.provider.config.refresh_grace_period;
         let answer = Answer::GraceMs(u64::try_from(length.as_millis()).unwrap_or(u64::MAX));
         let event = self.event("user.grace", &failure.detail);

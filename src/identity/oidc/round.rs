@@ -8,7 +8,7 @@ use rand::seq::SliceRandom;
 
 use super::context::Sso;
 use super::failure::{Failure, Reason};
-use super::limits::{MANY_REFUSALS_OF_MOST, MANY_REFUSALS_OF_SOME, REFRESHES_MAX};
+use super::limits::{MAJORITY_REFUSALS_MIN, MINORITY_REFUSALS_MIN, REFRESHES_MAX};
 use super::provider::Provider;
 use super::refresh::{Outcome, Refresh};
 
@@ -28,8 +28,8 @@ impl Round<'_> {
     fn has_many_refusals(&self) -> bool {
         let refused = self.refused.len();
         let answers = refused + self.confirmed.len();
-        refused >= MANY_REFUSALS_OF_MOST && refused * 2 > answers
-            || refused >= MANY_REFUSALS_OF_SOME && refused * 10 >= answers
+        refused >= MAJORITY_REFUSALS_MIN && refused * 2 > answers
+            || refused >= MINORITY_REFUSALS_MIN && refused * 10 >= answers
     }
 }
 
@@ -41,7 +41,7 @@ impl Sso {
         users.shuffle(&mut rand::rng());
         let mut round = Round::default();
         self.ask(provider, users, &mut round).await;
-        self.ask_again(provider, &mut round).await;
+        self.recheck_users(provider, &mut round).await;
         // A failure for all users is a fault of the provider or of the configuration.
         if !round.confirmed.is_empty() {
             let failed = round.failed.drain(..);
@@ -56,7 +56,7 @@ impl Sso {
                 // The next round repeats a denial that was not stored.
                 let _ = match gets_grace {
                     _ if !self.is_leader() => return,
-                    true => refresh.give_grace(failure).await,
+                    true => refresh.start_grace_period(failure).await,
                     false => refresh.deny(failure).await,
                 };
             });
@@ -70,7 +70,7 @@ impl Sso {
 
     /// A few refusals can be the first of many, if all sessions were ended late in the round. The
     /// first confirmed user is then refused too, and all confirmed users are asked again.
-    async fn ask_again<'a>(&'a self, provider: &'a Provider, round: &mut Round<'a>) {
+    async fn recheck_users<'a>(&'a self, provider: &'a Provider, round: &mut Round<'a>) {
         let refused = round.refused.len();
         if refused == 0 || round.confirmed.is_empty() || round.has_many_refusals() {
             return;

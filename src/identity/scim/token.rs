@@ -10,7 +10,7 @@ use tokio::sync::Mutex;
 use tokio::time::Instant;
 
 /// Time after which the file is read again, so that a new token needs no restart.
-const CACHE_LIFE: Duration = Duration::from_secs(1);
+const CACHE_TTL: Duration = Duration::from_secs(1);
 
 /// Hash of the token in a file. Hashes are compared in constant time.
 #[derive(Debug, Default)]
@@ -20,7 +20,7 @@ impl CachedToken {
     /// Returns `None` while the file contains no valid token.
     pub(super) async fn read(&self, path: &Path) -> Option<Hash> {
         let mut cached = self.0.lock().await;
-        if let Some((_, hash)) = cached.filter(|(at, _)| at.elapsed() < CACHE_LIFE) {
+        if let Some((_, hash)) = cached.filter(|(at, _)| at.elapsed() < CACHE_TTL) {
             return hash;
         }
         let path = path.to_owned();

@@ -41,15 +41,15 @@ impl AccountNotice {
 
     fn message(self) -> DisplayMessage {
         const ENDED: &str = "Your session at the identity provider has ended.";
-        const HOW: &str = "with the Tailscale app, or with tailscale up --force-reauth";
+        const LOGIN_HINT: &str = "with the Tailscale app, or with tailscale up --force-reauth";
         let (title, text) = match self {
             Self::LogInBy(end) => (
                 "Log in again",
-                format!("{ENDED} To keep your access, log in before {end} {HOW}."),
+                format!("{ENDED} To keep your access, log in before {end} {LOGIN_HINT}."),
             ),
             Self::SignedOut => (
                 "Log in again",
-                format!("{ENDED} This device has no access until you log in {HOW}."),
+                format!("{ENDED} This device has no access until you log in {LOGIN_HINT}."),
             ),
             Self::Suspended(reason) => (
                 "Account suspended",

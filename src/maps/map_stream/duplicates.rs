@@ -12,9 +12,9 @@ use crate::c2n::{C2n, ECHO};
 
 /// Time that a client waits before it takes its node's stream back from another client. Each turn
 /// costs a write, and on one replica a full map.
-pub(super) const TURN: Duration = Duration::from_secs(3);
+pub(super) const TAKEOVER_DELAY: Duration = Duration::from_secs(3);
 /// Time that a running client gets to answer a request.
-const ANSWER_WAIT: Duration = Duration::from_secs(5);
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
 /// Id of the warning in `tailcfg.MapResponse.DisplayMessages`.
 const WARNING_ID: &str = "hydrascale-duplicate-node";
 const WARNING_TITLE: &str = "Another device uses this identity";
@@ -22,11 +22,11 @@ const WARNING_TEXT: &str = "Another device runs with a copy of the Tailscale sta
     device, so peers reach neither reliably. On the copy, stop Tailscale, delete its state folder \
     and log in again.";
 
-/// Returns true if a client still reads the node's stream on this replica after one [`TURN`]. The
-/// stream of a killed client can stay open for minutes.
+/// Returns true if a client still reads the node's stream on this replica after one
+/// [`TAKEOVER_DELAY`]. The stream of a killed client can stay open for minutes.
 pub(super) async fn is_client_running(c2n: &C2n, node: &Node) -> bool {
-    sleep(TURN).await;
-    c2n.ask_here(node, ECHO, ANSWER_WAIT).await.is_ok()
+    sleep(TAKEOVER_DELAY).await;
+    c2n.ask_here(node, ECHO, ANSWER_TIMEOUT).await.is_ok()
 }
 
 /// Adds the warning, or its removal, to a message that has the other warnings of the stream.

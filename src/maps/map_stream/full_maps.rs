@@ -38,7 +38,7 @@ pub(super) const SLOW_BYTES_MAX: u32 = 256 * 1024 * 1024;
 /// links. A client below it never catches up with a large tailnet and only occupies memory.
 const RATE_MIN: u64 = 4 * 1024;
 /// Additional time for a slow client: a link may be interrupted this long without being slow.
-const RATE_SLACK: Duration = Duration::from_secs(60);
+const RATE_GRACE_PERIOD: Duration = Duration::from_secs(60);
 /// Maximum size of the shared pages of one state, in bytes: the pages of 100,000 nodes in a few
 /// classes. Further pages are encoded for each viewer.
 const SHARED_BYTES_MAX: usize = 128 * 1024 * 1024;
@@ -237,7 +237,7 @@ impl SlowFrame<'_> {
 
     /// Returns the time that remains for the transmission.
     pub(super) fn time_limit(&self) -> Duration {
-        RATE_SLACK + Duration::from_secs(u64::from(self.len) / RATE_MIN)
+        RATE_GRACE_PERIOD + Duration::from_secs(u64::from(self.len) / RATE_MIN)
     }
 }
 

@@ -10,7 +10,7 @@ use super::headscale_metrics::HeadscaleMetrics;
 /// Limits of map streams, as label values; dashboards depend on the names.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, EncodeLabelValue)]
 pub enum Bound {
-    /// `OPENINGS_MAX`
+    /// `PENDING_RECORDS_MAX`
     Openings,
     /// `SLOTS` for full maps
     WholeMaps,

@@ -21,10 +21,10 @@ use super::registry::{OpenStream, Registry};
 use crate::c2n::C2n;
 
 /// Interval of complete comparisons. Started and ended streams are checked at once.
-const COMPARE_EVERY: Duration = Duration::from_secs(1);
+const COMPARE_INTERVAL: Duration = Duration::from_secs(1);
 /// Maximum number of records being proposed: part of the proposal queue, so that a burst of clients
 /// leaves room for its registrations. The rest follows as these complete.
-const OPENINGS_MAX: usize = 1024;
+const PENDING_RECORDS_MAX: usize = 1024;
 /// Maximum number of clients that are checked at once. The rest follows at the next comparison.
 const CHECKS_MAX: usize = 256;
 
@@ -141,7 +141,7 @@ impl Recorder {
     }
 
     pub(super) async fn run(mut self) {
-        let mut ticks = interval(COMPARE_EVERY);
+        let mut ticks = interval(COMPARE_INTERVAL);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             tokio::select! {
@@ -196,7 +196,7 @@ impl Recorder {
 
     fn process_due_nodes(&mut self) {
         let state = self.cluster.state();
-        while self.openings.len() < OPENINGS_MAX
+        while self.openings.len() < PENDING_RECORDS_MAX
             && let Some(node) = self.due.pop_first()
         {
             let stream = self.registry.stream(node);

@@ -24,7 +24,7 @@ use super::{FrameSink, MapKind, MapStreams, SinkError, StreamEnd, StreamRequest}
 
 const NOW: Timestamp = Timestamp::from_unix_ms(1_800_000_000_000);
 /// Timeout for any expected event.
-const PATIENCE: Duration = Duration::from_secs(300);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(300);
 
 /// Time after which a client that reads nothing is disconnected.
 const STALL: Duration = Duration::from_secs(30);
@@ -136,18 +136,18 @@ impl Tailnet {
         self.stream_with(request(node_id), 64)
     }
 
-    /// Opens a stream whose client accepts `room` frames before it blocks.
-    fn stream_with(&mut self, request: StreamRequest, room: usize) -> mpsc::Receiver<Bytes> {
-        self.stream_on(&self.streams.clone(), request, room)
+    /// Opens a stream whose client accepts `capacity` frames before it blocks.
+    fn stream_with(&mut self, request: StreamRequest, capacity: usize) -> mpsc::Receiver<Bytes> {
+        self.stream_on(&self.streams.clone(), request, capacity)
     }
 
     fn stream_on(
         &mut self,
         streams: &MapStreams,
         request: StreamRequest,
-        room: usize,
+        capacity: usize,
     ) -> mpsc::Receiver<Bytes> {
-        let (sender, frames) = mpsc::channel(room);
+        let (sender, frames) = mpsc::channel(capacity);
         let (streams, found) = (streams.clone(), self.cluster.state());
         self.tasks
             .spawn(async move { streams.serve(request, found, &mut TestSink(sender)).await });
@@ -163,7 +163,7 @@ impl Tailnet {
 
     /// Returns the reason for the next end of a stream.
     async fn ended(&mut self) -> StreamEnd {
-        timeout(PATIENCE, self.tasks.join_next())
+        timeout(WAIT_TIMEOUT, self.tasks.join_next())
             .await
             .expect("no stream ended in time")
             .unwrap()
@@ -219,7 +219,7 @@ fn message(frame: &[u8]) -> MapResponse {
 }
 
 async fn next_frame(frames: &mut mpsc::Receiver<Bytes>) -> Bytes {
-    timeout(PATIENCE, frames.recv())
+    timeout(WAIT_TIMEOUT, frames.recv())
         .await
         .expect("no frame in time")
         .expect("the stream has ended")

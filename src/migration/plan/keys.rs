@@ -26,13 +26,13 @@ impl Planner<'_> {
                 format!("pre-auth key {}", key.id),
                 self.merge_pre_auth_key(key),
             );
-            if let Some(id) = self.conclude(Kind::PreAuthKeys, &subject, key.id, result) {
+            if let Some(id) = self.report_result(Kind::PreAuthKeys, &subject, key.id, result) {
                 self.key_ids.insert(key.id, id);
             }
         }
         for key in in_order(&document.api_keys, last.api_key, |it| (it.id, false)) {
             let (subject, result) = (format!("API key {}", key.id), self.merge_api_key(key));
-            self.conclude(Kind::ApiKeys, &subject, key.id, result);
+            self.report_result(Kind::ApiKeys, &subject, key.id, result);
         }
         for client in &document.oauth_clients {
             if let Err(problem) = self.merge_oauth_client(client) {

@@ -66,7 +66,7 @@ impl Planner<'_> {
             {
                 self.refuse_taken_address(node)?;
             }
-            if let Some(id) = self.conclude(Kind::Nodes, &node.subject(), node.id, result) {
+            if let Some(id) = self.report_result(Kind::Nodes, &node.subject(), node.id, result) {
                 self.note_limitations(&node.subject(), NodeId(id));
             }
         }

@@ -127,7 +127,7 @@ impl<'a> Planner<'a> {
     }
 
     /// Reports an object that was skipped or has another ID than `wanted`, and returns its ID.
-    pub(super) fn conclude(
+    pub(super) fn report_result(
         &mut self,
         kind: Kind,
         subject: &str,

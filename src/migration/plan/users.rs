@@ -75,7 +75,7 @@ impl Planner<'_> {
         let key = |user: &User| (user.id, self.state.origin(&user_origin(user)).is_some());
         for user in in_order(&self.document.users, self.state.last_ids().user, key) {
             let result = self.merge_user(user);
-            if let Some(id) = self.conclude(Kind::Users, &subject(user), user.id, result) {
+            if let Some(id) = self.report_result(Kind::Users, &subject(user), user.id, result) {
                 self.user_ids.insert(user.id, UserId(id));
             }
         }

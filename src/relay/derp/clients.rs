@@ -30,7 +30,7 @@ pub(crate) struct Clients {
     shards: Box<[Mutex<Shard>]>,
     hasher: RandomState,
     /// Number of calls of [`Clients::close_where`].
-    closings: AtomicU64,
+    close_generation: AtomicU64,
     pub(super) mesh: Mesh,
     pub(super) metrics: Arc<RelayMetrics>,
 }
@@ -51,7 +51,7 @@ impl Clients {
         Self {
             shards: (0..REGISTRY_SHARDS).map(|_| Mutex::default()).collect(),
             hasher: RandomState::new(),
-            closings: AtomicU64::new(0),
+            close_generation: AtomicU64::new(0),
             mesh: Mesh::default(),
             metrics,
         }
@@ -195,13 +195,13 @@ impl Clients {
 
     /// Closes all connections of the keys that `is_selected` selects, and returns their number.
     /// Does not cover connections that are being admitted; these detect the call through
-    /// [`Clients::closings`].
+    /// [`Clients::close_generation`].
     pub(crate) fn close_where(
         &self,
         is_selected: impl Fn(&NodeKey) -> bool,
         reason: CloseReason,
     ) -> usize {
-        self.closings.fetch_add(1, Ordering::SeqCst);
+        self.close_generation.fetch_add(1, Ordering::SeqCst);
         let mut closed = self.all();
         closed.retain(|client| is_selected(&client.key));
         for client in &closed {
@@ -211,8 +211,8 @@ impl Clients {
     }
 
     /// Returns the number of calls of [`Clients::close_where`].
-    pub(crate) fn closings(&self) -> u64 {
-        self.closings.load(Ordering::SeqCst)
+    pub(crate) fn close_generation(&self) -> u64 {
+        self.close_generation.load(Ordering::SeqCst)
     }
 
     /// Returns all connections.

@@ -39,7 +39,7 @@ pub(crate) enum ConnectError {
     #[error("client denied: {}", .0.as_str())]
     Denied(DenyReason),
     #[error("the node key has too many connections")]
-    Crowded,
+    ConnectionLimit,
     #[error("invalid client info frame")]
     Frame(#[from] FrameError),
     #[error("client info rejected")]
@@ -147,14 +147,14 @@ impl UpgradedConnection<'_> {
         let (relay, Connection { remote, permit, .. }) = (self.relay, self.connection);
         let client = authenticate(relay, io, &mut read_ahead).await?;
         Span::current().record("node.key", field::display(client.key().short()));
-        let closings = relay.clients.closings();
+        let close_generation = relay.clients.close_generation();
         admit(relay, client.key(), *remote).await?;
         permit.authenticate(client.key());
         if !permit.is_authenticated() {
-            return Err(ConnectError::Crowded);
+            return Err(ConnectError::ConnectionLimit);
         }
         let registered = register(relay, self.id, &client);
-        complete_handshake(relay, io, &client, *remote, closings).await?;
+        complete_handshake(relay, io, &client, *remote, close_generation).await?;
         Ok(AdmittedConnection {
             registered,
             read_ahead,
@@ -270,12 +270,12 @@ async fn complete_handshake<S>(
     io: &mut S,
     client: &AuthenticatedClient,
     remote: SocketAddr,
-    closings_before: u64,
+    generation_before: u64,
 ) -> Result<(), ConnectError>
 where
     S: AsyncRead + AsyncWrite + Unpin,
 {
-    if relay.clients.closings() != closings_before {
+    if relay.clients.close_generation() != generation_before {
         admit(relay, client.key(), remote).await?;
     }
     let server_info = client.server_info(rand::random())?;
@@ -298,7 +298,7 @@ fn report_failure(relay: &Relay, connection: &Connection, error: &ConnectError) 
     let metrics = &relay.metrics;
     match error {
         ConnectError::Denied(reason) => metrics.deny(*reason),
-        ConnectError::Crowded => {
+        ConnectError::ConnectionLimit => {
             metrics.connections_refused.inc();
         }
         ConnectError::Frame(_) | ConnectError::Handshake(_) | ConnectError::HandshakeIo(_) => {

@@ -78,7 +78,7 @@ impl ClientInfo {
             serde_json::from_slice(json).map_err(HandshakeError::Json)?;
         let mut info = Self::default();
         for (name, value) in &fields {
-            match folded(name).as_str() {
+            match normalized(name).as_str() {
                 "version" => info.version = value.as_u64().unwrap_or_default(),
                 "canackpings" => info.can_ack_pings = value.as_bool().unwrap_or_default(),
                 "isprober" => info.is_prober = value.as_bool().unwrap_or_default(),
@@ -91,7 +91,7 @@ impl ClientInfo {
 
 /// Returns a field name in lower case and without underscores: Go sends `CanAckPings`, tailscale-rs
 /// `can_ack_pings`.
-fn folded(name: &str) -> String {
+fn normalized(name: &str) -> String {
     name.chars()
         .filter(|&c| c != '_')
         .map(|c| c.to_ascii_lowercase())

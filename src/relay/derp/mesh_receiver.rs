@@ -82,8 +82,8 @@ impl MeshReceiver {
             return self.remove(&key);
         }
         let remote_clients = &self.clients.mesh.remote_clients;
-        let room = self.keys < MESH_CLIENTS_MAX;
-        match remote_clients.record(&key, self.stream, presence.home, room) {
+        let has_capacity = self.keys < MESH_CLIENTS_MAX;
+        match remote_clients.record(&key, self.stream, presence.home, has_capacity) {
             Recorded::Known => {}
             Recorded::New => self.keys += 1,
             Recorded::First => {

@@ -222,11 +222,11 @@ async fn an_old_stream_leaves_the_session_alone_that_its_node_has_on_another_rep
 #[tokio::test(start_paused = true)]
 async fn a_stream_that_ended_with_its_outcome_unknown_takes_no_session_from_another_replica() {
     let mut tailnet = Tailnet::with_nodes(1).await;
-    tailnet.control.set_forgetful(true);
+    tailnet.control.set_discard_outcomes(true);
     drop(tailnet.stream(NodeId(1)));
     settle().await;
     let (_, others) = {
-        tailnet.control.set_forgetful(false);
+        tailnet.control.set_discard_outcomes(false);
         second_replica(&tailnet).await
     };
     let moved = tailnet.stream_on(&others, request(NodeId(1)), 64);
@@ -241,7 +241,7 @@ async fn a_stream_that_ended_with_its_outcome_unknown_takes_no_session_from_anot
 #[tokio::test(start_paused = true)]
 async fn a_session_whose_answer_was_lost_is_closed_when_its_stream_ends() {
     let mut tailnet = Tailnet::with_nodes(1).await;
-    tailnet.control.set_forgetful(true);
+    tailnet.control.set_discard_outcomes(true);
     let frames = tailnet.stream(NodeId(1));
     settle().await;
     assert_eq!(holder(&tailnet, NodeId(1)), Some(ReplicaId(1)));
@@ -252,7 +252,7 @@ async fn a_session_whose_answer_was_lost_is_closed_when_its_stream_ends() {
         opened,
         "recorded once"
     );
-    tailnet.control.set_forgetful(false);
+    tailnet.control.set_discard_outcomes(false);
     drop(frames);
     sleep(Duration::from_secs(5)).await;
     tailnet.control.advance(Duration::from_secs(11));

@@ -82,7 +82,7 @@ impl<'a, R: AsyncRead + Unpin> Reader<'a, R> {
     async fn fill_slab(&mut self) -> io::Result<usize> {
         poll_fn(|cx| {
             let mut slab = self.slab.take().unwrap_or_else(Slab::take);
-            slab.make_room(self.decoder.missing(&slab.buf));
+            slab.reserve(self.decoder.missing(&slab.buf));
             let poll = pin!(self.io.read_buf(&mut slab.buf)).poll(cx);
             if poll.is_pending() {
                 self.frames = 0;
@@ -145,7 +145,7 @@ impl<'a, R: AsyncRead + Unpin> Reader<'a, R> {
         let dst = *packet.dst();
         if self.routes.find(&dst).is_none() {
             match self.clients.route(self.client, &dst) {
-                Some(client) => self.routes.remember(client),
+                Some(client) => self.routes.cache(client),
                 None => return self.forward(&dst, kind, packet.packet()),
             }
         }

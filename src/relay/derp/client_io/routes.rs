@@ -24,7 +24,7 @@ impl Routes {
     }
 
     /// Caches the connection as the destination for its key.
-    pub(super) fn remember(&mut self, client: Arc<Client>) {
+    pub(super) fn cache(&mut self, client: Arc<Client>) {
         if let Some(entry) = self.slots.get_mut(slot(&client.key)) {
             *entry = Some(client);
         }

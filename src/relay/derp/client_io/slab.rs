@@ -60,7 +60,7 @@ impl Slab {
     }
 
     /// Makes room for `missing` more bytes. Moves the undecoded bytes to a fresh slab if necessary.
-    pub(super) fn make_room(&mut self, missing: usize) {
+    pub(super) fn reserve(&mut self, missing: usize) {
         let missing = missing.max(READ_BYTES_MIN);
         let spare = self.buf.capacity() - self.buf.len();
         if spare >= missing || self.buf.try_reclaim(missing.max(READ_SLAB_BYTES / 2)) {
@@ -119,7 +119,7 @@ mod tests {
         let mut slab = Slab::take();
         slab.buf.extend_from_slice(&vec![1; READ_SLAB_BYTES - 3]);
         let frame = slab.buf.split_to(READ_SLAB_BYTES - 5).freeze();
-        slab.make_room(70_000);
+        slab.reserve(70_000);
         assert_eq!(&slab.buf[..], &[1, 1]);
         assert!(slab.buf.capacity() >= 70_002);
         assert_eq!(frame.len(), READ_SLAB_BYTES - 5);

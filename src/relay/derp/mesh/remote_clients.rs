@@ -75,13 +75,14 @@ impl RemoteClients {
     }
 
     /// Records a presence that `stream` announced. A key that is new to the stream is refused
-    /// unless `room` is true. The presence replaces one from an older stream of the same relay.
+    /// unless `has_capacity` is true. The presence replaces one from an older stream of the same
+    /// relay.
     pub(crate) fn record(
         &self,
         key: &NodeKey,
         stream: StreamId,
         home: bool,
-        room: bool,
+        has_capacity: bool,
     ) -> Recorded {
         let since = self.tick();
         let location = Location {
@@ -91,7 +92,7 @@ impl RemoteClients {
         };
         let mut keys = self.keys.write();
         let Some(remote) = keys.get_mut(key) else {
-            if !room {
+            if !has_capacity {
                 return Recorded::Refused;
             }
             keys.entry(*key).or_default().locations.push(location);
@@ -107,7 +108,7 @@ impl RemoteClients {
                 }
                 Recorded::Known
             }
-            _ if !room => Recorded::Refused,
+            _ if !has_capacity => Recorded::Refused,
             Some(known) => {
                 *known = location;
                 Recorded::New
