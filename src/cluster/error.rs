@@ -28,6 +28,7 @@ impl ProposeError {
         Self::Refused(pb::Refusal {
             code: code.into(),
             message: message.into(),
+            ..pb::Refusal::default()
         })
     }
 

@@ -156,7 +156,7 @@ impl StateMachine for Machine {
         working.change.merge(applied.change);
         Ok(Effects {
             writes: applied.writes,
-            outcome: Bytes::from(applied.outcome.encode_to_vec()),
+            outcome: state::encode_outcome(applied.outcome),
             set_time_ms: applied.set_time.map(Timestamp::unix_ms),
         })
     }

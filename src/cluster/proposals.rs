@@ -5,8 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use hydrascale_core::state::required_level;
-use hydrascale_net::tasks::joined;
+use hydrascale_core::state::{decode_outcome, required_level};
 use hydrascale_proto::state::v1 as pb;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::outcome;
@@ -257,7 +256,7 @@ async fn send(consensus: &dyn Consensus, batch: Vec<QueuedProposal>) {
         .propose(Bytes::from(command.encode_to_vec()), level)
         .await
     {
-        Ok(bytes) => pb::Outcome::decode(bytes).map_err(|error| ProposeError::Unknown {
+        Ok(bytes) => decode_outcome(bytes).map_err(|error| ProposeError::Unknown {
             reason: format!("cannot decode the outcome: {error}"),
         }),
         Err(error) => Err(error),

@@ -11,6 +11,7 @@ pub mod dns;
 pub mod lock;
 pub mod netmap;
 pub mod policy;
+mod reason;
 pub mod rights;
 pub mod state;
 pub mod tailcfg;

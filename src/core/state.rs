@@ -55,7 +55,7 @@ mod golden;
 #[cfg(test)]
 mod properties;
 #[cfg(test)]
-mod refusal_texts;
+mod refusal_tests;
 #[cfg(test)]
 mod testing;
 #[cfg(any(test, feature = "testing"))]
@@ -63,11 +63,10 @@ mod unique;
 
 pub use self::apply::{
     Applied, ApplyContext, ApplyError, EXTRA_RECORDS_MAX, ExpiryChange, IMPORTED_ID_MAX, KeyKind,
-    POLICY_BYTES_MAX, login_not_found,
+    POLICY_BYTES_MAX, decode_outcome, encode_outcome, login_not_found,
 };
 pub use self::attributes::{AttributeError, AttributeKind, NodeAttributes};
 pub use self::audit::{AUDIT_TEXT_BYTES_MAX, AUDIT_TRIM_ACTION, AuditChain, AuditLog, audit_hash};
-pub use self::authorization::USER_SUSPENDED;
 pub use self::change::{Change, NodeChange};
 pub use self::cli_logins::CLI_LOGIN_LIFETIME;
 pub use self::convert::MAX_ENDPOINTS;
@@ -84,7 +83,7 @@ pub use self::model::{
     PreAuthKey, RefreshDenial, RegisterMethod, Relay, Replica, Settings, SshApproval, SshCheck,
     SshLogin, SuspendedBy, User, UserRole,
 };
-pub use self::names::{label_of, profile_text_problem, tags_not_permitted};
+pub use self::names::{Reserved, label_of, profile_text_problem, tags_not_permitted};
 pub use self::oauth::OAUTH_TOKEN_LIFETIME;
 pub use self::origins::{LastIds, free_label, node_origin, storable_text};
 pub use self::provider::{USER_GROUPS_MAX, provider_group, provider_id};
@@ -98,3 +97,4 @@ pub use self::tailnet::Tailnet;
 #[cfg(any(test, feature = "testing"))]
 pub use self::unique::assert_unique;
 pub use self::webhooks::Webhooks;
+pub use crate::reason::USER_SUSPENDED;

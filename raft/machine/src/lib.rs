@@ -3,6 +3,7 @@
 
 pub mod levels;
 mod planted;
+mod reason;
 mod replica_id;
 mod timestamp;
 
@@ -13,6 +14,7 @@ use bytes::Bytes;
 
 pub use self::levels::{FEATURE_LEVELS, LevelError, Levels};
 pub use self::planted::{Bug, PLANTED_BUG, chosen_bug, is_planted};
+pub use self::reason::Reason;
 pub use self::replica_id::ReplicaId;
 pub use self::timestamp::{Timestamp, TimestampParseError};
 

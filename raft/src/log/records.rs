@@ -1,15 +1,12 @@
 //! Replicated records about the cluster itself: its identity and certificate authority, join
 //! tokens, the intended role of members, removed replicas. Pure code: it is part of every replica's
 //! apply, so the same log gives the same records.
-//!
-//! The outcome of a command is stored, including the reason of a refusal. Replicas of two versions
-//! apply the same log during an upgrade, so the text of an existing refusal never changes.
 
 mod authority;
 mod ids;
 mod level;
 mod new_cluster;
-mod refusals;
+pub(crate) mod refusals;
 mod roles;
 #[cfg(test)]
 mod tests;
@@ -17,18 +14,17 @@ mod tests;
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use hydrascale_machine::levels;
+use hydrascale_machine::{Reason, levels};
 use hydrascale_proto::raft::v1::{
-    Admin, AdminDone, AdminOutcome, ClusterRow, CreateJoinToken, InitCluster, JoinTokenRow,
-    JoinTokenUse, LevelRow, NonVotingRow, RemovedReplicaRow, RenewalRow, ReplacementRow,
-    RevokeJoinToken, UseJoinToken, admin, admin_outcome,
+    Admin, AdminDone, AdminOutcome, AdminRefusal, ClusterRow, CreateJoinToken, InitCluster,
+    JoinTokenRow, JoinTokenUse, LevelRow, NonVotingRow, RemovedReplicaRow, RenewalRow,
+    ReplacementRow, RevokeJoinToken, UseJoinToken, admin, admin_outcome,
 };
 use prost::Message;
 
-pub(crate) use self::authority::{BEING_REPLACED, is_replaced};
+pub(crate) use self::authority::is_replaced;
 pub(crate) use self::ids::last_id_at;
 pub(crate) use self::level::{LevelRowError, level_needed, level_of};
-pub(crate) use self::refusals::was_removed;
 use crate::trust::identity::FIRST_REPLICA;
 use crate::{Row, RowWrite};
 
@@ -99,7 +95,7 @@ impl ClusterRecords {
             Some(admin::Op::RotateAuthority(op)) => self.rotate_authority(op),
             Some(admin::Op::AdvanceAuthority(op)) => self.advance_authority(op),
             Some(admin::Op::RaiseLevel(op)) => self.raise_level(index, now_ms, op),
-            None => Err("this build does not know the requested change".to_owned()),
+            None => Err(refusals::operation_unknown()),
         };
         match done {
             Ok((writes, replica_id)) => (writes, done_outcome(replica_id)),
@@ -156,7 +152,7 @@ impl ClusterRecords {
             if cluster.cluster_id == op.cluster_id {
                 return Ok((Vec::new(), 0));
             }
-            return Err(format!("this is cluster {} already", cluster.cluster_id));
+            return Err(refusals::cluster_exists(cluster.cluster_id));
         }
         let cluster = ClusterRow {
             cluster_id: op.cluster_id.clone(),
@@ -173,22 +169,20 @@ impl ClusterRecords {
 
     fn create_join_token(&mut self, now_ms: i64, op: &CreateJoinToken) -> Applied {
         if op.expires_at_ms <= now_ms {
-            return Err("the join token would be expired from the start".to_owned());
+            return Err(refusals::token_expiry_in_past());
         }
         if self.tokens.contains_key(&op.id) {
-            return Err(format!("join token {} exists already", op.id));
+            return Err(refusals::token_exists(&op.id));
         }
         if self.is_removed(op.replaces) {
-            return Err(was_removed(op.replaces));
+            return Err(refusals::was_removed(op.replaces));
         }
         if let Some(with) = self.replacement_of(op.replaces) {
             return Err(refusals::already_replaced(op.replaces, with));
         }
         let remembered = |token: &&JoinTokenRow| is_remembered(token, now_ms);
         if self.tokens.values().filter(remembered).count() >= JOIN_TOKENS_MAX {
-            return Err(format!(
-                "{JOIN_TOKENS_MAX} join tokens exist, the most that are kept"
-            ));
+            return Err(refusals::too_many_tokens(JOIN_TOKENS_MAX));
         }
         let mut writes = self.forget_old_tokens(now_ms);
         let token = JoinTokenRow {
@@ -230,15 +224,11 @@ impl ClusterRecords {
 
     fn revoke_join_token(&mut self, op: &RevokeJoinToken) -> Applied {
         let Some(token) = self.tokens.get_mut(&op.id) else {
-            return Err(format!("join token {} is unknown", op.id));
+            return Err(refusals::token_unknown(&op.id));
         };
         if let Some(used) = &token.r#use {
             let joined = used.replica_id;
-            return Err(format!(
-                "join token {} was used by replica {joined} already: to be rid of that one, run \
-                 `cluster remove {joined}`",
-                op.id
-            ));
+            return Err(refusals::revoked_token_used(&op.id, joined));
         }
         token.revoked = true;
         Ok((vec![put(token_key(&op.id), token)], 0))
@@ -246,10 +236,10 @@ impl ClusterRecords {
 
     fn use_join_token(&mut self, index: u64, now_ms: i64, op: &UseJoinToken) -> Applied {
         let Some(token) = self.tokens.get(&op.id) else {
-            return Err(format!("join token {} is unknown", op.id));
+            return Err(refusals::token_unknown(&op.id));
         };
         if token.secret_hash != op.secret_hash {
-            return Err(format!("the secret of join token {} is wrong", op.id));
+            return Err(refusals::token_secret_wrong(&op.id));
         }
         self.check_joinable(op)?;
         if let Some(used) = &token.r#use {
@@ -259,24 +249,17 @@ impl ClusterRecords {
                 return Ok((Vec::new(), used.replica_id));
             }
             let joined = used.replica_id;
-            return Err(format!(
-                "join token {} was used by replica {joined} already",
-                op.id
-            ));
+            return Err(refusals::token_used(&op.id, joined));
         }
         if token.revoked {
-            return Err(format!("join token {} was revoked", op.id));
+            return Err(refusals::token_revoked(&op.id));
         }
         if token.expires_at_ms <= now_ms {
-            return Err(format!("join token {} has expired", op.id));
+            return Err(refusals::token_expired(&op.id));
         }
         let replaced = token.replaces;
         if op.non_voting && replaced != 0 && !self.is_non_voting(replaced) {
-            return Err(format!(
-                "join token {} gives the place of replica {replaced}, which votes: join without \
-                 `--non-voting` (`cluster.non_voting`), and run `cluster demote` then",
-                op.id
-            ));
+            return Err(refusals::token_replaces_voter(&op.id, replaced));
         }
         let replica_id = self.id_of_joiner(&op.public_key, index);
         let mut spent = token.clone();
@@ -299,7 +282,7 @@ impl ClusterRecords {
 }
 
 /// Rows to write and the replica id for the outcome, or the reason for the refusal.
-type Applied = Result<(Vec<RowWrite>, u64), String>;
+type Applied = Result<(Vec<RowWrite>, u64), Reason>;
 
 /// Error decoding stored records.
 #[derive(Debug, thiserror::Error)]
@@ -327,10 +310,18 @@ fn done_outcome(replica_id: u64) -> AdminOutcome {
     }
 }
 
-fn refused_outcome(reason: String) -> AdminOutcome {
+fn refused_outcome(reason: Reason) -> AdminOutcome {
     AdminOutcome {
-        result: Some(admin_outcome::Result::Refused(reason)),
+        result: Some(admin_outcome::Result::Refused(AdminRefusal {
+            reason: reason.name.to_owned(),
+            arguments: reason.arguments,
+        })),
     }
+}
+
+/// Returns the text of a stored refusal.
+pub(crate) fn refusal_text(refusal: &AdminRefusal) -> String {
+    refusals::describe(&refusal.reason, &refusal.arguments)
 }
 
 fn is_remembered(token: &JoinTokenRow, now_ms: i64) -> bool {

@@ -14,7 +14,7 @@ use openraft::ChangeMembers;
 use openraft::async_runtime::Instant as _;
 use tokio::time::{Instant, timeout};
 
-use crate::log::records::was_removed;
+use crate::log::records::refusals::was_removed;
 use crate::log::type_config::Member;
 use crate::replication::core::probe::levels_of;
 use crate::replication::core::propose::Attempts;
@@ -281,7 +281,7 @@ impl Core {
         }
         let records = self.records.load_full();
         if records.is_removed(replica_id) {
-            return Err(ManageResult::Refused(was_removed(replica_id)));
+            return Err(ManageResult::Refused(was_removed(replica_id).text));
         }
         let mut members = stored.membership().nodes();
         // A replica that replaces another one may have the same name.

@@ -14,7 +14,7 @@ use openraft::alias::StoredMembershipOf;
 use openraft::errors::{ClientWriteError, RaftError};
 use openraft::{ChangeMembers, Precondition};
 
-use crate::log::records::was_removed;
+use crate::log::records::refusals::was_removed;
 use crate::log::type_config::{Member, TypeConfig};
 use crate::membership::members::ManageResult;
 use crate::replication::core::Core;
@@ -57,7 +57,7 @@ impl Core {
         let ends = !voting && stored.voter_ids().any(|voter| voter == id);
         let records = self.records.load_full();
         if records.is_removed(id) {
-            return Err(ManageResult::Refused(was_removed(id)));
+            return Err(ManageResult::Refused(was_removed(id).text));
         }
         if stored.membership().get_node(&id).is_none() {
             return Err(no_member(id));

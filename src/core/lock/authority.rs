@@ -9,6 +9,7 @@ use imbl::OrdMap;
 use super::crypto::UpdateHash;
 use super::error::LockError;
 use super::update::{Action, Checkpoint, Update, require};
+use crate::reason;
 use crate::types::LockKey;
 
 /// Maximum number of trusted keys, as in clients.
@@ -52,9 +53,7 @@ impl Authority {
     pub fn new(genesis: Update) -> Result<Self, LockError> {
         let (None, Action::Checkpoint(checkpoint)) = (genesis.parent(), &genesis.content.action)
         else {
-            return Err(LockError::Invalid(
-                "the first one must be a checkpoint without a parent",
-            ));
+            return Err(LockError::Invalid(reason::lock_update_genesis_invalid()));
         };
         let link = Link {
             trust: Trust::of(checkpoint).after(&genesis)?,
@@ -80,7 +79,7 @@ impl Authority {
             if !update.signers().any(|key| self.trusts(key)) {
                 return Err(LockError::Untrusted);
             }
-            require(update.content != rival.content, "it is already applied")?;
+            require(update.content != rival.content, reason::lock_update_applied)?;
             if parent.trust.rank(&update) < parent.trust.rank(rival) {
                 return Err(LockError::Outvoted);
             }
@@ -159,7 +158,7 @@ impl Trust {
     }
 
     fn after(&self, update: &Update) -> Result<Self, LockError> {
-        const UNKNOWN_KEY: LockError = LockError::Invalid("its key is not in the lock");
+        let unknown_key = || LockError::Invalid(reason::lock_update_key_unknown());
         if !update.signers().all(|key| self.votes.contains_key(&key)) {
             return Err(LockError::Untrusted);
         }
@@ -167,23 +166,26 @@ impl Trust {
         match &update.content.action {
             Action::AddKey(key) => {
                 let replaced = next.votes.insert(key.public, key.votes);
-                require(replaced.is_none(), "its key is already in the lock")?;
+                require(replaced.is_none(), reason::lock_update_key_exists)?;
             }
             Action::RemoveKey(key) => {
-                next.votes.remove(key).ok_or(UNKNOWN_KEY)?;
+                next.votes.remove(key).ok_or_else(unknown_key)?;
             }
             Action::Nothing => {}
             Action::ChangeKey(key, votes, _) => {
-                let current = next.votes.get_mut(key).ok_or(UNKNOWN_KEY)?;
+                let current = next.votes.get_mut(key).ok_or_else(unknown_key)?;
                 *current = votes.unwrap_or(*current);
             }
             Action::Checkpoint(checkpoint) => next = Self::of(checkpoint),
         }
-        require(next.lock_id == self.lock_id, "it belongs to another lock")?;
+        require(
+            next.lock_id == self.lock_id,
+            reason::lock_update_of_other_lock,
+        )?;
         let count = next.votes.len();
         require(
             (1..=KEYS_MAX).contains(&count),
-            "a lock needs 1 to 512 keys",
+            reason::lock_update_key_count_invalid,
         )?;
         Ok(next)
     }

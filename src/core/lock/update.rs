@@ -8,6 +8,7 @@ use ciborium::Value;
 use super::cbor;
 use super::crypto::{self, UpdateHash};
 use super::error::LockError;
+use crate::reason::{self, Reason};
 use crate::types::LockKey;
 
 /// Maximum size of an update, in bytes: a checkpoint with the most keys and labels fits.
@@ -82,7 +83,7 @@ impl Update {
             .ok_or(LockError::Malformed)?;
         require(
             are_distinct(update.signers()),
-            "it must be signed, once by each signer",
+            reason::lock_update_signers_invalid,
         )?;
         update.content.action.validate()?;
         Ok(update)
@@ -183,7 +184,10 @@ impl Action {
             Self::AddKey(key) => validate_key(key.votes, &key.labels),
             Self::RemoveKey(_) | Self::Nothing => Ok(()),
             Self::ChangeKey(_, votes, labels) => {
-                require(votes.is_some() || !labels.is_empty(), "it changes nothing")?;
+                require(
+                    votes.is_some() || !labels.is_empty(),
+                    reason::lock_update_empty,
+                )?;
                 validate_key(votes.unwrap_or(1), labels)
             }
             Self::Checkpoint(checkpoint) => checkpoint.validate(),
@@ -217,10 +221,10 @@ impl Checkpoint {
         let values = &self.disablement_values;
         require(
             are_distinct(values.iter()) && values.len() <= DISABLEMENTS_MAX,
-            "a lock needs 1 to 32 different disablement secrets",
+            reason::lock_update_secrets_invalid,
         )?;
         let keys = self.keys.iter().map(|key| key.public);
-        require(are_distinct(keys), "it must list keys, each of them once")?;
+        require(are_distinct(keys), reason::lock_update_keys_invalid)?;
         let mut keys = self.keys.iter();
         keys.try_for_each(|key| validate_key(key.votes, &key.labels))
     }
@@ -248,12 +252,12 @@ impl Key {
 fn validate_key(votes: u64, labels: &Labels) -> Result<(), LockError> {
     require(
         (1..=VOTES_MAX).contains(&votes),
-        "a key needs 1 to 4096 votes",
+        reason::lock_update_votes_invalid,
     )?;
     let sizes = labels.iter().map(|(name, text)| name.len() + text.len());
     require(
         sizes.sum::<usize>() <= LABEL_BYTES_MAX,
-        "a key has more than 512 bytes of metadata",
+        reason::lock_update_metadata_too_long,
     )
 }
 
@@ -283,6 +287,8 @@ fn are_distinct<T: Ord>(mut items: impl Iterator<Item = T>) -> bool {
     items.all(|item| seen.insert(item)) && !seen.is_empty()
 }
 
-pub(super) fn require(holds: bool, problem: &'static str) -> Result<(), LockError> {
-    holds.then_some(()).ok_or(LockError::Invalid(problem))
+pub(super) fn require(holds: bool, problem: fn() -> Reason) -> Result<(), LockError> {
+    holds
+        .then_some(())
+        .ok_or_else(|| LockError::Invalid(problem()))
 }

@@ -62,11 +62,12 @@ pub use self::extra_records::EXTRA_RECORDS_MAX;
 pub use self::import::IMPORTED_ID_MAX;
 pub use self::policy::POLICY_BYTES_MAX;
 pub use self::reset_time::{ExpiryChange, KeyKind};
-pub use self::result::login_not_found;
 use self::result::{OpResult, refuse};
+pub use self::result::{decode_outcome, encode_outcome, login_not_found};
 pub use self::txn::ApplyContext;
 use self::txn::Txn;
 use super::{Change, State};
+use crate::reason;
 use crate::rights::OwnerLimit;
 use crate::types::Timestamp;
 
@@ -184,7 +185,7 @@ impl Txn<'_> {
         let (Some(op), Some(entry)) = (op, &audited.entry) else {
             return Err(refuse(
                 RefusalCode::Invalid,
-                "the command or its audit entry is missing",
+                reason::audited_command_incomplete(),
             ));
         };
         let before = self.state.clone();
@@ -198,10 +199,7 @@ impl Txn<'_> {
     fn dispatch(&mut self, op: &Op, position: u32) -> OpResult {
         match op {
             Op::InitTailnet(op) => self.init_tailnet(op),
-            Op::Batch(_) => Err(refuse(
-                RefusalCode::Invalid,
-                "a batch must not hold a batch",
-            )),
+            Op::Batch(_) => Err(refuse(RefusalCode::Invalid, reason::batch_nested())),
             Op::Audited(op) => self.audited(op, position),
             Op::RecordAudit(op) => self.record_audit(op),
             Op::TrimAudit(op) => self.trim_audit(op),
@@ -216,7 +214,7 @@ impl Txn<'_> {
             Op::ImportRows(op) => self.import_rows(op),
             _ if self.state.tailnet.is_none() => Err(refuse(
                 RefusalCode::Precondition,
-                "the tailnet does not exist yet: run `hydrascale cluster init`",
+                reason::tailnet_not_initialised(),
             )),
             Op::UpdateSettings(op) => self.update_settings(op),
             Op::ResealNoiseKey(op) => self.reseal_noise_key(op),

@@ -6,6 +6,7 @@ use hydrascale_proto::state::v1::Attribute;
 pub use hydrascale_proto::state::v1::AttributeKind;
 use serde_json::Value;
 
+use crate::reason::{self, Reason};
 use crate::types::Timestamp;
 
 /// Maximum number of attributes of one kind on a node: postures search them one by one. Kinds are
@@ -109,16 +110,22 @@ fn value(attribute: &Attribute) -> Option<Value> {
     serde_json::from_str(&attribute.json).ok()
 }
 
-/// Reason why attributes are not changed. The texts are part of stored refusals and never change.
+/// Reason why attributes are not changed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{}", self.reason())]
 pub enum AttributeError {
     /// The node tried to change the attribute with this name.
-    #[error("attribute {0:?} was set by an administrator: ask an administrator to change it")]
     Assigned(String),
     /// There would be too many attributes, or too long ones.
-    #[error(
-        "a node can have at most {ATTRIBUTES_MAX} such attributes of {ATTRIBUTE_BYTES_MAX} bytes \
-         in total: delete some"
-    )]
     Limit,
+}
+
+impl AttributeError {
+    /// Returns the reason that a refused command stores.
+    pub(crate) fn reason(&self) -> Reason {
+        match self {
+            Self::Assigned(name) => reason::attribute_assigned(name),
+            Self::Limit => reason::too_many_attributes(ATTRIBUTES_MAX, ATTRIBUTE_BYTES_MAX),
+        }
+    }
 }

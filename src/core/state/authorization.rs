@@ -3,10 +3,8 @@
 use std::sync::Arc;
 
 use super::{Node, RefreshDenial, State, SuspendedBy, User};
+use crate::reason::USER_SUSPENDED;
 use crate::types::{Timestamp, UserId};
-
-/// Message for a suspended user. It is the text of a stored refusal and never changes.
-pub const USER_SUSPENDED: &str = "the user is suspended: ask an administrator";
 
 impl State {
     /// Returns true if this owner of a node or a key is a suspended user.

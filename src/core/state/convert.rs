@@ -9,17 +9,17 @@ use hydrascale_proto::state::v1;
 use ipnet::{Ipv4Net, Ipv6Net};
 
 use super::{Endpoint, MapStreamNo, Relay, Settings};
+use crate::reason::{self, Reason};
 use crate::types::Timestamp;
 
 /// Maximum number of endpoints per node. Real clients have a few, hosts with many interfaces some
 /// dozens.
 pub const MAX_ENDPOINTS: usize = 256;
 
-/// Error of an invalid field, as text for the caller. The text becomes part of a stored refusal, so
-/// it never changes (`apply/result.rs`).
+/// Error of an invalid field.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
-pub(super) struct FieldError(pub(super) String);
+pub(super) struct FieldError(pub(super) Reason);
 
 impl From<v1::MapStreamNo> for MapStreamNo {
     fn from(no: v1::MapStreamNo) -> Self {
@@ -47,9 +47,7 @@ pub(super) fn settings_from_proto(settings: &v1::Settings) -> Result<Settings, F
     let ipv4_prefix = prefix::<Ipv4Net>("ipv4_prefix", &settings.ipv4_prefix)?;
     let ipv6_prefix = prefix::<Ipv6Net>("ipv6_prefix", &settings.ipv6_prefix)?;
     if ipv4_prefix.is_none() && ipv6_prefix.is_none() {
-        return Err(FieldError(
-            "ipv4_prefix and ipv6_prefix are empty: set at least one".into(),
-        ));
+        return Err(FieldError(reason::prefixes_empty()));
     }
     Ok(Settings {
         ipv4_prefix: ipv4_prefix.map(|net| net.trunc()),
@@ -97,26 +95,19 @@ impl From<&Settings> for v1::Settings {
 }
 
 pub(super) fn relay_from_proto(relay: &v1::Relay) -> Result<Relay, FieldError> {
-    let port = |port: u32| {
-        u16::try_from(port).map_err(|_| FieldError(format!("derp_port {port} is above 65535")))
-    };
+    let port =
+        |port: u32| u16::try_from(port).map_err(|_| FieldError(reason::derp_port_too_large(port)));
     if relay.hostname.is_empty() {
-        return Err(FieldError(
-            "relay hostname is empty: set derp.public_host".into(),
-        ));
+        return Err(FieldError(reason::relay_hostname_empty()));
     }
     if !(-1..=65535).contains(&relay.stun_port) {
-        return Err(FieldError(format!(
-            "stun_port {} is not -1 to 65535",
-            relay.stun_port
-        )));
+        return Err(FieldError(reason::stun_port_invalid(relay.stun_port)));
     }
-    let public_key = relay.public_key.as_ref().try_into().map_err(|_| {
-        FieldError(format!(
-            "relay public_key has {} bytes instead of 32",
-            relay.public_key.len()
-        ))
-    })?;
+    let public_key = relay
+        .public_key
+        .as_ref()
+        .try_into()
+        .map_err(|_| FieldError(reason::relay_key_invalid(relay.public_key.len())))?;
     Ok(Relay {
         region_code: relay.region_code.clone(),
         region_name: relay.region_name.clone(),
@@ -153,9 +144,9 @@ pub(super) fn endpoints_from_proto(
     endpoints: &v1::Endpoints,
 ) -> Result<Arc<[Endpoint]>, FieldError> {
     if endpoints.addresses.len() > MAX_ENDPOINTS {
-        return Err(FieldError(format!(
-            "{} endpoints are more than the {MAX_ENDPOINTS} that a node may have",
-            endpoints.addresses.len()
+        return Err(FieldError(reason::too_many_endpoints(
+            endpoints.addresses.len(),
+            MAX_ENDPOINTS,
         )));
     }
     let kinds = endpoints.types.iter().copied().chain(std::iter::repeat(0));
@@ -168,9 +159,9 @@ pub(super) fn endpoints_from_proto(
 fn endpoint(address: &str, kind: u32) -> Result<Endpoint, FieldError> {
     let addr: SocketAddr = address
         .parse()
-        .map_err(|_| FieldError(format!("endpoint {address:?} is not an address and a port")))?;
-    let kind = u8::try_from(kind)
-        .map_err(|_| FieldError(format!("endpoint type {kind} of {addr} is above 255")))?;
+        .map_err(|_| FieldError(reason::endpoint_invalid(address)))?;
+    let kind =
+        u8::try_from(kind).map_err(|_| FieldError(reason::endpoint_type_too_large(kind, addr)))?;
     Ok(Endpoint { addr, kind })
 }
 
@@ -191,17 +182,15 @@ fn prefix<T: std::str::FromStr>(field: &str, text: &str) -> Result<Option<T>, Fi
     if text.is_empty() {
         return Ok(None);
     }
-    let parsed = text.parse().map_err(|_| {
-        FieldError(format!(
-            "{field} {text:?} is no prefix of its family, like 100.64.0.0/10"
-        ))
-    })?;
+    let parsed = text
+        .parse()
+        .map_err(|_| FieldError(reason::prefix_invalid(field, text)))?;
     Ok(Some(parsed))
 }
 
 fn positive(field: &str, ms: u64) -> Result<Duration, FieldError> {
     if ms == 0 {
-        return Err(FieldError(format!("{field} is 0: set a positive time")));
+        return Err(FieldError(reason::duration_zero(field)));
     }
     Ok(Duration::from_millis(ms))
 }

@@ -9,7 +9,8 @@ use serde_json::value::RawValue;
 
 use super::Node;
 use super::convert::FieldError;
-use crate::tailcfg::{self, DecodeError, Hostinfo, Location, Service};
+use crate::reason;
+use crate::tailcfg::{self, Hostinfo, Location, Service};
 
 /// Maximum length of a stored Hostinfo, in bytes. A real Hostinfo takes 1 to 4 KiB, or somewhat
 /// more if the host has many services.
@@ -99,9 +100,9 @@ pub(super) struct ParsedHostinfo {
 /// Fails if the text is too long or not a Hostinfo.
 pub(super) fn parse(json: &[u8]) -> Result<ParsedHostinfo, FieldError> {
     if json.len() > MAX_HOSTINFO_BYTES {
-        return Err(FieldError(format!(
-            "Hostinfo of {} bytes is longer than the allowed {MAX_HOSTINFO_BYTES}",
-            json.len()
+        return Err(FieldError(reason::hostinfo_too_long(
+            json.len(),
+            MAX_HOSTINFO_BYTES,
         )));
     }
     let json = if matches!(json.trim_ascii(), b"" | b"null") {
@@ -110,27 +111,13 @@ pub(super) fn parse(json: &[u8]) -> Result<ParsedHostinfo, FieldError> {
         json
     };
     if json.trim_ascii_start().first() != Some(&b'{') {
-        return Err(FieldError("Hostinfo is not a JSON object".into()));
+        return Err(FieldError(reason::hostinfo_not_object()));
     }
-    let decoded = tailcfg::decode(json).map_err(|error| {
-        FieldError(format!(
-            "Hostinfo is not understood: {}",
-            stored_text(&error)
-        ))
-    })?;
+    let decoded = tailcfg::decode(json).map_err(|_| FieldError(reason::hostinfo_invalid()))?;
     Ok(ParsedHostinfo {
         json: json.into(),
         decoded,
     })
-}
-
-/// Returns the text of a decoding error in a stored refusal. It is independent of the text that
-/// other callers get, which can change between versions.
-fn stored_text(error: &DecodeError) -> String {
-    match error {
-        DecodeError::Json(error) => format!("message is not understood: {error}"),
-        DecodeError::TooLong(_) => error.to_string(),
-    }
 }
 
 /// Parses a client's Hostinfo that replaces the one of `node`. Clients since 1.66 omit a NetInfo

@@ -6,8 +6,10 @@
 
 mod reserved;
 
+pub use self::reserved::Reserved;
 pub(super) use self::reserved::{LOCALHOST, reserved_because};
 use super::convert::FieldError;
+use crate::reason;
 
 /// Maximum length of a DNS label, in bytes (RFC 1035 §2.3.4).
 pub(super) const MAX_LABEL_BYTES: usize = 63;
@@ -124,58 +126,57 @@ pub(super) fn chosen_label(name: &str) -> Result<String, FieldError> {
     let outside = |byte: Option<&u8>| byte.is_some_and(u8::is_ascii_alphanumeric);
     let bytes = name.as_bytes();
     if bytes.len() > MAX_LABEL_BYTES {
-        return Err(FieldError(format!(
-            "given name is not a valid DNS label: {} bytes are more than {MAX_LABEL_BYTES}",
-            bytes.len()
+        return Err(FieldError(reason::label_too_long(
+            bytes.len(),
+            MAX_LABEL_BYTES,
         )));
     }
     if !outside(bytes.first()) || !outside(bytes.last()) || !bytes.iter().all(|b| inside(*b)) {
-        return Err(FieldError(format!(
-            "given name is not a valid DNS label: {name:?}; use letters, digits and, inside, dashes"
-        )));
+        return Err(FieldError(reason::label_invalid(name)));
     }
     Ok(name.to_ascii_lowercase())
 }
 
 /// Validates the name of a user.
 pub(super) fn check_user_name(name: &str) -> Result<(), FieldError> {
-    let error = |text: &str| Err(FieldError(format!("{text}: {name:?}")));
     check_text(name)?;
     if name.len() < 2 {
-        return error("username must be at least 2 characters long");
+        return Err(FieldError(reason::user_name_too_short(name)));
     }
     if !name.starts_with(char::is_alphabetic) {
-        return error("username must start with a letter");
+        return Err(FieldError(reason::user_name_start_invalid(name)));
     }
     let allowed = |c: char| c.is_alphanumeric() || matches!(c, '-' | '.' | '_' | '@');
     if let Some(c) = name.chars().find(|c| !allowed(*c)) {
-        return Err(FieldError(format!(
-            "username contains invalid character: {c:?} in {name:?}"
+        return Err(FieldError(reason::user_name_character_invalid(
+            format_args!("{c:?}"),
+            name,
         )));
     }
     if name.matches('@').count() > 1 {
-        return error("username cannot contain more than one '@'");
+        return Err(FieldError(reason::user_name_with_two_ats(name)));
     }
     Ok(())
 }
 
 /// Returns the reason why a text in the profile of a user would be refused.
 pub fn profile_text_problem(text: &str) -> Option<String> {
-    check_text(text).err().map(|error| error.0)
+    check_text(text).err().map(|error| error.0.text)
 }
 
 /// Validates a text that is shown to users: no quotes, backslashes or control characters, and at
 /// most [`MAX_TEXT_BYTES`].
 pub(super) fn check_text(text: &str) -> Result<(), FieldError> {
     if text.len() > MAX_TEXT_BYTES {
-        return Err(FieldError(format!(
-            "text of {} bytes is longer than the allowed {MAX_TEXT_BYTES}",
-            text.len()
+        return Err(FieldError(reason::text_too_long(
+            text.len(),
+            MAX_TEXT_BYTES,
         )));
     }
     match text.chars().find(|c| is_unsafe(*c)) {
-        Some(c) => Err(FieldError(format!(
-            "text contains invalid character: {c:?} in {text:?}; leave it out"
+        Some(c) => Err(FieldError(reason::text_character_invalid(
+            format_args!("{c:?}"),
+            text,
         ))),
         None => Ok(()),
     }
@@ -198,22 +199,15 @@ pub(super) fn stored_hostname(hostname: &str) -> String {
     text
 }
 
-/// Returns headscale's error text for tags that the caller is not allowed to set. It is part of
-/// stored refusals and never changes (`apply/result.rs`).
+/// Returns headscale's error text for tags that the caller is not allowed to set.
 pub fn tags_not_permitted(tags: &[&str]) -> String {
-    format!(
-        "requested tags [{}] are invalid or not permitted",
-        tags.join(" ")
-    )
+    reason::tags_not_permitted(tags.join(" ")).text
 }
 
 /// Validates tags and returns them sorted and without duplicates.
 pub(super) fn checked_tags(tags: &[String]) -> Result<Vec<String>, FieldError> {
     if tags.len() > MAX_TAGS {
-        return Err(FieldError(format!(
-            "{} tags are more than {MAX_TAGS}",
-            tags.len()
-        )));
+        return Err(FieldError(reason::too_many_tags(tags.len(), MAX_TAGS)));
     }
     for tag in tags {
         check_tag(tag)?;
@@ -230,12 +224,13 @@ const MAX_TAGS: usize = 128;
 
 fn check_tag(tag: &str) -> Result<(), FieldError> {
     check_text(tag)?;
-    let error = |text: &str| Err(FieldError(format!("{text}: {tag:?}")));
     match tag.strip_prefix("tag:") {
-        None => error("tag must start with the string 'tag:'"),
-        Some("") => error("tag must have a name behind 'tag:'"),
-        Some(_) if tag.to_lowercase() != tag => error("tag should be lowercase"),
-        Some(name) if name.contains(char::is_whitespace) => error("tags must not contain spaces"),
+        None => Err(FieldError(reason::tag_without_prefix(tag))),
+        Some("") => Err(FieldError(reason::tag_without_name(tag))),
+        Some(_) if tag.to_lowercase() != tag => Err(FieldError(reason::tag_not_lower_case(tag))),
+        Some(name) if name.contains(char::is_whitespace) => {
+            Err(FieldError(reason::tag_with_space(tag)))
+        }
         Some(_) => Ok(()),
     }
 }

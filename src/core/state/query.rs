@@ -352,10 +352,10 @@ impl State {
     }
 
     /// Returns the reason for which no node can get this label, which is in lower case.
-    pub fn reserved_because(&self, label: &str) -> Option<&'static str> {
+    pub fn reserved_because(&self, label: &str) -> Option<names::Reserved> {
         let extra = self.extra_records.as_ref();
         let is_published = extra.is_some_and(|extra| extra.reserved_labels.contains(label));
-        let published = is_published.then_some("an additional DNS record has this name");
+        let published = is_published.then_some(names::Reserved::Record);
         names::reserved_because(label).or(published)
     }
 

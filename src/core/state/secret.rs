@@ -11,6 +11,8 @@ use data_encoding::HEXLOWER;
 use subtle::ConstantTimeEq;
 use zeroize::Zeroizing;
 
+use crate::reason;
+
 /// Stored hash of an imported credential until its first use. No secret has this hash.
 pub const UNVERIFIED: [u8; 32] = [0; 32];
 
@@ -203,10 +205,9 @@ pub fn masked(kind: SecretKind, prefix: &str) -> String {
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct AuthId(String);
 
-/// Error of parsing a text that is not an [`AuthId`]. The text is part of stored refusals and never
-/// changes (`apply/result.rs`).
+/// Error of parsing a text that is not an [`AuthId`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("auth id must be \"hskey-authreq-\" and 24 hex digits")]
+#[error("{}", reason::auth_id_invalid())]
 pub struct AuthIdParseError;
 
 impl AuthId {

@@ -3,6 +3,7 @@
 
 use super::State;
 use super::query::MAX_SSH_CHECKS;
+use crate::reason::{self, Reason};
 use crate::types::{NodeId, UserId};
 
 /// Maximum number of pending logins from one owner to the nodes of another. A person needs only a
@@ -12,22 +13,30 @@ pub(super) const CHECKS_PER_PAIR_MAX: usize = 16;
 /// Maximum number of pending logins from one owner, and of those to the nodes of one owner.
 pub(super) const CHECKS_PER_OWNER_MAX: usize = 64;
 
-/// Limit that prevents a new SSH login. The texts are part of stored refusals and never change
-/// (`apply/result.rs`).
+/// Limit that prevents a new SSH login.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{}", self.reason())]
 pub enum SshLoginLimit {
     /// `CHECKS_PER_PAIR_MAX` is reached.
-    #[error("too many SSH logins wait for approval there: have them decided, or try again later")]
     Pair,
     /// `CHECKS_PER_OWNER_MAX` is reached for the owner of the source.
-    #[error("too many of your SSH logins wait for approval: have them decided, or try again later")]
     Source,
     /// `CHECKS_PER_OWNER_MAX` is reached for the owner of the destination.
-    #[error("too many SSH logins wait for approval at nodes of this owner: try again later")]
     Destination,
     /// `MAX_SSH_CHECKS` is reached.
-    #[error("too many SSH logins wait for approval in this network: try again later")]
     Tailnet,
+}
+
+impl SshLoginLimit {
+    /// Returns the reason that a refused command stores.
+    pub(crate) fn reason(&self) -> Reason {
+        match self {
+            Self::Pair => reason::ssh_pair_limit(),
+            Self::Source => reason::ssh_source_limit(),
+            Self::Destination => reason::ssh_destination_limit(),
+            Self::Tailnet => reason::ssh_tailnet_limit(),
+        }
+    }
 }
 
 /// Owner for whom the logins of a node are counted: its user, or the node itself if it is tagged.

@@ -7,13 +7,14 @@
 //! previous one.
 
 use bytes::Bytes;
+use hydrascale_machine::Reason;
 use hydrascale_proto::raft::v1::{
     AdvanceAuthority, ClusterRow, RenewCertificates, RenewalRow, ResealAuthority, RotateAuthority,
     UseJoinToken,
 };
 use sha2::{Digest, Sha256};
 
-use super::{Applied, CLUSTER_KEY, ClusterRecords, RENEWAL_PREFIX, numbered, put};
+use super::{Applied, CLUSTER_KEY, ClusterRecords, RENEWAL_PREFIX, numbered, put, refusals};
 use crate::trust::identity::FIRST_REPLICA;
 use crate::{KeyId, RowWrite};
 
@@ -32,17 +33,10 @@ impl ClusterRecords {
             return Ok((Vec::new(), 0));
         }
         if !cluster.next_ca_private_key.is_empty() {
-            return Err(
-                "the certificate authority is being replaced: try again when `cluster status` says \
-                 no more of it"
-                    .to_owned(),
-            );
+            return Err(refusals::reseal_during_rotation());
         }
         if !has_digest(&cluster.ca_private_key, &op.replaces_sha256) {
-            return Err(
-                "the authority's key was resealed meanwhile: see `cluster status`, then try again"
-                    .to_owned(),
-            );
+            return Err(refusals::reseal_outdated());
         }
         cluster.ca_private_key = op.ca_private_key.clone();
         Ok((vec![stored(cluster)], 0))
@@ -77,14 +71,11 @@ impl ClusterRecords {
         }
         // Otherwise the next key would be the only one sealed under an outdated sealing key.
         if KeyId::sealing(&op.next_ca_private_key) != KeyId::sealing(&cluster.ca_private_key) {
-            return Err("the authority's key was resealed meanwhile: try again".to_owned());
+            return Err(refusals::rotation_key_outdated());
         }
         // The joining replica would trust an authority that is about to be removed.
         if op.newest_join != 0 && op.newest_join < newest_join {
-            return Err(format!(
-                "replica {newest_join} has used its join token meanwhile: try again when it is a \
-                 member"
-            ));
+            return Err(refusals::rotation_after_join(newest_join));
         }
         cluster.next_ca_certificate = op.next_ca_certificate.clone();
         cluster.next_ca_private_key = op.next_ca_private_key.clone();
@@ -117,25 +108,22 @@ impl ClusterRecords {
 
     /// Checks that the authority is not being replaced and that it is still the one that signed the
     /// joining replica's certificate. Otherwise the replica would trust the wrong authority.
-    pub(super) fn check_joinable(&self, op: &UseJoinToken) -> Result<(), String> {
+    pub(super) fn check_joinable(&self, op: &UseJoinToken) -> Result<(), Reason> {
         match &self.cluster {
-            Some(cluster) if is_replaced(cluster) => Err(BEING_REPLACED.to_owned()),
+            Some(cluster) if is_replaced(cluster) => Err(refusals::join_during_rotation()),
             Some(cluster)
                 if !op.ca_sha256.is_empty()
                     && !has_digest(&cluster.ca_certificate, &op.ca_sha256) =>
             {
-                Err(
-                    "the cluster's certificate authority was replaced meanwhile: make a new token"
-                        .to_owned(),
-                )
+                Err(refusals::token_authority_outdated())
             }
             Some(_) | None => Ok(()),
         }
     }
 
-    fn recorded(&mut self) -> Result<&mut ClusterRow, String> {
+    fn recorded(&mut self) -> Result<&mut ClusterRow, Reason> {
         let cluster = self.cluster.as_mut();
-        cluster.ok_or_else(|| "the cluster has not recorded its authority yet".to_owned())
+        cluster.ok_or_else(refusals::authority_missing)
     }
 }
 
@@ -143,10 +131,6 @@ impl ClusterRecords {
 pub(crate) fn is_replaced(cluster: &ClusterRow) -> bool {
     !cluster.next_ca_certificate.is_empty() || !cluster.retired_ca_certificate.is_empty()
 }
-
-/// Refusal of joins while the authority is replaced.
-pub(crate) const BEING_REPLACED: &str = "the cluster's certificate authority is being replaced: \
-    `cluster status` shows when that is done; make a new token then";
 
 fn has_digest(bytes: &[u8], sha256: &[u8]) -> bool {
     Sha256::digest(bytes).as_slice() == sha256

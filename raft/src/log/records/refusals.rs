@@ -1,14 +1,44 @@
-//! Reasons of refusals that several records share.
+//! Reasons for which changes of the records are refused, in alphabetical order.
+//!
+//! The texts can change at any time. Replicas store the names and the arguments, which change only
+//! with a new feature level.
 
-/// Returns the refusal of a second replacement of the replica `old`.
-pub(super) fn already_replaced(old: u64, with: u64) -> String {
-    format!(
+hydrascale_machine::reasons! {
+    already_replaced(old, with)
         "replica {with} takes the place of replica {old} already: to let another take it, run \
-         `cluster remove {with}` first"
-    )
-}
-
-/// Returns the refusal of commands for a removed replica.
-pub(crate) fn was_removed(replica_id: u64) -> String {
-    format!("replica {replica_id} was removed for good")
+         `cluster remove {with}` first";
+    authority_missing() "the cluster has not recorded its authority yet";
+    cluster_exists(cluster_id) "this is cluster {cluster_id} already";
+    join_during_rotation()
+        "the cluster's certificate authority is being replaced: `cluster status` shows when that \
+         is done; make a new token then";
+    operation_unknown() "this build does not know the requested change";
+    replaces_another(with, another)
+        "replica {with} takes the place of replica {another} already, and of no other";
+    replaces_itself(old) "replica {old} cannot take its own place";
+    reseal_during_rotation()
+        "the certificate authority is being replaced: try again when `cluster status` says no \
+         more of it";
+    reseal_outdated()
+        "the authority's key was resealed meanwhile: see `cluster status`, then try again";
+    revoked_token_used(id, joined)
+        "join token {id} was used by replica {joined} already: to be rid of that one, run \
+         `cluster remove {joined}`";
+    rotation_after_join(newest_join)
+        "replica {newest_join} has used its join token meanwhile: try again when it is a member";
+    rotation_key_outdated() "the authority's key was resealed meanwhile: try again";
+    token_authority_outdated()
+        "the cluster's certificate authority was replaced meanwhile: make a new token";
+    token_exists(id) "join token {id} exists already";
+    token_expired(id) "join token {id} has expired";
+    token_expiry_in_past() "the join token would be expired from the start";
+    token_replaces_voter(id, replaced)
+        "join token {id} gives the place of replica {replaced}, which votes: join without \
+         `--non-voting` (`cluster.non_voting`), and run `cluster demote` then";
+    token_revoked(id) "join token {id} was revoked";
+    token_secret_wrong(id) "the secret of join token {id} is wrong";
+    token_unknown(id) "join token {id} is unknown";
+    token_used(id, joined) "join token {id} was used by replica {joined} already";
+    too_many_tokens(max) "{max} join tokens exist, the most that are kept";
+    was_removed(replica_id) "replica {replica_id} was removed for good";
 }

@@ -1,10 +1,11 @@
 //! Intended roles of members: non-voting replicas, replacements and removed replicas.
 
+use hydrascale_machine::Reason;
 use hydrascale_proto::raft::v1::{
     NonVotingRow, RemoveReplica, RemovedReplicaRow, ReplaceReplica, ReplacementRow, SetVoting,
 };
 
-use super::refusals::{already_replaced, was_removed};
+use super::refusals::{self, already_replaced, was_removed};
 use super::{
     Applied, ClusterRecords, NON_VOTING_PREFIX, REMOVED_PREFIX, REPLACEMENT_PREFIX, numbered, put,
 };
@@ -78,7 +79,7 @@ impl ClusterRecords {
         &mut self,
         old: u64,
         with: u64,
-    ) -> Result<Vec<RowWrite>, String> {
+    ) -> Result<Vec<RowWrite>, Reason> {
         if let Some(other) = self.replacement_of(old) {
             if other == with {
                 return Ok(Vec::new());
@@ -86,7 +87,7 @@ impl ClusterRecords {
             return Err(already_replaced(old, other));
         }
         if old == with {
-            return Err(format!("replica {old} cannot take its own place"));
+            return Err(refusals::replaces_itself(old));
         }
         for id in [old, with] {
             if self.is_removed(id) {
@@ -94,9 +95,7 @@ impl ClusterRecords {
             }
         }
         if let Some(another) = self.replaces(with).find(|id| !self.is_removed(*id)) {
-            return Err(format!(
-                "replica {with} takes the place of replica {another} already, and of no other"
-            ));
+            return Err(refusals::replaces_another(with, another));
         }
         self.replacements.insert(old, with);
         let row = ReplacementRow {

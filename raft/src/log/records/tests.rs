@@ -288,7 +288,7 @@ fn use_token(
 fn result(outcome: AdminOutcome) -> Result<u64, String> {
     match outcome.result.unwrap() {
         admin_outcome::Result::Done(done) => Ok(done.replica_id),
-        admin_outcome::Result::Refused(reason) => Err(reason),
+        admin_outcome::Result::Refused(refusal) => Err(refusal_text(&refusal)),
     }
 }
 

@@ -9,7 +9,7 @@ use tokio::sync::Semaphore;
 use tonic::{Request, Response, Status};
 
 use super::bootstrap_responder::BootstrapResponder;
-use crate::log::records::{BEING_REPLACED, ClusterRecords, is_replaced};
+use crate::log::records::{ClusterRecords, is_replaced, refusal_text, refusals};
 use crate::membership::reseal::AuthorityError;
 use crate::replication::core::{AdminDenied, Core};
 use crate::trust::tls::{PeerName, sha256};
@@ -50,7 +50,7 @@ impl JoinService {
             Denied::Unavailable("the certificate authority is not recorded yet".to_owned())
         })?;
         if is_replaced(&cluster) {
-            return Err(Denied::Unavailable(BEING_REPLACED.to_owned()));
+            return Err(Denied::Unavailable(refusals::join_during_rotation().text));
         }
         check_level(&request, self.core.records.load().level())?;
         self.check_sealing(&request)?;
@@ -144,7 +144,7 @@ impl JoinService {
         }
         let op = Some(admin::Op::UseJoinToken(join.clone()));
         match records.apply(0, 0, &Admin { op }).1.result? {
-            admin_outcome::Result::Refused(reason) => Some(reason),
+            admin_outcome::Result::Refused(refusal) => Some(refusal_text(&refusal)),
             admin_outcome::Result::Done(_) => None,
         }
     }

@@ -16,7 +16,7 @@ use tokio::time::{Instant, timeout, timeout_at};
 
 use super::Core;
 use crate::error::{AdminError, ProposeError};
-use crate::log::records::level_needed;
+use crate::log::records::{level_needed, refusal_text};
 use crate::log::type_config::{Command, Response};
 use crate::replication::network::{Lane, MESSAGE_BYTES_MAX};
 
@@ -55,7 +55,9 @@ impl Core {
             .and_then(|outcome| outcome.result);
         match outcome {
             Some(admin_outcome::Result::Done(done)) => Ok(done),
-            Some(admin_outcome::Result::Refused(reason)) => Err(AdminDenied::Refused(reason)),
+            Some(admin_outcome::Result::Refused(refusal)) => {
+                Err(AdminDenied::Refused(refusal_text(&refusal)))
+            }
             None => Err(AdminDenied::Refused("cannot decode the result".to_owned())),
         }
     }

@@ -9,6 +9,7 @@ use prost::Message;
 
 use super::result::{OpResult, done, invalid, refuse};
 use super::txn::Txn;
+use crate::reason;
 use crate::state::rows::{self, Table};
 
 /// Maximum size of the row in bytes: twice the longest chain that is downloaded.
@@ -37,16 +38,17 @@ impl Txn<'_> {
 
     pub(super) fn renew_acme_certificate(&mut self) -> OpResult {
         if self.state.acme_settings().is_none() {
-            let text = "ACME is off: set tls_letsencrypt_hostname, and run `certificate enable`";
-            return Err(refuse(RefusalCode::Precondition, text));
+            return Err(refuse(RefusalCode::Precondition, reason::acme_off()));
         }
         self.change_acme(|row| row.renewal_requests += 1)
     }
 
     pub(super) fn set_acme_progress(&mut self, op: &SetAcmeProgress) -> OpResult {
         if op.replaces != self.state.acme.progress_version {
-            let text = "another replica has continued the order of the certificate";
-            return Err(refuse(RefusalCode::Precondition, text));
+            return Err(refuse(
+                RefusalCode::Precondition,
+                reason::acme_order_outdated(),
+            ));
         }
         self.change_acme(|row| {
             row.progress_version += 1;
@@ -58,9 +60,7 @@ impl Txn<'_> {
         let mut row = self.state.acme().clone();
         change(&mut row);
         if row.encoded_len() > ROW_BYTES_MAX {
-            return Err(invalid(format!(
-                "ACME data is longer than {ROW_BYTES_MAX} bytes"
-            )));
+            return Err(invalid(reason::acme_data_too_long(ROW_BYTES_MAX)));
         }
         if row != *self.state.acme {
             match rows::acme(&row) {

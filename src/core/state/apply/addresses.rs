@@ -7,6 +7,7 @@ use hydrascale_proto::state::v1::{Refusal, RefusalCode, SetNodeIpv4};
 
 use super::result::{OpResult, done, invalid, refuse};
 use super::txn::Txn;
+use crate::reason;
 use crate::state::allocate::Pool;
 use crate::types::NodeId;
 
@@ -44,14 +45,14 @@ impl Txn<'_> {
         let ip = Ipv4Addr::from_bits(op.address);
         let prefix = self.settings()?.ipv4_prefix;
         if !prefix.is_some_and(|prefix| Pool::v4(prefix).offers(ip.into())) {
-            return Err(invalid(format!(
-                "address {ip} is reserved or outside prefixes.v4: choose another"
-            )));
+            return Err(invalid(reason::address_not_allowed(ip)));
         }
         let holder = self.state.node_by_ip(ip.into()).map(|holder| holder.id);
         if let Some(id) = holder.filter(|id| *id != node.id) {
-            let text = format!("address {ip} is in use by node {id}: choose another");
-            return Err(refuse(RefusalCode::AlreadyExists, text));
+            return Err(refuse(
+                RefusalCode::AlreadyExists,
+                reason::address_in_use(ip, id),
+            ));
         }
         node.ipv4 = Some(ip);
         self.put_node(node);
@@ -79,8 +80,6 @@ impl Txn<'_> {
 fn exhausted(prefix: &str) -> Refusal {
     refuse(
         RefusalCode::AddressesExhausted,
-        format!(
-            "failed to allocate IP: {prefix} is full; delete nodes or configure a wider prefix"
-        ),
+        reason::addresses_exhausted(prefix),
     )
 }

@@ -8,12 +8,12 @@ use hydrascale_proto::state::v1::{Refusal, RefusalCode, RegisterMethod, TagGrant
 use super::admitted::Admission;
 use super::result::{invalid, refuse};
 use super::txn::Txn;
+use crate::reason;
 use crate::state::login_rules::{self, CredentialKind, NodeState, Outcome, Owner, RequestedTags};
 use crate::state::{Node, PreAuthKey, hostinfo, names};
 use crate::types::{MachineKey, NodeId, NodeKey, Timestamp, UserId};
 
 /// Refusal of a tagged key that would take over the node of a suspended user.
-const OWNER_SUSPENDED: &str = "this device belongs to a suspended user: ask an administrator";
 
 /// Registration data of a client, equal for all registration methods.
 #[derive(Clone, Copy, Debug)]
@@ -69,10 +69,9 @@ pub(super) fn read_keys(
 ) -> Result<(MachineKey, NodeKey, u16), Refusal> {
     let machine = MachineKey::from_slice(machine).filter(|key| !key.is_zero());
     let node = NodeKey::from_slice(node).filter(|key| !key.is_zero());
-    let machine = machine.ok_or_else(|| invalid("machine key is not 32 bytes, or zero"))?;
-    let node = node.ok_or_else(|| invalid("node key is not 32 bytes, or zero"))?;
-    let capver =
-        u16::try_from(capver).map_err(|_| invalid(format!("capver {capver} is no u16")))?;
+    let machine = machine.ok_or_else(|| invalid(reason::machine_key_invalid()))?;
+    let node = node.ok_or_else(|| invalid(reason::node_key_invalid()))?;
+    let capver = u16::try_from(capver).map_err(|_| invalid(reason::capver_not_u16(capver)))?;
     Ok((machine, node, capver))
 }
 
@@ -126,7 +125,7 @@ impl Txn<'_> {
                 _,
             ) => validity
                 .and(permitted)
-                .and_then(|_| Err(refuse(RefusalCode::Precondition, OWNER_SUSPENDED))),
+                .and_then(|_| Err(refuse(RefusalCode::Precondition, reason::owner_suspended()))),
         }
     }
 
@@ -151,8 +150,7 @@ impl Txn<'_> {
         } else if tagged.is_none() && nodes().count() > 1 {
             return Err(refuse(
                 RefusalCode::Precondition,
-                "machine key maps to ambiguous node ownership: delete the nodes of this device \
-                 that are not in use",
+                reason::machine_key_ambiguous(),
             ));
         } else {
             tagged.or(of_user)
@@ -195,12 +193,16 @@ impl Txn<'_> {
 
     fn check_credential(&self, credential: &Credential<'_>) -> Result<(), Refusal> {
         match credential.key {
-            Some(key) if key.revoked => Err(refuse(RefusalCode::AuthKeyRevoked, "authkey revoked")),
-            Some(key) if key.is_expired(self.now()) => {
-                Err(refuse(RefusalCode::AuthKeyExpired, "authkey expired"))
-            }
+            Some(key) if key.revoked => Err(refuse(
+                RefusalCode::AuthKeyRevoked,
+                reason::auth_key_revoked(),
+            )),
+            Some(key) if key.is_expired(self.now()) => Err(refuse(
+                RefusalCode::AuthKeyExpired,
+                reason::auth_key_expired(),
+            )),
             Some(key) if key.used && !key.reusable => {
-                Err(refuse(RefusalCode::AuthKeyUsed, "authkey already used"))
+                Err(refuse(RefusalCode::AuthKeyUsed, reason::auth_key_used()))
             }
             Some(_) | None => self.check_not_suspended(credential.user),
         }
@@ -220,10 +222,7 @@ impl Txn<'_> {
             }
             Some(holder) if Some(holder.id) != existing.map(|node| node.id) => Err(refuse(
                 RefusalCode::NodeExpired,
-                format!(
-                    "node key belongs to node {} of another owner: register with a new node key",
-                    holder.id
-                ),
+                reason::node_key_of_other_owner(holder.id),
             )),
             Some(_) | None => Ok(()),
         }
@@ -242,22 +241,17 @@ impl Txn<'_> {
             && beyond().next().is_some()
             && grant.policy_version != self.state.current_policy_version()
         {
-            return Err(refuse(
-                RefusalCode::Precondition,
-                "the policy was changed in the meantime: try again",
-            ));
+            return Err(refuse(RefusalCode::Precondition, reason::policy_changed()));
         }
         let granted = registration.tag_grant.map_or(&[][..], |grant| &grant.tags);
         let refused = beyond().filter(|tag| !granted.contains(tag));
         let refused: Vec<&str> = refused.map(String::as_str).collect();
         if !refused.is_empty() {
-            let owner = match credential.tags() {
-                [] => "the user",
-                _ => "a tag of the auth key",
+            let reason = match credential.tags() {
+                [] => reason::tags_not_owned_by_user(refused.join(" ")),
+                _ => reason::tags_not_owned_by_key(refused.join(" ")),
             };
-            let refused = names::tags_not_permitted(&refused);
-            let message = format!("{refused}: tagOwners in the policy must list {owner} for each");
-            return Err(refuse(RefusalCode::Precondition, message));
+            return Err(refuse(RefusalCode::Precondition, reason));
         }
         let mut tags = [credential.tags(), &names::checked_tags(wanted)?].concat();
         tags.sort();
@@ -267,8 +261,5 @@ impl Txn<'_> {
 }
 
 pub(super) fn machine_mismatch() -> Refusal {
-    refuse(
-        RefusalCode::MachineMismatch,
-        "node exists with a different machine key",
-    )
+    refuse(RefusalCode::MachineMismatch, reason::machine_mismatch())
 }

@@ -7,6 +7,7 @@ use hydrascale_proto::state::v1::{Refusal, RefusalCode};
 use super::admit::{Credential, Registration};
 use super::result::refuse;
 use super::txn::Txn;
+use crate::reason;
 use crate::state::{Node, PreAuthKey, hostinfo, names};
 use crate::types::{NodeId, Timestamp, UserId};
 
@@ -51,18 +52,12 @@ impl Txn<'_> {
             return Ok(());
         };
         let is_full = |max: u32, count: &dyn Fn() -> usize| max != 0 && count() >= max as usize;
-        let full = |what: &str, max: u32, setting: &str| {
-            let text = format!(
-                "{what} has reached its limit of {max} nodes: ask an administrator \
-                                to delete one or to raise {setting}"
-            );
-            Err(refuse(RefusalCode::NodeLimit, text))
-        };
+        let full = |reason| Err(refuse(RefusalCode::NodeLimit, reason));
         let max = settings.nodes_per_user_max;
         if let Some(user) = user.filter(|id| node.is_none_or(|node| node.user_id != Some(*id)))
             && is_full(max, &|| self.state.nodes_by_user(user).count())
         {
-            return full("the user", max, "node.max_per_user");
+            return full(reason::user_node_limit(max));
         }
         let max = settings.nodes_per_key_max;
         let has_key = |node: &Node| node.pre_auth_key_id == key.map(|key| key.id);
@@ -70,7 +65,7 @@ impl Txn<'_> {
             && !node.is_some_and(has_key)
             && is_full(max, &|| self.state.nodes().filter(|it| has_key(it)).count())
         {
-            return full("the auth key", max, "preauth_keys.max_nodes");
+            return full(reason::auth_key_node_limit(max));
         }
         Ok(())
     }
@@ -244,7 +239,10 @@ impl Txn<'_> {
             NodeId(tailnet.last_node_id)
         })?;
         if id > NodeId::MAX {
-            return Err(refuse(RefusalCode::Precondition, "node ids are used up"));
+            return Err(refuse(
+                RefusalCode::Precondition,
+                reason::node_ids_exhausted(),
+            ));
         }
         Ok(id)
     }

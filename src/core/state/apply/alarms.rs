@@ -4,6 +4,7 @@ use hydrascale_proto::state::v1::SetAlarm;
 
 use super::result::{OpResult, done, invalid};
 use super::txn::Txn;
+use crate::reason;
 use crate::state::rows::{self, Table};
 
 /// Maximum number of alarms: more than there are configured services, and few enough to read.
@@ -19,8 +20,9 @@ impl Txn<'_> {
         }
         let is_full = current.is_none() && self.state.alarms.len() >= ALARMS_MAX;
         if is_full || subject.len() + text.len() > ALARM_BYTES_MAX {
-            return Err(invalid(format!(
-                "there can be at most {ALARMS_MAX} alarms of {ALARM_BYTES_MAX} bytes"
+            return Err(invalid(reason::too_many_alarms(
+                ALARMS_MAX,
+                ALARM_BYTES_MAX,
             )));
         }
         if text.is_empty() {

@@ -6,6 +6,7 @@ use hydrascale_proto::state::v1::{
 
 use super::result::{OpResult, done, invalid};
 use super::txn::Txn;
+use crate::reason;
 use crate::state::audit::describe_changes;
 use crate::state::rows::{self, Table};
 use crate::state::{AUDIT_TEXT_BYTES_MAX, AUDIT_TRIM_ACTION, State};
@@ -78,9 +79,7 @@ impl Txn<'_> {
         let texts = [&entry.actor, &entry.source, &entry.action, &entry.target];
         let is_too_long = |text: &String| text.len() > AUDIT_TEXT_BYTES_MAX;
         if texts.into_iter().chain(&entry.refusal).any(is_too_long) {
-            return Err(invalid(format!(
-                "a text of an audit record can have at most {AUDIT_TEXT_BYTES_MAX} bytes"
-            )));
+            return Err(invalid(reason::audit_text_too_long(AUDIT_TEXT_BYTES_MAX)));
         }
         let replica = self.state.replica(ReplicaId(entry.replica_id));
         let record = self.state.audit.link(AuditRow {

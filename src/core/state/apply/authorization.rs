@@ -6,7 +6,8 @@ use hydrascale_proto::state::v1::{
 
 use super::result::{OpResult, done, invalid, refuse};
 use super::txn::Txn;
-use crate::state::{Node, SuspendedBy, USER_SUSPENDED};
+use crate::reason;
+use crate::state::{Node, SuspendedBy};
 use crate::types::{NodeId, UserId};
 
 impl Txn<'_> {
@@ -14,7 +15,7 @@ impl Txn<'_> {
         let id = UserId(op.user_id);
         let mut user = self.existing_user(id)?;
         if op.by() == SuspendedBy::Unspecified {
-            return Err(invalid("the suspension has no known source"));
+            return Err(invalid(reason::suspension_source_unknown()));
         }
         if op.suspended {
             user.suspended_by.insert(op.by());
@@ -34,7 +35,7 @@ impl Txn<'_> {
     /// Refuses a login of a suspended user, or with one of their pre-auth keys.
     pub(super) fn check_not_suspended(&self, user: Option<UserId>) -> Result<(), Refusal> {
         if self.state.is_suspended(user) {
-            return Err(refuse(RefusalCode::Precondition, USER_SUSPENDED));
+            return Err(refuse(RefusalCode::Precondition, reason::user_suspended()));
         }
         Ok(())
     }

@@ -9,6 +9,7 @@ use hydrascale_proto::state::v1::{
 
 use super::result::{OpResult, done, invalid, refuse};
 use super::txn::Txn;
+use crate::reason;
 use crate::state::CLI_LOGIN_LIFETIME;
 use crate::state::rows::{self, Table};
 use crate::types::UserId;
@@ -23,9 +24,7 @@ impl Txn<'_> {
     pub(super) fn start_cli_login(&mut self, op: &StartCliLogin) -> OpResult {
         let texts = [&op.id, &op.user_code, &op.host, &op.source];
         if texts.iter().any(|text| text.len() > TEXT_BYTES_MAX) {
-            return Err(invalid(format!(
-                "a text of a command line login can have at most {TEXT_BYTES_MAX} bytes"
-            )));
+            return Err(invalid(reason::cli_login_text_too_long(TEXT_BYTES_MAX)));
         }
         for login in self.state.cli_logins.clone().values() {
             if login.expires_at_ms <= self.now().unix_ms() {
@@ -37,12 +36,14 @@ impl Txn<'_> {
         if logins().any(|old| old.id == op.id || is_same_code(&old.user_code)) {
             return Err(refuse(
                 RefusalCode::AlreadyExists,
-                "the code is in use: log in again",
+                reason::cli_login_code_in_use(),
             ));
         }
         if logins().filter(|old| old.user_id == op.user_id).count() >= LOGINS_MAX {
-            let message = "too many command line logins are pending: try again later";
-            return Err(refuse(RefusalCode::Precondition, message));
+            return Err(refuse(
+                RefusalCode::Precondition,
+                reason::too_many_cli_logins(),
+            ));
         }
         self.put_cli_login(CliLoginRow {
             id: op.id.clone(),
@@ -101,8 +102,7 @@ impl Txn<'_> {
 }
 
 fn not_found() -> Refusal {
-    let message = "the command line login has expired or was used: log in again";
-    refuse(RefusalCode::LoginNotFound, message)
+    refuse(RefusalCode::LoginNotFound, reason::cli_login_not_found())
 }
 
 #[cfg(test)]

@@ -6,6 +6,7 @@ use hydrascale_proto::state::v1::{DerpSourcesRow, SetDerpSources};
 
 use super::result::{OpResult, done, invalid};
 use super::txn::Txn;
+use crate::reason;
 use crate::state::derp_sources::DerpSources;
 use crate::state::rows::{self, Table};
 
@@ -18,8 +19,8 @@ impl Txn<'_> {
         if row == self.state.derp_sources.row {
             return Ok(done(0));
         }
-        let mut new = DerpSources::merge(row)
-            .ok_or_else(|| invalid("the DERP sources are invalid or too large"))?;
+        let mut new =
+            DerpSources::merge(row).ok_or_else(|| invalid(reason::derp_sources_invalid()))?;
         let served = self.state.outside_region_ids().into_iter();
         let removed = served.filter(|(written, _)| !new.regions.contains_key(written));
         new.row.removed_regions = removed.map(|(_, id)| id.0.into()).collect();

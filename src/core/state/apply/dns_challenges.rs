@@ -8,6 +8,7 @@ use hydrascale_proto::state::v1::{AddDnsChallenge, DeleteDnsChallenge, DnsChalle
 
 use super::result::{OpResult, done, refuse};
 use super::txn::Txn;
+use crate::reason;
 use crate::state::rows::{self, Table};
 use crate::types::NodeId;
 
@@ -21,8 +22,10 @@ impl Txn<'_> {
         let mut challenges = current.to_vec();
         challenges.retain(|other| other.name != op.name || other.value != op.value);
         if challenges.len() == current.len() && !self.state.has_room_for_dns_challenge(id) {
-            let text = "too many DNS challenges are pending; try again in ten minutes";
-            return Err(refuse(RefusalCode::Precondition, text));
+            return Err(refuse(
+                RefusalCode::Precondition,
+                reason::too_many_dns_challenges(),
+            ));
         }
         challenges.push(DnsChallenge {
             name: op.name.clone(),

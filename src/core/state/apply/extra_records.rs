@@ -6,6 +6,7 @@ use hydrascale_proto::state::v1::{
 
 use super::result::{OpResult, done, invalid, refuse};
 use super::txn::Txn;
+use crate::reason;
 use crate::state::{ExtraRecords, decode};
 use crate::tailcfg::DnsRecord;
 
@@ -21,7 +22,7 @@ impl Txn<'_> {
         if op.replaces != version {
             return Err(refuse(
                 RefusalCode::Precondition,
-                format!("the DNS records have changed to version {version}; read them again"),
+                reason::dns_records_changed(version),
             ));
         }
         let records = op.records.iter().cloned().map(decode::extra_record);
@@ -58,8 +59,10 @@ impl Txn<'_> {
             record.name != op.name || op.value.as_ref().is_some_and(|it| *it != record.value)
         });
         if row.added.len() == self.state.added_dns_records().len() {
-            let text = "no such DNS record was added; `dns list` shows the source of each record";
-            return Err(refuse(RefusalCode::NotFound, text));
+            return Err(refuse(
+                RefusalCode::NotFound,
+                reason::dns_record_not_found(),
+            ));
         }
         self.put_extra_records(row);
         Ok(done(0))
@@ -88,8 +91,9 @@ impl Txn<'_> {
 
 fn check_count(count: usize) -> Result<(), Refusal> {
     if count > EXTRA_RECORDS_MAX {
-        return Err(invalid(format!(
-            "{count} DNS records are more than the maximum of {EXTRA_RECORDS_MAX}"
+        return Err(invalid(reason::too_many_dns_records(
+            count,
+            EXTRA_RECORDS_MAX,
         )));
     }
     Ok(())

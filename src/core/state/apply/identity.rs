@@ -13,7 +13,7 @@ impl Txn<'_> {
     pub(super) fn set_node_attributes(&mut self, op: &SetNodeAttributes) -> OpResult {
         let mut node = self.existing_node(NodeId(op.node_id))?;
         let updated = node.attributes.updated(&op.updates);
-        node.attributes = updated.map_err(|error| invalid(error.to_string()))?;
+        node.attributes = updated.map_err(|error| invalid(error.reason()))?;
         self.put_node(node);
         Ok(done(op.node_id))
     }

@@ -1,17 +1,17 @@
 //! Rows of an import. They keep their IDs and addresses, and names that only older versions of
 //! headscale accepted, but must satisfy the invariants of the state.
 
-use std::fmt::Display;
-
 use bytes::Bytes;
 use hydrascale_proto::state::v1::import_step::Change;
 use hydrascale_proto::state::v1::{self, ImportRows, ImportStep, Refusal, RefusalCode};
 use prost::Message;
+use std::sync::Arc;
 
 use super::keys::prefix_taken;
 use super::result::{OpResult, done, invalid, refuse};
 use super::txn::Txn;
 use super::{oauth, provider_users, routes};
+use crate::reason::{self, Reason};
 use crate::state::index::addresses;
 use crate::state::load_error::RowError;
 use crate::state::rows::{self, Table};
@@ -33,8 +33,7 @@ impl Txn<'_> {
         if let Some(change) = &step.change {
             self.settings()?;
             if step.replaces != self.state.replaced_digest(change) {
-                let text = "the tailnet was changed during the import: repeat the import";
-                return Err(refuse(RefusalCode::Precondition, text));
+                return Err(refuse(RefusalCode::Precondition, reason::import_outdated()));
             }
             self.import_change(change)?;
         }
@@ -99,18 +98,16 @@ impl Txn<'_> {
                 self.state.user_by_provider_id(&user.provider_id)
             }
             _ => {
-                return Err(invalid(
-                    "the user has neither a name nor a valid provider id",
-                ));
+                return Err(invalid(reason::import_user_unnamed()));
             }
         };
         if let Some(rival) = rival.filter(|rival| rival.id != user.id) {
-            return Err(taken("the identity", format_args!("user {}", rival.id)));
+            return Err(taken(reason::import_identity_taken(rival.id)));
         }
         match self.state.user(user.id) {
             None => self.claim_id(user.id.0, |it| &mut it.last_user_id)?,
             Some(old) if old.suspended_by == user.suspended_by => {}
-            Some(_) => return Err(invalid("an import cannot change a suspension")),
+            Some(_) => return Err(invalid(reason::import_changes_suspension())),
         }
         Ok(done(self.put_changed_user(user)))
     }
@@ -120,7 +117,7 @@ impl Txn<'_> {
         node.approved_routes = routes::normal(node.approved_routes)?;
         if let Some(old) = self.state.node(node.id) {
             if (old.machine_key, old.created_at) != (node.machine_key, node.created_at) {
-                return Err(taken("the id", "another machine"));
+                return Err(taken(reason::import_id_taken()));
             }
             node.last_seen = node.last_seen.max(old.last_seen);
         } else {
@@ -144,30 +141,30 @@ impl Txn<'_> {
 
     fn check_imported_node(&self, node: &Node) -> Result<(), Refusal> {
         if node.machine_key.is_zero() || node.node_key.is_zero() {
-            return Err(invalid("the machine key or the node key is zero"));
+            return Err(invalid(reason::import_key_zero()));
         }
         if node.user_id.is_some() == node.is_tagged() {
-            return Err(invalid("a node must have either a user or tags"));
+            return Err(invalid(reason::import_node_owner_invalid()));
         }
         if addresses(node).next().is_none() {
-            return Err(invalid("the node has no address"));
+            return Err(invalid(reason::import_node_without_address()));
         }
         if names::chosen_label(&node.given_name)? != node.given_name {
-            return Err(invalid("the name of a node must be in lower case"));
+            return Err(invalid(reason::import_name_not_lower_case()));
         }
         node.user_id.map(|id| self.existing_user(id)).transpose()?;
         names::check_text(&node.hostname)?;
         check_tags(&node.tags)?;
         hostinfo::parse(&node.hostinfo_json)?;
-        let holders = [
-            ("the node key", self.state.node_by_node_key(&node.node_key)),
-            ("the name", self.state.node_by_given_name(&node.given_name)),
-        ];
-        let of_addresses = addresses(node).map(|ip| ("an address", self.state.node_by_ip(ip)));
-        for (value, holder) in holders.into_iter().chain(of_addresses) {
-            if let Some(holder) = holder.filter(|holder| holder.id != node.id) {
-                return Err(taken(value, format_args!("node {}", holder.id)));
-            }
+        let rival = |holder: Option<&Arc<Node>>| holder.map(|it| it.id).filter(|id| *id != node.id);
+        if let Some(id) = rival(self.state.node_by_node_key(&node.node_key)) {
+            return Err(taken(reason::import_node_key_taken(id)));
+        }
+        if let Some(id) = rival(self.state.node_by_given_name(&node.given_name)) {
+            return Err(taken(reason::import_name_taken(id)));
+        }
+        if let Some(id) = addresses(node).find_map(|ip| rival(self.state.node_by_ip(ip))) {
+            return Err(taken(reason::import_address_taken(id)));
         }
         Ok(())
     }
@@ -177,7 +174,7 @@ impl Txn<'_> {
         check_tags(&key.tags)?;
         let user = key.user_id.map(|id| self.existing_user(id)).transpose()?;
         if user.is_none() && !key.is_tagged() {
-            return Err(invalid("the key has neither a user nor tags"));
+            return Err(invalid(reason::import_key_without_owner()));
         }
         match self.state.pre_auth_key_by_prefix(&key.prefix) {
             None => self.claim_id(key.id, |it| &mut it.last_pre_auth_key_id)?,
@@ -220,9 +217,11 @@ impl Txn<'_> {
     }
 
     fn import_noise_key(&mut self, noise_private_key: Bytes) -> OpResult {
-        if let Some(dependent) = self.state.noise_key_dependent() {
-            let text = format!("the Noise key cannot be replaced: the cluster has {dependent}");
-            return Err(refuse(RefusalCode::Precondition, text));
+        if self.state.noise_key_dependent().is_some() {
+            return Err(refuse(
+                RefusalCode::Precondition,
+                reason::import_noise_key_in_use(),
+            ));
         }
         let stored = self.state.noise_private_key().unwrap_or_default();
         let replaces_digest = blake3::hash(stored).as_bytes().to_vec().into();
@@ -236,8 +235,10 @@ impl Txn<'_> {
     fn claim_id(&mut self, id: u64, counter: fn(&mut Tailnet) -> &mut u64) -> Result<(), Refusal> {
         let last = self.with_tailnet(|tailnet| std::mem::replace(counter(tailnet), id))?;
         if id <= last || id > IMPORTED_ID_MAX {
-            let text = format!("the id {id} was already assigned, or is too large");
-            return Err(refuse(RefusalCode::Precondition, text));
+            return Err(refuse(
+                RefusalCode::Precondition,
+                reason::import_id_not_allowed(id),
+            ));
         }
         Ok(())
     }
@@ -249,8 +250,8 @@ fn decoded<M: Message + Default, T>(
 ) -> Result<T, Refusal> {
     match M::decode(row).map(decode) {
         Ok(Ok(value)) => Ok(value),
-        Ok(Err(RowError::Field(field))) => Err(invalid(format!("the field {field} is invalid"))),
-        _ => Err(invalid("the row cannot be decoded")),
+        Ok(Err(RowError::Field(field))) => Err(invalid(reason::import_field_invalid(field))),
+        _ => Err(invalid(reason::import_row_invalid())),
     }
 }
 
@@ -263,14 +264,11 @@ fn check_tags(tags: &[String]) -> Result<(), Refusal> {
     let lower: Vec<String> = tags.iter().map(|tag| tag.to_ascii_lowercase()).collect();
     names::checked_tags(&lower)?;
     if !tags.is_sorted_by(|one, next| one < next) {
-        return Err(invalid("the tags are not sorted and unique"));
+        return Err(invalid(reason::import_tags_unsorted()));
     }
     Ok(())
 }
 
-fn taken(value: &str, holder: impl Display) -> Refusal {
-    refuse(
-        RefusalCode::AlreadyExists,
-        format!("{value} belongs to {holder}"),
-    )
+fn taken(reason: Reason) -> Refusal {
+    refuse(RefusalCode::AlreadyExists, reason)
 }

@@ -9,6 +9,7 @@ use hydrascale_proto::state::v1::{
 
 use super::result::{OpResult, done, invalid, refuse};
 use super::txn::Txn;
+use crate::reason;
 use crate::state::convert::timestamp;
 use crate::state::secret::{PREFIX_DIGITS, is_hex};
 use crate::state::{ApiKey, PreAuthKey, names};
@@ -23,9 +24,7 @@ impl Txn<'_> {
         let tags = names::checked_tags(&op.tags)?;
         names::check_text(&op.description)?;
         if user_id.is_none() && tags.is_empty() {
-            return Err(invalid(
-                "auth-key must be either tagged or owned by user: name a user or at least one tag",
-            ));
+            return Err(invalid(reason::auth_key_without_owner()));
         }
         let secret_hash = checked_secret(&op.prefix, &op.secret_hash)?;
         if self.state.pre_auth_key_by_prefix(&op.prefix).is_some() {
@@ -152,12 +151,7 @@ impl Txn<'_> {
     }
 
     fn existing_pre_auth_key(&self, id: u64) -> Result<PreAuthKey, Refusal> {
-        let missing = || {
-            refuse(
-                RefusalCode::NotFound,
-                format!("auth-key not found: no id {id}"),
-            )
-        };
+        let missing = || refuse(RefusalCode::NotFound, reason::auth_key_not_found(id));
         self.state
             .pre_auth_key(id)
             .map(|key| (**key).clone())
@@ -165,12 +159,7 @@ impl Txn<'_> {
     }
 
     fn existing_api_key(&self, id: u64) -> Result<ApiKey, Refusal> {
-        let missing = || {
-            refuse(
-                RefusalCode::NotFound,
-                format!("API key not found: no id {id}"),
-            )
-        };
+        let missing = || refuse(RefusalCode::NotFound, reason::api_key_not_found(id));
         self.state
             .api_key(id)
             .map(|key| (**key).clone())
@@ -180,21 +169,14 @@ impl Txn<'_> {
 
 pub(super) fn checked_secret(prefix: &str, hash: &[u8]) -> Result<[u8; 32], Refusal> {
     if !is_hex(prefix, PREFIX_DIGITS) {
-        return Err(invalid("key prefix is not 12 hex digits"));
+        return Err(invalid(reason::key_prefix_invalid()));
     }
-    hash.try_into().map_err(|_| {
-        invalid(format!(
-            "hash of key {prefix} has {} bytes instead of 32",
-            hash.len()
-        ))
-    })
+    hash.try_into()
+        .map_err(|_| invalid(reason::key_hash_invalid(prefix, hash.len())))
 }
 
 pub(super) fn prefix_taken(prefix: &str) -> Refusal {
-    refuse(
-        RefusalCode::AlreadyExists,
-        format!("a key with prefix {prefix} exists: make one with another random prefix"),
-    )
+    refuse(RefusalCode::AlreadyExists, reason::key_prefix_taken(prefix))
 }
 
 #[cfg(test)]

@@ -65,14 +65,12 @@ impl Txn<'_> {
     /// Refuses a reserved label that an administrator chose.
     pub(super) fn refuse_reserved(&self, label: &str) -> Result<(), Refusal> {
         match self.reserved_because(label) {
-            Some(reason) => Err(invalid(format!(
-                "node name {label:?} is reserved: {reason}; choose another"
-            ))),
+            Some(reserved) => Err(invalid(reserved.reason(label))),
             None => Ok(()),
         }
     }
 
-    fn reserved_because(&self, label: &str) -> Option<&'static str> {
+    fn reserved_because(&self, label: &str) -> Option<names::Reserved> {
         let reason = self.state.reserved_because(label);
         reason.filter(|_| self.reserves_labels())
     }

@@ -8,11 +8,10 @@ use hydrascale_proto::state::v1::{Refusal, RefusalCode};
 
 use super::result::refuse;
 use super::txn::Txn;
+use crate::reason::{self, Reason};
 use crate::rights::OwnerLimit;
 use crate::state::{Node, State};
 use crate::types::NodeId;
-
-const REVOKED: &str = "has lost its approval";
 
 impl Txn<'_> {
     /// Checks and completes an operation that has just run on the state `before`.
@@ -22,27 +21,29 @@ impl Txn<'_> {
         op: &Op,
         before: &State,
     ) -> Result<(), Refusal> {
+        let owners = || format!("{:.256}", limit.to_string());
+        let forbidden = |reason| Err(refuse(RefusalCode::Forbidden, reason));
         if let Op::ExpirePreAuthKey(op) = op
             && let Some(key) = before.pre_auth_key(op.key_id)
             && !limit.includes(key.user_id, &key.tags)
         {
-            return Err(outside(limit, &format!("auth key {}", key.id)));
+            return forbidden(reason::limit_excludes_auth_key(key.id, owners()));
         }
         let Some(old) = changed_node(op).and_then(|id| before.node(id)) else {
             return Ok(());
         };
         if !limit.includes(old.user_id, &old.tags) {
-            return Err(outside(limit, &format!("node {}", old.id)));
+            return forbidden(reason::limit_excludes_node(old.id, owners()));
         }
         let Some(mut node) = self.state.node(old.id).map(|node| (**node).clone()) else {
             // The device could return as a new node, which has no revocation.
             return match old.approval_revoked {
-                true => Err(undoes(old, REVOKED)),
+                true => forbidden(reason::limit_keeps_revocation(old.id)),
                 false => Ok(()),
             };
         };
         if !limit.includes(node.user_id, &node.tags) {
-            return Err(outside(limit, "one of these tags"));
+            return forbidden(reason::limit_excludes_tags(owners()));
         }
         if let Op::SetNodeTags(_) = op {
             node.expires_at = old.expires_at;
@@ -53,7 +54,7 @@ impl Txn<'_> {
         // The credential can take back a revocation of its own.
         node.approval_revoked &= old.approval_revoked;
         if let Some(decision) = undone_decision(old, &node) {
-            return Err(undoes(old, decision));
+            return forbidden(decision);
         }
         self.put_node(node);
         Ok(())
@@ -62,16 +63,16 @@ impl Txn<'_> {
 
 /// Returns the decision of an administrator that the change of a node would undo. The lifetime of
 /// keys in the settings is such a decision, too.
-fn undone_decision(old: &Node, new: &Node) -> Option<&'static str> {
+fn undone_decision(old: &Node, new: &Node) -> Option<Reason> {
     let expires_later = old
         .expires_at
         .is_some_and(|at| new.expires_at.is_none_or(|new| new > at));
     if old.owner_suspended && !new.has_owner_of(old) {
-        Some("belongs to a suspended user")
+        Some(reason::limit_keeps_suspension(old.id))
     } else if expires_later {
-        Some("has a key expiry")
+        Some(reason::limit_keeps_expiry(old.id))
     } else if old.approval_revoked && !new.awaits_approval {
-        Some(REVOKED)
+        Some(reason::limit_keeps_revocation(old.id))
     } else {
         None
     }
@@ -96,22 +97,4 @@ fn changed_node(op: &Op) -> Option<NodeId> {
         Op::RevokeNodeApproval(op) => op.node_id,
         _ => return None,
     }))
-}
-
-fn undoes(node: &Node, decision: &str) -> Refusal {
-    let text = format!(
-        "node {} {decision}, which a credential that is limited to users or tags cannot undo: ask \
-         an administrator",
-        node.id
-    );
-    refuse(RefusalCode::Forbidden, text)
-}
-
-fn outside(limit: &OwnerLimit, object: &str) -> Refusal {
-    let text = format!(
-        "{object} is outside the limit of this credential, which is [{:.256}]: use a credential \
-         without such a limit",
-        limit.to_string()
-    );
-    refuse(RefusalCode::Forbidden, text)
 }

@@ -8,6 +8,7 @@ use hydrascale_proto::state::v1::{self, Refusal, RefusalCode};
 use super::result::{OpResult, done, invalid, refuse};
 use super::txn::Txn;
 use crate::lock::{Authority, KeySignature, LockError, Update};
+use crate::reason::{self, Reason};
 use crate::state::NodeChange;
 use crate::state::lock::NodeLock;
 use crate::state::rows::{self, Table};
@@ -18,21 +19,19 @@ const DISABLED_LOCKS_MAX: u64 = 16;
 
 impl From<LockError> for Refusal {
     fn from(error: LockError) -> Self {
-        precondition(&error.to_string())
+        precondition(error.reason())
     }
 }
 
 impl Txn<'_> {
     pub(super) fn begin_lock(&mut self, op: &v1::BeginLock) -> OpResult {
         if self.state.lock.enabled().is_some() {
-            return Err(precondition("Tailnet Lock is already enabled"));
+            return Err(precondition(reason::lock_enabled()));
         }
         let chain = Authority::new(Update::decode(&op.genesis)?)?;
         let earlier = &self.state.lock.disabled;
         if earlier.values().any(|it| chain.is_disabled_by(&it.value)) {
-            return Err(invalid(
-                "a disablement secret was used before and is public: generate new ones",
-            ));
+            return Err(invalid(reason::lock_secret_public()));
         }
         self.delete_chain_and_signatures();
         self.put(rows::lock::update(0, chain.genesis()));
@@ -59,17 +58,13 @@ impl Txn<'_> {
     pub(super) fn enable_lock(&mut self, op: &v1::EnableLock) -> OpResult {
         let pending = self.state.lock.pending();
         let Some((_, by)) = pending.filter(|(chain, _)| *op.genesis_hash == chain.head().0) else {
-            return Err(precondition(
-                "another `tailscale lock init` ran in the meantime: see `tailscale lock status`",
-            ));
+            return Err(precondition(reason::lock_init_outdated()));
         };
         self.delete(Table::PendingLock.name_key(""));
         self.state.lock.pending_by = None;
         let node = self.state.node(by);
         if node.is_none_or(|node| self.state.lock.locks_out(node)) {
-            return Err(precondition(
-                "the lock would lock out this node: run `tailscale lock init` again",
-            ));
+            return Err(precondition(reason::lock_locks_out()));
         }
         self.change.lock = true;
         self.change.signatures = true;
@@ -106,7 +101,7 @@ impl Txn<'_> {
     pub(super) fn disable_lock(&mut self, op: &v1::DisableLock) -> OpResult {
         let chain = self.state.lock.enabled().ok_or_else(not_enabled)?;
         if !chain.is_disabled_by(&op.value) {
-            return Err(invalid("the disablement secret is not one of this lock"));
+            return Err(invalid(reason::lock_secret_wrong()));
         }
         let last = self.state.lock.disabled.get_max();
         let number = last.map_or(0, |(number, _)| number + 1);
@@ -186,10 +181,10 @@ impl Txn<'_> {
     }
 }
 
-fn precondition(message: &str) -> Refusal {
-    refuse(RefusalCode::Precondition, message)
+fn precondition(reason: Reason) -> Refusal {
+    refuse(RefusalCode::Precondition, reason)
 }
 
 fn not_enabled() -> Refusal {
-    precondition("Tailnet Lock is not enabled: run `tailscale lock init`")
+    precondition(reason::lock_not_enabled())
 }

@@ -6,8 +6,9 @@ use hydrascale_proto::state::v1::{
 };
 
 use super::admit::{Credential, Registration, machine_mismatch, read_keys};
-use super::result::{OpResult, done, invalid, login_not_found, refuse};
+use super::result::{OpResult, done, invalid, no_such_login, refuse};
 use super::txn::Txn;
+use crate::reason;
 use crate::state::convert::timestamp;
 use crate::state::secret::AuthId;
 use crate::state::{Node, PendingLogin, hostinfo};
@@ -53,7 +54,7 @@ impl Txn<'_> {
         if state.pending_login(auth_id).is_some() || state.ssh_check(auth_id).is_some() {
             return Err(refuse(
                 RefusalCode::AlreadyExists,
-                format!("login {auth_id} exists: begin one with another random id"),
+                reason::login_exists(auth_id),
             ));
         }
         Ok(())
@@ -80,17 +81,17 @@ impl Txn<'_> {
         if login.rejected {
             return Err(refuse(
                 RefusalCode::LoginRejected,
-                format!("login {} was rejected: begin a new one", op.auth_id),
+                reason::login_rejected(&op.auth_id),
             ));
         }
         if let Some(node) = login.approved_node {
             return Err(refuse(
                 RefusalCode::Precondition,
-                format!("login {} was approved already, as node {node}", op.auth_id),
+                reason::login_approved(&op.auth_id, node),
             ));
         }
         if timestamp(op.expires_at_ms).is_some_and(|at| at <= self.now()) {
-            return Err(invalid("expiry is in the past: name a later time or none"));
+            return Err(invalid(reason::login_expiry_in_past()));
         }
         let node = self.admit_login(&login, user.id, op)?;
         self.put_login(PendingLogin {
@@ -130,7 +131,7 @@ impl Txn<'_> {
         if let Some(node) = login.approved_node {
             return Err(refuse(
                 RefusalCode::Precondition,
-                format!("login {} was approved already, as node {node}", op.auth_id),
+                reason::login_approved(&op.auth_id, node),
             ));
         }
         if !login.rejected {
@@ -146,12 +147,7 @@ impl Txn<'_> {
     /// expiry.
     pub(super) fn logout_node(&mut self, op: &LogoutNode) -> OpResult {
         let (machine_key, node_key, _) = read_keys(&op.machine_key, &op.node_key, 0)?;
-        let missing = || {
-            refuse(
-                RefusalCode::NotFound,
-                "node not found: it is logged out already",
-            )
-        };
+        let missing = || refuse(RefusalCode::NotFound, reason::node_logged_out());
         let node = self
             .state
             .node_by_node_key(&node_key)
@@ -175,7 +171,7 @@ impl Txn<'_> {
     }
 
     fn existing_login(&self, auth_id: &str) -> Result<PendingLogin, Refusal> {
-        let missing = || refuse(RefusalCode::LoginNotFound, login_not_found(auth_id));
+        let missing = || no_such_login(auth_id);
         self.state
             .pending_login(auth_id)
             .map(|login| (**login).clone())

@@ -4,6 +4,7 @@ use hydrascale_proto::state::v1::{self, CloseMapStream, Done, OpenMapStream, Ref
 
 use super::result::{OpResult, done, refuse};
 use super::txn::Txn;
+use crate::reason;
 use crate::state::{MapStream, MapStreamNo};
 use crate::types::{NodeId, ReplicaId};
 
@@ -14,15 +15,12 @@ impl Txn<'_> {
     pub(super) fn open_map_stream(&mut self, op: &OpenMapStream, position: u32) -> OpResult {
         let node_id = self.existing_node(NodeId(op.node_id))?.id;
         let id = ReplicaId(op.replica_id);
-        let missing = || refuse(RefusalCode::NotFound, format!("replica {id} is not known"));
+        let missing = || refuse(RefusalCode::NotFound, reason::replica_not_found(id));
         let replica = self.state.replica(id).ok_or_else(missing)?;
         if replica.incarnation != op.incarnation {
             return Err(refuse(
                 RefusalCode::Precondition,
-                format!(
-                    "replica {id} runs as incarnation {}, not {}: announce it first",
-                    replica.incarnation, op.incarnation
-                ),
+                reason::replica_not_announced(id, replica.incarnation, op.incarnation),
             ));
         }
         if self
@@ -31,7 +29,7 @@ impl Txn<'_> {
         {
             return Err(refuse(
                 RefusalCode::Precondition,
-                format!("node {node_id} has a newer map stream on another replica"),
+                reason::map_stream_outdated(node_id),
             ));
         }
         let no = MapStreamNo {

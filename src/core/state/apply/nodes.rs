@@ -6,13 +6,14 @@ use hydrascale_proto::state::v1::{
 
 use super::result::{OpResult, done, invalid, refuse};
 use super::txn::Txn;
+use crate::reason;
 use crate::state::convert::timestamp;
 use crate::state::{Node, names};
 use crate::types::{NodeId, UserId};
 
 impl Txn<'_> {
     pub(super) fn existing_node(&self, id: NodeId) -> Result<Node, Refusal> {
-        let missing = || refuse(RefusalCode::NotFound, format!("node not found: no id {id}"));
+        let missing = || refuse(RefusalCode::NotFound, reason::node_not_found(id));
         self.state
             .node(id)
             .map(|node| (**node).clone())
@@ -33,10 +34,7 @@ impl Txn<'_> {
         if let Some(holder) = holder.filter(|holder| holder.id != node.id) {
             return Err(refuse(
                 RefusalCode::Precondition,
-                format!(
-                    "node name is not unique: {given_name:?} is in use by node {}; choose another",
-                    holder.id
-                ),
+                reason::node_name_taken(&given_name, holder.id),
             ));
         }
         self.put_node(Node { given_name, ..node });
@@ -49,15 +47,19 @@ impl Txn<'_> {
         let node = self.existing_node(NodeId(op.node_id))?;
         let user_id = Some(self.existing_user(UserId(op.user_id))?.id);
         if node.is_tagged() {
-            let text = "a tagged node has no user: log it in again as that user";
-            return Err(refuse(RefusalCode::Precondition, text));
+            return Err(refuse(
+                RefusalCode::Precondition,
+                reason::tagged_node_without_user(),
+            ));
         }
         let other = self
             .state
             .node_by_machine_and_user(node.machine_key, user_id);
         if let Some(id) = other.map(|other| other.id).filter(|id| *id != node.id) {
-            let text = format!("that user already has node {id} on this device: delete it first");
-            return Err(refuse(RefusalCode::Precondition, text));
+            return Err(refuse(
+                RefusalCode::Precondition,
+                reason::user_has_node_on_device(id),
+            ));
         }
         self.put_node(Node { user_id, ..node });
         Ok(done(op.node_id))
@@ -85,9 +87,7 @@ impl Txn<'_> {
         let node = self.existing_node(NodeId(op.node_id))?;
         let tags = names::checked_tags(&op.tags)?;
         if tags.is_empty() {
-            return Err(invalid(
-                "cannot remove all tags from node: name at least one",
-            ));
+            return Err(invalid(reason::last_tag_removed()));
         }
         let expires_at = node.expires_at.filter(|_| node.is_expired(self.now()));
         self.put_node(Node {

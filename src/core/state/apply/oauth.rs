@@ -10,6 +10,7 @@ use hydrascale_proto::state::v1::{
 use super::keys::{checked_secret, prefix_taken};
 use super::result::{OpResult, done, invalid, refuse};
 use super::txn::Txn;
+use crate::reason;
 use crate::state::rows::{self, Table};
 use crate::state::{OAUTH_TOKEN_LIFETIME, names};
 
@@ -28,8 +29,10 @@ impl Txn<'_> {
             return Err(prefix_taken(&op.id));
         }
         if self.state.oauth_clients.len() >= CLIENTS_MAX {
-            let text = format!("there are {CLIENTS_MAX} OAuth clients already: delete one first");
-            return Err(refuse(RefusalCode::Precondition, text));
+            return Err(refuse(
+                RefusalCode::Precondition,
+                reason::too_many_oauth_clients(CLIENTS_MAX),
+            ));
         }
         self.put_oauth_client(OauthClientRow {
             id: op.id.clone(),
@@ -119,7 +122,7 @@ impl Txn<'_> {
         let missing = || {
             refuse(
                 RefusalCode::NotFound,
-                format!("OAuth client {id:.12} not found"),
+                reason::oauth_client_not_found(format_args!("{id:.12}")),
             )
         };
         self.state.oauth_client(id).ok_or_else(missing)
@@ -128,9 +131,7 @@ impl Txn<'_> {
 
 pub(super) fn checked_scopes(scopes: &[String]) -> Result<Vec<String>, Refusal> {
     if scopes.len() > SCOPES_MAX {
-        return Err(invalid(format!(
-            "too many scopes: the limit is {SCOPES_MAX}"
-        )));
+        return Err(invalid(reason::too_many_scopes(SCOPES_MAX)));
     }
     for scope in scopes {
         names::check_text(scope)?;

@@ -11,6 +11,7 @@ use prost::Message;
 
 use super::result::{OpResult, done, invalid};
 use super::txn::Txn;
+use crate::reason;
 use crate::state::rows::{self, Table};
 
 /// Maximum encoded size of the DNS overrides, about 1,000 domains: every full map contains them.
@@ -63,9 +64,7 @@ impl Txn<'_> {
 
     fn put_dns_overrides(&mut self, dns: Option<DnsOverrides>) -> OpResult {
         if dns.as_ref().map_or(0, Message::encoded_len) > DNS_BYTES_MAX {
-            return Err(invalid(format!(
-                "the DNS settings would have more than {DNS_BYTES_MAX} bytes: delete some domains"
-            )));
+            return Err(invalid(reason::dns_settings_too_long(DNS_BYTES_MAX)));
         }
         if dns != self.state.overrides.dns {
             self.put_overrides(OverridesRow {

@@ -5,6 +5,7 @@ use hydrascale_proto::state::v1::{RefusalCode, SetPolicy};
 
 use super::result::{OpResult, done, invalid, refuse};
 use super::txn::Txn;
+use crate::reason;
 use crate::state::PolicyVersion;
 
 /// Maximum length of a policy, in bytes. A policy of 1,000 rules has about 100 KB; a larger one is
@@ -20,23 +21,20 @@ const VERSIONS_BYTES_MAX: usize = 8 * 1024 * 1024;
 impl Txn<'_> {
     pub(super) fn set_policy(&mut self, op: &SetPolicy) -> OpResult {
         if op.text.len() > POLICY_BYTES_MAX {
-            return Err(invalid(format!(
-                "the policy has {} bytes: {POLICY_BYTES_MAX} are allowed",
-                op.text.len()
+            return Err(invalid(reason::policy_too_long(
+                op.text.len(),
+                POLICY_BYTES_MAX,
             )));
         }
         if op.author.len() > AUTHOR_BYTES_MAX {
-            return Err(invalid("the author's name is too long"));
+            return Err(invalid(reason::policy_author_too_long()));
         }
         let current = self.state.policy().cloned();
         let version = self.state.current_policy_version();
         if op.replaces.is_some_and(|replaces| replaces != version) {
             return Err(refuse(
                 RefusalCode::Precondition,
-                format!(
-                    "the policy was changed in the meantime: version {version} is in force; \
-                     look at it and set yours again"
-                ),
+                reason::policy_version_outdated(version),
             ));
         }
         if current.is_some_and(|policy| policy.text == op.text) {

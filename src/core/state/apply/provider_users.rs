@@ -6,6 +6,7 @@ use hydrascale_proto::state::v1::{Refusal, SyncUser};
 
 use super::result::{OpResult, done, invalid};
 use super::txn::Txn;
+use crate::reason;
 use crate::state::{USER_GROUPS_MAX, User, UserRole, names};
 use crate::types::UserId;
 
@@ -15,7 +16,7 @@ pub(super) const PROVIDER_ID_BYTES_MAX: usize = 1024;
 impl Txn<'_> {
     pub(super) fn sync_user(&mut self, op: &SyncUser) -> OpResult {
         let role = op.role.map(UserRole::try_from).transpose();
-        let role = role.map_err(|_| invalid("role is not a known user role"))?;
+        let role = role.map_err(|_| invalid(reason::role_unknown()))?;
         let old = match self.state.user_by_provider_id(&op.provider_id) {
             Some(user) => (**user).clone(),
             None => self.user_for_first_login(op)?,
@@ -56,10 +57,7 @@ impl Txn<'_> {
         let has_subject = provider_id.contains('/') && !provider_id.ends_with('/');
         let is_printable = provider_id.bytes().all(|byte| byte.is_ascii_graphic());
         if !has_subject || !is_printable || provider_id.len() > PROVIDER_ID_BYTES_MAX {
-            return Err(invalid(format!(
-                "provider_id is not <issuer>/<subject> in at most {PROVIDER_ID_BYTES_MAX} \
-                 printable characters"
-            )));
+            return Err(invalid(reason::provider_id_invalid(PROVIDER_ID_BYTES_MAX)));
         }
         if let Some(user) = self.state.imported_user(provider_id, &op.email).cloned() {
             return Ok(User {

@@ -9,6 +9,7 @@ use hydrascale_proto::state::v1::{
 use super::admit::{Credential, Registration, machine_mismatch, read_keys};
 use super::result::{OpResult, done, invalid, refuse};
 use super::txn::Txn;
+use crate::reason;
 use crate::state::convert::timestamp;
 use crate::state::secret::same_hash;
 use crate::state::{Node, PreAuthKey};
@@ -31,9 +32,7 @@ impl Txn<'_> {
             .requested_expiry
             .is_some_and(|at| at <= self.now())
         {
-            return Err(invalid(
-                "requested expiry is in the past: log the node out instead",
-            ));
+            return Err(invalid(reason::requested_expiry_in_past()));
         }
         let node = match op.auth_key.as_ref().map(|proof| self.proven_key(proof)) {
             Some(Ok(key)) => self.register_with_key(&registration, &key),
@@ -48,7 +47,7 @@ impl Txn<'_> {
         let key = self.state.pre_auth_key_by_prefix(&proof.prefix);
         key.filter(|key| same_hash(&key.secret_hash, &proof.secret_hash))
             .cloned()
-            .ok_or_else(|| refuse(RefusalCode::AuthKeyInvalid, "invalid pre auth key"))
+            .ok_or_else(|| refuse(RefusalCode::AuthKeyInvalid, reason::auth_key_invalid()))
     }
 
     /// Returns true if a valid node with this machine key and node key exists. It needs no pre-auth
@@ -74,12 +73,7 @@ impl Txn<'_> {
     /// Updates a known node with the same, valid node key. The client proves nothing new, so it can
     /// only update its Hostinfo and capability version, and request an earlier expiry.
     fn refresh(&mut self, registration: &Registration<'_>) -> OpResult {
-        let missing = || {
-            refuse(
-                RefusalCode::NotFound,
-                "node not found: register with an auth key",
-            )
-        };
+        let missing = || refuse(RefusalCode::NotFound, reason::node_not_registered());
         let node = self
             .state
             .node_by_node_key(&registration.node_key)
@@ -89,14 +83,11 @@ impl Txn<'_> {
             return Err(machine_mismatch());
         }
         if node.is_expired(self.now()) {
-            return Err(refuse(
-                RefusalCode::NodeExpired,
-                "node key expired: log in again",
-            ));
+            return Err(refuse(RefusalCode::NodeExpired, reason::node_key_expired()));
         }
         let wanted = registration.requested_expiry;
         if wanted.is_some_and(|wanted| node.expires_at.is_some_and(|at| wanted > at)) {
-            return Err(invalid("extending key is not allowed"));
+            return Err(invalid(reason::node_key_extended()));
         }
         Ok(done(self.update_known((*node).clone(), registration)?.0))
     }

@@ -8,6 +8,7 @@ use hydrascale_proto::state::v1::{
 
 use super::result::{OpResult, done, invalid, refuse};
 use super::txn::Txn;
+use crate::reason;
 use crate::state::convert::{relay_from_proto, timestamp};
 use crate::state::{Replica, names};
 use crate::types::{RegionId, ReplicaId, Timestamp};
@@ -83,12 +84,12 @@ impl Txn<'_> {
     }
 
     fn free_region(&self, wanted: u32) -> Result<RegionId, Refusal> {
-        let wanted = u16::try_from(wanted)
-            .map_err(|_| invalid(format!("wanted_region_id {wanted} is above 65535")))?;
+        let wanted =
+            u16::try_from(wanted).map_err(|_| invalid(reason::region_id_too_large(wanted)))?;
         let is_free = |id: &RegionId| self.state.is_free_region(*id);
         let wanted = Some(RegionId(wanted)).filter(|id| id.0 != 0 && is_free(id));
         let lowest = || (FIRST_REGION..=u16::MAX).map(RegionId).find(is_free);
-        let used_up = || refuse(RefusalCode::Precondition, "DERP region ids are used up");
+        let used_up = || refuse(RefusalCode::Precondition, reason::region_ids_exhausted());
         wanted.or_else(lowest).ok_or_else(used_up)
     }
 
@@ -154,7 +155,7 @@ impl Txn<'_> {
     }
 
     fn existing_replica(&self, id: u64) -> Result<Replica, Refusal> {
-        let missing = || refuse(RefusalCode::NotFound, format!("replica {id} is not known"));
+        let missing = || refuse(RefusalCode::NotFound, reason::replica_not_found(id));
         self.state
             .replica(ReplicaId(id))
             .map(|row| (**row).clone())
@@ -167,18 +168,13 @@ fn check_successor(old: &Replica, incarnation: u64) -> Result<(), Refusal> {
     if old.removed_at.is_some() {
         return Err(refuse(
             RefusalCode::Precondition,
-            format!("replica {id} was removed: clear its data folder and join again"),
+            reason::replica_removed(id),
         ));
     }
     if incarnation < old.incarnation {
         return Err(refuse(
             RefusalCode::Precondition,
-            format!(
-                "replica {id} ran as incarnation {} already and says {incarnation}: its data \
-                 folder is an old copy or another process uses its id; join again with an \
-                 empty one",
-                old.incarnation
-            ),
+            reason::replica_incarnation_outdated(id, old.incarnation, incarnation),
         ));
     }
     Ok(())

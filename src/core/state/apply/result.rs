@@ -1,13 +1,13 @@
 //! Results of operations: done or refused.
 //!
-//! The text of a refusal is stored data. The outcome of each command, with this text, is stored in
-//! the deduplication table of the log and in snapshots. Replicas of two versions apply the same log
-//! during an upgrade and must store the same bytes. The text of an existing refusal therefore never
-//! changes, not even to improve its wording. This includes the texts of errors that become refusals,
-//! such as [`FieldError`]. `refusal_texts.rs` pins the texts.
+//! Replicas store the outcome of each command, for a repeated proposal. The stored form of a refusal
+//! has its code, and the name and arguments of its reason. The replica that reads it adds the text.
 
-use hydrascale_proto::state::v1::{Done, Refusal, RefusalCode};
+use bytes::Bytes;
+use hydrascale_proto::state::v1::{Done, Outcome, Refusal, RefusalCode, outcome};
+use prost::{DecodeError, Message};
 
+use crate::reason::{self, Reason};
 use crate::state::convert::FieldError;
 
 /// Result of one operation.
@@ -22,16 +22,18 @@ pub(super) fn done(id: u64) -> Done {
 }
 
 /// Creates the refusal of a command; a refused command changes nothing.
-pub(super) fn refuse(code: RefusalCode, message: impl Into<String>) -> Refusal {
+pub(super) fn refuse(code: RefusalCode, reason: Reason) -> Refusal {
     Refusal {
         code: code.into(),
-        message: message.into(),
+        reason: reason.name.to_owned(),
+        arguments: reason.arguments,
+        message: reason.text,
     }
 }
 
 /// Creates the refusal of a command with an invalid field.
-pub(super) fn invalid(message: impl Into<String>) -> Refusal {
-    refuse(RefusalCode::Invalid, message)
+pub(super) fn invalid(reason: Reason) -> Refusal {
+    refuse(RefusalCode::Invalid, reason)
 }
 
 impl From<FieldError> for Refusal {
@@ -40,9 +42,72 @@ impl From<FieldError> for Refusal {
     }
 }
 
-/// Returns the message for a login that is not pending. At most 64 characters of `auth_id` are
+/// Creates the refusal for a login that is not pending. At most 64 characters of `auth_id` are
 /// repeated.
+pub(super) fn no_such_login(auth_id: &str) -> Refusal {
+    let reason = reason::login_not_found(format_args!("{auth_id:.64}"));
+    refuse(RefusalCode::LoginNotFound, reason)
+}
+
+/// Returns the message for a login that is not pending.
 pub fn login_not_found(auth_id: &str) -> String {
-    let auth_id: String = auth_id.chars().take(64).collect();
-    format!("login {auth_id:?} not found: it ran out or never began; log in again")
+    no_such_login(auth_id).message
+}
+
+/// Encodes an outcome as replicas store it: without the texts of refusals.
+pub fn encode_outcome(mut outcome: Outcome) -> Bytes {
+    edit_refusals(&mut outcome, |refusal| refusal.message.clear());
+    outcome.encode_to_vec().into()
+}
+
+/// Decodes a stored outcome and adds the texts of its refusals.
+///
+/// # Errors
+/// The bytes are not an outcome.
+pub fn decode_outcome(stored: Bytes) -> Result<Outcome, DecodeError> {
+    let mut outcome = Outcome::decode(stored)?;
+    edit_refusals(&mut outcome, |refusal| {
+        refusal.message = reason::describe(&refusal.reason, &refusal.arguments);
+    });
+    Ok(outcome)
+}
+
+fn edit_refusals(outcome: &mut Outcome, edit: fn(&mut Refusal)) {
+    match &mut outcome.result {
+        Some(outcome::Result::Refusal(refusal)) => edit(refusal),
+        Some(outcome::Result::Batch(batch)) => {
+            for outcome in &mut batch.outcomes {
+                edit_refusals(outcome, edit);
+            }
+        }
+        Some(outcome::Result::Done(_)) | None => {}
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use hydrascale_proto::state::v1::BatchOutcome;
+
+    use super::*;
+
+    #[test]
+    fn a_refusal_is_stored_without_its_text_and_read_with_it() {
+        let outcome = |result| Outcome {
+            result: Some(result),
+        };
+        let refusal = refuse(RefusalCode::NotFound, reason::user_not_found(7));
+        assert_eq!(refusal.message, "user not found: no id 7");
+        let single = outcome(outcome::Result::Refusal(refusal));
+        let stored = encode_outcome(single.clone());
+        assert_eq!(
+            stored,
+            &b"\x12\x15\x08\x01\x1a\x0euser_not_found\x22\x017"[..]
+        );
+
+        let outcomes = vec![outcome(outcome::Result::Done(done(1))), single];
+        let batch = outcome(outcome::Result::Batch(BatchOutcome { outcomes }));
+        let stored = encode_outcome(batch.clone());
+        assert!(!String::from_utf8_lossy(&stored).contains("no id"));
+        assert_eq!(decode_outcome(stored), Ok(batch));
+    }
 }

@@ -5,6 +5,7 @@ use ipnet::{IpNet, Ipv4Net, Ipv6Net};
 
 use super::result::{OpResult, done, invalid, refuse};
 use super::txn::Txn;
+use crate::reason;
 use crate::state::Node;
 use crate::types::NodeId;
 
@@ -35,20 +36,15 @@ impl Txn<'_> {
     /// advertises, which an app connector accumulates.
     pub(super) fn approve_routes(&mut self, op: &ApproveRoutes) -> OpResult {
         let node = self.existing_node(NodeId(op.node_id))?;
-        let outdated = |what: &str| {
-            refuse(
-                RefusalCode::Precondition,
-                format!("{what} in the meantime: look at node {} again", node.id),
-            )
-        };
+        let outdated = |reason| refuse(RefusalCode::Precondition, reason);
         if op.policy_version != self.state.current_policy_version() {
-            return Err(outdated("the policy was changed"));
+            return Err(outdated(reason::routes_policy_changed(node.id)));
         }
         if node.routes_set_under == op.policy_version {
-            return Err(outdated("an administrator has set the routes"));
+            return Err(outdated(reason::routes_set_by_administrator(node.id)));
         }
         if (node.user_id.map(|id| id.0), &node.tags) != (op.user_id, &op.tags) {
-            return Err(outdated("the owner was changed"));
+            return Err(outdated(reason::routes_owner_changed(node.id)));
         }
         let mut routes = parse_routes(&op.routes)?;
         routes.retain(|route| node.hostinfo.routable_ips.contains(route));
@@ -82,9 +78,7 @@ fn parse_routes(texts: &[String]) -> Result<Vec<IpNet>, Refusal> {
 
 fn check_count(routes: usize) -> Result<(), Refusal> {
     if routes > MAX_ROUTES {
-        return Err(invalid(format!(
-            "{routes} routes are more than {MAX_ROUTES}"
-        )));
+        return Err(invalid(reason::too_many_routes(routes, MAX_ROUTES)));
     }
     Ok(())
 }
@@ -92,7 +86,7 @@ fn check_count(routes: usize) -> Result<(), Refusal> {
 fn parse_route(text: &str) -> Result<IpNet, Refusal> {
     let route: IpNet = text
         .parse()
-        .map_err(|_| invalid(format!("route {text:?} is no prefix like 10.0.0.0/24")))?;
+        .map_err(|_| invalid(reason::route_invalid(text)))?;
     Ok(route.trunc())
 }
 

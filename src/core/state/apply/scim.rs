@@ -14,6 +14,7 @@ use hydrascale_proto::state::v1::{
 use self::links::{check_provider, is_key};
 use super::result::{OpResult, done, invalid, refuse};
 use super::txn::Txn;
+use crate::reason::{self, Reason};
 use crate::state::names::MAX_TEXT_BYTES;
 use crate::state::rows::scim as rows;
 use crate::state::scim::{ScimKey, policy_names};
@@ -31,7 +32,7 @@ impl Txn<'_> {
     pub(super) fn put_scim_user(&mut self, op: &PutScimUser) -> OpResult {
         let provider = check_provider(op.provider.as_ref())?;
         let user = op.user.as_ref().filter(|user| user.id != 0);
-        let user = user.ok_or_else(|| invalid("the SCIM user has no id"))?;
+        let user = user.ok_or_else(|| invalid(reason::scim_user_without_id()))?;
         let user = self.next_scim_user(provider, user)?;
         if user.deleted {
             let groups = &self.state.scim.of(&provider.name).groups_by_user;
@@ -54,14 +55,16 @@ impl Txn<'_> {
         let directory = self.state.scim.of(&provider.name);
         let old = directory.users.get(&user.id);
         if old.map_or(0, |old| old.version) != user.version {
-            let text = "the user was changed at the same time; try again";
-            return Err(refuse(RefusalCode::Precondition, text));
+            return Err(refuse(
+                RefusalCode::Precondition,
+                reason::scim_user_outdated(),
+            ));
         }
         check_names("userName", &user.name, &user.external_id)?;
         let size = user.attributes_json.len();
-        check_limit(size, ATTRIBUTES_BYTES_MAX, "bytes in a user")?;
+        check_limit(size, ATTRIBUTES_BYTES_MAX, reason::scim_user_too_long)?;
         let count = directory.users.len() + usize::from(old.is_none());
-        check_limit(count, USERS_MAX, "users")?;
+        check_limit(count, USERS_MAX, reason::too_many_scim_users)?;
         let mut namesakes = directory.users_with(ScimKey::Name(user.name.clone()));
         if namesakes.any(|other| other.id != user.id) {
             return Err(taken("userName", &user.name));
@@ -94,7 +97,7 @@ impl Txn<'_> {
         }
         added.retain(|user| !is_member(user) && directory.user(*user).is_some());
         let count = directory.members.len() + added.len() - removed.len();
-        check_limit(count, MEMBERSHIPS_MAX, "members in all groups")?;
+        check_limit(count, MEMBERSHIPS_MAX, reason::too_many_scim_members)?;
         let is_renamed = old.as_ref() != Some(&group);
         let mut affected = &added | &removed;
         if is_renamed {
@@ -142,7 +145,7 @@ impl Txn<'_> {
         group.external_id = op.external_id.clone().unwrap_or(group.external_id);
         check_names("displayName", &group.display_name, &group.external_id)?;
         let count = directory.groups.len() + usize::from(op.create);
-        check_limit(count, GROUPS_MAX, "groups")?;
+        check_limit(count, GROUPS_MAX, reason::too_many_scim_groups)?;
         match directory.group_named(&group.name) {
             Some(other) if other.id != op.id => Err(taken("displayName", &group.display_name)),
             _ => Ok(group),
@@ -182,28 +185,29 @@ fn check_names(attribute: &str, name: &str, external_id: &str) -> Result<(), Ref
         (true, false) => "externalId",
         (false, _) => attribute,
     };
-    Err(invalid(format!(
-        "{attribute} must have 1 to {MAX_TEXT_BYTES} bytes and no control characters"
+    Err(invalid(reason::scim_name_invalid(
+        attribute,
+        MAX_TEXT_BYTES,
     )))
 }
 
-fn check_limit(count: usize, max: usize, unit: &str) -> Result<(), Refusal> {
+fn check_limit(count: usize, max: usize, reason: fn(usize) -> Reason) -> Result<(), Refusal> {
     if count > max {
-        return Err(invalid(format!(
-            "the limit of {max} {unit} is exceeded; provision fewer"
-        )));
+        return Err(invalid(reason(max)));
     }
     Ok(())
 }
 
 fn taken(attribute: &str, value: &str) -> Refusal {
-    let text = format!("{attribute} \"{value}\" is already in use");
-    refuse(RefusalCode::AlreadyExists, text)
+    refuse(
+        RefusalCode::AlreadyExists,
+        reason::scim_value_taken(attribute, value),
+    )
 }
 
 fn no_group(id: u64) -> Refusal {
     refuse(
         RefusalCode::NotFound,
-        format!("Group \"{id:016x}\" not found"),
+        reason::scim_group_not_found(format_args!("{id:016x}")),
     )
 }

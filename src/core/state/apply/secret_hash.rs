@@ -4,11 +4,17 @@ use hydrascale_proto::state::v1::{RefusalCode, SetSecretHash};
 
 use super::result::{OpResult, done, refuse};
 use super::txn::Txn;
+use crate::reason;
 use crate::state::secret::SecretKind;
 
 impl Txn<'_> {
     pub(super) fn set_secret_hash(&mut self, op: &SetSecretHash) -> OpResult {
-        let missing = || refuse(RefusalCode::NotFound, "imported credential not found");
+        let missing = || {
+            refuse(
+                RefusalCode::NotFound,
+                reason::imported_credential_not_found(),
+            )
+        };
         self.store_secret_hash(op).ok_or_else(missing)?;
         Ok(done(0))
     }

@@ -6,6 +6,7 @@ use hydrascale_proto::state::v1::{
 
 use super::result::{OpResult, done, invalid, refuse};
 use super::txn::Txn;
+use crate::reason;
 use crate::state::convert::settings_from_proto;
 use crate::state::{Node, Settings, Tailnet};
 use crate::types::{NodeId, Timestamp};
@@ -13,20 +14,16 @@ use crate::types::{NodeId, Timestamp};
 impl Txn<'_> {
     pub(super) fn init_tailnet(&mut self, op: &InitTailnet) -> OpResult {
         if self.state.tailnet.is_some() {
-            return Err(refuse(
-                RefusalCode::AlreadyExists,
-                "the tailnet exists already: join this replica to it instead",
-            ));
+            return Err(refuse(RefusalCode::AlreadyExists, reason::tailnet_exists()));
         }
         let settings = settings_from_proto(&op.settings.clone().unwrap_or_default())?;
-        let secret_pepper = op.secret_pepper.as_ref().try_into().map_err(|_| {
-            invalid(format!(
-                "secret_pepper has {} bytes instead of 32",
-                op.secret_pepper.len()
-            ))
-        })?;
+        let secret_pepper = op
+            .secret_pepper
+            .as_ref()
+            .try_into()
+            .map_err(|_| invalid(reason::pepper_invalid(op.secret_pepper.len())))?;
         if op.noise_private_key.len() < NOISE_KEY_BYTES {
-            return Err(invalid("noise_private_key has fewer than 32 bytes"));
+            return Err(invalid(reason::noise_key_too_short()));
         }
         self.put_tailnet(Tailnet {
             settings,
@@ -57,7 +54,7 @@ impl Txn<'_> {
     /// Stores the same key with another seal; readers of the state see no difference.
     pub(super) fn reseal_noise_key(&mut self, op: &ResealNoiseKey) -> OpResult {
         if op.noise_private_key.len() < NOISE_KEY_BYTES {
-            return Err(invalid("noise_private_key has fewer than 32 bytes"));
+            return Err(invalid(reason::noise_key_too_short()));
         }
         let stored = self.state.noise_private_key().unwrap_or_default();
         if stored == op.noise_private_key.as_ref() {
@@ -66,7 +63,7 @@ impl Txn<'_> {
         if blake3::hash(stored).as_bytes() != op.replaces_digest.as_ref() {
             return Err(refuse(
                 RefusalCode::Precondition,
-                "the Noise key was resealed meanwhile: see `cluster status`, then try again",
+                reason::noise_key_resealed(),
             ));
         }
         self.with_tailnet(|tailnet| tailnet.noise_private_key = op.noise_private_key.clone())?;

@@ -14,6 +14,7 @@ use hydrascale_proto::state::v1::{
 
 use super::result::{OpResult, done, invalid, refuse};
 use super::txn::Txn;
+use crate::reason;
 use crate::state::rows::{self, Table};
 use crate::state::{SIGN_IN_LIFE, User};
 use crate::types::UserId;
@@ -24,9 +25,7 @@ const SIGN_IN_BYTES_MAX: usize = 192 * 1024;
 impl Txn<'_> {
     pub(super) fn start_sign_in(&mut self, op: &StartSignIn) -> OpResult {
         if op.details.is_empty() || prost::Message::encoded_len(op) > SIGN_IN_BYTES_MAX {
-            return Err(invalid(format!(
-                "a sign-in needs details, and has at most {SIGN_IN_BYTES_MAX} bytes"
-            )));
+            return Err(invalid(reason::sign_in_details_invalid(SIGN_IN_BYTES_MAX)));
         }
         if self.state.sign_in(&op.id).is_some() {
             return Err(used());
@@ -105,7 +104,7 @@ impl Txn<'_> {
         restores: bool,
     ) -> Result<UserId, Refusal> {
         if user.provider_id != row.provider_id {
-            return Err(invalid("the sign-in belongs to another account"));
+            return Err(invalid(reason::sign_in_of_other_account()));
         }
         let id = UserId(self.sync_user(user)?.id);
         if restores {
@@ -128,7 +127,7 @@ impl Txn<'_> {
     /// An answer about the token counts while that token is stored, and an answer about the account
     /// until the next confirmed sign-in.
     pub(super) fn refresh_user(&mut self, op: &RefreshUser) -> OpResult {
-        let outdated = || refuse(RefusalCode::Precondition, "the token refresh is outdated");
+        let outdated = || refuse(RefusalCode::Precondition, reason::token_refresh_outdated());
         let read = op.read.as_ref().ok_or_else(outdated)?;
         let id = UserId(read.user_id);
         let stored = self.state.refresh_token(id).cloned().ok_or_else(outdated)?;
@@ -213,10 +212,7 @@ impl Txn<'_> {
 }
 
 fn used() -> Refusal {
-    refuse(
-        RefusalCode::LoginNotFound,
-        "the sign-in was used or has expired: sign in again",
-    )
+    refuse(RefusalCode::LoginNotFound, reason::sign_in_not_found())
 }
 
 #[cfg(test)]

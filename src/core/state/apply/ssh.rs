@@ -8,8 +8,9 @@ use hydrascale_proto::state::v1::{
     DecideSshCheck, Refusal, RefusalCode, StartSshCheck, StartWebClientCheck,
 };
 
-use super::result::{OpResult, done, invalid, login_not_found, refuse};
+use super::result::{OpResult, done, invalid, no_such_login, refuse};
 use super::txn::Txn;
+use crate::reason;
 use crate::state::query::MAX_SSH_CHECKS;
 use crate::state::secret::AuthId;
 use crate::state::{SshApproval, SshCheck, SshLogin};
@@ -26,8 +27,8 @@ impl Txn<'_> {
         let auth_id = parse_auth_id(&op.auth_id)?;
         let user = &op.local_user;
         if user.is_empty() || user.len() > LOCAL_USER_BYTES_MAX || user.contains(char::is_control) {
-            return Err(invalid(format!(
-                "the local user must be a name of at most {LOCAL_USER_BYTES_MAX} bytes"
+            return Err(invalid(reason::ssh_local_user_invalid(
+                LOCAL_USER_BYTES_MAX,
             )));
         }
         let (src, dst) = (NodeId(op.src_node_id), NodeId(op.dst_node_id));
@@ -37,7 +38,7 @@ impl Txn<'_> {
     pub(super) fn start_web_client_check(&mut self, op: &StartWebClientCheck) -> OpResult {
         let (src, dst) = (NodeId(op.src_node_id), NodeId(op.dst_node_id));
         if let Some(limit) = self.state.web_client_limit(src, dst) {
-            return Err(refuse(RefusalCode::Precondition, limit.to_string()));
+            return Err(refuse(RefusalCode::Precondition, limit.reason()));
         }
         self.start_check(&parse_auth_id(&op.auth_id)?, src, dst, "")
     }
@@ -47,7 +48,7 @@ impl Txn<'_> {
         self.existing_node(dst)?;
         self.check_auth_id_is_free(auth_id.as_str())?;
         if let Some(limit) = self.state.ssh_login_limit(src, dst) {
-            return Err(refuse(RefusalCode::Precondition, limit.to_string()));
+            return Err(refuse(RefusalCode::Precondition, limit.reason()));
         }
         self.make_room_for_ssh_check();
         self.put_ssh_check(SshCheck {
@@ -83,13 +84,13 @@ impl Txn<'_> {
             (Some(true), false) => {
                 return Err(refuse(
                     RefusalCode::Precondition,
-                    format!("login {} was approved already", op.auth_id),
+                    reason::ssh_login_approved(&op.auth_id),
                 ));
             }
             (Some(false), true) => {
                 return Err(refuse(
                     RefusalCode::LoginRejected,
-                    format!("login {} was rejected: begin a new one", op.auth_id),
+                    reason::login_rejected(&op.auth_id),
                 ));
             }
             (None, _) => {}
@@ -124,7 +125,7 @@ impl Txn<'_> {
     }
 
     fn existing_ssh_check(&self, auth_id: &str) -> Result<SshCheck, Refusal> {
-        let missing = || refuse(RefusalCode::LoginNotFound, login_not_found(auth_id));
+        let missing = || no_such_login(auth_id);
         self.state
             .ssh_check(auth_id)
             .map(|check| (**check).clone())
@@ -133,7 +134,7 @@ impl Txn<'_> {
 }
 
 fn parse_auth_id(text: &str) -> Result<AuthId, Refusal> {
-    text.parse().map_err(|error| invalid(format!("{error}")))
+    text.parse().map_err(|_| invalid(reason::auth_id_invalid()))
 }
 
 #[cfg(test)]

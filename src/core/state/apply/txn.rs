@@ -8,6 +8,7 @@ use hydrascale_machine::{Row, RowWrite};
 use hydrascale_proto::state::v1::{Refusal, RefusalCode};
 
 use super::result::refuse;
+use crate::reason;
 use crate::state::rows::{self, Table};
 use crate::state::{
     ApiKey, Change, ExtraRecords, MapStream, Node, NodeChange, PendingLogin, PolicyVersion,
@@ -107,7 +108,7 @@ impl<'a> Txn<'a> {
     }
 
     pub(super) fn settings(&self) -> Result<Settings, Refusal> {
-        let missing = || refuse(RefusalCode::Precondition, "the tailnet does not exist yet");
+        let missing = || refuse(RefusalCode::Precondition, reason::tailnet_missing());
         self.state.settings().cloned().ok_or_else(missing)
     }
 
@@ -120,7 +121,7 @@ impl<'a> Txn<'a> {
         &mut self,
         alter: impl FnOnce(&mut Tailnet) -> T,
     ) -> Result<T, Refusal> {
-        let missing = || refuse(RefusalCode::Precondition, "the tailnet does not exist yet");
+        let missing = || refuse(RefusalCode::Precondition, reason::tailnet_missing());
         let mut tailnet = (**self.state.tailnet.as_ref().ok_or_else(missing)?).clone();
         let result = alter(&mut tailnet);
         self.put_tailnet(tailnet);

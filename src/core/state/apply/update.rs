@@ -7,6 +7,7 @@ use hydrascale_proto::state::v1::{Refusal, RefusalCode, UpdateNode};
 
 use super::result::{OpResult, done, invalid, refuse};
 use super::txn::Txn;
+use crate::reason;
 use crate::state::convert::endpoints_from_proto;
 use crate::state::{Node, hostinfo, names};
 use crate::types::{DiscoKey, NodeId, RegionId, ReplicaId};
@@ -21,7 +22,7 @@ impl Txn<'_> {
         {
             return Err(refuse(
                 RefusalCode::Precondition,
-                format!("node {} has moved on since it reported this", node.id),
+                reason::report_outdated(node.id),
             ));
         }
         self.read_report(&mut node, op)?;
@@ -37,7 +38,7 @@ impl Txn<'_> {
     pub(super) fn read_report(&self, node: &mut Node, op: &UpdateNode) -> Result<(), Refusal> {
         if !op.disco_key.is_empty() {
             let key = DiscoKey::from_slice(&op.disco_key);
-            let key = key.ok_or_else(|| invalid("disco key is not 32 bytes"))?;
+            let key = key.ok_or_else(|| invalid(reason::disco_key_invalid()))?;
             node.disco_key = Some(key).filter(|key| !key.is_zero());
         }
         if let Some(endpoints) = &op.endpoints {
@@ -47,13 +48,13 @@ impl Txn<'_> {
             self.replace_hostinfo(node, &op.hostinfo_json)?;
         }
         if let Some(home) = op.home_derp {
-            let home = u16::try_from(home)
-                .map_err(|_| invalid(format!("home_derp {home} is above 65535")))?;
+            let home =
+                u16::try_from(home).map_err(|_| invalid(reason::home_derp_too_large(home)))?;
             node.home_derp = (home != 0).then_some(RegionId(home));
         }
         if let Some(capver) = op.capver {
-            node.capver = u16::try_from(capver)
-                .map_err(|_| invalid(format!("capver {capver} is above 65535")))?;
+            node.capver =
+                u16::try_from(capver).map_err(|_| invalid(reason::capver_too_large(capver)))?;
         }
         Ok(())
     }

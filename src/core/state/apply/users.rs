@@ -7,6 +7,7 @@ use hydrascale_proto::state::v1::{
 
 use super::result::{OpResult, done, invalid, refuse};
 use super::txn::Txn;
+use crate::reason;
 use crate::state::{User, UserRole, names};
 use crate::types::UserId;
 
@@ -29,9 +30,7 @@ impl Txn<'_> {
             "" => self.check_local_name(&op.name)?,
             "oidc" => self.check_provider_id(&op.name, &op.provider_id)?,
             other => {
-                return Err(invalid(format!(
-                    "provider {other:?} is neither \"\" nor \"oidc\""
-                )));
+                return Err(invalid(reason::provider_unknown(other)));
             }
         }
         let id = self.with_tailnet(|tailnet| {
@@ -59,7 +58,7 @@ impl Txn<'_> {
         if !user.provider.is_empty() {
             return Err(refuse(
                 RefusalCode::Precondition,
-                "cannot edit OIDC user: rename it at the identity provider",
+                reason::provider_user_renamed(),
             ));
         }
         if user.name != op.name {
@@ -75,7 +74,7 @@ impl Txn<'_> {
     pub(super) fn set_user_role(&mut self, op: &SetUserRole) -> OpResult {
         let user = self.existing_user(UserId(op.user_id))?;
         let role = UserRole::try_from(op.role)
-            .map_err(|_| invalid(format!("there is no user role with number {}", op.role)))?;
+            .map_err(|_| invalid(reason::role_number_unknown(op.role)))?;
         if user.role != role {
             self.put_user(User { role, ..user });
         }
@@ -88,10 +87,7 @@ impl Txn<'_> {
         if let Some(node) = self.state.nodes_by_user(id).next() {
             return Err(refuse(
                 RefusalCode::Precondition,
-                format!(
-                    "user not empty: node(s) found, for example node {}",
-                    node.id
-                ),
+                reason::user_has_nodes(node.id),
             ));
         }
         let keys = self
@@ -109,7 +105,7 @@ impl Txn<'_> {
     }
 
     pub(super) fn existing_user(&self, id: UserId) -> Result<User, Refusal> {
-        let missing = || refuse(RefusalCode::NotFound, format!("user not found: no id {id}"));
+        let missing = || refuse(RefusalCode::NotFound, reason::user_not_found(id));
         self.state
             .user(id)
             .map(|user| (**user).clone())
@@ -125,7 +121,7 @@ impl Txn<'_> {
         {
             return Err(refuse(
                 RefusalCode::AlreadyExists,
-                format!("user already exists: {name:?}; choose another name"),
+                reason::user_name_taken(name),
             ));
         }
         Ok(())
@@ -138,14 +134,12 @@ impl Txn<'_> {
             names::check_user_name(name)?;
         }
         if provider_id.is_empty() {
-            return Err(invalid(
-                "provider_id is empty: an OIDC user needs <issuer>/<subject>",
-            ));
+            return Err(invalid(reason::provider_id_empty()));
         }
         if self.state.user_by_provider_id(provider_id).is_some() {
             return Err(refuse(
                 RefusalCode::AlreadyExists,
-                format!("user already exists: provider id {provider_id:?}"),
+                reason::provider_id_taken(provider_id),
             ));
         }
         Ok(())

@@ -7,6 +7,7 @@ use hydrascale_proto::state::v1::{
 
 use super::result::{OpResult, done, invalid, refuse};
 use super::txn::Txn;
+use crate::reason;
 use crate::state::event_types::subscription_names;
 use crate::state::rows::{Table, webhooks as rows};
 
@@ -18,8 +19,10 @@ pub(super) const QUEUED_EVENTS_MAX: usize = 20_000;
 impl Txn<'_> {
     pub(super) fn create_webhook(&mut self, op: &CreateWebhook) -> OpResult {
         if self.state.webhooks.rows.len() >= WEBHOOKS_MAX {
-            let text = format!("there can be at most {WEBHOOKS_MAX} webhooks: delete one first");
-            return Err(refuse(RefusalCode::Precondition, text));
+            return Err(refuse(
+                RefusalCode::Precondition,
+                reason::too_many_webhooks(WEBHOOKS_MAX),
+            ));
         }
         self.state.webhooks.counters.last_webhook_id += 1;
         self.put(rows::counters(&self.state.webhooks.counters));
@@ -125,7 +128,7 @@ impl Txn<'_> {
     }
 
     fn existing_webhook(&self, id: u64) -> Result<WebhookRow, Refusal> {
-        let missing = || refuse(RefusalCode::NotFound, format!("webhook {id} not found"));
+        let missing = || refuse(RefusalCode::NotFound, reason::webhook_not_found(id));
         self.state.webhooks.get(id).cloned().ok_or_else(missing)
     }
 
@@ -140,7 +143,9 @@ fn checked_subscriptions(names: &[String]) -> Result<Vec<String>, Refusal> {
     let mut unique = Vec::new();
     for name in names {
         if !subscription_names().any(|known| known == name) {
-            return Err(invalid(format!("unknown subscription {name:.64}")));
+            return Err(invalid(reason::subscription_unknown(format_args!(
+                "{name:.64}"
+            ))));
         }
         if !unique.contains(name) {
             unique.push(name.clone());

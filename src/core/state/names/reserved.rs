@@ -3,41 +3,87 @@
 //! A label that is not in the table can be reserved only with a new feature level. No label of the
 //! form `base-number` is reserved, so every host name leads to a label.
 
+use std::fmt;
+
+use crate::reason::{self, Reason};
+
 /// Host name of devices that do not tell their name to apps.
 pub(in crate::state) const LOCALHOST: &str = "localhost";
 
-/// Reserved labels, each with the reason. The reasons are part of stored refusals, so they never
-/// change (`apply/result.rs`).
+/// Cause for which a label is reserved.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Reserved {
+    /// Every host resolves it to itself.
+    OwnHost,
+    /// It is the domain of multicast DNS.
+    Multicast,
+    /// Resolvers answer that it does not exist.
+    Unresolvable,
+    /// Clients take their proxy settings from a host with this name.
+    Proxy,
+    /// Windows uses a host with this name as a router.
+    Router,
+    /// Programs read it as an IPv4 address.
+    Number,
+    /// An additional DNS record has this name.
+    Record,
+}
+
+impl Reserved {
+    /// Returns the reason for the refusal of `label`.
+    pub(in crate::state) fn reason(self, label: &str) -> Reason {
+        match self {
+            Self::OwnHost => reason::label_reserved_own_host(label),
+            Self::Multicast => reason::label_reserved_multicast(label),
+            Self::Unresolvable => reason::label_reserved_unresolvable(label),
+            Self::Proxy => reason::label_reserved_proxy(label),
+            Self::Router => reason::label_reserved_router(label),
+            Self::Number => reason::label_reserved_number(label),
+            Self::Record => reason::label_reserved_record(label),
+        }
+    }
+}
+
+impl fmt::Display for Reserved {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::OwnHost => "every host resolves it to itself",
+            Self::Multicast => "it is the domain of multicast DNS",
+            Self::Unresolvable => "resolvers answer that it does not exist",
+            Self::Proxy => "clients take their proxy settings from a host with this name",
+            Self::Router => "Windows uses a host with this name as a router",
+            Self::Number => "programs read it as an IPv4 address",
+            Self::Record => "an additional DNS record has this name",
+        })
+    }
+}
+
+/// Reserved labels, each with the reason.
 ///
 /// `test` and `example` are not reserved: resolvers treat them like other names (RFC 6761), and
 /// nodes are called that.
-const RESERVED: [(&str, &str); 10] = [
+const RESERVED: [(&str, Reserved); 10] = [
     // RFC 6761.
-    (LOCALHOST, OWN_HOST),
+    (LOCALHOST, Reserved::OwnHost),
     // Hosts files of Linux distributions and macOS.
-    ("localhost4", OWN_HOST),
-    ("localhost6", OWN_HOST),
-    ("ip6-localhost", OWN_HOST),
-    ("ip6-loopback", OWN_HOST),
+    ("localhost4", Reserved::OwnHost),
+    ("localhost6", Reserved::OwnHost),
+    ("ip6-localhost", Reserved::OwnHost),
+    ("ip6-loopback", Reserved::OwnHost),
     // RFC 6762.
-    ("local", "it is the domain of multicast DNS"),
+    ("local", Reserved::Multicast),
     // RFC 6761 and RFC 7686.
-    ("invalid", "resolvers answer that it does not exist"),
-    ("onion", "resolvers answer that it does not exist"),
+    ("invalid", Reserved::Unresolvable),
+    ("onion", Reserved::Unresolvable),
     // A device of any user could otherwise redirect the traffic of all Windows clients.
-    (
-        "wpad",
-        "clients take their proxy settings from a host with this name",
-    ),
-    ("isatap", "Windows uses a host with this name as a router"),
+    ("wpad", Reserved::Proxy),
+    ("isatap", Reserved::Router),
 ];
 
-const OWN_HOST: &str = "every host resolves it to itself";
-
 /// Returns the reason for which no node can have this label, which is in lower case.
-pub(in crate::state) fn reserved_because(label: &str) -> Option<&'static str> {
+pub(in crate::state) fn reserved_because(label: &str) -> Option<Reserved> {
     let row = RESERVED.iter().find(|(reserved, _)| *reserved == label);
-    let number = is_number(label).then_some("programs read it as an IPv4 address");
+    let number = is_number(label).then_some(Reserved::Number);
     row.map(|(_, reason)| *reason).or(number)
 }
 

@@ -1,13 +1,15 @@
-//! Pins texts of refusals. Replicas store them with the outcomes of commands (`apply/result.rs`),
-//! so a text that differs between two versions makes their stored bytes differ during an upgrade.
+//! Tests that invalid commands are refused, and that the proposer gets a text that names the input.
+//! The wording may change: replicas do not store it.
 
 use hydrascale_proto::state::v1;
 
 use super::testing::{Operation, World, refusal, registration, replica, settings};
-use super::{EXTRA_RECORDS_MAX, POLICY_BYTES_MAX, SshLoginLimit};
+use super::{EXTRA_RECORDS_MAX, POLICY_BYTES_MAX, decode_outcome, encode_outcome};
 
 fn refused(world: &mut World, op: impl Into<Operation>, text: &str) {
-    assert_eq!(refusal(&world.apply(op)).1, text);
+    let mut applied = world.apply(op);
+    applied.outcome = decode_outcome(encode_outcome(applied.outcome)).unwrap();
+    assert_eq!(refusal(&applied).1, text);
 }
 
 #[test]
@@ -78,8 +80,7 @@ fn logins() {
     refused(&mut world, long, text);
     let cut = change(|login| login.hostinfo_json = "{".into());
     let (_, text) = refusal(&world.apply(cut));
-    let stable = "Hostinfo is not understood: message is not understood: ";
-    assert!(text.starts_with(stable), "{text}");
+    assert!(text.starts_with("Hostinfo is not understood"), "{text}");
     world.ok(login.clone());
     let text =
         "login hskey-authreq-000000000000000000000007 exists: begin one with another random id";
@@ -125,27 +126,6 @@ fn ssh_logins() {
     let text = format!("login {auth_id} was rejected: begin a new one");
     let approved = true;
     refused(&mut world, v1::DecideSshCheck { auth_id, approved }, &text);
-    let limits = [
-        (
-            SshLoginLimit::Pair,
-            "too many SSH logins wait for approval there: have them decided, or try again later",
-        ),
-        (
-            SshLoginLimit::Source,
-            "too many of your SSH logins wait for approval: have them decided, or try again later",
-        ),
-        (
-            SshLoginLimit::Destination,
-            "too many SSH logins wait for approval at nodes of this owner: try again later",
-        ),
-        (
-            SshLoginLimit::Tailnet,
-            "too many SSH logins wait for approval in this network: try again later",
-        ),
-    ];
-    for (limit, text) in limits {
-        assert_eq!(limit.to_string(), text);
-    }
 }
 
 #[test]

@@ -1,0 +1,285 @@
+//! Reasons for which the state refuses commands, in alphabetical order.
+//!
+//! The texts can change at any time. Replicas store the names and the arguments, which change only
+//! with a new feature level.
+
+pub(crate) use hydrascale_machine::Reason;
+
+/// Message for a suspended user.
+pub const USER_SUSPENDED: &str = "the user is suspended: ask an administrator";
+
+hydrascale_machine::reasons! {
+    acme_data_too_long(max) "ACME data is longer than {max} bytes";
+    acme_off() "ACME is off: set tls_letsencrypt_hostname, and run `certificate enable`";
+    acme_order_outdated() "another replica has continued the order of the certificate";
+    address_in_use(ip, id) "address {ip} is in use by node {id}: choose another";
+    address_not_allowed(ip) "address {ip} is reserved or outside prefixes.v4: choose another";
+    addresses_exhausted(prefix)
+        "failed to allocate IP: {prefix} is full; delete nodes or configure a wider prefix";
+    api_key_not_found(id) "API key not found: no id {id}";
+    attribute_assigned(name)
+        "attribute {name:?} was set by an administrator: ask an administrator to change it";
+    audit_text_too_long(max) "a text of an audit record can have at most {max} bytes";
+    audited_command_incomplete() "the command or its audit entry is missing";
+    auth_id_invalid() "auth id must be \"hskey-authreq-\" and 24 hex digits";
+    auth_key_expired() "authkey expired";
+    auth_key_invalid() "invalid pre auth key";
+    auth_key_node_limit(max)
+        "the auth key has reached its limit of {max} nodes: ask an administrator to delete one or \
+         to raise preauth_keys.max_nodes";
+    auth_key_not_found(id) "auth-key not found: no id {id}";
+    auth_key_revoked() "authkey revoked";
+    auth_key_used() "authkey already used";
+    auth_key_without_owner()
+        "auth-key must be either tagged or owned by user: name a user or at least one tag";
+    batch_nested() "a batch must not hold a batch";
+    capver_not_u16(capver) "capver {capver} is no u16";
+    capver_too_large(capver) "capver {capver} is above 65535";
+    cli_login_code_in_use() "the code is in use: log in again";
+    cli_login_not_found() "the command line login has expired or was used: log in again";
+    cli_login_text_too_long(max) "a text of a command line login can have at most {max} bytes";
+    derp_port_too_large(port) "derp_port {port} is above 65535";
+    derp_sources_invalid() "the DERP sources are invalid or too large";
+    disco_key_invalid() "disco key is not 32 bytes";
+    dns_record_not_found()
+        "no such DNS record was added; `dns list` shows the source of each record";
+    dns_records_changed(version)
+        "the DNS records have changed to version {version}; read them again";
+    dns_settings_too_long(max)
+        "the DNS settings would have more than {max} bytes: delete some domains";
+    duration_zero(field) "{field} is 0: set a positive time";
+    endpoint_invalid(address) "endpoint {address:?} is not an address and a port";
+    endpoint_type_too_large(kind, addr) "endpoint type {kind} of {addr} is above 255";
+    home_derp_too_large(home) "home_derp {home} is above 65535";
+    hostinfo_invalid()
+        "Hostinfo is not understood: it is not valid JSON, or a field has the wrong type";
+    hostinfo_not_object() "Hostinfo is not a JSON object";
+    hostinfo_too_long(length, max) "Hostinfo of {length} bytes is longer than the allowed {max}";
+    import_address_taken(id) "an address belongs to node {id}";
+    import_changes_suspension() "an import cannot change a suspension";
+    import_field_invalid(field) "the field {field} is invalid";
+    import_id_not_allowed(id) "the id {id} was already assigned, or is too large";
+    import_id_taken() "the id belongs to another machine";
+    import_identity_taken(id) "the identity belongs to user {id}";
+    import_key_without_owner() "the key has neither a user nor tags";
+    import_key_zero() "the machine key or the node key is zero";
+    import_name_not_lower_case() "the name of a node must be in lower case";
+    import_name_taken(id) "the name belongs to node {id}";
+    import_node_key_taken(id) "the node key belongs to node {id}";
+    import_node_owner_invalid() "a node must have either a user or tags";
+    import_node_without_address() "the node has no address";
+    import_noise_key_in_use()
+        "the Noise key cannot be replaced: the cluster has nodes or secrets that depend on it";
+    import_outdated() "the tailnet was changed during the import: repeat the import";
+    import_row_invalid() "the row cannot be decoded";
+    import_tags_unsorted() "the tags are not sorted and unique";
+    import_user_unnamed() "the user has neither a name nor a valid provider id";
+    imported_credential_not_found() "imported credential not found";
+    key_hash_invalid(prefix, length) "hash of key {prefix} has {length} bytes instead of 32";
+    key_prefix_invalid() "key prefix is not 12 hex digits";
+    key_prefix_taken(prefix)
+        "a key with prefix {prefix} exists: make one with another random prefix";
+    label_invalid(name)
+        "given name is not a valid DNS label: {name:?}; use letters, digits and, inside, dashes";
+    label_reserved_multicast(label)
+        "node name {label:?} is reserved: it is the domain of multicast DNS; choose another";
+    label_reserved_number(label)
+        "node name {label:?} is reserved: programs read it as an IPv4 address; choose another";
+    label_reserved_own_host(label)
+        "node name {label:?} is reserved: every host resolves it to itself; choose another";
+    label_reserved_proxy(label)
+        "node name {label:?} is reserved: clients take their proxy settings from a host with this \
+         name; choose another";
+    label_reserved_record(label)
+        "node name {label:?} is reserved: an additional DNS record has this name; choose another";
+    label_reserved_router(label)
+        "node name {label:?} is reserved: Windows uses a host with this name as a router; choose \
+         another";
+    label_reserved_unresolvable(label)
+        "node name {label:?} is reserved: resolvers answer that it does not exist; choose another";
+    label_too_long(length, max)
+        "given name is not a valid DNS label: {length} bytes are more than {max}";
+    last_tag_removed() "cannot remove all tags from node: name at least one";
+    limit_excludes_auth_key(id, limit)
+        "auth key {id} is outside the limit of this credential, which is [{limit}]: use a \
+         credential without such a limit";
+    limit_excludes_node(id, limit)
+        "node {id} is outside the limit of this credential, which is [{limit}]: use a credential \
+         without such a limit";
+    limit_excludes_tags(limit)
+        "one of these tags is outside the limit of this credential, which is [{limit}]: use a \
+         credential without such a limit";
+    limit_keeps_expiry(id)
+        "node {id} has a key expiry, which a credential that is limited to users or tags cannot \
+         undo: ask an administrator";
+    limit_keeps_revocation(id)
+        "node {id} has lost its approval, which a credential that is limited to users or tags \
+         cannot undo: ask an administrator";
+    limit_keeps_suspension(id)
+        "node {id} belongs to a suspended user, which a credential that is limited to users or \
+         tags cannot undo: ask an administrator";
+    lock_enabled() "Tailnet Lock is already enabled";
+    lock_full() "the lock has too many updates: run `tailscale lock disable`, then `init` again";
+    lock_init_outdated()
+        "another `tailscale lock init` ran in the meantime: see `tailscale lock status`";
+    lock_key_untrusted()
+        "the signing key is not trusted: sign on a node that `tailscale lock status` lists";
+    lock_locks_out() "the lock would lock out this node: run `tailscale lock init` again";
+    lock_message_malformed() "not a supported message of Tailnet Lock in canonical CBOR";
+    lock_not_enabled() "Tailnet Lock is not enabled: run `tailscale lock init`";
+    lock_secret_public() "a disablement secret was used before and is public: generate new ones";
+    lock_secret_wrong() "the disablement secret is not one of this lock";
+    lock_signature_forged() "a signature does not match its key";
+    lock_update_applied() "invalid update: it is already applied";
+    lock_update_empty() "invalid update: it changes nothing";
+    lock_update_genesis_invalid()
+        "invalid update: the first one must be a checkpoint without a parent";
+    lock_update_key_count_invalid() "invalid update: a lock needs 1 to 512 keys";
+    lock_update_key_exists() "invalid update: its key is already in the lock";
+    lock_update_key_unknown() "invalid update: its key is not in the lock";
+    lock_update_keys_invalid() "invalid update: it must list keys, each of them once";
+    lock_update_metadata_too_long() "invalid update: a key has more than 512 bytes of metadata";
+    lock_update_of_other_lock() "invalid update: it belongs to another lock";
+    lock_update_outdated() "the trusted keys were changed in the meantime: try again";
+    lock_update_outvoted()
+        "the update has too few votes to replace earlier ones: add signatures with `tailscale \
+         lock revoke-keys --cosign`, or use `tailscale lock remove`";
+    lock_update_secrets_invalid()
+        "invalid update: a lock needs 1 to 32 different disablement secrets";
+    lock_update_signers_invalid() "invalid update: it must be signed, once by each signer";
+    lock_update_votes_invalid() "invalid update: a key needs 1 to 4096 votes";
+    login_approved(auth_id, node) "login {auth_id} was approved already, as node {node}";
+    login_exists(auth_id) "login {auth_id} exists: begin one with another random id";
+    login_expiry_in_past() "expiry is in the past: name a later time or none";
+    login_not_found(auth_id) "login {auth_id:?} not found: it ran out or never began; log in again";
+    login_rejected(auth_id) "login {auth_id} was rejected: begin a new one";
+    machine_key_ambiguous()
+        "machine key maps to ambiguous node ownership: delete the nodes of this device that are \
+         not in use";
+    machine_key_invalid() "machine key is not 32 bytes, or zero";
+    machine_mismatch() "node exists with a different machine key";
+    map_stream_outdated(node_id) "node {node_id} has a newer map stream on another replica";
+    node_ids_exhausted() "node ids are used up";
+    node_key_expired() "node key expired: log in again";
+    node_key_extended() "extending key is not allowed";
+    node_key_invalid() "node key is not 32 bytes, or zero";
+    node_key_of_other_owner(id)
+        "node key belongs to node {id} of another owner: register with a new node key";
+    node_logged_out() "node not found: it is logged out already";
+    node_name_taken(given_name, id)
+        "node name is not unique: {given_name:?} is in use by node {id}; choose another";
+    node_not_found(id) "node not found: no id {id}";
+    node_not_registered() "node not found: register with an auth key";
+    noise_key_resealed()
+        "the Noise key was resealed meanwhile: see `cluster status`, then try again";
+    noise_key_too_short() "noise_private_key has fewer than 32 bytes";
+    oauth_client_not_found(id) "OAuth client {id} not found";
+    owner_suspended() "this device belongs to a suspended user: ask an administrator";
+    pepper_invalid(length) "secret_pepper has {length} bytes instead of 32";
+    policy_author_too_long() "the author's name is too long";
+    policy_changed() "the policy was changed in the meantime: try again";
+    policy_too_long(length, max) "the policy has {length} bytes: {max} are allowed";
+    policy_version_outdated(version)
+        "the policy was changed in the meantime: version {version} is in force; look at it and \
+         set yours again";
+    prefix_invalid(field, text) "{field} {text:?} is no prefix of its family, like 100.64.0.0/10";
+    prefixes_empty() "ipv4_prefix and ipv6_prefix are empty: set at least one";
+    provider_id_empty() "provider_id is empty: an OIDC user needs <issuer>/<subject>";
+    provider_id_invalid(max)
+        "provider_id is not <issuer>/<subject> in at most {max} printable characters";
+    provider_id_taken(provider_id) "user already exists: provider id {provider_id:?}";
+    provider_unknown(other) "provider {other:?} is neither \"\" nor \"oidc\"";
+    provider_user_renamed() "cannot edit OIDC user: rename it at the identity provider";
+    region_id_too_large(wanted) "wanted_region_id {wanted} is above 65535";
+    region_ids_exhausted() "DERP region ids are used up";
+    relay_hostname_empty() "relay hostname is empty: set derp.public_host";
+    relay_key_invalid(length) "relay public_key has {length} bytes instead of 32";
+    replica_incarnation_outdated(id, incarnation, stated_incarnation)
+        "replica {id} ran as incarnation {incarnation} already and says {stated_incarnation}: its \
+         data folder is an old copy or another process uses its id; join again with an empty one";
+    replica_not_announced(id, incarnation, stated_incarnation)
+        "replica {id} runs as incarnation {incarnation}, not {stated_incarnation}: announce it \
+         first";
+    replica_not_found(id) "replica {id} is not known";
+    replica_removed(id) "replica {id} was removed: clear its data folder and join again";
+    report_outdated(id) "node {id} has moved on since it reported this";
+    requested_expiry_in_past() "requested expiry is in the past: log the node out instead";
+    role_number_unknown(role) "there is no user role with number {role}";
+    role_unknown() "role is not a known user role";
+    route_invalid(text) "route {text:?} is no prefix like 10.0.0.0/24";
+    routes_owner_changed(id) "the owner was changed in the meantime: look at node {id} again";
+    routes_policy_changed(id) "the policy was changed in the meantime: look at node {id} again";
+    routes_set_by_administrator(id)
+        "an administrator has set the routes in the meantime: look at node {id} again";
+    scim_group_not_found(id) "Group \"{id}\" not found";
+    scim_name_invalid(attribute, max)
+        "{attribute} must have 1 to {max} bytes and no control characters";
+    scim_user_outdated() "the user was changed at the same time; try again";
+    scim_user_too_long(max) "the limit of {max} bytes in a user is exceeded; provision fewer";
+    scim_user_without_id() "the SCIM user has no id";
+    scim_value_taken(attribute, value) "{attribute} \"{value}\" is already in use";
+    sign_in_details_invalid(max) "a sign-in needs details, and has at most {max} bytes";
+    sign_in_not_found() "the sign-in was used or has expired: sign in again";
+    sign_in_of_other_account() "the sign-in belongs to another account";
+    ssh_destination_limit()
+        "too many SSH logins wait for approval at nodes of this owner: try again later";
+    ssh_local_user_invalid(max) "the local user must be a name of at most {max} bytes";
+    ssh_login_approved(auth_id) "login {auth_id} was approved already";
+    ssh_pair_limit()
+        "too many SSH logins wait for approval there: have them decided, or try again later";
+    ssh_source_limit()
+        "too many of your SSH logins wait for approval: have them decided, or try again later";
+    ssh_tailnet_limit() "too many SSH logins wait for approval in this network: try again later";
+    stun_port_invalid(stun_port) "stun_port {stun_port} is not -1 to 65535";
+    subscription_unknown(name) "unknown subscription {name}";
+    suspension_source_unknown() "the suspension has no known source";
+    tag_not_lower_case(tag) "tag should be lowercase: {tag:?}";
+    tag_with_space(tag) "tags must not contain spaces: {tag:?}";
+    tag_without_name(tag) "tag must have a name behind 'tag:': {tag:?}";
+    tag_without_prefix(tag) "tag must start with the string 'tag:': {tag:?}";
+    tagged_node_without_user() "a tagged node has no user: log it in again as that user";
+    tags_not_owned_by_key(tags)
+        "requested tags [{tags}] are invalid or not permitted: tagOwners in the policy must list \
+         a tag of the auth key for each";
+    tags_not_owned_by_user(tags)
+        "requested tags [{tags}] are invalid or not permitted: tagOwners in the policy must list \
+         the user for each";
+    tags_not_permitted(tags) "requested tags [{tags}] are invalid or not permitted";
+    tailnet_exists() "the tailnet exists already: join this replica to it instead";
+    tailnet_missing() "the tailnet does not exist yet";
+    tailnet_not_initialised() "the tailnet does not exist yet: run `hydrascale cluster init`";
+    text_character_invalid(c, text)
+        "text contains invalid character: {c} in {text:?}; leave it out";
+    text_too_long(length, max) "text of {length} bytes is longer than the allowed {max}";
+    token_refresh_outdated() "the token refresh is outdated";
+    too_many_alarms(max, max_bytes) "there can be at most {max} alarms of {max_bytes} bytes";
+    too_many_attributes(max, max_bytes)
+        "a node can have at most {max} such attributes of {max_bytes} bytes in total: delete some";
+    too_many_cli_logins() "too many command line logins are pending: try again later";
+    too_many_dns_challenges() "too many DNS challenges are pending; try again in ten minutes";
+    too_many_dns_records(count, max) "{count} DNS records are more than the maximum of {max}";
+    too_many_endpoints(length, max)
+        "{length} endpoints are more than the {max} that a node may have";
+    too_many_oauth_clients(max) "there are {max} OAuth clients already: delete one first";
+    too_many_routes(routes, max) "{routes} routes are more than {max}";
+    too_many_scim_groups(max) "the limit of {max} groups is exceeded; provision fewer";
+    too_many_scim_members(max)
+        "the limit of {max} members in all groups is exceeded; provision fewer";
+    too_many_scim_users(max) "the limit of {max} users is exceeded; provision fewer";
+    too_many_scopes(max) "too many scopes: the limit is {max}";
+    too_many_tags(length, max) "{length} tags are more than {max}";
+    too_many_webhooks(max) "there can be at most {max} webhooks: delete one first";
+    user_has_node_on_device(id) "that user already has node {id} on this device: delete it first";
+    user_has_nodes(id) "user not empty: node(s) found, for example node {id}";
+    user_name_character_invalid(c, name) "username contains invalid character: {c} in {name:?}";
+    user_name_start_invalid(name) "username must start with a letter: {name:?}";
+    user_name_taken(name) "user already exists: {name:?}; choose another name";
+    user_name_too_short(name) "username must be at least 2 characters long: {name:?}";
+    user_name_with_two_ats(name) "username cannot contain more than one '@': {name:?}";
+    user_node_limit(max)
+        "the user has reached its limit of {max} nodes: ask an administrator to delete one or to \
+         raise node.max_per_user";
+    user_not_found(id) "user not found: no id {id}";
+    user_suspended() "{USER_SUSPENDED}";
+    webhook_not_found(id) "webhook {id} not found";
+}
