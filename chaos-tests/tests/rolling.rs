@@ -39,7 +39,7 @@ const STALL_MAX: Duration = Duration::from_secs(1);
 const DIRECT_MAX: Duration = Duration::from_secs(3);
 const REPLICAS: usize = 3;
 /// Feature level of the previous version, with which the replicas start.
-const OLD: &str = "\n  feature_level_max: 1";
+const OLD: &str = "\n  feature_level_max: 3";
 const NEW: &str = "";
 /// Number of other relays that each relay has a mesh stream to.
 const LINKS: f64 = 2.0;
@@ -270,14 +270,14 @@ impl Tailnet {
     async fn raise(&self) -> Result<Step> {
         let before = self.cluster.status(0).await?;
         ensure!(
-            before["featureLevel"] == 1,
+            before["featureLevel"] == 3,
             "the cluster was already raised: {before}"
         );
         let begin = Instant::now();
         let level = self.cluster.finalize_upgrade(0).await?;
         ensure!(
-            level == 3,
-            "the cluster was raised to feature level {level}, expected 3"
+            level == 4,
+            "the cluster was raised to feature level {level}, expected 4"
         );
         self.settle().await?;
         self.context.step(&format!(

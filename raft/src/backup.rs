@@ -85,11 +85,11 @@ impl BackupInfo {
     }
 }
 
-/// Opens a backup of any feature level in `levels`: the meaning of rows of other levels is unknown.
+/// Opens a backup unless its feature level is above `levels`. Rows of lower levels stay valid.
 fn open<R: io::Read>(input: R, levels: Levels) -> Result<SnapshotReader<R>, BackupError> {
     let reader = SnapshotReader::new(input)?;
     let level = reader.header().level;
-    if levels.includes(level) {
+    if level <= levels.max {
         Ok(reader)
     } else {
         Err(BackupError::Level {
@@ -158,8 +158,7 @@ pub enum BackupError {
     /// The backup has a feature level that this version does not support.
     #[error(
         "the backup cannot be used: it has feature level {level}, and this version supports \
-         {supported}; use the version that wrote it ({created_by}), or one between it and this \
-         one"
+         {supported}; use the version that wrote it ({created_by}), or a newer one"
     )]
     Level {
         /// Feature level of the backup.

@@ -84,6 +84,19 @@ pub enum StartError {
         #[source]
         source: Cause,
     },
+    /// A version with another format, or with a feature level that is too low, wrote the folder.
+    #[error(
+        "this version cannot read the data folder {}: {reason}. The folder is unchanged. Start the \
+         version that wrote it and run `backup create`, then run `backup restore` with this \
+         version and an empty data folder",
+        path.display()
+    )]
+    OtherVersion {
+        /// Path of the folder.
+        path: PathBuf,
+        /// Format or feature level of the folder.
+        reason: String,
+    },
     /// The store cannot be opened.
     #[error(
         "cannot open the store in {}; if its files are damaged, replace this replica with a new \
@@ -134,6 +147,7 @@ impl StartError {
             Self::Removed { .. }
             | Self::ForeignFolder { .. }
             | Self::Damaged { .. }
+            | Self::OtherVersion { .. }
             | Self::Level(_) => true,
             Self::NoIdentity { .. }
             | Self::HalfRestored(_)

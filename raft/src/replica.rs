@@ -15,8 +15,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::Stream;
+use hydrascale_machine::FEATURE_LEVELS;
 use hydrascale_machine::Timestamp;
-use hydrascale_machine::levels::FIRST;
 use hydrascale_proto::raft::v1::manage_request::Op;
 use hydrascale_proto::raft::v1::proposal::Body;
 use hydrascale_proto::raft::v1::{
@@ -150,7 +150,7 @@ impl Replica {
     /// # Cancel safety
     /// A dropped call may or may not have proposed the command.
     pub async fn propose(&self, command: Bytes) -> Result<Proposed, ProposeError> {
-        self.propose_traced(command, FIRST, "").await
+        self.propose_traced(command, FEATURE_LEVELS.min, "").await
     }
 
     /// Proposes a command like [`Self::propose`]. Rejects it while the cluster's feature level is

@@ -156,11 +156,7 @@ pub(super) async fn validate(
         let detail = format!("the policy is longer than {POLICY_BYTES_MAX} bytes; shorten it");
         return Err(ApiError::new(ErrorKind::TooLarge, detail).at("body.policy"));
     }
-    let level = api.cluster.status().feature_level.unwrap_or_default();
-    let check = move || {
-        let warnings = policy::check(&text, &state)?;
-        policy::check_level(&text, level).map(|()| (text, warnings.lines()))
-    };
+    let check = move || policy::check(&text, &state).map(|warnings| (text, warnings.lines()));
     let checked = run_blocking(check).await?;
     checked.map_err(|errors| invalid_policy(&errors))
 }

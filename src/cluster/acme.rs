@@ -2,7 +2,7 @@
 
 use std::sync::atomic::Ordering;
 
-use hydrascale_core::state::{State, required_level};
+use hydrascale_core::state::State;
 use hydrascale_core::types::Timestamp;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{AcmeMode, SetAcmeMode};
@@ -11,28 +11,14 @@ use super::error::ProposeError;
 use super::handle::Cluster;
 
 impl Cluster {
-    /// Returns true if the feature level allows the commands of ACME.
-    pub fn supports_acme(&self) -> bool {
-        let needed = required_level(&Op::SetAcmeMode(SetAcmeMode::default()));
-        self.status().feature_level >= Some(needed)
-    }
-
-    /// Notes that this replica has ACME settings, which a low feature level keeps out of the state.
+    /// Notes that this replica has ACME settings, before they are in the state.
     pub fn note_acme_settings(&self) {
         self.inner.has_acme_settings.store(true, Ordering::Relaxed);
     }
 
-    /// Turns ACME on if the tailnet does not exist yet: such a cluster never ignored the settings.
-    /// Does nothing without settings, because the wait for the feature level delays the first start.
-    pub async fn enable_acme_if_new(&self) -> Result<(), ProposeError> {
-        if !self.inner.has_acme_settings.load(Ordering::Relaxed) {
-            return Ok(());
-        }
-        if self.status().feature_level.is_none() {
-            let reason = "the feature level is not known yet".to_owned();
-            return Err(ProposeError::Unavailable { reason });
-        }
-        if self.supports_acme() {
+    /// Turns ACME on if this replica has ACME settings and the tailnet does not exist yet.
+    pub(crate) async fn enable_acme_if_new(&self) -> Result<(), ProposeError> {
+        if self.inner.has_acme_settings.load(Ordering::Relaxed) {
             let op = Op::SetAcmeMode(SetAcmeMode {
                 mode: AcmeMode::TlsOnly.into(),
                 only_before_tailnet: true,
@@ -47,15 +33,9 @@ impl Cluster {
         let is_configured = self.inner.has_acme_settings.load(Ordering::Relaxed)
             || state.acme_replicas().next().is_some();
         if is_configured && state.acme().mode() == AcmeMode::Off {
-            let first = if self.supports_acme() {
-                ""
-            } else {
-                "finish the upgrade and "
-            };
-            return vec![format!(
-                "certificate: tls_letsencrypt_hostname has no effect, and the client port serves \
-                 plain HTTP: {first}run `certificate enable`, or remove the key"
-            )];
+            let warning = "certificate: tls_letsencrypt_hostname has no effect, and the client port \
+                           serves plain HTTP: run `certificate enable`, or remove the key";
+            return vec![warning.to_owned()];
         }
         failure(state)
             .into_iter()
@@ -102,24 +82,4 @@ fn replica_warnings(state: &State) -> impl Iterator<Item = String> {
             )
         })
     })
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::plain_tailnet;
-
-    #[tokio::test]
-    async fn only_a_new_cluster_with_acme_waits_and_any_feature_level_ends_the_wait() {
-        let local = Cluster::local(plain_tailnet(), Timestamp::default());
-        let (cluster, control) = local.await.unwrap();
-        control.set_feature_level(None);
-        cluster.enable_acme_if_new().await.unwrap();
-        cluster.note_acme_settings();
-        cluster.enable_acme_if_new().await.unwrap_err();
-        for level in 1..=3 {
-            control.set_feature_level(Some(level));
-            cluster.enable_acme_if_new().await.unwrap();
-        }
-    }
 }

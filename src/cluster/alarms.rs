@@ -1,6 +1,5 @@
 //! Alarms: failures outside the cluster that `cluster status` shows on every replica.
 
-use hydrascale_core::state::required_level;
 use hydrascale_proto::state::v1::SetAlarm;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_raft::Role;
@@ -35,8 +34,7 @@ impl Cluster {
     /// also clears the alarms of removed replicas.
     pub async fn set_replica_alarm(&self, prefix: &str, text: Option<&str>) {
         let (state, status) = (self.state(), self.status());
-        let level = required_level(&Op::SetAlarm(SetAlarm::default()));
-        if status.feature_level < Some(level) || self.lacks_leader().is_some() {
+        if self.lacks_leader().is_some() {
             return;
         }
         let own = format!("{prefix}{}", self.replica_id());

@@ -4,10 +4,8 @@
 //! settings with the settings in the replica's configuration after each start, and when a reload
 //! changes them.
 
-use std::pin::pin;
 use std::time::Duration;
 
-use hydrascale_core::state::required_level;
 use hydrascale_core::types::ReplicaId;
 use hydrascale_net::reloadable::Reloadable;
 use hydrascale_proto::state::v1 as pb;
@@ -25,8 +23,6 @@ use super::handle::Cluster;
 const RETRY_AFTER: Duration = Duration::from_millis(200);
 /// Maximum delay: a replica serves no clients before it is announced.
 const RETRY_AFTER_MAX: Duration = Duration::from_secs(3);
-/// Interval at which the feature level is checked while it is too low for the whole announcement.
-const LEVEL_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Data that a replica announces about itself.
 #[derive(Clone, Debug, PartialEq)]
@@ -103,15 +99,9 @@ async fn keep_announced(
     loop {
         let mut announcement = Announcement::clone(&versions.borrow_and_update());
         announcement.pin(cert_name.borrow_and_update().clone());
-        let level = required_level(&Op::ReplicaUp(announcement.up.clone()));
-        let is_partial = level > 1 && cluster.status().feature_level < Some(level);
-        if is_partial {
-            announcement.up.config = None;
-        }
         // Unchanged settings must not replace the settings that another replica has set since.
         let mut settings_due = settings != announcement.init.settings;
         settings.clone_from(&announcement.init.settings);
-        let mut next_check = pin!(sleep(LEVEL_CHECK_INTERVAL));
         loop {
             announce(cluster, &announcement, &mut settings_due).await?;
             tokio::select! {
@@ -122,7 +112,6 @@ async fn keep_announced(
                 // Without a relay the certificate never changes.
                 Ok(()) = cert_name.changed() => break,
                 Ok(()) = versions.changed() => break,
-                () = &mut next_check, if is_partial => break,
             }
         }
     }
@@ -139,7 +128,7 @@ fn is_announced(cluster: &Cluster, up: &pb::ReplicaUp) -> bool {
     replica.incarnation == up.incarnation
         && replica.down_since.is_none()
         && replica.config_digest == up.config_digest
-        && (up.config.is_none() || replica.config == up.config)
+        && replica.config == up.config
         && pin == up.relay.as_ref().map(|relay| &relay.cert_name)
 }
 
@@ -386,7 +375,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_reload_is_announced_as_far_as_the_feature_level_allows() {
+    async fn a_reload_is_announced_without_replacing_the_settings_of_another_replica() {
         let (cluster, _log) = Cluster::local(plain_tailnet(), now()).await.unwrap();
         let with_notice = |notice: &str| Announcement {
             init: plain_tailnet(),
@@ -410,9 +399,6 @@ mod tests {
         let (wanted, mut tasks) = (Reloadable::from(with_notice("first")), JoinSet::new());
         let pin = watch::channel(None).1;
         let _answer = spawn_announcer(cluster.clone(), wanted.clone(), pin, &mut tasks);
-        sleep(WAIT_TIMEOUT).await;
-        assert_eq!(stored(), None);
-        cluster.finalize_upgrade().await.unwrap();
         sleep(WAIT_TIMEOUT).await;
         assert_eq!(stored(), wanted.get().up.config);
 

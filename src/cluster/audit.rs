@@ -5,7 +5,7 @@ use std::time::Duration;
 use hydrascale_proto::state::v1 as pb;
 use hydrascale_proto::state::v1::command::Op;
 
-use super::audit_event::{AuditEvent, has_audit_log};
+use super::audit_event::AuditEvent;
 use super::error::ProposeError;
 use super::handle::Cluster;
 
@@ -13,8 +13,7 @@ use super::handle::Cluster;
 const REQUEST_WAIT_MAX: Duration = Duration::from_secs(1);
 
 impl Cluster {
-    /// Proposes a change together with its audit record: both are applied, or neither. Below the
-    /// feature level of the audit log, the change is proposed alone.
+    /// Proposes a change together with its audit record: both are applied, or neither.
     ///
     /// # Errors
     /// As [`Self::propose`]. A refused change is not recorded; see [`Self::audit_refusal`].
@@ -29,9 +28,6 @@ impl Cluster {
     /// Records a request whose effect is not a command, before it is executed. If the log does not
     /// answer, the record follows in the background, because the request may repair the cluster.
     pub async fn audit_request(&self, event: &AuditEvent) {
-        if !has_audit_log(&self.status()) {
-            return;
-        }
         let entry = pb::AuditEntry {
             requested: true,
             ..event.entry(self.replica_id(), None)
@@ -82,7 +78,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_change_and_its_record_are_one_log_entry_from_level_3() {
+    async fn a_change_and_its_record_are_one_log_entry() {
         let (cluster, _control) = start().await;
         let create = |name: &str| {
             let op = Op::CreateUser(pb::CreateUser {
@@ -91,10 +87,8 @@ mod tests {
             });
             cluster.propose_audited(op, event("user.create", name))
         };
-        create("early").await.unwrap();
-        cluster.finalize_upgrade().await.unwrap();
         let index = cluster.applied_index();
-        assert_eq!(create("bob").await.unwrap().id, 2);
+        assert_eq!(create("bob").await.unwrap().id, 1);
         assert_eq!(cluster.applied_index(), index + 1);
         create("bob").await.unwrap_err();
         let targets = entries(&cluster).into_iter().map(|entry| entry.target);
@@ -104,7 +98,6 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn strangers_cause_one_log_entry_per_minute() {
         let (cluster, _control) = start().await;
-        cluster.finalize_upgrade().await.unwrap();
         let index = cluster.applied_index();
         for number in 0..170 {
             let stranger = AuditEvent {
@@ -120,7 +113,6 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_flood_without_a_leader_becomes_one_log_entry_and_hides_no_other_action() {
         let (cluster, control) = start().await;
-        cluster.finalize_upgrade().await.unwrap();
         let index = cluster.applied_index();
         control.set_available(false);
         for number in 0..1000 {

@@ -3,11 +3,10 @@
 use std::cell::RefCell;
 use std::net::IpAddr;
 
-use hydrascale_core::state::{AUDIT_TEXT_BYTES_MAX, User, required_level};
+use hydrascale_core::state::{AUDIT_TEXT_BYTES_MAX, User};
 use hydrascale_core::types::ReplicaId;
 use hydrascale_proto::state::v1 as pb;
 use hydrascale_proto::state::v1::command::Op;
-use hydrascale_raft::Status;
 
 use super::limited::current_limit;
 
@@ -83,11 +82,6 @@ pub fn audit_name(user: &User) -> String {
         &user.email
     };
     format!("user {} ({name})", user.id)
-}
-
-/// Returns true if the cluster has the feature level of the audit log.
-pub(super) fn has_audit_log(status: &Status) -> bool {
-    status.feature_level >= Some(required_level(&Op::RecordAudit(Default::default())))
 }
 
 /// Returns a bounded line of visible characters, without keys and IDs of logins.

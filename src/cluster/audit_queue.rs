@@ -10,8 +10,6 @@ use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio::task::JoinSet;
 
-use super::audit_event::has_audit_log;
-use super::consensus::Consensus;
 use super::metrics::Limit;
 use super::proposals::Proposals;
 
@@ -32,18 +30,14 @@ pub(super) struct AuditQueues {
 
 impl AuditQueues {
     /// Starts the proposing tasks in `tasks`.
-    pub(super) fn spawn(
-        proposals: &Proposals,
-        consensus: &Arc<dyn Consensus>,
-        tasks: &mut JoinSet<()>,
-    ) -> Self {
+    pub(super) fn spawn(proposals: &Proposals, tasks: &mut JoinSet<()>) -> Self {
         let [authenticated, anonymous] = [INTERVAL, ANONYMOUS_INTERVAL].map(|interval| {
             let queue = Arc::new(AuditQueue {
                 entries: Mutex::default(),
                 filled: Notify::new(),
                 proposals: proposals.clone(),
             });
-            tasks.spawn(Arc::clone(&queue).run(Arc::clone(consensus), interval));
+            tasks.spawn(Arc::clone(&queue).run(interval));
             queue
         });
         Self {
@@ -96,11 +90,11 @@ impl AuditQueue {
         self.filled.notify_one();
     }
 
-    async fn run(self: Arc<Self>, consensus: Arc<dyn Consensus>, interval: Duration) {
+    async fn run(self: Arc<Self>, interval: Duration) {
         loop {
             self.filled.notified().await;
             let entries = std::mem::take(&mut *self.entries.lock());
-            if entries.is_empty() || !has_audit_log(&consensus.status()) {
+            if entries.is_empty() {
                 continue;
             }
             let op = Op::RecordAudit(RecordAudit {

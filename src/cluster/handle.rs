@@ -17,7 +17,7 @@ use tokio::sync::broadcast;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
-use super::audit_event::{AuditEvent, has_audit_log};
+use super::audit_event::AuditEvent;
 use super::audit_queue::AuditQueues;
 use super::catch_up::CaughtUp;
 use super::consensus::Consensus;
@@ -25,7 +25,6 @@ use super::error::{ProposeError, ReadError};
 use super::freshness::Freshness;
 use super::hash_queue::HashQueue;
 use super::key_uses::KeyUses;
-use super::limited::current_limit;
 use super::machine::{Applied, Machine};
 use super::metrics::ClusterMetrics;
 use super::policy::PolicyReader;
@@ -82,7 +81,7 @@ impl Cluster {
         let proposals = Proposals::spawn(Arc::clone(&consensus), metrics, &mut tasks);
         let soft = SoftState::spawn(proposals.clone(), Arc::clone(&machine), replica, &mut tasks);
         let caught_up = CaughtUp::spawn(Arc::clone(&consensus), &mut tasks);
-        let audit_queues = AuditQueues::spawn(&proposals, &consensus, &mut tasks);
+        let audit_queues = AuditQueues::spawn(&proposals, &mut tasks);
         let key_uses = KeyUses::spawn(proposals.clone(), &mut tasks);
         let inner = Inner {
             consensus,
@@ -191,9 +190,7 @@ impl Cluster {
         } else {
             op
         };
-        let is_audited =
-            |_: &AuditEvent| has_audit_log(&self.status()) || current_limit().is_some();
-        let op = match AuditEvent::current().filter(is_audited) {
+        let op = match AuditEvent::current() {
             Some(event) => event.attach(op, self.inner.replica),
             None => op,
         };

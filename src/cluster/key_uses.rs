@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use hydrascale_core::state::{ApiKey, required_level};
+use hydrascale_core::state::ApiKey;
 use hydrascale_core::types::Timestamp;
 use hydrascale_proto::state::v1::RecordApiKeyUses;
 use hydrascale_proto::state::v1::command::Op;
@@ -53,10 +53,6 @@ impl Cluster {
     /// Records that a request was authenticated with `key`, unless a recent one is recorded.
     pub fn record_key_use(&self, key: &ApiKey, now: Timestamp) {
         if key.last_used_at > Some(now.saturating_sub(PRECISION)) {
-            return;
-        }
-        let level = required_level(&Op::RecordApiKeyUses(RecordApiKeyUses::default()));
-        if self.status().feature_level < Some(level) {
             return;
         }
         let uses = &self.inner.key_uses;

@@ -224,11 +224,6 @@ impl LocalControl {
         Ok(cluster)
     }
 
-    /// Sets the feature level; a new cluster has none.
-    pub fn set_feature_level(&self, level: Option<u32>) {
-        self.log.lock().status.feature_level = level;
-    }
-
     /// Returns the handle of a replica that is not announced.
     pub fn handle(&self, id: ReplicaId) -> Cluster {
         self.handle_with(id, &self.machine)

@@ -9,7 +9,7 @@ use hydrascale_core::state::{decode_outcome, required_level};
 use hydrascale_proto::state::v1 as pb;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::outcome;
-use hydrascale_raft::COMMAND_BYTES_MAX;
+use hydrascale_raft::{COMMAND_BYTES_MAX, FEATURE_LEVELS};
 use prost::Message;
 use tokio::sync::{Semaphore, mpsc, oneshot};
 use tokio::task::JoinSet;
@@ -251,7 +251,10 @@ async fn send(consensus: &dyn Consensus, batch: Vec<QueuedProposal>) {
         .map(|queued| (queued.op, queued.done))
         .unzip();
     let command = into_command(ops);
-    let level = command.op.as_ref().map_or(1, required_level);
+    let level = command
+        .op
+        .as_ref()
+        .map_or(FEATURE_LEVELS.min, required_level);
     let outcome = match consensus
         .propose(Bytes::from(command.encode_to_vec()), level)
         .await

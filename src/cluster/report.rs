@@ -40,13 +40,12 @@ impl Cluster {
 fn report(status: Status, state: &State) -> ClusterReport {
     let health = health::warnings(&status);
     let status = status.map_members(|member| report_member(member, state));
-    let settings = differing_digests(&status.members, state);
-    let versions = differing(&status.members, "version", |announced| &announced.version);
+    let versions = differing_versions(&status.members);
     let versions = versions.map(|text| {
         format!("{text}: expected during an upgrade; finish it soon (`cluster upgrade status`)")
     });
     let dead = status.members.iter().filter_map(dead_member);
-    let warnings = health.into_iter().chain(settings).chain(versions);
+    let warnings = health.into_iter().chain(versions);
     let warnings = warnings.chain(dead);
     let warnings = warnings.chain(failing_routers(state));
     let warnings = warnings.chain(duplicated_nodes(state));
@@ -64,17 +63,6 @@ fn report(status: Status, state: &State) -> ClusterReport {
         notices: Vec::new(),
         status,
     }
-}
-
-/// Compares the settings of replicas that have not announced them key by key.
-fn differing_digests(members: &[MemberReport], state: &State) -> Option<String> {
-    let mut replicas = members.iter().filter_map(|it| state.replica(it.status.id));
-    replicas.find(|replica| replica.config.is_none())?;
-    let text = differing(members, "configuration digest", |it| &it.config_digest)?;
-    Some(format!(
-        "{text}: set server_url, prefixes, dns, derp.server.verify_clients and the other tailnet \
-         settings to the same values on all replicas, and restart those that you changed"
-    ))
 }
 
 /// Returns a warning that names the keys whose values in the configuration file have no effect.
@@ -256,13 +244,9 @@ fn announced(state: &State, id: ReplicaId) -> Option<AnnouncedStatus> {
     })
 }
 
-/// Returns a description of each member's value if the values differ.
-fn differing(
-    members: &[MemberReport],
-    name: &str,
-    value: fn(&AnnouncedStatus) -> &String,
-) -> Option<String> {
-    let announced = |member: &MemberReport| member.announced.as_ref().map(value).cloned();
+/// Returns a description of each member's version if the versions differ.
+fn differing_versions(members: &[MemberReport]) -> Option<String> {
+    let announced = |member: &MemberReport| Some(member.announced.as_ref()?.version.clone());
     let mut values = members.iter().filter_map(announced);
     let first = values.next()?;
     if values.all(|value| value == first) {
@@ -274,7 +258,7 @@ fn differing(
     });
     let each: Vec<String> = each.collect();
     Some(format!(
-        "replicas differ in their {name} ({})",
+        "replicas differ in their version ({})",
         each.join(", ")
     ))
 }
@@ -300,21 +284,20 @@ mod tests {
         }
     }
 
-    fn up(replica_id: u64, config_digest: &str) -> Op {
+    fn up(replica_id: u64, version: &str) -> Op {
         Op::ReplicaUp(pb::ReplicaUp {
             replica_id,
             incarnation: 1,
             name: format!("r{replica_id}"),
-            version: "0.1.0".to_owned(),
+            version: version.to_owned(),
             level_min: 1,
             level_max: 1,
-            config_digest: config_digest.to_owned(),
             ..pb::ReplicaUp::default()
         })
     }
 
     #[tokio::test]
-    async fn replicas_with_another_configuration_are_named() {
+    async fn replicas_with_another_version_are_named() {
         let (cluster, _control) = Cluster::local(plain_tailnet(), Timestamp::default())
             .await
             .unwrap();

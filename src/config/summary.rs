@@ -60,8 +60,7 @@ impl Config {
         })
     }
 
-    /// Returns one digest (32 hex digits) of the shared settings of feature levels 1 and 2, at
-    /// which the cluster cannot store a [`Self::summary`].
+    /// Returns one digest (32 hex digits) of the main shared settings, for the cluster status.
     pub fn shared_digest(&self) -> String {
         #[derive(Serialize)]
         struct Shared<'a> {

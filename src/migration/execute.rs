@@ -6,7 +6,7 @@ use hydrascale_api_types::migration::document::Document;
 use hydrascale_api_types::migration::report::Report;
 use hydrascale_cluster::{Cluster, ProposeError};
 use hydrascale_config::Config;
-use hydrascale_core::state::{ApplyContext, State, required_level};
+use hydrascale_core::state::{ApplyContext, State};
 use hydrascale_core::types::Timestamp;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{Command, ImportRows, InitTailnet, Settings};
@@ -28,12 +28,6 @@ pub async fn import(
     now: Timestamp,
     dry_run: bool,
 ) -> Result<Report, ImportError> {
-    let level = required_level(&Op::ImportRows(ImportRows::default()));
-    if cluster.status().feature_level.is_some_and(|it| it < level) {
-        return Err(ImportError::Conflict(format!(
-            "an import needs feature level {level}; finish the upgrade"
-        )));
-    }
     let Plan {
         mut commands,
         report,

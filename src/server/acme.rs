@@ -160,7 +160,6 @@ async fn announce(
             .find(|it| it.replica_id == replica_id);
         if stored != settings.is_some().then_some(&own)
             && state.settings().is_some()
-            && cluster.supports_acme()
             && let Err(error) = cluster.propose(Op::ConfigureAcme(own)).await
         {
             tracing::debug!(%error, "ACME settings not stored yet");

@@ -95,8 +95,8 @@ fn prefix(replica: &str, cluster_id: &str) -> String {
     format!("hydrascale-{replica}-{cluster_id}-")
 }
 
-/// Waits until there is a tailnet to back up, and a feature level that decides about alarms and
-/// audit records. A new cluster has neither for a moment.
+/// Waits until there is a tailnet to back up, and a feature level for the header of the file.
+/// A new cluster has neither for a moment.
 async fn wait_for_tailnet(cluster: &Cluster) {
     while !cluster.has_caught_up()
         || cluster.state().settings().is_none()

@@ -9,9 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join_all;
-use hydrascale_cluster::Cluster;
-use hydrascale_config::{Config, DerpLocation, DerpSource, DerpSourcesConfig, ServerUrl};
-use hydrascale_core::state::{SourceRegions, State, required_level};
+use hydrascale_core::state::{SourceRegions, State};
 use hydrascale_core::tailcfg::{DerpNode, DerpRegion};
 use hydrascale_net::reloadable::Reloadable;
 use hydrascale_proto::state::v1 as pb;
@@ -109,13 +107,9 @@ pub(super) async fn check(config: &Config) -> Vec<String> {
     errors
 }
 
-/// Returns true if this replica leads a cluster that can store sources.
+/// Returns true if this replica leads a cluster that has a tailnet.
 fn is_responsible(cluster: &Cluster) -> bool {
-    let status = cluster.status();
-    let required = required_level(&Op::SetDerpSources(pb::SetDerpSources::default()));
-    status.role == Role::Leader
-        && status.feature_level >= Some(required)
-        && cluster.state().tailnet().is_some()
+    cluster.status().role == Role::Leader && cluster.state().tailnet().is_some()
 }
 
 /// Sources since this replica became the leader or was told to read them again.

@@ -15,7 +15,7 @@ use std::time::Duration;
 use hydrascale_cluster::Cluster;
 use hydrascale_config::{Config, ExtraRecordsFile};
 use hydrascale_core::dns::ExtraRecord;
-use hydrascale_core::state::{ExtraRecords, required_level};
+use hydrascale_core::state::ExtraRecords;
 use hydrascale_proto::state::v1 as pb;
 use hydrascale_proto::state::v1::command::Op;
 use tokio::task::JoinSet;
@@ -40,8 +40,6 @@ const ALARM: &str = "DNS records file of replica ";
 enum NotApplied {
     /// The file cannot be read or is invalid.
     File(String),
-    /// The cluster contains replicas of a version without these records.
-    Upgrade,
     /// The cluster accepts no changes now, or the records were changed at the same time.
     Cluster(String),
 }
@@ -157,10 +155,6 @@ impl Follower {
             records: file.records.into_iter().map(message).collect(),
             replaces,
         });
-        let level = cluster.status().feature_level;
-        if level.is_some_and(|level| level < required_level(&op)) {
-            return Err(NotApplied::Upgrade);
-        }
         let proposed = cluster.propose(op).await;
         proposed.map_err(|error| NotApplied::Cluster(error.to_string()))?;
         tracing::info!(%path, records, "DNS records file applied");
@@ -178,11 +172,6 @@ impl Follower {
                 %path,
                 reason,
                 "cannot apply DNS records file, keeping the current records"
-            ),
-            NotApplied::Upgrade => tracing::warn!(
-                %path,
-                "DNS records file takes effect when the upgrade of the cluster is complete; see \
-                 `cluster upgrade status`"
             ),
             NotApplied::Cluster(reason) => {
                 tracing::debug!(%path, reason, "cannot set DNS records, retrying");
@@ -265,17 +254,11 @@ mod tests {
     use super::*;
     use hydrascale_cluster::{MemberChange, plain_tailnet};
 
-    async fn old_cluster() -> Cluster {
+    async fn cluster() -> Cluster {
         let (cluster, control) = Cluster::local(plain_tailnet(), Timestamp::default())
             .await
             .unwrap();
         control.join(ReplicaId(2)).await.unwrap();
-        cluster
-    }
-
-    async fn cluster() -> Cluster {
-        let cluster = old_cluster().await;
-        cluster.finalize_upgrade().await.unwrap();
         cluster
     }
 
@@ -361,17 +344,6 @@ mod tests {
         std::fs::write(&path, "[]").unwrap();
         site.follower.follow(&cluster).await.unwrap();
         assert_eq!(cluster.state().extra_records().unwrap().records, []);
-    }
-
-    #[tokio::test]
-    async fn the_records_wait_for_the_end_of_an_upgrade() {
-        let cluster = old_cluster().await;
-        let mut site = Site::with("100.64.0.9").await;
-        let failure = site.follower.follow(&cluster).await;
-        assert_eq!(failure, Err(NotApplied::Upgrade));
-        assert_eq!(cluster.state().extra_records(), None);
-        cluster.finalize_upgrade().await.unwrap();
-        assert_eq!(site.follow(&cluster).await, "100.64.0.9");
     }
 
     #[tokio::test]

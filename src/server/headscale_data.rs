@@ -6,10 +6,7 @@ use std::{fs, io};
 use hydrascale_api_types::migration::document::Document;
 use hydrascale_api_types::migration::report::Report;
 use hydrascale_config::Config;
-use hydrascale_core::state::required_level;
 use hydrascale_migration::{ImportError, PolicySource, Source};
-use hydrascale_proto::state::v1::ImportRows;
-use hydrascale_proto::state::v1::command::Op;
 
 /// File in the data folder with which `cluster init --new-tailnet` prevents the import.
 const DECLINED: &str = "new-tailnet";
@@ -59,13 +56,10 @@ pub(super) fn load(config: &Config) -> Result<Option<(Document, Report)>, LoadEr
     };
     let is_recorded =
         |path: &PathBuf| fs::read_to_string(path).is_ok_and(|it| it == document.digest());
-    let level = required_level(&Op::ImportRows(ImportRows::default()));
     let reason = if let Some(path) = record_path(config).filter(is_recorded) {
         LoadRefusal::ImportedBefore(path)
     } else if is_formed_by_several(config) {
         LoadRefusal::SeveralReplicas
-    } else if config.cluster.feature_level_max < level {
-        LoadRefusal::FeatureLevel(level)
     } else if document.has_nodes() && document.noise_private_key.is_none() {
         LoadRefusal::NoNoiseKey
     } else if let (PolicySource::File(path), Some(_)) = (&source.policy, &report.translated_policy)
@@ -100,8 +94,6 @@ enum LoadRefusal {
          `import headscale` on a cluster that was started with --new-tailnet"
     )]
     SeveralReplicas,
-    #[error("cluster.feature_level_max is below {0}")]
-    FeatureLevel(u32),
     #[error(
         "noise.private_key_path names no file, so running clients could not connect; restore it, \
          or fill it by `generate private-key` and restart all clients"

@@ -38,7 +38,7 @@ fn due(state: &State, revoked: Option<Timestamp>, expired: Option<Timestamp>) ->
     let ephemeral = state.nodes().filter(|node| node.ephemeral);
     let needed: BTreeSet<u64> = ephemeral.filter_map(|node| node.pre_auth_key_id).collect();
     let is_due = |key: &PreAuthKey| match key.revoked {
-        // A revocation below feature level 3 has no time.
+        // A revocation from an old backup may have no time.
         true => key.revoked_at.or(key.expires_at) < revoked,
         false => Some(key.ends_at()) < expired && !needed.contains(&key.id),
     };
@@ -66,7 +66,6 @@ mod tests {
     #[tokio::test]
     async fn revoked_expired_and_used_keys_are_not_kept_for_ever() {
         let mut tailnet = TestTailnet::new().await;
-        tailnet.control.set_feature_level(Some(3));
         for lifetime_ms in [60_000, 5_000, 60_000] {
             let key = json!({"aclTags": ["tag:a"], "lifetimeMs": lifetime_ms});
             tailnet.ok("POST", "/preauthkey", key).await;

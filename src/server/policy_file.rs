@@ -165,9 +165,7 @@ impl PolicyFile {
                 }
                 Plan::Replace(version) => version,
             };
-            // The level must not stop a start: the previous version started with the same file.
-            let level = cluster.status().feature_level.filter(|_| is_changed);
-            self.check(state, level).await?;
+            self.check(state).await?;
             let op = Op::SetPolicy(SetPolicy {
                 text: self.text.clone(),
                 author: self.author.clone(),
@@ -197,13 +195,10 @@ impl PolicyFile {
         })
     }
 
-    async fn check(&self, state: Arc<State>, level: Option<u32>) -> Result<(), PolicyFileError> {
+    async fn check(&self, state: Arc<State>) -> Result<(), PolicyFileError> {
         let text = self.text.clone();
         let checked = self
-            .run_blocking(move || {
-                level.map_or(Ok(()), |level| policy::check_level(&text, level))?;
-                policy::check(&text, &state)
-            })
+            .run_blocking(move || policy::check(&text, &state))
             .await?;
         let warnings = checked.map_err(|errors| self.invalid(&errors))?;
         for warning in warnings.iter() {
@@ -404,7 +399,6 @@ mod tests {
     #[tokio::test]
     async fn a_file_that_a_reload_refuses_is_in_the_status_until_it_is_corrected() {
         let cluster = cluster_with(&[]).await;
-        cluster.finalize_upgrade().await.unwrap();
         let (file, _folder) = file("{}").await;
         let (reload, mut tasks) = (Arc::new(Notify::new()), JoinSet::new());
         let _refused = spawn(

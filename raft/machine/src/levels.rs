@@ -8,23 +8,15 @@
 //!
 //! | level | features |
 //! |---|---|
-//! | 1 | the formats of the first version |
-//! | 2 | the recorded level itself (`RaiseLevel`, its row, the header of a file), and new keys |
-//! | 3 | counted replica ids, labels from device models, reserved labels, DNS records from a file |
-//! | 3 | alarms, moved nodes, DNS challenges, primary routers, DERP sources, attributes, tokens, Tailnet Lock |
-//!
-//! "New keys" means: resealing the authority's key and the Noise key, renewing certificates on
-//! request, replacing the authority.
+//! | 3 | all commands, snapshots and messages of this version |
+//! | 4 | the same; it excludes programs that expect a text in a stored refusal |
 
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
 /// Feature levels that this program supports.
-pub const FEATURE_LEVELS: Levels = Levels { min: 1, max: 3 };
-
-/// Feature level of a cluster without a recorded one.
-pub const FIRST: u32 = 1;
+pub const FEATURE_LEVELS: Levels = Levels { min: 3, max: 4 };
 
 /// Range of feature levels, both ends included.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -89,7 +81,8 @@ pub enum LevelError {
     /// The cluster's level is below the supported range: an upgrade skipped a version.
     #[error(
         "the cluster has feature level {active}, but this replica supports {supported}: first \
-         upgrade all replicas to a version in between and complete that upgrade"
+         upgrade all replicas to a version in between and complete that upgrade, or run `backup \
+         create` with the cluster's version and `backup restore` with this one"
     )]
     TooNew {
         /// Level of the cluster.
@@ -97,16 +90,6 @@ pub enum LevelError {
         /// Levels that the program supports.
         supported: Levels,
     },
-}
-
-/// Converts the level in a message. 0 means level 1, because programs of level 1 omit the field.
-pub fn stated(level: u32) -> u32 {
-    level.max(FIRST)
-}
-
-/// Converts a level to its value in a message.
-pub fn to_state(level: u32) -> u32 {
-    if level == FIRST { 0 } else { level }
 }
 
 #[cfg(test)]
@@ -121,11 +104,5 @@ mod tests {
         assert!(old.contains("level 4") && old.contains("2 to 3"), "{old}");
         let new = levels.check(1).unwrap_err().to_string();
         assert!(new.contains("in between"), "{new}");
-    }
-
-    #[test]
-    fn the_first_level_is_not_written() {
-        assert_eq!([to_state(1), to_state(2)], [0, 2]);
-        assert_eq!([stated(0), stated(1), stated(2)], [1, 1, 2]);
     }
 }

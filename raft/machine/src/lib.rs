@@ -1,7 +1,7 @@
 //! Interface of the replicated state machine, the order in which the replication layer calls it,
 //! and the types that both sides use.
 
-pub mod levels;
+mod levels;
 mod planted;
 mod reason;
 mod replica_id;

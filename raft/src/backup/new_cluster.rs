@@ -17,7 +17,7 @@ use crate::log::engine::{Engine, EngineError, KeyRange, Read, Table, WriteBatch}
 use crate::log::load::{self, LoadError, Position};
 use crate::log::machine_store::install;
 use crate::log::meta::{self, MetaError};
-use crate::log::records::{ClusterRecords, RecordsError, last_id_at};
+use crate::log::records::{ClusterRecords, RecordsError};
 use crate::log::snapshot::{SnapshotError, SnapshotStore, build_snapshot};
 use crate::log::storage::{OpenError, snapshot_dir};
 use crate::membership::reseal::AUTHORITY_KEY;
@@ -35,8 +35,7 @@ pub(super) struct NewCluster {
 /// new cluster. Writes the identity last: until then the folder belongs to no replica.
 ///
 /// The store looks as if the first replica had led alone and had written the entry that made it the
-/// only member. Its id is the index of that entry, which is greater than any earlier id. The next
-/// entry is written by the leader itself, so that no joining replica gets the same id.
+/// only member. Its id is the index of that entry, which is greater than any earlier id.
 pub(super) fn create(
     config: &ReplicaConfig,
     folder: &Folder,
@@ -45,7 +44,7 @@ pub(super) fn create(
 ) -> Result<NewCluster, NewClusterError> {
     let position = Position::read(&**engine)?;
     let rows = rows(&**engine)?;
-    let records = ClusterRecords::load(rows.iter().cloned())?;
+    let mut records = ClusterRecords::load(rows.iter().cloned())?;
     let (begin, old) = behind(&position, &records)?;
     let cluster_id = Uuid::new_v4().to_string();
     let authority = Authority::create(&cluster_id, OffsetDateTime::now_utc())?;
@@ -55,12 +54,14 @@ pub(super) fn create(
         cluster_id: cluster_id.clone(),
         ca_certificate: authority.certificate().to_vec().into(),
         ca_private_key: ca_key.into(),
-        last_replica_id: last_id_at(records.level(), begin.replica_id),
+        last_replica_id: begin.replica_id,
         ..ClusterRow::default()
     };
     let mut batch = WriteBatch::new();
-    let records = ClusterRecords::for_new_cluster(&rows, &own, &old, position.now_ms);
-    batch.write_rows(Table::Cluster, records);
+    let mut writes = ClusterRecords::for_new_cluster(&rows, &own, &old, position.now_ms);
+    // A backup may have a lower feature level than this version supports.
+    writes.extend(records.record_level(position.now_ms, config.levels.min));
+    batch.write_rows(Table::Cluster, writes);
     load::load(&**engine, machine)?;
     let lost_ms = config.clock.now_ms().saturating_sub(position.now_ms);
     let lost = Duration::from_millis(lost_ms.unsigned_abs());

@@ -152,9 +152,9 @@ async fn a_bad_backup_leaves_the_folder_empty_and_a_good_one_fills_it_once() {
 }
 
 #[tokio::test]
-async fn a_backup_has_its_feature_level_and_is_refused_where_that_is_not_supported() {
+async fn a_backup_has_its_feature_level_and_is_refused_by_versions_below_it() {
     let dir = TempDir::new().unwrap();
-    let (opened, first) = backed_up(&dir).await;
+    let (opened, _) = backed_up(&dir).await;
     let at = |level| {
         let row = LevelRow {
             level,
@@ -165,10 +165,11 @@ async fn a_backup_has_its_feature_level_and_is_refused_where_that_is_not_support
         opened.engine.write(batch).unwrap();
         write(&*opened.engine.view(), Vec::new(), 0).unwrap()
     };
-    let (second, above) = (at(2), at(FEATURE_LEVELS.max + 1));
+    let Levels { min, max } = FEATURE_LEVELS;
+    let (below, newest, above) = (at(min - 1), at(max), at(max + 1));
     let level = |backup: &[u8]| read_backup(backup, |_| Ok(())).map(|info| info.level);
-    assert_eq!(level(&first).unwrap(), 1);
-    assert_eq!(level(&second).unwrap(), 2);
+    assert_eq!(level(&below).unwrap(), min - 1);
+    assert_eq!(level(&newest).unwrap(), max);
     assert!(matches!(level(&above), Err(BackupError::Level { .. })));
 
     let restored = |backup: &[u8], levels: Levels| {
@@ -182,13 +183,10 @@ async fn a_backup_has_its_feature_level_and_is_refused_where_that_is_not_support
         let engine = storage::open_stopped(&config.data_dir, &cluster, FEATURE_LEVELS).unwrap();
         Ok::<u32, RestoreError>(level_of(&*engine).unwrap())
     };
-    let only = |level| Levels {
-        min: level,
-        max: level,
-    };
-    assert_eq!(restored(&first, FEATURE_LEVELS).unwrap(), 1);
-    assert_eq!(restored(&second, FEATURE_LEVELS).unwrap(), 2);
-    for (backup, levels) in [(&second, only(1)), (&first, only(2)), (&above, only(2))] {
+    let old = Levels { min, max: min };
+    assert_eq!(restored(&below, FEATURE_LEVELS).unwrap(), min);
+    assert_eq!(restored(&newest, FEATURE_LEVELS).unwrap(), max);
+    for (backup, levels) in [(&newest, old), (&above, FEATURE_LEVELS)] {
         let error = restored(backup, levels).unwrap_err().to_string();
         assert!(error.contains("use the version that wrote it"), "{error}");
         assert!(error.contains(&format!("supports {levels}")), "{error}");
@@ -198,27 +196,15 @@ async fn a_backup_has_its_feature_level_and_is_refused_where_that_is_not_support
 #[tokio::test]
 async fn the_next_id_after_a_restore_exceeds_all_that_the_old_cluster_assigned() {
     let dir = TempDir::new().unwrap();
-    let (opened, _) = backed_up(&dir).await;
-    for (level, counted) in [(2, false), (3, true)] {
-        let row = LevelRow {
-            level,
-            raised_at_ms: 1,
-        };
-        let mut batch = WriteBatch::new();
-        batch.put(Table::Cluster, "level", row.encode_to_vec());
-        opened.engine.write(batch).unwrap();
-        let backup = write(&*opened.engine.view(), Vec::new(), 0).unwrap();
-        let new = TempDir::new().unwrap();
-        let config = config(&new);
-        let restored = restore(&config, backup.as_slice(), &Counter::default()).unwrap();
-        let cluster = restored.cluster_id;
-        let engine = storage::open_stopped(&config.data_dir, &cluster, FEATURE_LEVELS).unwrap();
-        let row = engine.value(Table::Cluster, b"cluster").unwrap().unwrap();
-        let last = ClusterRow::decode(row).unwrap().last_replica_id;
-        // Without a recorded id the next one is a log index, which is greater as well.
-        assert_eq!(last, if counted { restored.replica.0 } else { 0 });
-        assert_eq!(restored.replica.0, 40);
-    }
+    let (_opened, backup) = backed_up(&dir).await;
+    let new = TempDir::new().unwrap();
+    let config = config(&new);
+    let restored = restore(&config, backup.as_slice(), &Counter::default()).unwrap();
+    let cluster = restored.cluster_id;
+    let engine = storage::open_stopped(&config.data_dir, &cluster, FEATURE_LEVELS).unwrap();
+    let row = engine.value(Table::Cluster, b"cluster").unwrap().unwrap();
+    let last = ClusterRow::decode(row).unwrap().last_replica_id;
+    assert_eq!((last, restored.replica.0), (40, 40));
 }
 
 #[tokio::test]

@@ -1,19 +1,30 @@
-//! Clusters with replicas of two versions: a replica with feature level 1 as its highest behaves
-//! and communicates like the previous version.
+//! Clusters with replicas of two versions: a replica that supports only the lowest feature level
+//! behaves and communicates like the previous version.
 
+use std::collections::BTreeMap;
+use std::fs;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use hydrascale_proto::raft::v1::{Admin, RaiseLevel, admin};
+use hydrascale_proto::raft::v1::{Admin, LevelRow, RaiseLevel, admin};
+use prost::Message;
 use tokio::time::timeout;
 
 use super::harness::{PATIENCE, TestCluster, add, refused};
+use crate::log::engine::rocks::RocksEngine;
+use crate::log::engine::{Engine, Table, WriteBatch};
+use crate::log::meta;
+use crate::trust::identity::DATABASE_FOLDER;
 use crate::{
     AdminError, FEATURE_LEVELS, Fatal, LevelError, Levels, ProposeError, Replica, ReplicaConfig,
     StartError, Status,
 };
 
 /// Feature levels of the previous version.
-const OLD: Levels = Levels { min: 1, max: 1 };
+const OLD: Levels = Levels {
+    max: NEW.min,
+    ..NEW
+};
 /// Feature levels of this version.
 const NEW: Levels = FEATURE_LEVELS;
 
@@ -27,7 +38,7 @@ async fn old_cluster(configure: impl Fn(&mut ReplicaConfig)) -> TestCluster {
     })
     .await;
     cluster
-        .until_all("level 1", |now| now.feature_level == Some(1))
+        .until_all("the old level", |now| now.feature_level == Some(OLD.max))
         .await;
     cluster
 }
@@ -109,7 +120,7 @@ async fn replicas_upgraded_one_by_one_go_on_and_then_the_level_rises_by_itself()
                 .status()
                 .borrow()
                 .feature_level,
-            Some(1)
+            Some(OLD.max)
         );
     }
     restart(&mut cluster, 2, NEW).await;
@@ -139,7 +150,7 @@ async fn one_step_back_is_possible_until_the_level_is_raised_by_command() {
     // The last probe responses of the replica were from the new version.
     let reason = finalize(&cluster, 0).await.unwrap_err();
     assert!(
-        reason.contains("(c) supports no feature level above 1"),
+        reason.contains(&format!("(c) supports no feature level above {}", OLD.max)),
         "{reason}"
     );
     lead_in_turn(&cluster).await;
@@ -169,10 +180,10 @@ async fn a_command_above_the_level_is_in_no_log_before_the_level_is_raised() {
     }
     let newer = || add("new", 1);
     for replica in &cluster.replicas {
-        let proposed = replica.replica().propose_traced(newer(), 2, "").await;
+        let proposed = replica.replica().propose_traced(newer(), NEW.max, "").await;
         let expected = ProposeError::Level {
-            needed: 2,
-            active: 1,
+            needed: NEW.max,
+            active: OLD.max,
         };
         assert_eq!(proposed, Err(expected));
     }
@@ -184,7 +195,7 @@ async fn a_command_above_the_level_is_in_no_log_before_the_level_is_raised() {
         replica
             .until("the new level", |now| now.feature_level == Some(NEW.max))
             .await;
-        let proposed = replica.replica().propose_traced(newer(), 2, "").await;
+        let proposed = replica.replica().propose_traced(newer(), NEW.max, "").await;
         last = proposed.unwrap().index;
     }
     cluster.applied(last).await;
@@ -277,37 +288,6 @@ async fn a_new_cluster_begins_at_the_highest_level_of_its_first_replica() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn certificates_and_their_authority_are_replaced_above_the_first_level_only() {
-    let mut cluster = TestCluster::single_with(|config| {
-        config.levels = OLD;
-        config.auto_upgrade = false;
-    })
-    .await;
-    let single = &mut cluster.replicas[0];
-    // A cluster that is not recorded yet starts at the highest level of its first replica.
-    let known = |now: &Status| now.feature_level == Some(1) && now.authority.is_some();
-    single.until("level 1", known).await;
-    single.stop().await;
-    single.config.levels = NEW;
-    single.start().await;
-    single.until("level 1", known).await;
-    let replica = single.replica();
-    let authority = replica.status().borrow().authority.clone().unwrap().sha256;
-    let refused = [
-        replica.renew_certificates(&[]).await,
-        replica.rotate_authority(&authority).await,
-    ];
-    for refused in refused {
-        let reason = refused.unwrap_err().to_string();
-        assert!(reason.contains("needs feature level 2"), "{reason}");
-    }
-    assert_eq!(finalize(&cluster, 0).await, Ok(NEW.max));
-    let replica = cluster.replicas[0].replica();
-    replica.renew_certificates(&[]).await.unwrap();
-    replica.rotate_authority(&authority).await.unwrap();
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn snapshots_go_from_either_version_to_the_other() {
     let mut cluster = old_cluster(|config| {
         config.auto_upgrade = false;
@@ -329,4 +309,50 @@ async fn snapshots_go_from_either_version_to_the_other() {
         assert!(behind.replica().metrics().snapshots_installed > 0);
         assert_eq!(behind.sums.all(), cluster.replicas[from].sums.all());
     }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_folder_that_this_version_cannot_read_is_refused_untouched_with_the_way_by_backup() {
+    let mut cluster = TestCluster::single().await;
+    let single = &mut cluster.replicas[0];
+    single
+        .until("a level", |now| now.feature_level.is_some())
+        .await;
+    single.stop().await;
+    let folder = single.config.data_dir.clone();
+    let level = LevelRow {
+        level: 2,
+        raised_at_ms: 1,
+    };
+    let mut batches = [WriteBatch::new(), WriteBatch::new(), WriteBatch::new()];
+    batches[0].put(Table::Cluster, "level", level.encode_to_vec());
+    batches[1].delete(Table::Cluster, "level");
+    batches[2].put(Table::Meta, meta::FORMAT, vec![7, 0, 0, 0]);
+    for (batch, cause) in batches.into_iter().zip(["level 2", "level 1", "format 7"]) {
+        let engine = RocksEngine::open(&folder.join(DATABASE_FOLDER)).unwrap();
+        engine.write(batch).unwrap();
+        engine.sync().unwrap();
+        drop(engine);
+        let before = files(&folder);
+        let error = single.try_start().await.unwrap_err();
+        assert!(error.needs_operator());
+        for part in [cause, "`backup create`", "`backup restore`"] {
+            assert!(error.to_string().contains(part), "{error}");
+        }
+        assert!(files(&folder) == before, "{cause}: the folder was changed");
+    }
+}
+
+/// Returns the content of every file below `folder`.
+fn files(folder: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
+    let mut found = BTreeMap::new();
+    for entry in fs::read_dir(folder).unwrap() {
+        let path = entry.unwrap().path();
+        if path.is_dir() {
+            found.extend(files(&path));
+        } else {
+            found.insert(path.clone(), fs::read(path).unwrap());
+        }
+    }
+    found
 }

@@ -393,7 +393,7 @@ fn request<T>(cluster: &TestCluster, message: T) -> Request<T> {
         progress: Default::default(),
         seen: None,
         checked: None,
-        level: 1,
+        level: crate::FEATURE_LEVELS.min,
         from_addr: "b.test:1".to_owned(),
     };
     let mut request = Request::new(message);

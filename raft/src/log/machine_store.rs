@@ -440,16 +440,16 @@ pub(crate) enum ApplyError {
 }
 
 /// Checks the feature level of a proposal. A command of a higher level may decode to something else
-/// here, so neither it nor any entry after the raise is applied.
+/// here, so neither it nor any entry after the raise is applied. The log of a cluster that
+/// started below the supported levels cannot be applied either.
 fn check_level(levels: Levels, proposal: &Proposal) -> Result<(), LevelError> {
-    let raised = match &proposal.body {
-        Some(proposal::Body::Admin(Admin {
-            op: Some(admin::Op::RaiseLevel(raise)),
-        })) => raise.to,
-        Some(proposal::Body::Admin(_) | proposal::Body::Command(_)) | None => 0,
-    };
-    match proposal.level.max(raised) {
-        0 => Ok(()),
-        level => levels.check(level.max(levels.min)),
+    if let Some(proposal::Body::Admin(Admin { op: Some(op) })) = &proposal.body {
+        if let admin::Op::Init(init) = op {
+            levels.check(init.level)?;
+        }
+        if let admin::Op::RaiseLevel(raise) = op {
+            levels.check(raise.to.max(levels.min))?;
+        }
     }
+    levels.check(proposal.level.max(levels.min))
 }

@@ -14,7 +14,7 @@ mod tests;
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use hydrascale_machine::{Reason, levels};
+use hydrascale_machine::Reason;
 use hydrascale_proto::raft::v1::{
     Admin, AdminDone, AdminOutcome, AdminRefusal, ClusterRow, CreateJoinToken, InitCluster,
     JoinTokenRow, JoinTokenUse, LevelRow, NonVotingRow, RemovedReplicaRow, RenewalRow,
@@ -23,7 +23,6 @@ use hydrascale_proto::raft::v1::{
 use prost::Message;
 
 pub(crate) use self::authority::is_replaced;
-pub(crate) use self::ids::last_id_at;
 pub(crate) use self::level::{LevelRowError, level_needed, level_of};
 use crate::trust::identity::FIRST_REPLICA;
 use crate::{Row, RowWrite};
@@ -49,7 +48,7 @@ const RENEWAL_PREFIX: &[u8] = b"renewal/";
 #[derive(Clone, Debug, Default)]
 pub(crate) struct ClusterRecords {
     cluster: Option<ClusterRow>,
-    /// `None` while the cluster has the first feature level.
+    /// `None` before the first command.
     level: Option<LevelRow>,
     tokens: BTreeMap<String, JoinTokenRow>,
     removed: BTreeSet<u64>,
@@ -86,7 +85,7 @@ impl ClusterRecords {
             Some(admin::Op::Init(op)) => self.init_cluster(now_ms, op),
             Some(admin::Op::CreateJoinToken(op)) => self.create_join_token(now_ms, op),
             Some(admin::Op::RevokeJoinToken(op)) => self.revoke_join_token(op),
-            Some(admin::Op::UseJoinToken(op)) => self.use_join_token(index, now_ms, op),
+            Some(admin::Op::UseJoinToken(op)) => self.use_join_token(now_ms, op),
             Some(admin::Op::RemoveReplica(op)) => Ok(self.remove_replica(now_ms, op)),
             Some(admin::Op::SetVoting(op)) => self.set_voting(op),
             Some(admin::Op::ReplaceReplica(op)) => self.replace_replica(op),
@@ -94,7 +93,7 @@ impl ClusterRecords {
             Some(admin::Op::RenewCertificates(op)) => Ok(self.renew_certificates(index, op)),
             Some(admin::Op::RotateAuthority(op)) => self.rotate_authority(op),
             Some(admin::Op::AdvanceAuthority(op)) => self.advance_authority(op),
-            Some(admin::Op::RaiseLevel(op)) => self.raise_level(index, now_ms, op),
+            Some(admin::Op::RaiseLevel(op)) => self.raise_level(now_ms, op),
             None => Err(refusals::operation_unknown()),
         };
         match done {
@@ -158,7 +157,7 @@ impl ClusterRecords {
             cluster_id: op.cluster_id.clone(),
             ca_certificate: op.ca_certificate.clone(),
             ca_private_key: op.ca_private_key.clone(),
-            last_replica_id: last_id_at(levels::stated(op.level), FIRST_REPLICA),
+            last_replica_id: FIRST_REPLICA,
             ..ClusterRow::default()
         };
         let mut writes = vec![put(Bytes::from_static(CLUSTER_KEY), &cluster)];
@@ -234,7 +233,7 @@ impl ClusterRecords {
         Ok((vec![put(token_key(&op.id), token)], 0))
     }
 
-    fn use_join_token(&mut self, index: u64, now_ms: i64, op: &UseJoinToken) -> Applied {
+    fn use_join_token(&mut self, now_ms: i64, op: &UseJoinToken) -> Applied {
         let Some(token) = self.tokens.get(&op.id) else {
             return Err(refusals::token_unknown(&op.id));
         };
@@ -261,7 +260,7 @@ impl ClusterRecords {
         if op.non_voting && replaced != 0 && !self.is_non_voting(replaced) {
             return Err(refusals::token_replaces_voter(&op.id, replaced));
         }
-        let replica_id = self.id_of_joiner(&op.public_key, index);
+        let replica_id = self.id_of_joiner(&op.public_key);
         let mut spent = token.clone();
         spent.r#use = Some(JoinTokenUse {
             replica_id,

@@ -20,7 +20,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::time::Instant;
 
-use hydrascale_machine::{LevelError, levels};
+use hydrascale_machine::LevelError;
 use hydrascale_proto::raft::v1 as pb;
 use openraft::alias::SnapshotOf;
 
@@ -120,7 +120,7 @@ impl SnapshotHeader {
             state: Some(self.position.to_proto()),
             created_by: concat!(env!("CARGO_PKG_NAME"), " ", env!("CARGO_PKG_VERSION")).to_owned(),
             taken_at_ms: self.taken_at_ms,
-            level: levels::to_state(self.level),
+            level: self.level,
         }
     }
 
@@ -132,7 +132,7 @@ impl SnapshotHeader {
             cluster_id: header.cluster_id,
             position: Position::from_proto(state)?,
             taken_at_ms: header.taken_at_ms,
-            level: levels::stated(header.level),
+            level: header.level,
         })
     }
 }

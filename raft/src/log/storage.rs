@@ -1,7 +1,7 @@
 //! Storage of a replica: the database with log and state, the snapshot folder, the sync thread, and
 //! values that only this replica needs ("facts").
 //!
-//! Steps of opening: check format and cluster, finish an interrupted install, find the current
+//! Steps of opening: check version and cluster, finish an interrupted install, find the current
 //! snapshot, check the log, count the start, load the state. Inconsistent data is rejected with an
 //! [`OpenError`]; nothing is repaired by guessing.
 
@@ -105,7 +105,9 @@ impl Storage {
             source,
         };
         fs::create_dir_all(&config.dir).map_err(folder)?;
-        let engine = RocksEngine::open(&config.dir.join(DATABASE_FOLDER))?;
+        let database = config.dir.join(DATABASE_FOLDER);
+        check::version(&database, config.levels)?;
+        let engine = RocksEngine::open(&database)?;
         Self::open_on(Arc::new(engine), config, machine)
     }
 
@@ -128,11 +130,11 @@ impl Storage {
             Arc::clone(counters),
         )?);
         install::resume(&*engine, &snapshots)?;
+        check::level(&*engine, config.levels)?;
         snapshots.recover()?;
         check::log(&*engine, snapshots.current().as_ref())?;
         let published = Published::new(config.clock.clone(), Starts::begin(&engine, written)?);
         let fatal = IoErrorHandler::new(Arc::clone(&config.on_fatal));
-        check::level(&*engine, config.levels)?;
         let store = MachineStore::load(
             Arc::clone(&engine),
             machine,
@@ -280,6 +282,7 @@ pub(crate) fn open_stopped(
         dir: database.clone(),
         source,
     })?;
+    check::version(&database, levels)?;
     let engine: Arc<dyn Engine> = Arc::new(RocksEngine::open(&database)?);
     check::format(&*engine)?;
     check::cluster(&*engine, Some(cluster_id))?;

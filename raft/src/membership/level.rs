@@ -109,7 +109,7 @@ impl Core {
 
     /// Compares the levels of all members that responded since `since`.
     fn compare_levels(&self, since: Option<Instant>) -> LevelComparison {
-        let active = self.level().unwrap_or(hydrascale_machine::levels::FIRST);
+        let active = self.level().unwrap_or(self.config.levels.min);
         compare_levels(active, self.config.levels, &self.member_levels(since))
     }
 

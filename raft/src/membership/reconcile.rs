@@ -5,7 +5,6 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use hydrascale_machine::levels;
 use hydrascale_proto::raft::v1::{Admin, InitCluster, admin};
 use openraft::RaftMetrics;
 use openraft::async_runtime::Instant as _;
@@ -171,7 +170,7 @@ impl Core {
         let read = blocking::run(move || folder.bootstrap(&identity)).await;
         let init = match read {
             Ok(Ok(Some(init))) => self.sealed(InitCluster {
-                level: levels::to_state(self.config.levels.max),
+                level: self.config.levels.max,
                 ..init
             }),
             Ok(Ok(None)) | Err(_) => return,

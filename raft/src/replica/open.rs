@@ -12,7 +12,9 @@ use crate::log::meta;
 use crate::log::storage::{OpenError, Storage, StorageConfig};
 use crate::trust::identity::{Folder, Identity, IdentityError};
 use crate::trust::tls::{Credentials, PeerName};
-use crate::{DiskFailure, Fatal, FreeSpace, InitError, ReplicaConfig, ReplicaId, blocking};
+use crate::{
+    DiskFailure, Fatal, FreeSpace, InitError, LevelError, ReplicaConfig, ReplicaId, blocking,
+};
 
 /// Returns true if the folder contains the identity of a replica.
 pub(super) fn is_initialised(data_dir: &Path) -> Result<bool, StartError> {
@@ -110,6 +112,16 @@ pub(super) async fn open_storage(
             path: config.data_dir.clone(),
             reason,
         },
+        Opening::Failed(error @ OpenError::Format { .. }) => StartError::OtherVersion {
+            path: config.data_dir.clone(),
+            reason: error.to_string(),
+        },
+        Opening::Failed(OpenError::Level(LevelError::TooNew { active, supported })) => {
+            StartError::OtherVersion {
+                path: config.data_dir.clone(),
+                reason: format!("it has feature level {active}, this version supports {supported}"),
+            }
+        }
         Opening::Failed(OpenError::Level(error)) => StartError::Level(error),
         Opening::Failed(error) if error.is_damage() => StartError::Damaged {
             path: config.data_dir.clone(),

@@ -62,7 +62,7 @@ pub(crate) struct KnownPeer {
 /// replica and assigns no second id.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 struct Joining {
-    /// Token of the first attempt. Older versions read it.
+    /// Token of the first attempt.
     token_id: String,
 }
 

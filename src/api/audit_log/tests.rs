@@ -119,7 +119,6 @@ async fn syslog_gets_each_record_and_continues_after_a_restart() {
 
 async fn with_users(count: usize) -> TestTailnet {
     let tailnet = TestTailnet::new().await;
-    tailnet.cluster.finalize_upgrade().await.unwrap();
     for number in 0..count {
         tailnet.user(&format!("user{number}")).await;
     }

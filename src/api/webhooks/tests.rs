@@ -164,7 +164,6 @@ impl World {
     async fn start() -> Self {
         let local = Cluster::local(plain_tailnet(), Timestamp::default());
         let (cluster, control) = local.await.unwrap();
-        cluster.finalize_upgrade().await.unwrap();
         let (endpoints, metrics) = (Arc::<Endpoints>::default(), WebhookMetrics::default());
         let join = async |id| control.join(ReplicaId(id)).await.unwrap();
         let replicas = [cluster.clone(), join(2).await, join(3).await].map(|cluster| {

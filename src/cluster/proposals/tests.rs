@@ -239,23 +239,31 @@ async fn a_full_queue_is_told_and_counted() {
     assert_eq!(cluster.metrics().limit_hits(Limit::Queue), 1);
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test]
 async fn a_change_of_another_feature_level_shares_no_entry() {
-    let log = Gated::new(0);
-    let cluster = cluster(&log);
-    let mut tasks = JoinSet::new();
-    occupy(&cluster, &log, &mut tasks).await;
-    let newer = || Op::ResealNoiseKey(pb::ResealNoiseKey::default());
-    for op in [tick(), tick(), newer(), newer(), tick()] {
-        let cluster = cluster.clone();
-        tasks.spawn(async move {
-            let _ = cluster.propose(op).await;
-        });
-        tokio::task::yield_now().await;
+    let (queue, incoming) = mpsc::channel(QUEUE_DEPTH);
+    let _answers = [3, 3, 4, 4, 3].map(|level| {
+        let (done, answer) = oneshot::channel();
+        let queued = QueuedProposal {
+            op: tick(),
+            bytes: 1,
+            level,
+            queued_at: Instant::now(),
+            span: Span::none(),
+            done,
+        };
+        assert!(queue.try_send(queued).is_ok());
+        answer
+    });
+    let mut batcher = Batcher {
+        incoming,
+        next: None,
+        metrics: ClusterMetrics::default(),
+    };
+    for expected in [2, 2, 1] {
+        let first = batcher.next_queued().await.unwrap();
+        assert_eq!(batcher.collect_batch(first).len(), expected);
     }
-    log.gate.add_permits(100);
-    while tasks.join_next().await.is_some() {}
-    assert_eq!(log.entries()[IN_FLIGHT_MAX..], [2, 2, 1]);
 }
 
 #[tokio::test(start_paused = true)]

@@ -13,9 +13,6 @@ use crate::metrics::Limit;
 use crate::reply::Reply;
 use crate::session::Session;
 
-/// Feature level of the commands behind these requests.
-const FEATURE_LEVEL: u32 = 3;
-
 /// Returns the current state and the session's node with this key, unless it has no access or
 /// lacks the signature that Tailnet Lock requires.
 pub(super) async fn authenticate(
@@ -50,17 +47,10 @@ pub(super) fn limit_rate(control: &Control, node: NodeId) -> Result<(), Reply> {
     })
 }
 
-/// Returns a linearizable state, unless the cluster does not support these requests yet.
+/// Returns a linearizable state.
 pub(super) async fn current_state(control: &Control) -> Result<Arc<State>, Reply> {
     let cluster = control.cluster();
-    let state = cluster.linearizable().await.map_err(Reply::unavailable)?;
-    if cluster.status().feature_level < Some(FEATURE_LEVEL) {
-        let reason = format!(
-            "this request needs feature level {FEATURE_LEVEL}: finish the upgrade of the cluster"
-        );
-        return Err(Reply::text(StatusCode::NOT_IMPLEMENTED, reason));
-    }
-    Ok(state)
+    cluster.linearizable().await.map_err(Reply::unavailable)
 }
 
 /// Returns the response to a failed proposal. It was valid in the state that the request read.

@@ -6,7 +6,7 @@
 
 use aws_lc_rs::signature::{ED25519, UnparsedPublicKey};
 use hydrascale_core::lock::KeySignature;
-use hydrascale_core::state::{State, required_level};
+use hydrascale_core::state::State;
 use hydrascale_core::tailcfg::{Base64, RegisterResponse};
 use hydrascale_core::types::LockKey;
 use hydrascale_proto::state::v1::command::Op;
@@ -19,7 +19,7 @@ use crate::metrics::Limit;
 use crate::reply::Reply;
 
 impl Registration {
-    /// Returns the values to store; `None` without any, or below the feature level for them.
+    /// Returns the values to store; `None` without any.
     pub(super) fn node_lock(&self) -> Option<pb::NodeLock> {
         self.lock_values(self.verified_signature().as_ref())
     }
@@ -102,9 +102,7 @@ impl Registration {
             key: key.unwrap_or_default().into(),
             signature: signature.map(|it| it.bytes().clone()).unwrap_or_default(),
         };
-        let needed = required_level(&Op::SetNodeLock(pb::SetNodeLock::default()));
-        let has_level = || self.session.control.cluster().status().feature_level >= Some(needed);
-        (values != pb::NodeLock::default() && has_level()).then_some(values)
+        (values != pb::NodeLock::default()).then_some(values)
     }
 
     /// Returns the signature of the request if it is authentic and adds no node key of another

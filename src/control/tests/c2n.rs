@@ -40,7 +40,6 @@ struct Router {
 impl Tailnet {
     async fn start() -> (Self, [Router; 2]) {
         let (leader, key) = server_with_key().await;
-        leader.cluster.finalize_upgrade().await.unwrap();
         let second = leader.sibling().await;
         let routers = [
             Router::join(&second, &key, 1).await,

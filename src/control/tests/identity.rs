@@ -228,7 +228,6 @@ async fn pending_sign_ins_are_limited() {
 /// Starts a replica with ann's nodes 1 and 2 and bob's node 3; returns it with a session of node 1.
 async fn tailnet() -> (TestServer, TestSession) {
     let server = TestServer::start().await;
-    server.cluster.finalize_upgrade().await.unwrap();
     let ann = server.create_user("ann").await;
     for (seed, user) in [(1, ann), (2, ann), (3, server.create_user("bob").await)] {
         let key = server.create_key(user, |_| {}).await;

@@ -28,7 +28,7 @@ fn policy(policy: &Value) -> Op {
 
 #[tokio::test]
 async fn a_lock_is_started_only_with_a_role_or_the_attribute() {
-    let tailnet = Tailnet::upgraded().await;
+    let tailnet = Tailnet::start().await;
     let begin = || json!({ "GenesisAUM": text(genesis(&[2], [7; 32]).bytes()) });
     assert_eq!(tailnet.member.ask("init/begin", begin()).await.0, 403);
     let no_role = pb::SetUserRole {
@@ -47,8 +47,8 @@ async fn a_lock_is_started_only_with_a_role_or_the_attribute() {
 }
 
 #[tokio::test]
-async fn a_node_from_before_the_upgrade_reports_its_lock_key_once_when_it_returns() {
-    let tailnet = Tailnet::upgraded().await;
+async fn a_node_without_a_stored_lock_key_reports_it_once_when_it_returns() {
+    let tailnet = Tailnet::start().await;
     let before = tailnet.server.cluster.applied_index();
     for _ in 0..2 {
         tailnet.member.register(json!({})).await;
@@ -62,7 +62,7 @@ async fn a_node_from_before_the_upgrade_reports_its_lock_key_once_when_it_return
 
 #[tokio::test]
 async fn a_stream_has_the_head_and_only_valid_signatures() {
-    let tailnet = Tailnet::upgraded().await;
+    let tailnet = Tailnet::start().await;
     let admin = &tailnet.admin;
     let mut frames = tailnet.member.map(None).await;
     assert_eq!(frames.next().await.unwrap()["TKAInfo"], Value::Null);
@@ -201,7 +201,7 @@ async fn a_node_signs_its_next_key_with_its_own_lock_key() {
 
 #[tokio::test]
 async fn a_replica_without_a_leader_serves_no_client_whose_lock_is_newer() {
-    let tailnet = Tailnet::upgraded().await;
+    let tailnet = Tailnet::start().await;
     let without_lock = tailnet.server.lagging_sibling().await;
     without_lock.cluster.linearizable().await.unwrap();
     let first = tailnet.lock([7; 32]).await;
@@ -219,7 +219,7 @@ async fn a_replica_without_a_leader_serves_no_client_whose_lock_is_newer() {
 
 #[tokio::test]
 async fn the_secret_disables_the_lock_also_at_a_client_that_returns_under_the_next_one() {
-    let tailnet = Tailnet::upgraded().await;
+    let tailnet = Tailnet::start().await;
     let (admin, member) = (&tailnet.admin, &tailnet.member);
     let first = tailnet.lock(disablement_value(b"right").unwrap()).await;
     let with = |secret: &[u8]| json!({ "DisablementSecret": text(secret) });

@@ -107,7 +107,6 @@ async fn a_known_device_that_asks_another_owners_key_for_tags_costs_no_log_entry
 #[tokio::test(start_paused = true)]
 async fn a_refused_login_and_a_change_of_owner_have_audit_records() {
     let (server, ann, bob) = server().await;
-    server.cluster.finalize_upgrade().await.unwrap();
     let anns = server.create_key(ann, |_| {}).await;
     let bobs = server.create_key(bob, |_| {}).await;
     let client = TestClient::new(1);

@@ -22,13 +22,9 @@ pub struct DnsConfig {
     /// Additional records, which clients answer locally (`dns.extra_records`).
     pub extra_records: Vec<ExtraRecord>,
     /// True if the additional records come from the state, which replicas read from their files
-    /// (`dns.extra_records_path`). Serialized only if true, because earlier versions lack the field
-    /// and a digest of the configuration is compared between versions.
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    /// (`dns.extra_records_path`).
     pub extra_records_in_state: bool,
-    /// True if nodes can get certificates for their names (`dns.certificates.provider`). Serialized
-    /// only if true, for the same reason.
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    /// True if nodes can get certificates for their names (`dns.certificates.provider`).
     pub certificates: bool,
 }
 

@@ -17,9 +17,6 @@ use crate::state::{POLICY_BYTES_MAX, State};
 /// Number of warnings that are displayed; further ones are only counted.
 const SHOWN_MAX: usize = 100;
 
-/// Feature level from which users have groups of identity providers.
-const PROVIDER_GROUPS_LEVEL: u32 = 3;
-
 /// Parts of a policy that have no effect at present, in file order. Displayed one per line.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Warnings(Vec<PolicyError>);
@@ -79,25 +76,6 @@ pub fn check(text: &str, state: &State) -> Result<Warnings, PolicyErrors> {
     let (document, mut warnings) = validate(text, &NodeTable::for_tests(state))?;
     warnings.0.extend(replaced_regions(&document, state));
     Ok(warnings)
-}
-
-/// Checks that a valid policy can take effect in a cluster of this feature level.
-///
-/// # Errors
-/// Names the first part that needs a higher level.
-pub fn check_level(text: &str, level: u32) -> Result<(), PolicyErrors> {
-    if level >= PROVIDER_GROUPS_LEVEL {
-        return Ok(());
-    }
-    let document = Document::parse(text, &PolicyUsers::default())?;
-    let found = selectors(&document).find(|it| document.names.provider_group(&it.text).is_some());
-    found.map_or(Ok(()), |LocatedSelector { at, text, .. }| {
-        let message = format!(
-            "{text:?} is a group of an identity provider and needs feature level \
-             {PROVIDER_GROUPS_LEVEL}: finish the upgrade of the cluster"
-        );
-        Err(PolicyError { at: *at, message }.into())
-    })
 }
 
 /// Returns a warning for each region of `derpMap` that hides the relay of a replica. Both usually

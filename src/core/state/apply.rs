@@ -54,7 +54,7 @@ mod update;
 mod users;
 mod webhooks;
 
-use hydrascale_machine::{RowWrite, levels};
+use hydrascale_machine::{FEATURE_LEVELS, RowWrite};
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{Audited, Command, Done, Outcome, Refusal, RefusalCode, outcome};
 
@@ -129,12 +129,12 @@ impl State {
 
     /// Returns the refusal that the command would get now, so that a command that would be refused
     /// costs no log entry. Commands applied in the meantime can change the result. Refusals that
-    /// need a higher feature level than the first are not found.
+    /// need a higher feature level than the lowest are not found.
     pub fn would_refuse(&self, op: &Op, now: Timestamp) -> Option<Refusal> {
         let ctx = ApplyContext {
             index: 0,
             now,
-            level: levels::FIRST,
+            level: FEATURE_LEVELS.min,
         };
         let mut txn = Txn::new(self.clone(), &ctx);
         txn.process_deadlines();

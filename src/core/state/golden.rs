@@ -12,7 +12,7 @@ mod derp;
 mod dns;
 mod identity;
 mod import;
-mod level_3;
+mod labels;
 mod lock;
 mod oauth;
 mod overrides;
@@ -27,6 +27,7 @@ use std::fs;
 use std::path::PathBuf;
 
 use data_encoding::HEXLOWER;
+use hydrascale_machine::FEATURE_LEVELS;
 use hydrascale_proto::state::v1::{self, Command};
 use prost::Message;
 
@@ -36,15 +37,14 @@ use crate::types::{NodeId, Timestamp};
 
 type Scenario = fn() -> World;
 
-/// Files of the recorded logs, and the scenarios that they contain: up to feature level 2, and the
-/// commands of level 3.
+/// Files of the recorded logs, and the scenarios that they contain.
 const LOGS: [(&str, Scenario); 16] = [
     ("commands.log", scenario),
     ("commands_admin.log", admin::scenario),
     ("commands_oauth.log", oauth::scenario),
     ("commands_acme.log", acme::scenario),
     ("commands_derp.log", derp::scenario),
-    ("commands_level_3.log", level_3::scenario),
+    ("commands_labels.log", labels::scenario),
     ("commands_import.log", import::scenario),
     ("commands_lock.log", lock::scenario),
     ("commands_users.log", users::scenario),
@@ -78,7 +78,9 @@ fn the_recorded_logs_give_the_recorded_states() {
             fs::write(fixture(name), record(&scenario())).unwrap();
         }
         let recorded = fs::read_to_string(fixture(name)).unwrap();
-        replay(scenario().level, &recorded);
+        for level in FEATURE_LEVELS.min..=FEATURE_LEVELS.max {
+            replay(level, &recorded);
+        }
     }
 }
 
@@ -134,7 +136,6 @@ fn record(world: &World) -> String {
 /// Applies every operation, with accepted and refused commands.
 fn scenario() -> World {
     let mut world = World::empty();
-    world.level = 2;
     world.apply(v1::CreateUser {
         name: "early".into(),
         ..Default::default()

@@ -150,7 +150,7 @@ pub struct PreAuthKey {
     pub ended_at: Option<Timestamp>,
     /// True if an administrator revoked the key.
     pub revoked: bool,
-    /// Time of the revocation; `None` for one below feature level 3.
+    /// Time of the revocation; `None` if it is not known.
     pub revoked_at: Option<Timestamp>,
     /// Text for administrators; may be empty.
     pub description: String,
@@ -345,7 +345,7 @@ pub struct Replica {
     pub levels: (u32, u32),
     /// Digest of the configuration that must be equal on all replicas.
     pub config_digest: String,
-    /// Summary of its configuration; `None` below feature level 3.
+    /// Summary of its configuration, if it has announced one.
     pub config: Option<ConfigSummary>,
     /// Relay of the replica, if it runs one.
     pub relay: Option<Relay>,

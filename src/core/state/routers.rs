@@ -32,7 +32,7 @@ pub(crate) struct RouterRank {
 }
 
 impl State {
-    /// Returns the primary router of a subnet. Unless one is stored, which needs feature level 3, it
+    /// Returns the primary router of a subnet. Unless one is stored, it
     /// is the online router with the lowest ID, or the lowest ID if all are offline.
     pub fn primary_router(&self, prefix: IpNet) -> Option<NodeId> {
         let stored = self.primaries.get(&prefix).copied();

@@ -78,8 +78,6 @@ pub(super) struct World {
     pub(super) state: State,
     pub(super) now: Timestamp,
     pub(super) index: u64,
-    /// Feature level of the next command.
-    pub(super) level: u32,
     /// All commands so far.
     pub(super) log: Vec<(ApplyContext, Command)>,
     rows: BTreeMap<Bytes, Bytes>,
@@ -95,7 +93,6 @@ impl World {
             state: State::default(),
             now,
             index: 0,
-            level: FEATURE_LEVELS.max,
             log: Vec::new(),
             rows: BTreeMap::new(),
         }
@@ -172,7 +169,7 @@ impl World {
         let ctx = ApplyContext {
             index: self.index,
             now: self.now,
-            level: self.level,
+            level: FEATURE_LEVELS.max,
         };
         let command = Command {
             op: Some(op.into().0),
@@ -199,7 +196,7 @@ impl World {
         let ctx = ApplyContext {
             index: self.index,
             now: self.now,
-            level: self.level,
+            level: FEATURE_LEVELS.max,
         };
         state
             .apply(

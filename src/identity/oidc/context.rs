@@ -3,16 +3,13 @@
 use std::sync::Arc;
 
 use governor::{DefaultDirectRateLimiter, DefaultKeyedRateLimiter, Quota, RateLimiter};
-use hydrascale_cluster::encryption::{decrypt, encrypt};
-use hydrascale_cluster::{Cluster, NoiseKeySource};
-use hydrascale_config::{OidcConfig, ProviderConfig};
-use hydrascale_core::state::{ApplyContext, State, User, required_level};
+use hydrascale_core::state::{ApplyContext, State, User};
 use hydrascale_core::types::{MachinePrivateKey, Timestamp};
 use hydrascale_net::clock::Clock;
 use hydrascale_net::reloadable::Reloadable;
 use hydrascale_proto::state::v1::command::Op;
-use hydrascale_proto::state::v1::{Command, StartSignIn, SyncUser};
-use hydrascale_raft::Role;
+use hydrascale_proto::state::v1::{Command, SyncUser};
+use hydrascale_raft::{FEATURE_LEVELS, Role};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio::sync::RwLock;
@@ -82,9 +79,9 @@ impl Sso {
         &self.metrics
     }
 
-    /// Returns true if a provider is configured and the cluster can store sign-ins.
+    /// Returns true if a provider is configured.
     pub fn is_on(&self) -> bool {
-        !self.providers().is_empty() && self.cluster.status().feature_level >= Some(level())
+        !self.providers().is_empty()
     }
 
     pub(super) fn is_leader(&self) -> bool {
@@ -136,7 +133,7 @@ impl Preview {
         let ctx = ApplyContext {
             index: 0,
             now: Timestamp::default(),
-            level: level(),
+            level: FEATURE_LEVELS.min,
         };
         let op = Some(Op::SyncUser(profile.clone()));
         let applied = copy.apply(&ctx, &Command { op });
@@ -148,8 +145,4 @@ impl Preview {
             state: copy,
         })
     }
-}
-
-fn level() -> u32 {
-    required_level(&Op::StartSignIn(StartSignIn::default()))
 }

@@ -5,9 +5,7 @@ use std::pin::pin;
 use std::sync::Arc;
 
 use futures::future::join_all;
-use hydrascale_cluster::Cluster;
-use hydrascale_config::ProbeConfig;
-use hydrascale_core::state::{Node, required_level};
+use hydrascale_core::state::Node;
 use hydrascale_core::types::NodeId;
 use hydrascale_proto::state::v1::SetRouterHealth;
 use hydrascale_proto::state::v1::command::Op;
@@ -28,14 +26,12 @@ pub struct Prober {
 
 impl Prober {
     /// Probes at the configured interval while this replica leads.
-    pub async fn run(self) {
-        let level = required_level(&Op::SetRouterHealth(SetRouterHealth::default()));
+    pub(crate) async fn run(self) {
         let mut ticks = interval(self.config.interval);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             ticks.tick().await;
-            let status = self.cluster.status();
-            if status.role == Role::Leader && status.feature_level >= Some(level) {
+            if self.cluster.status().role == Role::Leader {
                 self.round().await;
             }
         }

@@ -94,7 +94,7 @@ impl World {
         let ctx = ApplyContext {
             index: 1,
             now: self.now,
-            level: 3,
+            level: hydrascale_raft::FEATURE_LEVELS.max,
         };
         let applied = self.state.apply(&ctx, &Command { op: Some(op) }).unwrap();
         matches!(applied.outcome.result, Some(outcome::Result::Done(_)))

@@ -100,17 +100,6 @@ async fn credentials_of_a_url_reach_neither_logs_nor_the_state() {
     assert!(!all.contains("hush"), "{all}");
 }
 
-#[tokio::test]
-async fn sources_are_not_read_before_the_end_of_an_upgrade() {
-    let (cluster, control) = Cluster::local(plain_tailnet(), Timestamp::default())
-        .await
-        .unwrap();
-    control.join(ReplicaId(2)).await.unwrap();
-    assert!(!is_responsible(&cluster));
-    cluster.finalize_upgrade().await.unwrap();
-    assert!(is_responsible(&cluster));
-}
-
 /// Leader with a URL for region 1 and a file for region 2.
 struct Site {
     cluster: Cluster,

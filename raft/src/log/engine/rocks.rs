@@ -33,18 +33,29 @@ impl RocksEngine {
         Ok(Self { db, synced })
     }
 
+    /// Opens `tables` of the database in `path` for reading, without a change of any file.
+    pub(crate) fn read_only(
+        path: &Path,
+        tables: &[Table],
+    ) -> Result<impl Read + use<>, EngineError> {
+        let names = tables.iter().map(|table| table.name());
+        Db::open_cf_for_read_only(&database_options(), path, names, false)
+            .map_err(|error| EngineError::new("open the database", error))
+    }
+
     fn table(&self, table: Table) -> &ColumnFamily {
-        self.db
-            .cf_handle(table.name())
-            .expect("every table is opened with the database")
+        column_family(&self.db, table)
     }
 }
 
-impl Read for RocksEngine {
+fn column_family(db: &Db, table: Table) -> &ColumnFamily {
+    db.cf_handle(table.name())
+        .expect("every table in use is opened with the database")
+}
+
+impl Read for Db {
     fn value(&self, table: Table, key: &[u8]) -> Result<Option<Bytes>, EngineError> {
-        let value = self
-            .db
-            .get_cf_opt(self.table(table), key, &ReadOptions::default());
+        let value = self.get_cf_opt(column_family(self, table), key, &ReadOptions::default());
         Ok(value
             .map_err(|error| EngineError::new("read a row", error))?
             .map(Bytes::from))
@@ -53,14 +64,28 @@ impl Read for RocksEngine {
     fn rows(&self, table: Table, range: KeyRange) -> Rows<'_> {
         let options = read_options(&range);
         rows(
-            self.db.raw_iterator_cf_opt(self.table(table), options),
+            self.raw_iterator_cf_opt(column_family(self, table), options),
             &range,
         )
     }
 
     fn last(&self, table: Table, range: KeyRange) -> Result<Option<KeyValue>, EngineError> {
         let options = read_options(&range);
-        last(self.db.raw_iterator_cf_opt(self.table(table), options))
+        last(self.raw_iterator_cf_opt(column_family(self, table), options))
+    }
+}
+
+impl Read for RocksEngine {
+    fn value(&self, table: Table, key: &[u8]) -> Result<Option<Bytes>, EngineError> {
+        self.db.value(table, key)
+    }
+
+    fn rows(&self, table: Table, range: KeyRange) -> Rows<'_> {
+        self.db.rows(table, range)
+    }
+
+    fn last(&self, table: Table, range: KeyRange) -> Result<Option<KeyValue>, EngineError> {
+        self.db.last(table, range)
     }
 }
 

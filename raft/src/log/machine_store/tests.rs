@@ -177,6 +177,7 @@ async fn admin_changes_reach_the_records_their_rows_and_the_next_start() {
     assert!(records.load().cluster().is_none());
     let init = InitCluster {
         cluster_id: "c1".to_owned(),
+        level: FEATURE_LEVELS.min,
         ..InitCluster::default()
     };
     let body = Some(body::Body::Admin(Admin {
@@ -201,9 +202,32 @@ async fn admin_changes_reach_the_records_their_rows_and_the_next_start() {
 }
 
 #[tokio::test]
+async fn the_log_of_a_cluster_that_started_below_the_supported_levels_halts_apply() {
+    let init = InitCluster {
+        level: FEATURE_LEVELS.min - 1,
+        ..InitCluster::default()
+    };
+    let op = Some(admin::Op::Init(init));
+    let proposal = Proposal {
+        body: Some(body::Body::Admin(Admin { op })),
+        ..Proposal::default()
+    };
+    let entry = Entry {
+        log_id: log_id(1, 1),
+        payload: EntryPayload::Normal(Command(proposal)),
+    };
+    let dir = TempDir::new().unwrap();
+    let mut opened = open(Arc::new(SimEngine::default()), dir.path());
+    let halted = opened.apply(vec![entry]).await.unwrap_err();
+    assert!(halted.to_string().contains("`backup restore`"), "{halted}");
+}
+
+#[tokio::test]
 async fn entries_above_the_supported_levels_halt_apply_and_refuse_a_later_start() {
     let raise = Admin {
-        op: Some(admin::Op::RaiseLevel(RaiseLevel { to: 2 })),
+        op: Some(admin::Op::RaiseLevel(RaiseLevel {
+            to: FEATURE_LEVELS.max,
+        })),
     };
     let entry = |index, level, body| Entry {
         log_id: log_id(1, index),
@@ -218,13 +242,17 @@ async fn entries_above_the_supported_levels_halt_apply_and_refuse_a_later_start(
     let newer = entry(3, unsupported, body::Body::Command("k".into()));
     let init = InitCluster {
         cluster_id: "c1".to_owned(),
+        level: FEATURE_LEVELS.min,
         ..InitCluster::default()
     };
     let init = Admin {
         op: Some(admin::Op::Init(init)),
     };
     let init = entry(1, 0, body::Body::Admin(init));
-    let old = Levels { min: 1, max: 1 };
+    let old = Levels {
+        max: FEATURE_LEVELS.min,
+        ..FEATURE_LEVELS
+    };
     let dir = TempDir::new().unwrap();
     let engine: Arc<dyn Engine> = Arc::new(SimEngine::default());
     let mut opened = open_with(Arc::clone(&engine), dir.path(), |config| {
@@ -233,14 +261,16 @@ async fn entries_above_the_supported_levels_halt_apply_and_refuse_a_later_start(
     opened.apply(vec![init]).await.unwrap();
     let halted = opened.apply(vec![raised.clone()]).await.unwrap_err();
     assert!(
-        halted.to_string().contains("has feature level 2"),
+        halted
+            .to_string()
+            .contains(&format!("has feature level {}", FEATURE_LEVELS.max)),
         "{halted}"
     );
     drop(opened);
 
     let mut opened = open(Arc::clone(&engine), dir.path());
     opened.apply(vec![raised]).await.unwrap();
-    assert_eq!(opened.storage.records().load().level(), 2);
+    assert_eq!(opened.storage.records().load().level(), FEATURE_LEVELS.max);
     let halted = opened.apply(vec![newer]).await.unwrap_err();
     assert!(
         halted

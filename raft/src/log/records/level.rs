@@ -1,33 +1,31 @@
 //! Record of the cluster's feature level.
 
 use bytes::Bytes;
-use hydrascale_machine::levels;
+use hydrascale_machine::FEATURE_LEVELS;
 use hydrascale_proto::raft::v1::{Admin, LevelRow, RaiseLevel, admin};
 use prost::Message;
 
-use super::{Applied, ClusterRecords, LEVEL_KEY, RecordsError, lossy, put};
+use super::{Applied, CLUSTER_KEY, ClusterRecords, LEVEL_KEY, RecordsError, lossy, put};
 use crate::RowWrite;
 use crate::log::engine::{EngineError, Read, Table};
 
 impl ClusterRecords {
-    /// Returns the cluster's feature level.
+    /// Returns the cluster's feature level; the lowest supported one until a level is recorded.
     pub(crate) fn level(&self) -> u32 {
         self.level
             .as_ref()
-            .map_or(levels::FIRST, |row| levels::stated(row.level))
+            .map_or(FEATURE_LEVELS.min, |row| row.level)
     }
 
     /// Raises the feature level. It is never lowered: a request for the current or a lower level
     /// changes nothing.
-    pub(super) fn raise_level(&mut self, index: u64, now_ms: i64, op: &RaiseLevel) -> Applied {
-        let level = self.record_level(now_ms, op.to);
-        let last_id = self.begin_to_count_ids(index);
-        Ok((level.into_iter().chain(last_id).collect(), 0))
+    pub(super) fn raise_level(&mut self, now_ms: i64, op: &RaiseLevel) -> Applied {
+        Ok((self.record_level(now_ms, op.to).into_iter().collect(), 0))
     }
 
     /// Records `level` unless the cluster has it already, or a higher one.
-    pub(super) fn record_level(&mut self, now_ms: i64, level: u32) -> Option<RowWrite> {
-        if level <= self.level() {
+    pub(crate) fn record_level(&mut self, now_ms: i64, level: u32) -> Option<RowWrite> {
+        if self.level.as_ref().is_some_and(|row| row.level >= level) {
             return None;
         }
         let row = LevelRow {
@@ -49,10 +47,8 @@ pub(crate) fn level_needed(admin: &Admin) -> u32 {
             admin::Op::ResealAuthority(_)
             | admin::Op::RenewCertificates(_)
             | admin::Op::RotateAuthority(_)
-            | admin::Op::AdvanceAuthority(_),
-        ) => 2,
-        Some(
-            admin::Op::Init(_)
+            | admin::Op::AdvanceAuthority(_)
+            | admin::Op::Init(_)
             | admin::Op::CreateJoinToken(_)
             | admin::Op::RevokeJoinToken(_)
             | admin::Op::UseJoinToken(_)
@@ -61,7 +57,7 @@ pub(crate) fn level_needed(admin: &Admin) -> u32 {
             | admin::Op::ReplaceReplica(_)
             | admin::Op::RaiseLevel(_),
         )
-        | None => levels::FIRST,
+        | None => FEATURE_LEVELS.min,
     }
 }
 
@@ -82,11 +78,13 @@ pub(crate) enum LevelRowError {
 /// The engine failed, or the row cannot be decoded.
 pub(crate) fn level_of(view: &dyn Read) -> Result<u32, LevelRowError> {
     let Some(row) = view.value(Table::Cluster, LEVEL_KEY)? else {
-        return Ok(levels::FIRST);
+        // Level 1 had no row. A store without a cluster has no level yet.
+        let has_cluster = view.value(Table::Cluster, CLUSTER_KEY)?.is_some();
+        return Ok(if has_cluster { 1 } else { FEATURE_LEVELS.min });
     };
     let row = LevelRow::decode(row).map_err(|source| RecordsError::Unreadable {
         key: lossy(LEVEL_KEY),
         source,
     })?;
-    Ok(levels::stated(row.level))
+    Ok(row.level)
 }

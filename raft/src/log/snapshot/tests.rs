@@ -257,7 +257,7 @@ async fn a_received_file_is_checked_before_it_gets_its_name() {
 
     let old_dir = TempDir::new().unwrap();
     let old = open_with(Arc::new(SimEngine::default()), old_dir.path(), |config| {
-        config.levels = Levels { min: 2, max: 2 };
+        config.levels = Levels { min: 9, max: 9 };
     });
     let refused = receive(&old, &bytes);
     assert!(

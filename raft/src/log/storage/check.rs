@@ -1,35 +1,54 @@
 //! Checks of a data folder when it is opened.
 
+use std::path::Path;
+
 use bytes::{Buf, Bytes};
 use prost::Message;
 
 use super::error::{FORMAT, OpenError};
 use crate::Levels;
 use crate::log::codec::{self, LogId};
-use crate::log::engine::{Engine, KeyRange, Table, WriteBatch};
+use crate::log::engine::rocks::RocksEngine;
+use crate::log::engine::{Engine, KeyRange, Read, Table, WriteBatch};
 use crate::log::load::Position;
 use crate::log::snapshot::SnapshotFile;
 use crate::log::{meta, records};
 
+/// Checks the format and the feature level of the database in `path` before it is opened for
+/// writing, which changes its files. Other errors are left to that step.
+pub(super) fn version(path: &Path, levels: Levels) -> Result<(), OpenError> {
+    let Ok(database) = RocksEngine::read_only(path, &[Table::Meta, Table::Cluster]) else {
+        return Ok(());
+    };
+    has_format(&database)?;
+    // During a snapshot install the records are incomplete.
+    match database.value(Table::Meta, meta::INSTALLING)? {
+        Some(_) => Ok(()),
+        None => level(&database, levels),
+    }
+}
+
 /// Checks that the folder has this format, and records the format of a new folder.
 pub(super) fn format(engine: &dyn Engine) -> Result<(), OpenError> {
-    match engine
-        .value(Table::Meta, meta::FORMAT)?
-        .map(|mut found| found.try_get_u32_le())
-    {
-        Some(Ok(FORMAT)) => Ok(()),
-        Some(found) => Err(OpenError::Format {
-            found: found.unwrap_or(0),
-        }),
-        None if engine.last(Table::Meta, KeyRange::all())?.is_some() => {
+    if has_format(engine)? {
+        return Ok(());
+    }
+    let mut batch = WriteBatch::new();
+    batch.put(Table::Meta, meta::FORMAT, FORMAT.to_le_bytes().to_vec());
+    engine.write(batch)?;
+    Ok(engine.sync()?)
+}
+
+/// Returns true if the folder has this format, and false if it is new.
+fn has_format(view: &dyn Read) -> Result<bool, OpenError> {
+    let found = view.value(Table::Meta, meta::FORMAT)?;
+    match found.map(|mut found| found.try_get_u32_le().unwrap_or(0)) {
+        Some(FORMAT) => Ok(true),
+        Some(found) => Err(OpenError::Format { found }),
+        None if view.last(Table::Meta, KeyRange::all())?.is_some() => {
             Err(OpenError::Format { found: 0 })
         }
-        None => {
-            let mut batch = WriteBatch::new();
-            batch.put(Table::Meta, meta::FORMAT, FORMAT.to_le_bytes().to_vec());
-            engine.write(batch)?;
-            Ok(engine.sync()?)
-        }
+        None => Ok(false),
     }
 }
 
@@ -50,15 +69,8 @@ pub(super) fn cluster(engine: &dyn Engine, expected: Option<&str>) -> Result<(),
 
 /// Checks that the folder's feature level is in `levels`: otherwise its rows can have another
 /// meaning.
-pub(super) fn level(engine: &dyn Engine, levels: Levels) -> Result<(), OpenError> {
-    // A folder without a cluster has no feature level.
-    if engine
-        .value(Table::Cluster, records::CLUSTER_KEY)?
-        .is_some()
-    {
-        levels.check(records::level_of(engine)?)?;
-    }
-    Ok(())
+pub(super) fn level(view: &dyn Read, levels: Levels) -> Result<(), OpenError> {
+    Ok(levels.check(records::level_of(view)?)?)
 }
 
 /// Checks that the folder was not refused in an earlier start.

@@ -237,8 +237,7 @@ fn internal(error: AuthorityError) -> Denied {
 }
 
 fn check_level(request: &pb::JoinRequest, active: u32) -> Result<(), Denied> {
-    let min = request.proto_level;
-    let max = request.level_max.max(min);
+    let (min, max) = (request.proto_level, request.level_max);
     let checked = Levels { min, max }.check(active);
     checked.map_err(|error| Denied::Refused(error.to_string()))
 }

@@ -4,7 +4,6 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use hydrascale_machine::levels;
 use hydrascale_proto::raft::v1::proposal::Body;
 use hydrascale_proto::raft::v1::{
     Admin, AdminDone, AdminOutcome, ForwardReply, ForwardRequest, Proposal, admin_outcome,
@@ -82,7 +81,7 @@ impl Core {
             seq: ticket.seq(),
             lowest_unacked: 0,
             body: Some(body),
-            level: levels::to_state(level),
+            level,
         };
         let mut attempts = Attempts::default();
         loop {

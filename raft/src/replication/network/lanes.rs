@@ -22,12 +22,12 @@ use tower::{Service, ServiceExt, service_fn};
 
 use super::envelope::{PROGRESS, SEEN, progress_in};
 use super::{AddressBook, Dialer, Envelope, Incarnations, MESSAGE_BYTES_MAX, Refusal};
+use crate::Fatal;
 use crate::fatal::chain;
 use crate::fatal_slot::FatalSlot;
 use crate::log::records::ClusterRecords;
 use crate::log::starts::Progress;
 use crate::trust::tls::PeerName;
-use crate::{FEATURE_LEVELS, Fatal};
 
 /// Connection that a call uses; there is one of each kind per replica.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -154,7 +154,7 @@ impl Lanes {
             progress: self.0.incarnations.own(),
             seen: self.0.incarnations.seen(target),
             checked: self.0.incarnations.checked(target),
-            level: self.0.records.load().level().max(FEATURE_LEVELS.min),
+            level: self.0.records.load().level(),
             from_addr: self.0.advertised.clone(),
         };
         envelope.write(request.metadata_mut());

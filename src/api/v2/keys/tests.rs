@@ -28,7 +28,6 @@ struct World {
 impl World {
     async fn new(scopes: &[&str]) -> Self {
         let tailnet = TestTailnet::new().await;
-        tailnet.control.set_feature_level(Some(3));
         let policy = r#"{"tagOwners": {"tag:own": [], "tag:owned": ["tag:own"], "tag:other": []}}"#;
         tailnet
             .ok("PUT", "/policy", json!({"policy": policy}))

@@ -28,15 +28,16 @@ pub(super) struct Device {
 }
 
 impl Tailnet {
-    /// Registers two nodes below the feature level of the lock, and then raises the level.
-    pub(super) async fn upgraded() -> Self {
+    /// Registers two nodes that report no lock keys, like imported ones.
+    pub(super) async fn start() -> Self {
         let server = TestServer::start().await;
         let join = async |seed, name: &str| {
             let user = server.create_user(name).await;
             let key = server.create_key(user, |key| key.reusable = true).await;
             let auth_key = json!({ "AuthKey": key });
             let device = Device::dial(&server, seed).await;
-            device.register(json!({ "Auth": auth_key })).await;
+            let request = device.client.register_request(json!({ "Auth": auth_key }));
+            device.session.register(&request).await;
             (device, user, auth_key)
         };
         let (admin, ann, _) = join(1, "ann").await;
@@ -46,7 +47,6 @@ impl Tailnet {
             role: pb::UserRole::Admin.into(),
         };
         server.cluster.propose(Op::SetUserRole(role)).await.unwrap();
-        server.cluster.finalize_upgrade().await.unwrap();
         Self {
             server,
             admin,
@@ -57,7 +57,7 @@ impl Tailnet {
     }
 
     pub(super) async fn locked() -> (Self, Update) {
-        let tailnet = Self::upgraded().await;
+        let tailnet = Self::start().await;
         let first = tailnet.lock([7; 32]).await;
         (tailnet, first)
     }

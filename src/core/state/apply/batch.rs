@@ -111,7 +111,7 @@ mod tests {
         let ctx = ApplyContext {
             index: world.index + 1,
             now: world.now,
-            level: world.level,
+            level: hydrascale_machine::FEATURE_LEVELS.max,
         };
         let [first, second] = opens;
         world.state.assert_batch_is_sequence(&ctx, &[second, first]);

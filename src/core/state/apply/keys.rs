@@ -61,7 +61,7 @@ impl Txn<'_> {
         if op.revoke && !key.revoked {
             self.put_pre_auth_key(PreAuthKey {
                 revoked: true,
-                revoked_at: (self.ctx.level >= 3).then_some(now),
+                revoked_at: Some(now),
                 ..key
             });
         } else if !op.revoke && !key.expired_on_request {

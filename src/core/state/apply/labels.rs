@@ -1,15 +1,10 @@
 //! DNS label of a node, derived from its host name or its device model.
-//!
-//! Below feature level 3 only the host name counts, and no label is reserved.
 
 use hydrascale_proto::state::v1::Refusal;
 
 use super::result::invalid;
 use super::txn::Txn;
 use crate::state::{Node, names};
-
-/// Feature level from which on device models count and labels are reserved.
-const RESERVING_LEVEL: u32 = 3;
 
 impl Txn<'_> {
     /// Returns the label for a host name and a device model, with a number if the label is reserved
@@ -23,7 +18,7 @@ impl Txn<'_> {
         let own = own.map(|node| node.given_name.as_str());
         let is_taken = |label: &str| {
             let is_used = Some(label) != own && self.state.node_by_given_name(label).is_some();
-            is_used || self.reserved_because(label).is_some()
+            is_used || self.state.reserved_because(label).is_some()
         };
         let first_free = |base: &str| {
             let free = self.state.index.free_number(base);
@@ -31,7 +26,7 @@ impl Txn<'_> {
             own.filter(|(own, _)| *own == base)
                 .map_or(free, |(_, number)| free.min(number))
         };
-        let base = names::label_of(self.label_source(hostname, device_model));
+        let base = names::label_of(names::label_source(hostname, device_model));
         names::free_label(&base, first_free, is_taken)
     }
 
@@ -43,20 +38,20 @@ impl Txn<'_> {
         } else {
             hostname
         };
-        let old = self.label_source(&node.hostname, &node.hostinfo.device_model);
-        // Labels from below the feature level were derived from the host name.
+        let old = names::label_source(&node.hostname, &node.hostinfo.device_model);
+        // The label of an imported node was derived from the host name.
         let is_derived = [old, node.hostname.as_str()]
             .into_iter()
             .any(|source| names::is_derived(&node.given_name, source));
-        if is_derived && old != self.label_source(&hostname, device_model) {
+        if is_derived && old != names::label_source(&hostname, device_model) {
             node.given_name = self.free_label(&hostname, device_model, Some(node));
         }
         node.hostname = hostname;
     }
 
-    /// Replaces the label `localhost`, which a node can have from below the feature level.
+    /// Replaces the label `localhost`, which an imported node can have.
     pub(super) fn replace_localhost(&self, node: &mut Node) {
-        if node.given_name == names::LOCALHOST && self.reserves_labels() {
+        if node.given_name == names::LOCALHOST {
             let device_model = &node.hostinfo.device_model;
             node.given_name = self.free_label(&node.hostname, device_model, Some(node));
         }
@@ -64,27 +59,10 @@ impl Txn<'_> {
 
     /// Refuses a reserved label that an administrator chose.
     pub(super) fn refuse_reserved(&self, label: &str) -> Result<(), Refusal> {
-        match self.reserved_because(label) {
+        match self.state.reserved_because(label) {
             Some(reserved) => Err(invalid(reserved.reason(label))),
             None => Ok(()),
         }
-    }
-
-    fn reserved_because(&self, label: &str) -> Option<names::Reserved> {
-        let reason = self.state.reserved_because(label);
-        reason.filter(|_| self.reserves_labels())
-    }
-
-    fn label_source<'a>(&self, hostname: &'a str, device_model: &'a str) -> &'a str {
-        if self.reserves_labels() {
-            names::label_source(hostname, device_model)
-        } else {
-            hostname
-        }
-    }
-
-    fn reserves_labels(&self) -> bool {
-        self.ctx.level >= RESERVING_LEVEL
     }
 }
 
@@ -95,6 +73,7 @@ mod tests {
     };
 
     use super::*;
+    use crate::state::ApplyContext;
     use crate::state::testing::{Key, World, done_id, refusal, registration};
     use crate::types::NodeId;
 
@@ -176,16 +155,24 @@ mod tests {
             assert_eq!(code, RefusalCode::Invalid);
             assert!(message.contains("is reserved"), "{message}");
         }
-        world.level = RESERVING_LEVEL - 1;
-        world.ok(rename("localhost"));
     }
 
     #[test]
-    fn a_phone_that_is_called_localhost_is_renamed_by_its_first_report_after_the_upgrade() {
+    fn a_phone_that_was_imported_as_localhost_is_renamed_by_its_first_report() {
         let (mut world, key) = world();
-        world.level = RESERVING_LEVEL - 1;
-        assert_eq!(register(&mut world, &key, 1, 1, PHONE), "localhost");
-        world.level = RESERVING_LEVEL;
+        register(&mut world, &key, 1, 1, PHONE);
+        let ctx = ApplyContext {
+            index: 0,
+            now: world.now,
+            level: 0,
+        };
+        let mut txn = Txn::new(world.state.clone(), &ctx);
+        let node = txn.existing_node(NodeId(1)).unwrap();
+        txn.put_node(Node {
+            given_name: "localhost".to_owned(),
+            ..node
+        });
+        world.state = txn.finish().0;
         world.ok(UpdateNode {
             node_id: 1,
             hostinfo_json: PHONE.replace("android", "Android").into_bytes().into(),

@@ -11,9 +11,6 @@ use crate::state::rows::{self, Table};
 use crate::state::{NodeChange, State};
 use crate::types::NodeId;
 
-/// Feature level from which primaries and the health of routers are stored.
-const STORED_PRIMARIES_LEVEL: u32 = 3;
-
 impl Txn<'_> {
     pub(super) fn set_router_health(&mut self, op: &SetRouterHealth) -> OpResult {
         for (ids, failing) in [(&op.failing, true), (&op.healthy, false)] {
@@ -30,9 +27,6 @@ impl Txn<'_> {
     /// Updates the rows of the changed routers and elects the primaries of their subnets. `before`
     /// is the state without the change.
     pub(super) fn elect_primaries(&mut self, before: &State) {
-        if self.ctx.level < STORED_PRIMARIES_LEVEL {
-            return;
-        }
         self.announce_locked_out(before);
         let changed = self.change.nodes.iter();
         let changed =

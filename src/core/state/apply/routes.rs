@@ -11,8 +11,6 @@ use crate::types::NodeId;
 
 /// Maximum number of approved routes per node: each is an entry in the netmap of every peer.
 const MAX_ROUTES: usize = 1024;
-/// Feature level from which approvals of withdrawn routes make room for new ones.
-const REPLACE_WITHDRAWN_LEVEL: u32 = 3;
 
 impl Txn<'_> {
     pub(super) fn set_approved_routes(&mut self, op: &SetApprovedRoutes) -> OpResult {
@@ -50,7 +48,7 @@ impl Txn<'_> {
         routes.retain(|route| node.hostinfo.routable_ips.contains(route));
         routes.retain(|route| !node.approved_routes.contains(route));
         let is_full = routes.len() + node.approved_routes.len() > MAX_ROUTES;
-        if is_full && self.ctx.level >= REPLACE_WITHDRAWN_LEVEL {
+        if is_full {
             routes.extend(node.active_routes());
         } else {
             routes.extend(&node.approved_routes);
@@ -231,9 +229,6 @@ mod tests {
         });
         set_policy(&mut world, "{ }");
         let op = by_policy(&world, id, &["10.0.0.0/8"]);
-        world.level = 2;
-        assert_eq!(refusal(&world.apply(op.clone())).0, RefusalCode::Invalid);
-        world.level = 3;
         world.ok(op);
         assert_eq!(approved(&world, id), ["10.0.0.0/8", "192.168.0.0/24"]);
     }

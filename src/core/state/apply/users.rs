@@ -11,9 +11,6 @@ use crate::reason;
 use crate::state::{User, UserRole, names};
 use crate::types::UserId;
 
-/// Feature level from which [`User::imported`] is stored.
-const IMPORTED_LEVEL: u32 = 3;
-
 impl Txn<'_> {
     pub(super) fn create_user(&mut self, op: &CreateUser) -> OpResult {
         assert!(
@@ -47,7 +44,7 @@ impl Txn<'_> {
             provider_id: op.provider_id.clone(),
             created_at: self.now(),
             role: UserRole::Member,
-            imported: !op.provider.is_empty() && self.ctx.level >= IMPORTED_LEVEL,
+            imported: !op.provider.is_empty(),
             ..User::default()
         });
         Ok(done(id.0))

@@ -1,4 +1,4 @@
-//! Scenario of the recorded log of the cluster's certificate, at feature level 3.
+//! Scenario of the recorded log of the cluster's certificate.
 
 use hydrascale_proto::state::v1;
 
@@ -7,7 +7,6 @@ use crate::state::testing::World;
 /// Configures and enables ACME, stores progress, and turns it off.
 pub(super) fn scenario() -> World {
     let mut world = World::new();
-    world.level = 3;
     world.add_node(1);
     let settings = Some(v1::AcmeSettings {
         hostname: "hs.example.org".into(),

@@ -1,5 +1,4 @@
-//! Scenario of the recorded log of audit records, API keys of users and command line logins, at
-//! feature level 3.
+//! Scenario of the recorded log of audit records, API keys of users and command line logins.
 
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{self, RefusalCode};
@@ -8,7 +7,6 @@ use crate::state::testing::{World, refusal};
 
 pub(super) fn scenario() -> World {
     let mut world = World::new();
-    world.level = 3;
     world.add_node(1);
     world.add_node(2);
     let user_id = world.create_user("ann").0;

@@ -7,7 +7,6 @@ use crate::state::testing::World;
 /// Adds, replaces and removes regions, while new replicas get their region ids.
 pub(super) fn scenario() -> World {
     let mut world = World::new();
-    world.level = 3;
     world.add_node(1);
     for (replica, json) in (1..).zip([r#"{"900":{},"901":{}}"#, "[", r#"{"1":{},"2":null}"#]) {
         world.replica_up(replica, 1);

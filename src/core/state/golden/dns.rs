@@ -1,4 +1,4 @@
-//! Scenario of the recorded log of DNS records and challenges, at feature level 3.
+//! Scenario of the recorded log of DNS records and challenges.
 
 use hydrascale_proto::state::v1;
 
@@ -7,7 +7,6 @@ use crate::state::testing::World;
 /// Adds and deletes records and challenges.
 pub(super) fn scenario() -> World {
     let mut world = World::new();
-    world.level = 3;
     let node = world.add_node(1);
     let name = "wiki.tn.example.org";
     for value in ["100.64.0.9", "100.64.0.8", "100.64.0.9"] {

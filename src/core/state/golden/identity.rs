@@ -7,7 +7,6 @@ use crate::state::testing::World;
 
 pub(super) fn scenario() -> World {
     let mut world = World::new();
-    world.level = 3;
     let node_id = world.add_node(1).0;
     for (kind, name, json) in [
         (Reported, "custom:tier", "1"),

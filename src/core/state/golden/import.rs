@@ -11,7 +11,6 @@ use crate::types::{MachineKey, Timestamp, UserId};
 
 pub(super) fn scenario() -> World {
     let mut world = World::new();
-    world.level = 3;
     let user = User {
         id: UserId(7),
         name: "1st".into(),

@@ -12,7 +12,6 @@ const VALUE: [u8; 32] = [7; 32];
 /// Enables, changes and disables a lock.
 pub(super) fn scenario() -> World {
     let mut world = World::new();
-    world.level = 3;
     world.add_node(1);
     let first = genesis(&[1, 2], VALUE);
     enable(&mut world, &first);

@@ -1,4 +1,4 @@
-//! Scenario of the recorded log of OAuth clients and revoked keys, at feature level 3.
+//! Scenario of the recorded log of OAuth clients and revoked keys.
 
 use hydrascale_proto::state::v1::{self, RefusalCode};
 
@@ -7,7 +7,6 @@ use crate::state::testing::{World, refusal};
 
 pub(super) fn scenario() -> World {
     let mut world = World::new();
-    world.level = 3;
     world.add_node(1);
     for op in [client(1), token(1, 1), token(1, 2), update(1)] {
         world.ok(op);

@@ -6,7 +6,6 @@ use crate::state::testing::World;
 
 pub(super) fn scenario() -> World {
     let mut world = World::new();
-    world.level = 3;
     let split = |domain: &str, servers| v1::SplitDomain {
         domain: domain.into(),
         servers: vec![

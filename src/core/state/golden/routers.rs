@@ -12,7 +12,7 @@ const SUBNET: &str = "10.1.0.0/16";
 
 /// Lets routers fail, recover, expire and leave.
 pub(super) fn scenario() -> World {
-    let mut world = three_routers(3);
+    let mut world = three_routers();
     probed(&mut world, &[1, 2, 3], &[]);
     assert_eq!(primary(&world), Some(1), "no router is better");
     probed(&mut world, &[], &[3]);
@@ -38,9 +38,8 @@ pub(super) fn scenario() -> World {
     world
 }
 
-fn three_routers(level: u32) -> World {
+fn three_routers() -> World {
     let mut world = World::new();
-    world.level = level;
     world.replica_up(1, 1);
     for device in 1..=3 {
         let id = world.add_node(device);
@@ -83,20 +82,16 @@ fn primary(world: &World) -> Option<u64> {
 }
 
 #[test]
-fn the_lowest_id_takes_its_route_back_only_below_level_3() {
-    for (level, expected) in [(2, 1), (3, 2)] {
-        let mut world = three_routers(2);
-        disconnect(&mut world, 1);
-        assert!(world.state.primaries.is_empty() && world.state.routers.is_empty());
-        world.level = level;
-        world.open(NodeId(1), 1, 1);
-        assert_eq!(primary(&world), Some(expected));
-    }
+fn a_router_that_returns_does_not_take_its_route_back() {
+    let mut world = three_routers();
+    disconnect(&mut world, 1);
+    world.open(NodeId(1), 1, 1);
+    assert_eq!(primary(&world), Some(2));
 }
 
 #[test]
 fn the_primary_stays_while_it_moves_from_a_dead_replica_to_another() {
-    let mut world = three_routers(3);
+    let mut world = three_routers();
     world.replica_up(2, 1);
     world.replica_down(1, 1);
     for id in [3, 2, 1] {
@@ -108,7 +103,7 @@ fn the_primary_stays_while_it_moves_from_a_dead_replica_to_another() {
 
 #[test]
 fn a_router_without_a_signature_loses_its_route_when_the_lock_is_enabled() {
-    let mut world = three_routers(3);
+    let mut world = three_routers();
     probed(&mut world, &[1], &[]);
     probed(&mut world, &[], &[1]);
     let first = genesis(&[1], [7; 32]);
@@ -127,7 +122,7 @@ proptest! {
     fn a_route_moves_exactly_when_another_router_is_better(
         events in prop::collection::vec((0..6, 1..4_u64), 1..30),
     ) {
-        let mut world = three_routers(3);
+        let mut world = three_routers();
         for (event, id) in events {
             let before = primary(&world);
             match event {

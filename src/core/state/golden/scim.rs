@@ -1,4 +1,4 @@
-//! Scenario of the recorded log of SCIM, at feature level 3.
+//! Scenario of the recorded log of SCIM.
 
 use crate::state::testing::World;
 use crate::state::testing::scim::{Status, delete_group, group, login, new_group, user};
@@ -6,7 +6,6 @@ use crate::state::testing::scim::{Status, delete_group, group, login, new_group,
 /// Links users by name and by subject, and changes their groups and status.
 pub(super) fn scenario() -> World {
     let mut world = World::new();
-    world.level = 3;
     world.add_node(1);
     world.ok(login("a", "ann", &["ops", "all"]));
     world.ok(user((1, 0), "", "ann", Status::Active));

@@ -1,4 +1,4 @@
-//! Scenario of the recorded log of sign-ins and token refreshes, at feature level 3.
+//! Scenario of the recorded log of sign-ins and token refreshes.
 
 use hydrascale_proto::state::v1::finish_sign_in::Decision;
 use hydrascale_proto::state::v1::refresh_user::Answer;
@@ -41,7 +41,6 @@ fn refresh(world: &World, user: UserId, answer: Answer) -> v1::RefreshUser {
 /// Confirms sign-ins once each, and applies only those refreshes that no login has overtaken.
 pub(super) fn scenario() -> World {
     let mut world = World::new();
-    world.level = 3;
     world.ok(start("a"));
     let unknown = Decision::ApproveLogin(world.approve("unknown", UserId(0)));
     refusal(&world.apply(finish("a", Some(unknown))));

@@ -7,7 +7,6 @@ use crate::types::UserId;
 
 pub(super) fn scenario() -> World {
     let mut world = World::new();
-    world.level = 3;
     for (subject, name) in [(1, "alice"), (2, "Alice"), (2, "bob"), (1, "bob@a.org")] {
         world.ok(v1::SyncUser {
             provider_id: format!("https://idp/{subject}"),

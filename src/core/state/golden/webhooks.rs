@@ -1,4 +1,4 @@
-//! Scenario of the recorded log of webhooks, at feature level 3.
+//! Scenario of the recorded log of webhooks.
 
 use hydrascale_proto::state::v1;
 
@@ -8,7 +8,6 @@ use crate::state::testing::webhooks::{DAY_MS, EVERYTHING};
 /// Queues, delivers and drops events.
 pub(super) fn scenario() -> World {
     let mut world = World::new();
-    world.level = 3;
     let [all, id] = [EVERYTHING, "nodeCreated"].map(|names| world.add_webhook(names));
     let node = world.add_node(1);
     world.fail_to_route(node, "10.0.0.0/8");

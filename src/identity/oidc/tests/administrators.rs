@@ -116,12 +116,7 @@ async fn a_guessed_device_code_is_audited() {
 
 #[tokio::test]
 async fn strangers_get_few_device_codes_and_do_not_block_the_browser_flow() {
-    let mut world = World::before_upgrade(ADMIN).await;
-    device_code(&mut world)
-        .await
-        .expect(400, "single sign-on is off");
-    world.get("/admin").await.expect(200, "nodes approve");
-    world.sso.cluster.finalize_upgrade().await.unwrap();
+    let mut world = World::new(ADMIN).await;
     let requests = 3 * DEVICE_CODES_PER_MINUTE.get() as usize;
     for _ in 0..requests {
         device_code(&mut world).await;

@@ -13,10 +13,8 @@ use crate::oidc::limits::{ANSWER_BYTES_MAX, LINK_CALLBACKS_PER_MINUTE};
 #[tokio::test]
 async fn only_the_confirmation_creates_user_and_node_and_each_step_works_once() {
     let keys = "use_expiry_from_token: true, pkce: {enabled: true, method: plain}";
-    let mut world = World::before_upgrade(keys).await;
+    let mut world = World::new(keys).await;
     let link = world.link(&[]).await;
-    world.get(&link).await.expect(200, "Ask an administrator");
-    world.sso.cluster.finalize_upgrade().await.unwrap();
     world.get(&link).await.expect(200, "Sign in with");
     let callback = world.start(&link).await;
     let url = world.get(&callback).await.expect(303, "confirm");

@@ -49,12 +49,6 @@ impl Reply {
 
 impl World {
     pub(super) async fn new(keys: &str) -> Self {
-        let world = Self::before_upgrade(keys).await;
-        world.sso.cluster.finalize_upgrade().await.unwrap();
-        world
-    }
-
-    pub(super) async fn before_upgrade(keys: &str) -> Self {
         let provider = provider::start().await;
         let text = format!(
             "server_url: https://hs.example\nprefixes: {{v4: 100.64.0.0/10}}\n\

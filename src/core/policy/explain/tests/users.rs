@@ -1,7 +1,7 @@
 //! Groups of identity providers, and nodes that are not authorized.
 
 use super::*;
-use crate::policy::{Owner, ParsedPolicy, check, check_level};
+use crate::policy::{Owner, ParsedPolicy, check};
 use crate::types::UserId;
 
 const POLICY: &str = r#"{
@@ -73,13 +73,6 @@ fn an_unknown_group_is_an_error_unless_it_names_a_provider() {
     assert!(check(&policy("ops"), &state).is_err());
     let warnings = check(&policy("ops@idp"), &state).unwrap().to_string();
     assert!(warnings.contains("has no members"), "{warnings}");
-}
-
-#[test]
-fn groups_of_providers_need_feature_level_3() {
-    let error = check_level(POLICY, 2).unwrap_err().to_string();
-    assert!(error.contains("needs feature level 3"), "{error}");
-    assert!(check_level(POLICY, 3).is_ok() && check_level("{}", 2).is_ok());
 }
 
 #[test]

@@ -1,13 +1,11 @@
-//! Scenario of the recorded log of feature level 3.
+//! Scenario of the recorded log of labels, DNS records from a file, alarms and moved nodes.
 
 use hydrascale_proto::state::v1;
 
 use crate::state::testing::{World, registration};
 
-/// Applies the operations and fields that need feature level 3.
 pub(super) fn scenario() -> World {
     let mut world = World::new();
-    world.level = 3;
     world.add_node(1);
     let record = |value: &str| v1::ExtraRecord {
         name: "wiki.tn.example.org".into(),
