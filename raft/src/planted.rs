@@ -1,6 +1,6 @@
 //! Lookup of planted bugs ([`Bug`]): the environment or a simulation enables at most one.
 
-use hydrascale_machine::{Bug, PLANTED_BUG, chosen_bug};
+use hydrascale_machine::{Bug, PLANTED_BUG, UnknownBug, chosen_bug};
 
 /// Returns true if `bug` is enabled in this process or in this simulation.
 pub(crate) fn is_planted(bug: Bug) -> bool {
@@ -15,7 +15,7 @@ pub(crate) fn is_planted(bug: Bug) -> bool {
 ///
 /// # Errors
 /// The environment names an unknown bug; the error text lists the known ones.
-pub(crate) fn announce() -> Result<(), String> {
+pub(crate) fn announce() -> Result<(), UnknownBug> {
     if let Some(bug) = chosen_bug()? {
         tracing::warn!(
             "PLANTED BUG: {} is enabled by {PLANTED_BUG}; this process loses or corrupts data. Use \

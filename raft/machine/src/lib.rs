@@ -13,7 +13,7 @@ use std::time::Duration;
 use bytes::Bytes;
 
 pub use self::levels::{FEATURE_LEVELS, LevelError, Levels};
-pub use self::planted::{Bug, PLANTED_BUG, chosen_bug, is_planted};
+pub use self::planted::{Bug, PLANTED_BUG, UnknownBug, chosen_bug, is_planted};
 pub use self::reason::Reason;
 pub use self::replica_id::ReplicaId;
 pub use self::timestamp::{Timestamp, TimestampParseError};

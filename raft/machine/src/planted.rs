@@ -68,12 +68,20 @@ impl Bug {
     }
 }
 
+/// Error for a name that no bug has.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error(
+    "unknown planted bug {0:?}: use one of {known}, or unset the variable",
+    known = Bug::ALL.map(Bug::name).join(", ")
+)]
+pub struct UnknownBug(pub String);
+
 /// Returns the bug that the environment selects; always `None` in a build without planted bugs.
 ///
 /// # Errors
 /// The environment names an unknown bug; the text lists the known ones.
 #[cfg(not(feature = "planted-bugs"))]
-pub const fn chosen_bug() -> Result<Option<Bug>, String> {
+pub const fn chosen_bug() -> Result<Option<Bug>, UnknownBug> {
     Ok(None)
 }
 
@@ -89,12 +97,12 @@ pub fn is_planted(bug: Bug) -> bool {
 mod environment {
     use std::sync::OnceLock;
 
-    use super::{Bug, PLANTED_BUG};
+    use super::{Bug, PLANTED_BUG, UnknownBug};
 
-    static CHOSEN: OnceLock<Result<Option<Bug>, String>> = OnceLock::new();
+    static CHOSEN: OnceLock<Result<Option<Bug>, UnknownBug>> = OnceLock::new();
 
     /// Returns the bug that the environment names; `None` if the variable is unset or empty.
-    pub fn chosen() -> Result<Option<Bug>, String> {
+    pub fn chosen() -> Result<Option<Bug>, UnknownBug> {
         let read = || match std::env::var_os(PLANTED_BUG) {
             Some(name) if !name.is_empty() => parse(&name.to_string_lossy()).map(Some),
             Some(_) | None => Ok(None),
@@ -102,11 +110,8 @@ mod environment {
         CHOSEN.get_or_init(read).clone()
     }
 
-    fn parse(name: &str) -> Result<Bug, String> {
-        Bug::named(name).ok_or_else(|| {
-            let names = Bug::ALL.map(Bug::name).join(", ");
-            format!("unknown planted bug {name:?}: use one of {names}, or unset the variable")
-        })
+    fn parse(name: &str) -> Result<Bug, UnknownBug> {
+        Bug::named(name).ok_or_else(|| UnknownBug(name.to_owned()))
     }
 
     #[cfg(test)]
@@ -118,7 +123,7 @@ mod environment {
             for bug in Bug::ALL {
                 assert_eq!(parse(bug.name()), Ok(bug));
             }
-            let refused = parse("no-such-bug").unwrap_err();
+            let refused = parse("no-such-bug").unwrap_err().to_string();
             assert!(refused.contains("\"no-such-bug\"") && refused.contains("stale-lease"));
         }
     }

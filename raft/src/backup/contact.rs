@@ -5,6 +5,7 @@
 //! respond, and a replica that was recovered earlier has another certificate. A refused connection
 //! is retried, since the process may be starting.
 
+use std::io;
 use std::time::Duration;
 
 use hydrascale_proto::raft::v1::IdentifyRequest;
@@ -59,18 +60,21 @@ pub(super) async fn contact_member(
         }
         match takes_connection(&addr, timing.connect()).await {
             Ok(()) => return ask(lanes, replica, timing).await,
-            Err(error) => reason = error,
+            Err(error) => reason = error.to_string(),
         }
     }
     ContactResult::NoConnection { reason }
 }
 
-async fn takes_connection(addr: &str, patience: Duration) -> Result<(), String> {
-    match timeout(patience, TcpStream::connect(addr)).await {
-        Ok(Ok(_)) => Ok(()),
-        Ok(Err(error)) => Err(error.to_string()),
-        Err(_) => Err(format!("no response within {patience:?}")),
-    }
+async fn takes_connection(addr: &str, patience: Duration) -> io::Result<()> {
+    let connected = timeout(patience, TcpStream::connect(addr)).await;
+    let late = |_| {
+        io::Error::new(
+            io::ErrorKind::TimedOut,
+            format!("no response within {patience:?}"),
+        )
+    };
+    connected.map_err(late)?.map(drop)
 }
 
 async fn ask(lanes: &Lanes, replica: u64, timing: Timing) -> ContactResult {

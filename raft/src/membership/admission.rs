@@ -17,7 +17,7 @@ const QUIET_PROBES: u32 = 10;
 /// Requests admission until this replica is a member; the cluster's first replica is a member from
 /// the start.
 pub(crate) async fn seek_admission(core: Arc<Core>) {
-    let mut reported = String::new();
+    let mut reported = None;
     let mut waited = false;
     let quiet_until = now() + core.timing.probe().saturating_mul(QUIET_PROBES);
     while !core.is_admitted() {
@@ -27,10 +27,13 @@ pub(crate) async fn seek_admission(core: Arc<Core>) {
         if !waits
             && let Err(reason) = core.ask_for_admission().await
             && now() >= quiet_until
-            && reason != reported
+            && reported.as_ref() != Some(&reason)
         {
-            tracing::warn!(reason, "replica not yet a member of the cluster");
-            reported = reason;
+            tracing::warn!(
+                reason = reason.to_string(),
+                "replica not yet a member of the cluster"
+            );
+            reported = Some(reason);
         }
         sleep(core.timing.probe()).await;
     }
@@ -51,14 +54,14 @@ impl Core {
     }
 
     /// Sends the request to all known replicas, following hints to the leader.
-    async fn ask_for_admission(&self) -> Result<(), String> {
+    async fn ask_for_admission(&self) -> Result<(), NotAdmitted> {
         let mut asked = BTreeSet::new();
         let mut queue = self.others();
         if self.is_alone() {
             // The first replica needs no admission.
             return Ok(());
         }
-        let mut last = "no other replica is known".to_owned();
+        let mut last = NotAdmitted::NoReplica;
         while let Some(target) = queue.pop() {
             if target == self.id() || !asked.insert(target) {
                 continue;
@@ -81,13 +84,25 @@ impl Core {
                     leader: Some(leader),
                 } => queue.push(leader),
                 ManageResult::NotLeader { leader: None } => {
-                    last = "the cluster has no leader".to_owned()
+                    last = NotAdmitted::NoLeader;
                 }
                 ManageResult::Refused(reason)
                 | ManageResult::Unavailable(reason)
-                | ManageResult::Unknown(reason) => last = reason,
+                | ManageResult::Unknown(reason) => last = NotAdmitted::Answer(reason),
             }
         }
         Err(last)
     }
+}
+
+/// Reason why a request for admission failed.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+enum NotAdmitted {
+    #[error("no other replica is known")]
+    NoReplica,
+    #[error("the cluster has no leader")]
+    NoLeader,
+    /// Reason that another replica gave.
+    #[error("{0}")]
+    Answer(String),
 }

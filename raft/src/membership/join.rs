@@ -17,7 +17,7 @@ use crate::replication::network::connect;
 use crate::timing::Timing;
 use crate::trust::identity::{Folder, Identity, KnownPeer};
 use crate::trust::tls::{PeerName, ReplicaKey, join_settings, sha256};
-use crate::{InitError, JoinError, JoinToken, ReplicaConfig, ReplicaId};
+use crate::{Cause, InitError, JoinError, JoinToken, ReplicaConfig, ReplicaId};
 
 /// Timeout of a join, which waits for a log entry and possibly for an election.
 const JOIN_PATIENCE: Duration = Duration::from_secs(15);
@@ -53,9 +53,10 @@ async fn ask_all(
             Ok(pb::join_reply::Result::Refused(reason)) => {
                 return Err(JoinError::Refused { reason });
             }
-            Ok(pb::join_reply::Result::Unavailable(reason)) | Err(reason) => {
-                answers.push(format!("{addr}: {reason}"));
+            Ok(pb::join_reply::Result::Unavailable(reason)) => {
+                answers.push(format!("{addr}: {reason}"))
             }
+            Err(error) => answers.push(format!("{addr}: {error}")),
         }
     }
     if answers.is_empty() {
@@ -72,7 +73,7 @@ async fn ask(
     token: &JoinToken,
     key: &ReplicaKey,
     settings: &Arc<ClientConfig>,
-) -> Result<pb::join_reply::Result, String> {
+) -> Result<pb::join_reply::Result, RequestError> {
     let patience = Timing::new(config.timing_multiplier).connect();
     let dialled = config.dial_overrides.resolve(addr);
     // No replica has id 0: the verifier accepts any replica of the cluster.
@@ -84,10 +85,7 @@ async fn ask(
     });
     let joining = async {
         let endpoint = Endpoint::from_static("http://replica");
-        let channel = endpoint
-            .connect_with_connector(connector)
-            .await
-            .map_err(|e| chain(&e))?;
+        let channel = endpoint.connect_with_connector(connector).await?;
         let request = pb::JoinRequest {
             cluster_id: token.cluster_id.clone(),
             token_id: token.token_id.clone(),
@@ -100,15 +98,12 @@ async fn ask(
             level_max: config.levels.max,
         };
         let reply = JoinClient::new(channel).join(request).await;
-        let reply = reply.map_err(|status| status.message().to_owned())?;
-        reply
-            .into_inner()
-            .result
-            .ok_or_else(|| "cannot decode the response".to_owned())
+        let reply = reply?;
+        reply.into_inner().result.ok_or(RequestError::Undecodable)
     };
     timeout(JOIN_PATIENCE, joining)
         .await
-        .map_err(|_| "no response in time".to_owned())?
+        .map_err(|_| RequestError::TimedOut)?
 }
 
 fn settle(
@@ -165,4 +160,20 @@ fn folder_error(folder: &Folder, source: std::io::Error) -> JoinError {
         path: folder.path().to_owned(),
         source,
     })
+}
+
+/// Error of a request that a replica sends before it has a certificate.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum RequestError {
+    #[error("{}", chain(.0))]
+    Connect(#[from] tonic::transport::Error),
+    #[error("{}", .0.message())]
+    Status(#[from] tonic::Status),
+    /// A greeting cannot be sealed, or its answer cannot be opened.
+    #[error(transparent)]
+    Seal(Cause),
+    #[error("cannot decode the response")]
+    Undecodable,
+    #[error("no response in time")]
+    TimedOut,
 }

@@ -164,7 +164,7 @@ impl Core {
         let stays = |id: &u64| !records.must_not_vote(*id);
         let last: BTreeSet<u64> = next.iter().copied().filter(stays).collect();
         let checked = survives(next, &silent).and_then(|()| survives(&last, &silent));
-        checked.map_err(ManageResult::Refused)
+        checked.map_err(|error| ManageResult::Refused(error.to_string()))
     }
 
     /// Returns true if a replica responds to this one now.
@@ -318,21 +318,39 @@ fn swapped(voters: &BTreeSet<u64>, old: u64, with: u64) -> BTreeSet<u64> {
 ///
 /// # Errors
 /// The reason, and the remedy.
-fn survives(after: &BTreeSet<u64>, silent: &BTreeSet<u64>) -> Result<(), String> {
+fn survives(after: &BTreeSet<u64>, silent: &BTreeSet<u64>) -> Result<(), QuorumError> {
     if after.is_empty() {
-        return Err("this is the last voter; add or promote another replica first".to_owned());
+        return Err(QuorumError::LastVoter);
     }
     let silent: Vec<String> = after.intersection(silent).map(u64::to_string).collect();
     let (needed, answering) = (after.len() / 2 + 1, after.len() - silent.len());
     if answering >= needed {
         return Ok(());
     }
-    Err(format!(
-        "this would leave {} voters, of which {answering} respond and {needed} are needed to \
+    Err(QuorumError::TooFew {
+        voters: after.len(),
+        answering,
+        needed,
+        silent,
+    })
+}
+
+/// Reason why a set of voters could not commit.
+#[derive(Debug, thiserror::Error)]
+enum QuorumError {
+    #[error("this is the last voter; add or promote another replica first")]
+    LastVoter,
+    #[error(
+        "this would leave {voters} voters, of which {answering} respond and {needed} are needed to \
          commit changes; make replica {} reachable, or remove it first",
-        after.len(),
-        silent.join(" and ")
-    ))
+        .silent.join(" and ")
+    )]
+    TooFew {
+        voters: usize,
+        answering: usize,
+        needed: usize,
+        silent: Vec<String>,
+    },
 }
 
 #[cfg(test)]
@@ -341,7 +359,7 @@ mod tests {
 
     fn check(after: &[u64], silent: &[u64]) -> Result<(), String> {
         let set = |ids: &[u64]| ids.iter().copied().collect();
-        survives(&set(after), &set(silent))
+        survives(&set(after), &set(silent)).map_err(|error| error.to_string())
     }
 
     #[test]

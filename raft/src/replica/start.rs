@@ -44,9 +44,9 @@ pub(super) async fn start(
     machine: Arc<dyn StateMachine>,
 ) -> Result<Inner, StartError> {
     check_config(&config)?;
-    planted::announce().map_err(|reason| StartError::Config {
+    planted::announce().map_err(|error| StartError::Config {
         field: PLANTED_BUG,
-        reason,
+        reason: error.to_string(),
     })?;
     let overrides = config.dial_overrides.clone();
     let patience = Timing::new(config.timing_multiplier).connect();

@@ -16,7 +16,9 @@ use super::error::{PolicyErrors, Position};
 use super::node_set::NodeSet;
 use super::node_table::NodeTable;
 use super::plan::{Plan, Rule, SourceNo, Target};
-use super::ports::{DEFAULT_PROTOCOLS, SCTP, TCP, UDP, parse_ports, parse_protocol, split_ports};
+use super::ports::{
+    DEFAULT_PROTOCOLS, PortError, SCTP, TCP, UDP, parse_ports, parse_protocol, split_ports,
+};
 use super::posture::Attributes;
 use super::resolved_terms::{ResolvedTerm, ResolvedTerms};
 use super::selector::{Autogroup, Selector};
@@ -168,7 +170,7 @@ impl TestRunner<'_> {
         });
         let (protocols, source) = match setup {
             Ok(setup) => setup,
-            Err(message) => return self.fail(test.at, &message),
+            Err(error) => return self.fail(test.at, &error.to_string()),
         };
         let accept = test.accept.iter().map(|dst| (dst, true));
         let deny = test.deny.iter().map(|dst| (dst, false));
@@ -177,7 +179,7 @@ impl TestRunner<'_> {
                 .destination(dst)
                 .map(|dst| self.allows(&source, &protocols, &dst));
             match allowed {
-                Err(message) => self.fail(test.at, &format!("{dst:?}: {message}")),
+                Err(error) => self.fail(test.at, &format!("{dst:?}: {error}")),
                 Ok(None) => return,
                 Ok(Some(allowed)) if allowed != wanted => {
                     let proto = if test.proto.is_empty() {
@@ -203,34 +205,41 @@ impl TestRunner<'_> {
 
     /// Resolves a selector of a test; it is an error if nothing matches, since the test would check
     /// nothing.
-    fn resolve(&self, text: &str) -> Result<Arc<ResolvedTerm>, String> {
+    fn resolve(&self, text: &str) -> Result<Arc<ResolvedTerm>, TestError> {
         let names = &self.document.names;
         let selector = names
             .parse_selector(text)
-            .map_err(|_| format!("invalid selector {text:?}"))?;
+            .map_err(|_| TestError::InvalidSelector {
+                text: text.to_owned(),
+            })?;
         let resolved = self.selectors.resolved(&selector);
         if resolved.scope.is_empty() {
-            return Err(format!("{text:?} matches no node and no address"));
+            return Err(TestError::NoMatch {
+                text: text.to_owned(),
+            });
         }
         Ok(resolved)
     }
 
-    fn destination(&self, text: &str) -> Result<Destination, String> {
+    fn destination(&self, text: &str) -> Result<Destination, TestError> {
         let (selector, ports) = split_ports(text)?;
         let ports = parse_ports(ports)?;
         let [port] = ports.as_slice() else {
-            return Err("test destination port must be a single port".to_owned());
+            return Err(TestError::NotSinglePort);
         };
         if port.first != port.last {
-            return Err("test destination port must be a single port".to_owned());
+            return Err(TestError::NotSinglePort);
         }
-        let single = "test destination must be a single host, not a CIDR range";
         match self.document.names.parse_selector(&selector) {
             Ok(Selector::Auto(Autogroup::Internet)) => {
-                return Err("autogroup:internet not valid as a test destination".to_owned());
+                return Err(TestError::Internet);
             }
-            Ok(Selector::Prefix(_)) if selector.contains('/') => return Err(single.to_owned()),
-            Ok(Selector::Host(name)) if !self.is_single(&name) => return Err(single.to_owned()),
+            Ok(Selector::Prefix(_)) if selector.contains('/') => {
+                return Err(TestError::NotSingleHost);
+            }
+            Ok(Selector::Host(name)) if !self.is_single(&name) => {
+                return Err(TestError::NotSingleHost);
+            }
             _ => {}
         }
         let resolved = self.resolve(&selector)?;
@@ -345,13 +354,43 @@ fn matched_nodes(resolved: &ResolvedTerm) -> NodeSet {
     matched
 }
 
-fn protocols(text: &str) -> Result<Vec<i32>, String> {
+fn protocols(text: &str) -> Result<Vec<i32>, TestError> {
     if text.is_empty() {
         return Ok(DEFAULT_PROTOCOLS.to_vec());
     }
     let protocol = parse_protocol(text)?;
     if ![TCP, UDP, SCTP].contains(&protocol) {
-        return Err("test protocol must be tcp, udp, sctp, or empty".to_owned());
+        return Err(TestError::Protocol);
     }
     Ok(vec![protocol.into()])
+}
+
+/// Error in the source or a destination of a test.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+enum TestError {
+    #[error("invalid selector {text:?}")]
+    InvalidSelector { text: String },
+    #[error("{text:?} matches no node and no address")]
+    NoMatch { text: String },
+    #[error("{text:?} matches no node")]
+    NoNode { text: String },
+    #[error("test destination port must be a single port")]
+    NotSinglePort,
+    #[error("autogroup:internet not valid as a test destination")]
+    Internet,
+    #[error("test protocol must be tcp, udp, sctp, or empty")]
+    Protocol,
+    #[error("SSH tests dst contains disallowed element {text:?}")]
+    SshDisallowed { text: String },
+    #[error(
+        "{text:?}: IPv6 addresses are not supported in SSH tests; name the node or its IPv4 \
+         address"
+    )]
+    SshIpv6 { text: String },
+    #[error("SSH tests dst contains unknown tag {tag:?}")]
+    SshUnknownTag { tag: String },
+    #[error("test destination must be a single host, not a CIDR range")]
+    NotSingleHost,
+    #[error(transparent)]
+    Port(#[from] PortError),
 }

@@ -163,13 +163,13 @@ async fn simulated(
     }
 }
 
-fn sync(engine: &dyn Engine, fatal: &IoErrorHandler) -> Result<(), String> {
+fn sync(engine: &dyn Engine, fatal: &IoErrorHandler) -> Result<(), Arc<io::Error>> {
     if fatal.has_failed() {
-        return Err(stopped().to_string());
+        return Err(Arc::new(stopped()));
     }
     engine.sync().map_err(|error| {
         fatal.report("sync the log", &error);
-        crate::fatal::chain(&error)
+        Arc::new(io::Error::other(crate::fatal::chain(&error)))
     })
 }
 

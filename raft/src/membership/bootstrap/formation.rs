@@ -25,6 +25,7 @@ use super::{ADDRESSES_MAX, BootstrapError, BootstrapOutcome, GREETING_LIMIT, ROU
 use crate::config::Bootstrap;
 use crate::fatal::chain;
 use crate::membership::init::init_cluster;
+use crate::membership::join::RequestError;
 use crate::membership::join::join;
 use crate::replication::network::connect;
 use crate::trust::identity::Folder;
@@ -186,7 +187,7 @@ impl<'a> Formation<'a> {
         let greetings = reachable.into_iter().map(|addr| async move {
             let claim = claims.get(&addr).cloned().unwrap_or_default();
             let greeted = timeout(GREETING_LIMIT, self.greet(&addr, claim)).await;
-            let greeted = greeted.unwrap_or_else(|_| Err("no response in time".to_owned()));
+            let greeted = greeted.unwrap_or(Err(RequestError::TimedOut));
             let answer = greeted
                 .unwrap_or_else(|reason| GreetingResult::Unclear(format!("{addr}: {reason}")));
             (addr, Some(answer))
@@ -224,7 +225,7 @@ impl<'a> Formation<'a> {
         all.into_iter().take(ADDRESSES_MAX).collect()
     }
 
-    async fn greet(&self, addr: &str, claim: Bytes) -> Result<GreetingResult, String> {
+    async fn greet(&self, addr: &str, claim: Bytes) -> Result<GreetingResult, RequestError> {
         let greeting = pb::Greeting {
             nonce: random(),
             from: Some(self.own.clone()),
@@ -233,22 +234,24 @@ impl<'a> Formation<'a> {
             secret_hash: JoinToken::secret_hash(&self.secret),
         };
         let sealed = seal_greeting(&self.bootstrap.secret, &greeting);
-        let sealed = sealed.map_err(|error| error.to_string())?;
+        let sealed = sealed.map_err(|error| RequestError::Seal(error.into()))?;
         let answer = self.send(addr, sealed).await?;
         let state = open_answer(&self.bootstrap.secret, &greeting, &answer);
-        Ok(match state.map_err(|error| error.to_string())? {
-            State::Waiting(waiting) => GreetingResult::Waiting(waiting),
-            State::Invitation(invitation) => GreetingResult::Invited(invitation),
-            State::Refused(reason) => GreetingResult::Refused(reason),
-            State::Unavailable(reason) => GreetingResult::Unclear(format!("{addr}: {reason}")),
-        })
+        Ok(
+            match state.map_err(|error| RequestError::Seal(error.into()))? {
+                State::Waiting(waiting) => GreetingResult::Waiting(waiting),
+                State::Invitation(invitation) => GreetingResult::Invited(invitation),
+                State::Refused(reason) => GreetingResult::Refused(reason),
+                State::Unavailable(reason) => GreetingResult::Unclear(format!("{addr}: {reason}")),
+            },
+        )
     }
 
     async fn send(
         &self,
         addr: &str,
         greeting: pb::SealedMessage,
-    ) -> Result<pb::SealedMessage, String> {
+    ) -> Result<pb::SealedMessage, RequestError> {
         let name = PeerName::new("none", 0).to_string();
         let (addr, settings) = (addr.to_owned(), Arc::clone(&self.client));
         let connector = service_fn(move |_: Uri| {
@@ -257,12 +260,9 @@ impl<'a> Formation<'a> {
         });
         let channel = Endpoint::from_static("http://replica")
             .connect_with_connector(connector)
-            .await
-            .map_err(|error| chain(&error))?;
+            .await?;
         let answered = JoinClient::new(channel).greet(greeting).await;
-        answered
-            .map(tonic::Response::into_inner)
-            .map_err(|status| status.message().to_owned())
+        Ok(answered?.into_inner())
     }
 }
 

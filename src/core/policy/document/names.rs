@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use super::Text;
 use super::decode::{Decoder, Fields};
-use super::selectors::{SelectorContext, unambiguous};
+use super::selectors::{NameError, SelectorContext, unambiguous};
 use crate::policy::address_set::AddressSet;
 use crate::policy::error::Position;
 use crate::policy::hujson::{Kind, Member, Value};
@@ -87,7 +87,7 @@ impl Decoder<'_> {
                         text: user,
                     });
                 }
-                Err(message) => self.error(item.at, message),
+                Err(error) => self.error(item.at, error.to_string()),
             }
         }
         users
@@ -310,15 +310,18 @@ impl Edit {
     }
 }
 
-fn group_member(group: &str, user: &str) -> Result<(), String> {
+fn group_member(group: &str, user: &str) -> Result<(), NameError> {
     if user.starts_with("group:") && !user.contains('@') {
-        return Err(format!(
-            "groups[{group:?}]: {user:?}: group members cannot be recursive"
-        ));
+        return Err(NameError::NestedGroup {
+            group: group.to_owned(),
+            user: user.to_owned(),
+        });
     }
     // Old policies name users without `@`.
     if !user.contains('@') && (user.is_empty() || user.contains(':')) {
-        return Err(format!("username must contain @, got: {user:?}"));
+        return Err(NameError::UserWithoutAt {
+            user: user.to_owned(),
+        });
     }
     Ok(())
 }

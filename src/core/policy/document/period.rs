@@ -23,8 +23,10 @@ const UNITS: [(&str, f64); 8] = [
 const SECONDS_MAX: f64 = 9_223_372_036.0;
 
 /// Parses a duration such as `1h30m`, `-5s` or `0`.
-pub(super) fn parse_period(text: &str) -> Result<Period, String> {
-    let invalid = || format!("time: invalid duration {text:?}");
+pub(super) fn parse_period(text: &str) -> Result<Period, PeriodError> {
+    let invalid = || PeriodError::Invalid {
+        text: text.to_owned(),
+    };
     let unsigned = text.strip_prefix(['-', '+']).unwrap_or(text);
     let is_negative = text.starts_with('-');
     let mut seconds = 0.0;
@@ -37,7 +39,9 @@ pub(super) fn parse_period(text: &str) -> Result<Period, String> {
     while !rest.is_empty() {
         let digits = rest
             .find(|c: char| !c.is_ascii_digit() && c != '.')
-            .ok_or_else(|| format!("time: missing unit in duration {text:?}"))?;
+            .ok_or_else(|| PeriodError::MissingUnit {
+                text: text.to_owned(),
+            })?;
         let (number, tail) = rest.split_at(digits);
         let number: f64 = number.parse().map_err(|_| invalid())?;
         let end = tail
@@ -46,7 +50,10 @@ pub(super) fn parse_period(text: &str) -> Result<Period, String> {
         let (unit, tail) = tail.split_at(end);
         let known = UNITS.iter().find(|(name, _)| *name == unit);
         let Some((_, scale)) = known else {
-            return Err(format!("time: unknown unit {unit:?} in duration {text:?}"));
+            return Err(PeriodError::UnknownUnit {
+                unit: unit.to_owned(),
+                text: text.to_owned(),
+            });
         };
         seconds += number * scale;
         rest = tail;
@@ -78,6 +85,17 @@ pub(super) fn go_duration(period: &Period) -> String {
     }
 }
 
+/// Error in a duration, in Go's wording.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub(super) enum PeriodError {
+    #[error("time: invalid duration {text:?}")]
+    Invalid { text: String },
+    #[error("time: missing unit in duration {text:?}")]
+    MissingUnit { text: String },
+    #[error("time: unknown unit {unit:?} in duration {text:?}")]
+    UnknownUnit { unit: String, text: String },
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -91,9 +109,17 @@ mod tests {
         assert_eq!(shown("0s").unwrap(), "0s");
         assert_eq!(shown("0").unwrap(), "0s");
         assert_eq!(shown("1.5h").unwrap(), "1h30m0s");
-        assert_eq!(shown("abc").unwrap_err(), "time: invalid duration \"abc\"");
-        assert!(shown("5").unwrap_err().contains("missing unit"));
-        assert!(shown("5d").unwrap_err().contains("unknown unit"));
+        assert_eq!(
+            shown("abc").unwrap_err().to_string(),
+            "time: invalid duration \"abc\""
+        );
+        assert!(shown("5").unwrap_err().to_string().contains("missing unit"));
+        assert!(
+            shown("5d")
+                .unwrap_err()
+                .to_string()
+                .contains("unknown unit")
+        );
         assert!(shown("").is_err());
         assert!(shown("99999999999h").is_err());
     }

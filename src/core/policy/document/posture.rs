@@ -28,8 +28,8 @@ impl Decoder<'_> {
         let text = self.text(value)?;
         match Condition::parse(&text.text, text.at) {
             Ok(condition) => Some(condition),
-            Err(message) => {
-                self.error(text.at, message);
+            Err(error) => {
+                self.error(text.at, error.to_string());
                 None
             }
         }

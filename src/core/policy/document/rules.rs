@@ -8,7 +8,7 @@ use super::{Acl, Grant, IpEntry, Text};
 use crate::policy::error::Position;
 use crate::policy::hujson::{Kind, Member, Value};
 use crate::policy::ports::{
-    SCTP, TCP, UDP, parse_ports, parse_protocol, protocol_name, split_ports,
+    PortError, SCTP, TCP, UDP, parse_ports, parse_protocol, protocol_name, split_ports,
 };
 use crate::policy::selector::{Autogroup, LocatedSelector, Selector};
 use crate::tailcfg::PortRange;
@@ -82,8 +82,8 @@ impl Decoder<'_> {
         }
         match parse_protocol(&text) {
             Ok(number) => Some(number),
-            Err(message) => {
-                self.error(value.at, message);
+            Err(error) => {
+                self.error(value.at, error.to_string());
                 None
             }
         }
@@ -96,13 +96,14 @@ impl Decoder<'_> {
     ) -> Option<(LocatedSelector, Vec<PortRange>)> {
         let Text { at, text } = text;
         let split = split_ports(&text).and_then(|(selector, ports)| {
-            let ports = parse_ports(ports).map_err(|error| format!("dst={text:?}: {error}"))?;
+            let ports = parse_ports(ports)
+                .map_err(|error| PortError::InDestination(text.clone(), Box::new(error)))?;
             Ok((selector, ports))
         });
         let (selector, ports) = match split {
             Ok(split) => split,
-            Err(message) => {
-                self.error(at, message);
+            Err(error) => {
+                self.error(at, error.to_string());
                 return None;
             }
         };
@@ -166,8 +167,8 @@ impl Decoder<'_> {
         };
         match parse_ip_entry(&text) {
             Ok(entry) => Some(entry),
-            Err(message) => {
-                self.error(at, message);
+            Err(error) => {
+                self.error(at, error.to_string());
                 None
             }
         }
@@ -249,11 +250,11 @@ fn without_notes(value: &Value) -> Value {
     value
 }
 
-fn parse_ip_entry(text: &str) -> Result<IpEntry, String> {
+fn parse_ip_entry(text: &str) -> Result<IpEntry, PortError> {
     let (protocol, ports) = match text.split_once(':') {
         None => (None, text),
         Some((_, ports)) if ports.contains(':') => {
-            return Err("expected only one colon in Internet protocol and port type".to_owned());
+            return Err(PortError::SecondColon);
         }
         Some((protocol, ports)) => (Some(parse_protocol(protocol)?), ports),
     };

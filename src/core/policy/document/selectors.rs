@@ -80,54 +80,60 @@ impl Decoder<'_> {
             });
         match found {
             Ok(selector) => Some(LocatedSelector { at, text, selector }),
-            Err(message) => {
-                self.error(at, message);
+            Err(error) => {
+                self.error(at, error.to_string());
                 None
             }
         }
     }
 }
 
-fn not_a_selector(error: &SelectorError, text: &str, context: SelectorContext) -> String {
+fn not_a_selector(error: &SelectorError, text: &str, context: SelectorContext) -> NameError {
     match (error, context) {
-        (SelectorError::Service, _) => {
-            format!("invalid alias format: {text:?}: Tailscale services are not supported")
-        }
-        (SelectorError::Format, SelectorContext::Target) => format!("{text:?}: invalid address"),
-        (SelectorError::Format, SelectorContext::Owner) => {
-            format!("invalid owner format: {text:?}")
-        }
-        (SelectorError::Format, _) => format!("invalid alias format: {text:?}"),
-        (SelectorError::Autogroup, SelectorContext::Src) => {
-            format!("autogroup not supported for ACL sources: {text:?}, can be {SRC_AUTOGROUPS}")
-        }
-        (SelectorError::Autogroup, SelectorContext::SshSrc) => {
-            format!("autogroup not supported for SSH sources: {text:?}")
-        }
-        (SelectorError::Autogroup, SelectorContext::Target) => {
-            format!("nodeAttrs target does not support this autogroup: {text:?}")
-        }
-        (SelectorError::Autogroup, _) => {
-            format!("invalid autogroup: got {text:?}, must be one of {KNOWN_AUTOGROUPS}")
-        }
+        (SelectorError::Service, _) => NameError::Service {
+            text: text.to_owned(),
+        },
+        (SelectorError::Format, SelectorContext::Target) => NameError::Address {
+            text: text.to_owned(),
+        },
+        (SelectorError::Format, SelectorContext::Owner) => NameError::Owner {
+            text: text.to_owned(),
+        },
+        (SelectorError::Format, _) => NameError::Format {
+            text: text.to_owned(),
+        },
+        (SelectorError::Autogroup, SelectorContext::Src) => NameError::SourceAutogroup {
+            text: text.to_owned(),
+        },
+        (SelectorError::Autogroup, SelectorContext::SshSrc) => NameError::SshSourceAutogroup {
+            text: text.to_owned(),
+        },
+        (SelectorError::Autogroup, SelectorContext::Target) => NameError::TargetAutogroup {
+            text: text.to_owned(),
+        },
+        (SelectorError::Autogroup, _) => NameError::UnknownAutogroup {
+            text: text.to_owned(),
+        },
     }
 }
 
 /// Returns an error if a selector of this kind is not allowed in this context.
-fn allowed(selector: &Selector, text: &str, context: SelectorContext) -> Result<(), String> {
+fn allowed(selector: &Selector, text: &str, context: SelectorContext) -> Result<(), NameError> {
     if context == SelectorContext::Recorder && !matches!(selector, Selector::Tag(_)) {
-        return Err(format!("recorder must be a tag, got: {text:?}"));
+        return Err(NameError::Recorder {
+            text: text.to_owned(),
+        });
     }
     match selector {
         Selector::Auto(autogroup) => autogroup_allowed(*autogroup, text, context),
         Selector::Any => match context {
-            SelectorContext::SshDst => Err(
-                "wildcard (*) is not supported as SSH destination; use 'autogroup:member' for \
-                 user-owned devices, 'autogroup:tagged' for tagged devices or specific tags"
-                    .to_owned(),
-            ),
-            SelectorContext::SshSrc => Err(format!("alias not supported for SSH source: {text:?}")),
-            SelectorContext::Owner => Err(format!("invalid owner format: {text:?}")),
+            SelectorContext::SshDst => Err(NameError::SshWildcard),
+            SelectorContext::SshSrc => Err(NameError::SshSource {
+                text: text.to_owned(),
+            }),
+            SelectorContext::Owner => Err(NameError::Owner {
+                text: text.to_owned(),
+            }),
             SelectorContext::Src
             | SelectorContext::AclDst
             | SelectorContext::GrantDst
@@ -137,13 +143,15 @@ fn allowed(selector: &Selector, text: &str, context: SelectorContext) -> Result<
         Selector::Host(_) | Selector::Prefix(_) | Selector::IpSet(_) => {
             address_allowed(selector, text, context)
         }
-        Selector::Group(_) if context == SelectorContext::SshDst => Err(format!(
-            "alias not supported for SSH destination: {text:?}; name users, tags or autogroups"
-        )),
+        Selector::Group(_) if context == SelectorContext::SshDst => Err(NameError::SshGroup {
+            text: text.to_owned(),
+        }),
         Selector::Domain(_)
             if matches!(context, SelectorContext::SshDst | SelectorContext::Owner) =>
         {
-            Err(format!("invalid dst {text:?}"))
+            Err(NameError::Destination {
+                text: text.to_owned(),
+            })
         }
         Selector::User(_) | Selector::Domain(_) | Selector::Group(_) | Selector::Tag(_) => Ok(()),
     }
@@ -153,19 +161,25 @@ fn address_allowed(
     selector: &Selector,
     text: &str,
     context: SelectorContext,
-) -> Result<(), String> {
+) -> Result<(), NameError> {
     match (context, selector) {
-        (SelectorContext::SshDst, Selector::Host(_)) => Err(format!("invalid dst {text:?}")),
-        (SelectorContext::SshDst, _) => {
-            Err(format!("alias not supported for SSH destination: {text:?}"))
+        (SelectorContext::SshDst, Selector::Host(_)) => Err(NameError::Destination {
+            text: text.to_owned(),
+        }),
+        (SelectorContext::SshDst, _) => Err(NameError::SshDestination {
+            text: text.to_owned(),
+        }),
+        (SelectorContext::SshSrc, _) => Err(NameError::SshSource {
+            text: text.to_owned(),
+        }),
+        (SelectorContext::Owner, _) => Err(NameError::Owner {
+            text: text.to_owned(),
+        }),
+        (SelectorContext::GrantDst, Selector::Prefix(prefix)) if prefix.prefix_len() == 0 => {
+            Err(NameError::AllAddresses {
+                text: text.to_owned(),
+            })
         }
-        (SelectorContext::SshSrc, _) => {
-            Err(format!("alias not supported for SSH source: {text:?}"))
-        }
-        (SelectorContext::Owner, _) => Err(format!("invalid owner format: {text:?}")),
-        (SelectorContext::GrantDst, Selector::Prefix(prefix)) if prefix.prefix_len() == 0 => Err(
-            format!("dst {text:?}: to allow all IP addresses, use \"*\" or \"autogroup:internet\""),
-        ),
         _ => Ok(()),
     }
 }
@@ -174,18 +188,18 @@ fn autogroup_allowed(
     autogroup: Autogroup,
     text: &str,
     context: SelectorContext,
-) -> Result<(), String> {
+) -> Result<(), NameError> {
     use Autogroup::{DangerAll, Internet, Member, Nonroot, Role, SelfNodes, Shared, Tagged};
     let wrong = || not_a_selector(&SelectorError::Autogroup, text, context);
     match (context, autogroup) {
-        (SelectorContext::Src, SelfNodes) => {
-            Err(format!("{text:?} not valid on the src side of a rule"))
-        }
+        (SelectorContext::Src, SelfNodes) => Err(NameError::SelfAsSource {
+            text: text.to_owned(),
+        }),
         (SelectorContext::Src | SelectorContext::SshSrc | SelectorContext::SshDst, Internet) => {
-            Err("autogroup:internet can only be used in ACL destinations".to_owned())
+            Err(NameError::InternetOutsideAcl)
         }
         (SelectorContext::AclDst | SelectorContext::GrantDst, DangerAll) => {
-            Err("cannot use autogroup:danger-all as a dst".to_owned())
+            Err(NameError::DangerAllAsDestination)
         }
         (SelectorContext::Src, Member | Tagged | DangerAll | Shared | Role(_))
         | (
@@ -208,48 +222,46 @@ pub(super) fn exists(
     names: &Names,
     directory: &Directory<'_>,
     context: SelectorContext,
-) -> Result<(), String> {
+) -> Result<(), NameError> {
     match selector {
         Selector::Group(name)
             if !names.groups.contains_key(name) && names.provider_group(name).is_none() =>
         {
-            Err(format!("group not defined in policy: {name:?}"))
+            Err(NameError::UnknownGroup { name: name.clone() })
         }
         Selector::Tag(name) if !names.tag_owners.contains_key(name) => Err(match context {
-            SelectorContext::Src => format!("src=tag not found: {name:?}"),
-            SelectorContext::AclDst => format!("dst={name:?}: tag not found: {name:?}"),
+            SelectorContext::Src => NameError::UnknownSourceTag { name: name.clone() },
+            SelectorContext::AclDst => NameError::UnknownDestinationTag { name: name.clone() },
             SelectorContext::GrantDst
             | SelectorContext::SshSrc
             | SelectorContext::SshDst
             | SelectorContext::Target
             | SelectorContext::Owner
-            | SelectorContext::Recorder => {
-                format!("tag not found: {name:?}")
-            }
+            | SelectorContext::Recorder => NameError::UnknownTag { name: name.clone() },
         }),
         Selector::Host(name) if !names.hosts.contains_key(name) => Err(match context {
-            SelectorContext::Target => format!("{name:?}: invalid address"),
-            SelectorContext::SshDst => format!("invalid dst {name:?}"),
+            SelectorContext::Target => NameError::Address { text: name.clone() },
+            SelectorContext::SshDst => NameError::Destination { text: name.clone() },
             SelectorContext::Src
             | SelectorContext::AclDst
             | SelectorContext::GrantDst
             | SelectorContext::SshSrc
             | SelectorContext::Owner
-            | SelectorContext::Recorder => {
-                format!("host not defined in policy: {name:?}")
-            }
+            | SelectorContext::Recorder => NameError::UnknownHost { name: name.clone() },
         }),
         Selector::IpSet(name) if !names.ipsets.contains_key(name) => {
-            Err(format!("ipset not defined in policy: {name:?}"))
+            Err(NameError::UnknownIpSet { name: name.clone() })
         }
         Selector::User(token) => unambiguous(token, directory),
         Selector::Domain(domain) if !directory.has_domain(domain) => {
-            let part = if matches!(context, SelectorContext::SshSrc | SelectorContext::SshDst) {
-                "[ssh] "
-            } else {
-                ""
-            };
-            Err(format!("{part}{}", foreign_domain(domain)))
+            let domain = domain.clone();
+            Err(
+                if matches!(context, SelectorContext::SshSrc | SelectorContext::SshDst) {
+                    NameError::SshForeignDomain(domain)
+                } else {
+                    NameError::ForeignDomain(domain)
+                },
+            )
         }
         Selector::Any
         | Selector::Domain(_)
@@ -270,14 +282,80 @@ pub(super) fn foreign_domain(domain: &str) -> String {
 }
 
 /// Returns an error if several users have the name.
-pub(super) fn unambiguous(token: &str, directory: &Directory<'_>) -> Result<(), String> {
+pub(super) fn unambiguous(token: &str, directory: &Directory<'_>) -> Result<(), NameError> {
     let users = directory.named(token);
     if users.len() < 2 {
         return Ok(());
     }
     let ids: Vec<String> = users.iter().map(|user| user.id.to_string()).collect();
-    Err(format!(
-        "multiple users found: token {token:?} found: users {}",
-        ids.join(", ")
-    ))
+    Err(NameError::AmbiguousUser {
+        token: token.to_owned(),
+        ids: ids.join(", "),
+    })
+}
+
+/// Error in a selector or in a member of a group.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub(super) enum NameError {
+    #[error("invalid alias format: {text:?}: Tailscale services are not supported")]
+    Service { text: String },
+    #[error("invalid alias format: {text:?}")]
+    Format { text: String },
+    #[error("{text:?}: invalid address")]
+    Address { text: String },
+    #[error("invalid owner format: {text:?}")]
+    Owner { text: String },
+    #[error("invalid dst {text:?}")]
+    Destination { text: String },
+    #[error("recorder must be a tag, got: {text:?}")]
+    Recorder { text: String },
+    #[error("autogroup not supported for ACL sources: {text:?}, can be {SRC_AUTOGROUPS}")]
+    SourceAutogroup { text: String },
+    #[error("autogroup not supported for SSH sources: {text:?}")]
+    SshSourceAutogroup { text: String },
+    #[error("nodeAttrs target does not support this autogroup: {text:?}")]
+    TargetAutogroup { text: String },
+    #[error("invalid autogroup: got {text:?}, must be one of {KNOWN_AUTOGROUPS}")]
+    UnknownAutogroup { text: String },
+    #[error(
+        "wildcard (*) is not supported as SSH destination; use 'autogroup:member' for \
+         user-owned devices, 'autogroup:tagged' for tagged devices or specific tags"
+    )]
+    SshWildcard,
+    #[error("alias not supported for SSH source: {text:?}")]
+    SshSource { text: String },
+    #[error("alias not supported for SSH destination: {text:?}; name users, tags or autogroups")]
+    SshGroup { text: String },
+    #[error("alias not supported for SSH destination: {text:?}")]
+    SshDestination { text: String },
+    #[error("dst {text:?}: to allow all IP addresses, use \"*\" or \"autogroup:internet\"")]
+    AllAddresses { text: String },
+    #[error("{text:?} not valid on the src side of a rule")]
+    SelfAsSource { text: String },
+    #[error("autogroup:internet can only be used in ACL destinations")]
+    InternetOutsideAcl,
+    #[error("cannot use autogroup:danger-all as a dst")]
+    DangerAllAsDestination,
+    #[error("group not defined in policy: {name:?}")]
+    UnknownGroup { name: String },
+    #[error("src=tag not found: {name:?}")]
+    UnknownSourceTag { name: String },
+    #[error("dst={name:?}: tag not found: {name:?}")]
+    UnknownDestinationTag { name: String },
+    #[error("tag not found: {name:?}")]
+    UnknownTag { name: String },
+    #[error("host not defined in policy: {name:?}")]
+    UnknownHost { name: String },
+    #[error("ipset not defined in policy: {name:?}")]
+    UnknownIpSet { name: String },
+    #[error("groups[{group:?}]: {user:?}: group members cannot be recursive")]
+    NestedGroup { group: String, user: String },
+    #[error("username must contain @, got: {user:?}")]
+    UserWithoutAt { user: String },
+    #[error("{}", foreign_domain(.0))]
+    ForeignDomain(String),
+    #[error("[ssh] {}", foreign_domain(.0))]
+    SshForeignDomain(String),
+    #[error("multiple users found: token {token:?} found: users {ids}")]
+    AmbiguousUser { token: String, ids: String },
 }

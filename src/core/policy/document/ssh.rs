@@ -95,7 +95,7 @@ impl Decoder<'_> {
             _ => {}
         }
         let message = match parse_period(&text) {
-            Err(message) => message,
+            Err(error) => error.to_string(),
             Ok(period) if period.is_negative => {
                 let shown = go_duration(&period);
                 format!("checkPeriod {shown} must be a positive duration")

@@ -154,7 +154,9 @@ impl Question {
         let (dst, port) = split_port(dst.trim()).map_err(at(Part::Dst))?;
         let protocol = proto.map(str::trim).filter(|proto| !proto.is_empty());
         let protocol = protocol.map(|proto| parse_protocol(&proto.to_lowercase()));
-        let protocol = protocol.transpose().map_err(ExplainErrorReason::Protocol);
+        let protocol = protocol
+            .transpose()
+            .map_err(|error| ExplainErrorReason::Protocol(error.to_string()));
         let protocol = protocol.map_err(at(Part::Proto))?;
         let portless = protocol.filter(|protocol| ![TCP, UDP, SCTP].contains(protocol));
         if let Some(protocol) = portless.filter(|_| port.is_some()) {

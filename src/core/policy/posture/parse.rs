@@ -4,13 +4,16 @@ use super::{Comparison, Condition, Kind, Literal, Position, is_name_char, kind};
 
 impl Condition {
     /// Parses a condition; a condition that can never be evaluated is an error.
-    pub(in crate::policy) fn parse(text: &str, at: Position) -> Result<Self, String> {
-        let said = |why: String| format!("invalid posture condition {text:?}: {why}");
+    pub(in crate::policy) fn parse(text: &str, at: Position) -> Result<Self, ConditionError> {
+        let said = |problem| ConditionError {
+            text: text.to_owned(),
+            problem,
+        };
         let mut cursor = Cursor { rest: text.trim() };
         let attribute = cursor.attribute().map_err(said)?;
         let comparison = cursor.comparison().map_err(said)?;
         if !cursor.rest.is_empty() {
-            return Err(said(format!("unexpected {:?}", cursor.rest)));
+            return Err(said(Problem::Unexpected(cursor.rest.to_owned())));
         }
         let condition = Self {
             at,
@@ -21,16 +24,17 @@ impl Condition {
         Ok(condition)
     }
 
-    fn check(&self) -> Result<(), String> {
+    fn check(&self) -> Result<(), Problem> {
         let attribute = &self.attribute;
         let Some(kind) = kind(attribute) else {
-            return Err(format!("unknown attribute {attribute:?}"));
+            return Err(Problem::UnknownAttribute {
+                attribute: attribute.clone(),
+            });
         };
         if kind == Kind::Any && self.comparison == Comparison::NotSet {
-            return Err(format!(
-                "NOT SET is supported only for node: attributes, because every node would meet it \
-                 until {attribute:?} is set; compare with a value instead"
-            ));
+            return Err(Problem::NotSet {
+                attribute: attribute.clone(),
+            });
         }
         let (literals, needs_order) = self.comparison.literals();
         for literal in literals {
@@ -43,7 +47,9 @@ impl Condition {
                 _ => false,
             };
             if !fits {
-                return Err(format!("{attribute:?} cannot be compared this way"));
+                return Err(Problem::Incomparable {
+                    attribute: attribute.clone(),
+                });
             }
         }
         Ok(())
@@ -85,16 +91,16 @@ impl<'a> Cursor<'a> {
         rest.is_some()
     }
 
-    fn attribute(&mut self) -> Result<String, String> {
+    fn attribute(&mut self) -> Result<String, Problem> {
         let name = self.run(is_name_char);
         match name.split_once(':') {
             Some((space, name)) if !space.is_empty() && !name.is_empty() => {}
-            _ => return Err("expected an attribute, as in node:os".to_owned()),
+            _ => return Err(Problem::NoAttribute),
         }
         Ok(name.to_owned())
     }
 
-    fn comparison(&mut self) -> Result<Comparison, String> {
+    fn comparison(&mut self) -> Result<Comparison, Problem> {
         // Longer operators first.
         for (sign, comparison) in [
             ("==", Comparison::Is as fn(Literal) -> Comparison),
@@ -117,31 +123,29 @@ impl<'a> Cursor<'a> {
             ("NOT", "IN") => self.list().map(Comparison::NotIn),
             ("IS", "SET") => Ok(Comparison::IsSet),
             ("NOT", "SET") => Ok(Comparison::NotSet),
-            _ => Err(
-                "expected one of ==, !=, <, <=, >, >=, IN, NOT IN, IS SET and NOT SET".to_owned(),
-            ),
+            _ => Err(Problem::NoOperator),
         }
     }
 
-    fn list(&mut self) -> Result<Vec<Literal>, String> {
+    fn list(&mut self) -> Result<Vec<Literal>, Problem> {
         if !self.take("[") {
-            return Err("expected a list in square brackets".to_owned());
+            return Err(Problem::NoList);
         }
         let mut literals = Vec::new();
         while !self.take("]") {
             literals.push(self.literal()?);
             if !self.take(",") && !self.rest.starts_with(']') {
-                return Err("expected ',' or ']'".to_owned());
+                return Err(Problem::ListNotClosed);
             }
         }
         Ok(literals)
     }
 
-    fn literal(&mut self) -> Result<Literal, String> {
+    fn literal(&mut self) -> Result<Literal, Problem> {
         for quote in ["'", "\""] {
             if let Some(rest) = self.rest.strip_prefix(quote) {
                 let Some((text, rest)) = rest.split_once(quote) else {
-                    return Err("missing closing quote".to_owned());
+                    return Err(Problem::QuoteNotClosed);
                 };
                 self.rest = rest.trim_start();
                 return Ok(Literal::Text(text.to_owned()));
@@ -154,11 +158,51 @@ impl<'a> Cursor<'a> {
             // Only words with digits are numbers: Rust would also parse `inf` and `nan`.
             _ if word.contains(|c: char| c.is_ascii_digit()) => match word.parse::<f64>() {
                 Ok(number) if number.is_finite() => Ok(Literal::Number(number)),
-                _ => Err(format!("{word:?} is not a number")),
+                _ => Err(Problem::NotANumber {
+                    word: word.to_owned(),
+                }),
             },
-            _ => Err("expected a quoted text, a number, true or false".to_owned()),
+            _ => Err(Problem::NoLiteral),
         }
     }
+}
+
+/// Error in a posture condition.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("invalid posture condition {text:?}: {problem}")]
+pub(in crate::policy) struct ConditionError {
+    text: String,
+    problem: Problem,
+}
+
+/// Defect of a condition.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+enum Problem {
+    #[error("unknown attribute {attribute:?}")]
+    UnknownAttribute { attribute: String },
+    #[error(
+        "NOT SET is supported only for node: attributes, because every node would meet it until \
+         {attribute:?} is set; compare with a value instead"
+    )]
+    NotSet { attribute: String },
+    #[error("{attribute:?} cannot be compared this way")]
+    Incomparable { attribute: String },
+    #[error("expected an attribute, as in node:os")]
+    NoAttribute,
+    #[error("expected one of ==, !=, <, <=, >, >=, IN, NOT IN, IS SET and NOT SET")]
+    NoOperator,
+    #[error("expected a list in square brackets")]
+    NoList,
+    #[error("expected ',' or ']'")]
+    ListNotClosed,
+    #[error("missing closing quote")]
+    QuoteNotClosed,
+    #[error("{word:?} is not a number")]
+    NotANumber { word: String },
+    #[error("expected a quoted text, a number, true or false")]
+    NoLiteral,
+    #[error("unexpected {0:?}")]
+    Unexpected(String),
 }
 
 #[cfg(test)]
@@ -168,7 +212,9 @@ mod tests {
     use super::*;
 
     fn read(text: &str) -> Result<Comparison, String> {
-        Condition::parse(text, Position::default()).map(|condition| condition.comparison)
+        Condition::parse(text, Position::default())
+            .map(|condition| condition.comparison)
+            .map_err(|error| error.to_string())
     }
 
     fn text(text: &str) -> Literal {

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::effort::RANGE_STEPS;
-use super::{TestRunner, matched_nodes};
+use super::{TestError, TestRunner, matched_nodes};
 use crate::policy::document::{SshTest, Text};
 use crate::policy::login;
 use crate::policy::node_set::NodeSet;
@@ -26,7 +26,7 @@ impl TestRunner<'_> {
         }
         let source = match self.resolve(&test.src) {
             Ok(source) => source,
-            Err(message) => return self.fail(test.at, &message),
+            Err(error) => return self.fail(test.at, &error.to_string()),
         };
         for dst in &test.dst {
             if self.effort.is_exhausted() {
@@ -34,7 +34,7 @@ impl TestRunner<'_> {
             }
             let failure = match self.ssh_nodes(&source, &dst.text) {
                 Ok(nodes) => self.ssh_failure(&source, &nodes, dst, test),
-                Err(message) => Some(message),
+                Err(error) => Some(error.to_string()),
             };
             if let Some(message) = failure {
                 self.fail(dst.at, &message);
@@ -86,8 +86,10 @@ impl TestRunner<'_> {
         None
     }
 
-    fn ssh_nodes(&self, source: &ResolvedTerm, text: &str) -> Result<NodeSet, String> {
-        let disallowed = || format!("SSH tests dst contains disallowed element {text:?}");
+    fn ssh_nodes(&self, source: &ResolvedTerm, text: &str) -> Result<NodeSet, TestError> {
+        let disallowed = || TestError::SshDisallowed {
+            text: text.to_owned(),
+        };
         match self.document.names.parse_selector(text) {
             Ok(Selector::Auto(Autogroup::Internet) | Selector::Any) => return Err(disallowed()),
             Ok(Selector::Auto(Autogroup::SelfNodes)) => return Ok(self.owned_with(source)),
@@ -96,20 +98,21 @@ impl TestRunner<'_> {
             }
             // Captured behaviour: Tailscale fails the test, although it accepts the IPv4 address.
             Ok(Selector::Prefix(ipnet::IpNet::V6(_))) => {
-                return Err(format!(
-                    "{text:?}: IPv6 addresses are not supported in SSH tests; name the node or its \
-                     IPv4 address"
-                ));
+                return Err(TestError::SshIpv6 {
+                    text: text.to_owned(),
+                });
             }
             Ok(Selector::Host(name)) if !self.is_single(&name) => return Err(disallowed()),
             Ok(Selector::Tag(tag)) if !self.document.names.tag_owners.contains_key(&tag) => {
-                return Err(format!("SSH tests dst contains unknown tag {tag:?}"));
+                return Err(TestError::SshUnknownTag { tag });
             }
             _ => {}
         }
         let nodes = matched_nodes(&*self.resolve(text)?);
         if nodes.is_empty() {
-            return Err(format!("{text:?} matches no node"));
+            return Err(TestError::NoNode {
+                text: text.to_owned(),
+            });
         }
         Ok(nodes)
     }
