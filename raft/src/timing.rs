@@ -79,7 +79,7 @@ impl Timing {
     }
 
     /// Interval between checks for a silent leader.
-    pub(crate) fn glance(self) -> Duration {
+    pub(crate) fn leader_check(self) -> Duration {
         self.ms(25)
     }
 

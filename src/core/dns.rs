@@ -196,7 +196,7 @@ mod tests {
         }
     }
 
-    fn told(config: &DnsConfig) -> tailcfg::DnsConfig {
+    fn client_view(config: &DnsConfig) -> tailcfg::DnsConfig {
         let viewer = (&node(1), &CapMap::new());
         dns_config(config, &State::default(), viewer, Timestamp::default())
     }
@@ -242,9 +242,9 @@ mod tests {
             global: vec!["1.1.1.1".to_owned()],
             ..DnsConfig::default()
         };
-        assert_eq!(told(&config).fallback_resolvers.len(), 1);
+        assert_eq!(client_view(&config).fallback_resolvers.len(), 1);
         config.override_local_dns = true;
-        let dns = told(&config);
+        let dns = client_view(&config);
         assert_eq!((dns.resolvers.len(), dns.fallback_resolvers.len()), (1, 0));
     }
 
@@ -256,9 +256,12 @@ mod tests {
             search_domains: vec!["corp.example".to_owned()],
             ..DnsConfig::default()
         };
-        assert_eq!(told(&config).domains, ["net.example.com", "corp.example"]);
+        assert_eq!(
+            client_view(&config).domains,
+            ["net.example.com", "corp.example"]
+        );
         config.magic_dns = false;
-        assert_eq!(told(&config).domains, ["corp.example"]);
+        assert_eq!(client_view(&config).domains, ["corp.example"]);
     }
 
     #[test]

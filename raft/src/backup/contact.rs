@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use hydrascale_proto::raft::v1::IdentifyRequest;
 use tokio::net::TcpStream;
-use tokio::time::{sleep, timeout};
+use tokio::time::sleep;
 
 use crate::DialOverrides;
 use crate::replication::network::{CallError, Lane, Lanes};
@@ -58,7 +58,7 @@ pub(super) async fn contact_member(
         if attempt > 0 {
             sleep(timing.probe()).await;
         }
-        match takes_connection(&addr, timing.connect()).await {
+        match check_connection(&addr, timing.connect()).await {
             Ok(()) => return ask(lanes, replica, timing).await,
             Err(error) => reason = error.to_string(),
         }
@@ -66,12 +66,12 @@ pub(super) async fn contact_member(
     ContactResult::NoConnection { reason }
 }
 
-async fn takes_connection(addr: &str, patience: Duration) -> io::Result<()> {
-    let connected = timeout(patience, TcpStream::connect(addr)).await;
+async fn check_connection(addr: &str, timeout: Duration) -> io::Result<()> {
+    let connected = tokio::time::timeout(timeout, TcpStream::connect(addr)).await;
     let late = |_| {
         io::Error::new(
             io::ErrorKind::TimedOut,
-            format!("no response within {patience:?}"),
+            format!("no response within {timeout:?}"),
         )
     };
     connected.map_err(late)?.map(drop)

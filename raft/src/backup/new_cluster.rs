@@ -45,7 +45,7 @@ pub(super) fn create(
     let position = Position::read(&**engine)?;
     let rows = rows(&**engine)?;
     let mut records = ClusterRecords::load(rows.iter().cloned())?;
-    let (begin, old) = behind(&position, &records)?;
+    let (begin, old) = first_entry(&position, &records)?;
     let cluster_id = Uuid::new_v4().to_string();
     let authority = Authority::create(&cluster_id, OffsetDateTime::now_utc())?;
     let keys = config.keyring.keys();
@@ -93,7 +93,7 @@ pub(super) fn create(
 
 /// Returns the log id of the entry that creates the only member, and the ids of all earlier
 /// replicas.
-fn behind(
+fn first_entry(
     position: &Position,
     records: &ClusterRecords,
 ) -> Result<(pb::LogId, BTreeSet<u64>), NewClusterError> {

@@ -97,7 +97,7 @@ pub async fn examine(config: &ReplicaConfig, before: Option<u64>) -> Result<Loss
     let identity = read_identity(&folder)?;
     let mut loss = {
         let (folder, identity, levels) = (folder.clone(), identity.clone(), config.levels);
-        let looking = tokio::task::spawn_blocking(move || look(&folder, &identity, levels));
+        let looking = tokio::task::spawn_blocking(move || inspect(&folder, &identity, levels));
         looking
             .await
             .map_err(|error| RecoverError::failed(&config.data_dir, error))??
@@ -137,7 +137,7 @@ pub fn recover(
     accept: impl FnOnce() -> Result<(), Cause>,
 ) -> Result<Recovered, RecoverError> {
     let folder = Folder::new(&config.data_dir);
-    let making = Folder::new(config.data_dir.join(MAKING));
+    let making = Folder::new(config.data_dir.join(RECOVERY_FOLDER));
     let failed = |error: NewClusterError| RecoverError::failed(&config.data_dir, error);
     let io = |error: io::Error| failed(error.into());
     if !is_recovery_interrupted(config)? {
@@ -154,7 +154,7 @@ pub fn recover(
             return Err(RecoverError::refused(&config.data_dir, source));
         }
         let kept = making.kept_as(&folder).map_err(io)?;
-        folder.give_up_identity(&making, &kept).map_err(io)?;
+        folder.move_identity(&making, &kept).map_err(io)?;
     }
     let made = making.identity().map_err(RecoverError::identity)?;
     let made = made.ok_or_else(|| RecoverError::no_replica(&config.data_dir))?;
@@ -174,7 +174,7 @@ pub fn recover(
 pub fn is_recovery_interrupted(config: &ReplicaConfig) -> Result<bool, RecoverError> {
     let read = |folder: Folder| folder.identity().map_err(RecoverError::identity);
     let own = read(Folder::new(&config.data_dir))?;
-    let made = read(Folder::new(config.data_dir.join(MAKING)))?;
+    let made = read(Folder::new(config.data_dir.join(RECOVERY_FOLDER)))?;
     Ok(own.is_none() && made.is_some())
 }
 
@@ -189,7 +189,7 @@ fn read_identity(folder: &Folder) -> Result<Identity, RecoverError> {
     Ok(identity)
 }
 
-fn look(folder: &Folder, identity: &Identity, levels: Levels) -> Result<Loss, RecoverError> {
+fn inspect(folder: &Folder, identity: &Identity, levels: Levels) -> Result<Loss, RecoverError> {
     let failed = |error: NewClusterError| RecoverError::failed(folder.path(), error);
     let opened = storage::open_stopped(folder.path(), &identity.cluster_id, levels);
     let engine = opened.map_err(|error| failed(error.into()))?;
@@ -444,6 +444,6 @@ impl RecoverError {
 }
 
 /// Subfolder of the data folder in which the new store is created.
-const MAKING: &str = "recovering";
+const RECOVERY_FOLDER: &str = "recovering";
 /// Size of a batch of copied rows in bytes.
 const COPY_BYTES: usize = 1 << 20;

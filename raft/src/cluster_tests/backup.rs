@@ -7,7 +7,7 @@ use std::time::Duration;
 use futures::StreamExt;
 use tokio::net::TcpListener;
 
-use super::harness::{PATIENCE, Sums, TestCluster, voters};
+use super::harness::{Sums, TIMEOUT, TestCluster, voters};
 use crate::{
     ContactResult, ReadError, RecoverError, Recovered, Replica, ReplicaConfig, ReplicaId,
     StateMachine, Status, examine, is_recovery_interrupted, recover, restore,
@@ -75,7 +75,7 @@ async fn a_restored_cluster_has_what_was_acknowledged_and_grows_again() {
     let index = cluster.replicas[0].add("k", 1).await.index;
     cluster.replicas[0]
         .replica()
-        .wait_applied(index, PATIENCE)
+        .wait_applied(index, TIMEOUT)
         .await
         .unwrap();
     assert_eq!(cluster.replicas[0].sums.get("k"), 54);

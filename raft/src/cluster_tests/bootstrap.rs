@@ -6,7 +6,7 @@ use std::time::Duration;
 use futures::future::join_all;
 use tokio::time::timeout;
 
-use super::harness::{PATIENCE, TestCluster, TestReplica, voters};
+use super::harness::{TIMEOUT, TestCluster, TestReplica, voters};
 use crate::{
     Bootstrap, BootstrapError, BootstrapOutcome, DialOverrides, Keyring, SealingKeys, Status,
 };
@@ -40,7 +40,7 @@ fn secret() -> Arc<SealingKeys> {
 
 async fn bootstrap_all(cluster: &mut TestCluster) -> Vec<Result<BootstrapOutcome, BootstrapError>> {
     let all = join_all(cluster.replicas.iter_mut().map(TestReplica::bootstrap));
-    timeout(PATIENCE, all).await.unwrap()
+    timeout(TIMEOUT, all).await.unwrap()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -106,7 +106,7 @@ async fn a_cluster_that_formed_itself_serves_again_after_most_were_demoted() {
     let voter = &mut cluster.replicas[leader];
     voter.stop().await;
     voter.start().await;
-    timeout(PATIENCE, voter.replica().formed()).await.unwrap();
+    timeout(TIMEOUT, voter.replica().formed()).await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

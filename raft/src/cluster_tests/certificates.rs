@@ -47,7 +47,7 @@ async fn propose(replica: Replica, stop: Arc<AtomicBool>) -> u64 {
 }
 
 /// Prevents elections due to a busy host; these tests fail on any election.
-fn patient(config: &mut ReplicaConfig) {
+fn slow_timing(config: &mut ReplicaConfig) {
     config.timing_multiplier = 5;
 }
 
@@ -66,7 +66,7 @@ fn nothing_is_renewing(status: &Status) -> bool {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn certificates_are_renewed_on_request_under_load() {
-    let mut cluster = TestCluster::three_with(patient).await;
+    let mut cluster = TestCluster::three_with(slow_timing).await;
     let term = cluster.replicas[0].replica().status().borrow().term;
     let load = Load::start(&cluster);
     let asked = cluster.replicas[2].replica();
@@ -103,7 +103,7 @@ async fn certificates_are_renewed_on_request_under_load() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_authority_is_replaced_under_load_and_old_tokens_say_why_they_do_not_work() {
-    let mut cluster = TestCluster::three_with(patient).await;
+    let mut cluster = TestCluster::three_with(slow_timing).await;
     let token = cluster.token().await;
     let authority = |status: &Status| status.authority.clone().unwrap().sha256;
     let status = cluster.replicas[0]

@@ -6,7 +6,7 @@ use std::time::{Duration, SystemTime};
 
 use tokio::time::timeout;
 
-use super::harness::{PATIENCE, SET_TIME, TestCluster, TestReplica};
+use super::harness::{SET_TIME, TIMEOUT, TestCluster, TestReplica};
 use crate::{CLOCK_TOLERANCE, Clock, ReplicaConfig, TimeState};
 
 const YEAR_MS: i64 = 366 * 24 * 60 * 60 * 1000;
@@ -124,7 +124,7 @@ async fn time_that_a_majority_moved_ahead_is_reset_under_concurrent_writes() {
         .await;
     let reset = first.add(SET_TIME, first.replica().clocks().unix_ms());
     let writes = futures::future::join_all((0..20).map(|_| first.add("k", 1)));
-    let both = timeout(PATIENCE, async { tokio::join!(reset, writes) });
+    let both = timeout(TIMEOUT, async { tokio::join!(reset, writes) });
     both.await.unwrap();
     for replica in &cluster.replicas {
         assert_time(replica, 0).await;

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use tempfile::TempDir;
 use tokio::time::timeout;
 
-use super::harness::{PATIENCE, POISON, Sums, TestCluster, TestReplica, add};
+use super::harness::{POISON, Sums, TIMEOUT, TestCluster, TestReplica, add};
 use crate::log::engine::{Engine as _, Table, WriteBatch};
 use crate::log::storage;
 use crate::{Fatal, RecoverError, StateMachine, Status, chain, examine, recover};
@@ -74,7 +74,7 @@ async fn an_old_copy_of_a_folder_is_refused_for_good_however_often_it_starts() {
     }
     old.start().await;
     witness.start().await;
-    let fatal = timeout(PATIENCE, old.replica().fatal()).await.unwrap();
+    let fatal = timeout(TIMEOUT, old.replica().fatal()).await.unwrap();
     assert_eq!(fatal, Fatal::WentBack { replica: id });
     let is_shown = |now: &Status| now.member(id).is_some_and(|it| it.went_back);
     witness.until("the refusal", is_shown).await;
@@ -95,7 +95,7 @@ async fn a_copy_that_starts_beside_its_original_stops_and_the_original_goes_on()
     let mut clone = cluster.joiner("clone");
     copy(saved.path(), &clone.config.data_dir);
     clone.start().await;
-    let fatal = timeout(PATIENCE, clone.replica().fatal()).await.unwrap();
+    let fatal = timeout(TIMEOUT, clone.replica().fatal()).await.unwrap();
     assert!(matches!(fatal, Fatal::WentBack { .. }), "{fatal}");
     cluster.replicas[2].add("k", 1).await;
     assert_eq!(cluster.replicas[2].replica().core().fatal.reported(), None);

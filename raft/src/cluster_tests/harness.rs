@@ -19,7 +19,7 @@ use crate::{
 };
 
 /// Timeout for everything in these tests; only exceeded if something is broken.
-pub(super) const PATIENCE: Duration = Duration::from_secs(30);
+pub(super) const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// State machine with one number per key; the command `KEY N` adds N to it and returns the sum.
 #[derive(Debug, Default)]
@@ -171,20 +171,20 @@ impl TestReplica {
                 tokio::task::yield_now().await;
             }
         };
-        let joined = timeout(PATIENCE, joining).await;
+        let joined = timeout(TIMEOUT, joining).await;
         joined.expect("join completes in time")
     }
 
     /// Stops the replica like a crash.
     pub(super) async fn kill(&mut self) {
         let running = self.running.take().unwrap();
-        timeout(PATIENCE, running.abort()).await.unwrap();
+        timeout(TIMEOUT, running.abort()).await.unwrap();
     }
 
     /// Stops the replica cleanly.
     pub(super) async fn stop(&mut self) {
         let running = self.running.take().unwrap();
-        timeout(PATIENCE, running.shutdown()).await.unwrap();
+        timeout(TIMEOUT, running.shutdown()).await.unwrap();
     }
 
     pub(super) fn is_running(&self) -> bool {
@@ -212,7 +212,7 @@ impl TestReplica {
     /// Waits for a status; panics with the current one after the timeout.
     pub(super) async fn until(&self, what: &str, wanted: impl Fn(&Status) -> bool) -> Status {
         let mut status = self.replica().status();
-        let reached = timeout(PATIENCE, status.wait_for(|now| wanted(now))).await;
+        let reached = timeout(TIMEOUT, status.wait_for(|now| wanted(now))).await;
         match reached {
             Ok(now) => now.unwrap().clone(),
             Err(_) => {
@@ -227,7 +227,7 @@ impl Drop for TestReplica {
     /// The store must be closed before its folder is removed, or it would create the folder again.
     fn drop(&mut self) {
         if let Some(running) = self.running.take() {
-            let ending = timeout(PATIENCE, running.abort());
+            let ending = timeout(TIMEOUT, running.abort());
             let _ = tokio::task::block_in_place(|| Handle::current().block_on(ending));
         }
     }
@@ -343,7 +343,7 @@ impl TestCluster {
                 tokio::task::yield_now().await;
             }
         };
-        timeout(PATIENCE, transferring).await.unwrap();
+        timeout(TIMEOUT, transferring).await.unwrap();
     }
 
     /// Returns the leader, and disables elections so that it stays leader on a slow host.
@@ -371,7 +371,7 @@ impl TestCluster {
                 }
             }
         };
-        timeout(PATIENCE, purging)
+        timeout(TIMEOUT, purging)
             .await
             .expect("entries are purged in time")
     }
@@ -381,7 +381,7 @@ impl TestCluster {
         for replica in self.running() {
             replica
                 .replica()
-                .wait_applied(index, PATIENCE)
+                .wait_applied(index, TIMEOUT)
                 .await
                 .unwrap();
         }
@@ -389,7 +389,7 @@ impl TestCluster {
 }
 
 /// Repeats a request while it fails because a replica was too slow for a probe.
-pub(super) async fn patiently<T>(
+pub(super) async fn retry_slow_probes<T>(
     asking: impl AsyncFn() -> Result<T, AdminError>,
 ) -> Result<T, AdminError> {
     let slow = |reason: &str| {
@@ -405,7 +405,7 @@ pub(super) async fn patiently<T>(
             }
         }
     };
-    timeout(PATIENCE, asked)
+    timeout(TIMEOUT, asked)
         .await
         .expect("request completes in time")
 }

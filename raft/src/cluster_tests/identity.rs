@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use tokio::net::TcpListener;
 
-use super::harness::{PATIENCE, Sums, TestCluster, refused};
+use super::harness::{Sums, TIMEOUT, TestCluster, refused};
 use crate::{AdminError, InitError, JoinError, JoinToken, Replica, StartError};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -146,7 +146,7 @@ async fn a_token_of_another_cluster_does_not_match_the_authority() {
             tokio::task::yield_now().await;
         }
     };
-    tokio::time::timeout(PATIENCE, failed).await.unwrap();
+    tokio::time::timeout(TIMEOUT, failed).await.unwrap();
     // Even with the right authority, the responding cluster must be the one in the token.
     token.cluster_id = two.replicas[0].replica().cluster_id().to_owned();
     let joiner = one.joiner("b");

@@ -6,7 +6,7 @@ use std::time::Duration;
 use openraft::{EntryPayload, Membership};
 use tokio::time::timeout;
 
-use super::harness::{PATIENCE, TestCluster, patiently, voters};
+use super::harness::{TIMEOUT, TestCluster, retry_slow_probes, voters};
 use crate::{AdminError, Fatal, ReplicaConfig, ReplicaId, Status};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -49,9 +49,9 @@ async fn a_removed_replica_stops_and_the_others_continue() {
     // The leader is removed: another replica takes over and removes it.
     let removed = cluster.replicas[leader].id();
     let asked = cluster.replicas[follower].replica();
-    let gone = patiently(async || asked.remove_member(removed, None).await);
+    let gone = retry_slow_probes(async || asked.remove_member(removed, None).await);
     gone.await.unwrap();
-    let fatal = timeout(PATIENCE, cluster.replicas[leader].replica().fatal()).await;
+    let fatal = timeout(TIMEOUT, cluster.replicas[leader].replica().fatal()).await;
     assert_eq!(fatal.unwrap(), Fatal::Removed);
     cluster.replicas[leader].kill().await;
     cluster.replicas.remove(leader);
@@ -77,7 +77,7 @@ async fn a_removed_replica_stops_and_the_others_continue() {
     let last = cluster.replicas[leader].id();
     let other = cluster.replicas[1 - leader].id();
     let asked = cluster.replicas[leader].replica();
-    let gone = patiently(async || asked.remove_member(other, None).await);
+    let gone = retry_slow_probes(async || asked.remove_member(other, None).await);
     gone.await.unwrap();
     let refused = cluster.replicas[leader]
         .replica()
@@ -98,7 +98,7 @@ async fn leadership_moves_on_request_from_any_replica() {
     for round in 0..3 {
         let to = cluster.replicas[round].id();
         let asked = cluster.replicas[(round + 1) % 3].replica();
-        let moved = patiently(async || asked.transfer_leadership(Some(to), &[]).await);
+        let moved = retry_slow_probes(async || asked.transfer_leadership(Some(to), &[]).await);
         assert_eq!(moved.await, Ok(to));
         cluster.replicas[round]
             .until("leadership", Status::is_leader)
@@ -167,7 +167,7 @@ async fn the_replicas_of_a_new_cluster_have_the_ids_1_2_3_and_the_next_one_4() {
     assert_eq!(ids.collect::<Vec<_>>(), [1, 2, 3]);
     cluster.lead(0).await;
     let asked = cluster.replicas[0].replica();
-    let removed = patiently(async || asked.remove_member(ReplicaId(3), None).await);
+    let removed = retry_slow_probes(async || asked.remove_member(ReplicaId(3), None).await);
     removed.await.unwrap();
     cluster.replicas.remove(2).kill().await;
     let joiner = cluster.joiner("d");

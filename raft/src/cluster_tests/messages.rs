@@ -7,7 +7,7 @@ use futures::{Stream, stream};
 use tokio::sync::mpsc;
 use tokio::time::timeout;
 
-use super::harness::{PATIENCE, TestCluster, patiently};
+use super::harness::{TIMEOUT, TestCluster, retry_slow_probes};
 use crate::{MessageHandler, MessageSink, ReplicaId};
 
 /// Passes received messages to the test.
@@ -53,7 +53,7 @@ async fn messages_arrive_in_order_and_tell_their_sender() {
         !to.replica()
             .set_message_handler(Arc::new(ChannelHandler(received)))
     );
-    let sent = timeout(PATIENCE, from.replica().send_messages(to.id(), messages()));
+    let sent = timeout(TIMEOUT, from.replica().send_messages(to.id(), messages()));
     sent.await.unwrap().unwrap();
     for expected in ["one", "two"] {
         let (sender, message) = arrived.recv().await.unwrap();
@@ -76,10 +76,10 @@ async fn a_stream_ends_with_its_receiver() {
     );
     let from = cluster.replicas[0].replica().clone();
     let sending = tokio::spawn(async move { from.send_messages(to, endless()).await });
-    let hello = timeout(PATIENCE, arrived.recv()).await.unwrap();
+    let hello = timeout(TIMEOUT, arrived.recv()).await.unwrap();
     assert_eq!(hello.unwrap().1, Bytes::from_static(b"hello"));
     cluster.replicas[1].stop().await;
-    let ended = timeout(PATIENCE, sending).await.unwrap().unwrap();
+    let ended = timeout(TIMEOUT, sending).await.unwrap().unwrap();
     assert_eq!(ended.unwrap_err().to, to);
 }
 
@@ -95,11 +95,11 @@ async fn a_stream_of_a_removed_replica_ends_although_its_process_runs() {
     let gone = cluster.replicas[2].id();
     let (from, to) = (cluster.replicas[2].replica().clone(), to.id());
     let sending = tokio::spawn(async move { from.send_messages(to, endless()).await });
-    timeout(PATIENCE, arrived.recv()).await.unwrap().unwrap();
+    timeout(TIMEOUT, arrived.recv()).await.unwrap().unwrap();
     let asked = cluster.replicas[1].replica();
-    let removed = patiently(async || asked.remove_member(gone, None).await);
+    let removed = retry_slow_probes(async || asked.remove_member(gone, None).await);
     removed.await.unwrap();
-    let ended = timeout(PATIENCE, sending).await.unwrap().unwrap();
+    let ended = timeout(TIMEOUT, sending).await.unwrap().unwrap();
     assert_eq!(ended.unwrap_err().to, to);
 }
 

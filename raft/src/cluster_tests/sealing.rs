@@ -3,7 +3,7 @@
 use futures::FutureExt;
 use tokio::time::timeout;
 
-use super::harness::{PATIENCE, TestCluster, patiently, refused};
+use super::harness::{TIMEOUT, TestCluster, refused, retry_slow_probes};
 use crate::{AdminError, Fatal, KeyId, Keyring, Replica, SealingKeys, Status};
 
 /// A key file with new keys, which each replica reads.
@@ -61,7 +61,7 @@ async fn a_new_cluster_with_a_key_file_never_stores_its_authoritys_key_in_clear(
     first.kill().await;
     first.config.keyring = Keyring::default();
     first.start().await;
-    let fatal = timeout(PATIENCE, first.replica().fatal()).await.unwrap();
+    let fatal = timeout(TIMEOUT, first.replica().fatal()).await.unwrap();
     assert!(matches!(fatal, Fatal::Sealed(_)), "{fatal:?}");
     let text = fatal.to_string();
     assert!(text.contains("cluster.sealing_key_file"), "{text}");
@@ -86,7 +86,7 @@ async fn the_sealing_key_rotates_once_every_member_holds_the_new_one() {
     for _ in 0..2 {
         let key = file.current().unwrap();
         give_to_all(&cluster, &file, key).await;
-        let planned = patiently(async || asked.plan_sealing(true).await);
+        let planned = retry_slow_probes(async || asked.plan_sealing(true).await);
         assert_eq!(planned.await.unwrap(), Some(key));
         // A repetition has no effect.
         for _ in 0..2 {
@@ -114,7 +114,7 @@ async fn a_replica_that_loses_the_sealing_key_stops_and_names_it() {
     cluster.token().await;
     let first = &cluster.replicas[0];
     first.config.keyring.replace(KeyFile::new().read());
-    let fatal = timeout(PATIENCE, first.replica().fatal()).await.unwrap();
+    let fatal = timeout(TIMEOUT, first.replica().fatal()).await.unwrap();
     let fatal = fatal.to_string();
     assert!(
         fatal.contains(&file.current().unwrap().to_string()),

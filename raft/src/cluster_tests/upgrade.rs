@@ -10,7 +10,7 @@ use hydrascale_proto::raft::v1::{Admin, LevelRow, RaiseLevel, admin};
 use prost::Message;
 use tokio::time::timeout;
 
-use super::harness::{PATIENCE, TestCluster, add, refused};
+use super::harness::{TIMEOUT, TestCluster, add, refused};
 use crate::log::engine::rocks::RocksEngine;
 use crate::log::engine::{Engine, Table, WriteBatch};
 use crate::log::meta;
@@ -93,7 +93,7 @@ async fn finalize(cluster: &TestCluster, at: usize) -> Result<u32, String> {
             tokio::task::yield_now().await;
         }
     };
-    timeout(PATIENCE, asking).await.unwrap()
+    timeout(TIMEOUT, asking).await.unwrap()
 }
 
 /// Returns the name of the new level in errors.
@@ -218,7 +218,7 @@ async fn a_replica_downgraded_during_the_raise_stops_with_the_reason() {
     let back = &mut cluster.replicas[2];
     back.config.levels = OLD;
     back.start().await;
-    let fatal = timeout(PATIENCE, back.replica().fatal()).await.unwrap();
+    let fatal = timeout(TIMEOUT, back.replica().fatal()).await.unwrap();
     assert!(fatal.to_string().contains(&new_level()), "{fatal}");
     back.kill().await;
     back.config.levels = NEW;
@@ -269,7 +269,7 @@ async fn joiners_of_either_version_fit_a_lower_level_and_old_ones_are_refused_ab
     Replica::join_cluster(&late.config, &token).await.unwrap();
     assert_eq!(finalize(&cluster, 0).await, Ok(NEW.max));
     late.start().await;
-    let fatal = timeout(PATIENCE, late.replica().fatal()).await.unwrap();
+    let fatal = timeout(TIMEOUT, late.replica().fatal()).await.unwrap();
     assert!(matches!(fatal, Fatal::Level(_)), "{fatal}");
 
     let mut joiner = cluster.joiner("e");
@@ -305,7 +305,7 @@ async fn snapshots_go_from_either_version_to_the_other() {
         let last = cluster.purge(missed).await;
         let behind = &mut cluster.replicas[to];
         behind.start().await;
-        behind.replica().wait_applied(last, PATIENCE).await.unwrap();
+        behind.replica().wait_applied(last, TIMEOUT).await.unwrap();
         assert!(behind.replica().metrics().snapshots_installed > 0);
         assert_eq!(behind.sums.all(), cluster.replicas[from].sums.all());
     }

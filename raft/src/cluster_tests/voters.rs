@@ -6,7 +6,7 @@ use hydrascale_proto::raft::v1::{Admin, RemoveReplica, SetVoting, admin};
 use openraft::{EntryPayload, Membership};
 use tokio::time::timeout;
 
-use super::harness::{PATIENCE, TestCluster, TestReplica, patiently, voters};
+use super::harness::{TIMEOUT, TestCluster, TestReplica, retry_slow_probes, voters};
 use crate::{AdminError, Fatal, Replica, ReplicaId, StartError, Status};
 
 fn is_learner(status: &Status, id: ReplicaId) -> bool {
@@ -41,7 +41,7 @@ async fn a_demoted_voter_follows_without_a_vote_until_it_is_promoted() {
     let id = cluster.replicas[leader].id();
     let asked = cluster.replicas[(leader + 1) % 3].replica();
     for _ in 0..2 {
-        let demoted = patiently(async || asked.set_voting(id, false, None).await);
+        let demoted = retry_slow_probes(async || asked.set_voting(id, false, None).await);
         demoted.await.unwrap();
     }
     cluster
@@ -96,7 +96,7 @@ async fn a_new_replica_takes_the_place_of_a_dead_one_and_its_name() {
     let mut gone = cluster.take(dead);
     gone.kill().await;
     let asked = cluster.replicas[0].replica();
-    let token = asked.create_join_token(PATIENCE, Some(dead)).await.unwrap();
+    let token = asked.create_join_token(TIMEOUT, Some(dead)).await.unwrap();
     let mut joiner = cluster.joiner(&gone.config.name);
     let id = Replica::join_cluster(&joiner.config, &token).await.unwrap();
     joiner.start().await;
@@ -111,12 +111,12 @@ async fn a_new_replica_takes_the_place_of_a_dead_one_and_its_name() {
     let spent = tokens.iter().find(|known| known.id == token.id()).unwrap();
     assert_eq!((spent.used_by, spent.replaces), (Some(id), Some(dead)));
     let late = cluster.replicas[0].replica();
-    let late = late.create_join_token(PATIENCE, Some(dead)).await;
+    let late = late.create_join_token(TIMEOUT, Some(dead)).await;
     assert!(matches!(late, Err(AdminError::Refused { .. })), "{late:?}");
 
     // After a restart the old replica learns of its removal, and remembers it.
     gone.start().await;
-    let fatal = timeout(PATIENCE, gone.replica().fatal()).await.unwrap();
+    let fatal = timeout(TIMEOUT, gone.replica().fatal()).await.unwrap();
     assert_eq!(fatal, Fatal::Removed);
     assert!(
         fatal.to_string().contains("delete its data folder"),
@@ -145,10 +145,10 @@ async fn a_learner_takes_the_place_of_the_leader() {
     let old = cluster.replicas[leader].id();
     let asked = cluster.replicas[3].replica();
     for _ in 0..2 {
-        let replaced = patiently(async || asked.replace_member(old, with, None).await);
+        let replaced = retry_slow_probes(async || asked.replace_member(old, with, None).await);
         replaced.await.unwrap();
     }
-    let fatal = timeout(PATIENCE, cluster.replicas[leader].replica().fatal()).await;
+    let fatal = timeout(TIMEOUT, cluster.replicas[leader].replica().fatal()).await;
     assert_eq!(fatal.unwrap(), Fatal::Removed);
     cluster.take(old).kill().await;
     cluster
@@ -184,7 +184,7 @@ async fn a_change_decided_on_another_membership_is_refused() {
         .until("four voters", |now| voters(now) == 4 && !now.joint)
         .await;
     let seen_now = Some(now.membership_index);
-    let done = patiently(async || asked.set_voting(id, false, seen_now).await);
+    let done = retry_slow_probes(async || asked.set_voting(id, false, seen_now).await);
     assert_eq!(done.await, Ok(()));
     // A completed change succeeds, whatever membership it was based on.
     assert_eq!(asked.set_voting(id, false, Some(seen)).await, Ok(()));
@@ -216,7 +216,7 @@ async fn changes_that_would_cost_the_quorum_are_refused_and_dead_replicas_may_be
             "{refused}"
         );
     }
-    let removed = patiently(async || asked.remove_member(dead, None).await);
+    let removed = retry_slow_probes(async || asked.remove_member(dead, None).await);
     removed.await.unwrap();
     cluster
         .until_all("two voters", |now| voters(now) == 2 && !now.joint)
@@ -300,7 +300,7 @@ async fn a_recorded_removal_waits_while_it_would_cost_the_quorum_and_is_made_the
         .replicas
         .iter()
         .find(|replica| replica.id() == removed);
-    let fatal = timeout(PATIENCE, gone.unwrap().replica().fatal()).await;
+    let fatal = timeout(TIMEOUT, gone.unwrap().replica().fatal()).await;
     assert_eq!(fatal.unwrap(), Fatal::Removed);
     cluster.take(removed).kill().await;
     cluster
@@ -353,7 +353,7 @@ async fn two_recorded_removals_one_of_a_dead_voter_do_not_lock_the_cluster_out()
     }
     drop(turn);
     let fatal = cluster.running().find(|replica| replica.id() == alive);
-    let fatal = timeout(PATIENCE, fatal.unwrap().replica().fatal()).await;
+    let fatal = timeout(TIMEOUT, fatal.unwrap().replica().fatal()).await;
     assert_eq!(fatal.unwrap(), Fatal::Removed);
     cluster.take(alive).kill().await;
     cluster
@@ -396,11 +396,11 @@ async fn the_place_of_a_joiner_that_never_came_is_free_once_it_is_removed() {
     let mut cluster = TestCluster::single().await;
     let own = cluster.replicas[0].id();
     let asked = cluster.replicas[0].replica().clone();
-    let token = asked.create_join_token(PATIENCE, Some(own)).await.unwrap();
+    let token = asked.create_join_token(TIMEOUT, Some(own)).await.unwrap();
     let mut lost = cluster.joiner("b");
     let id = Replica::join_cluster(&lost.config, &token).await.unwrap();
     let command = format!("`cluster remove {id}`");
-    let taken = asked.create_join_token(PATIENCE, Some(own)).await;
+    let taken = asked.create_join_token(TIMEOUT, Some(own)).await;
     let taken = reason(taken.map(drop));
     assert!(taken.contains(&command), "{taken}");
     let spent = reason(asked.revoke_join_token(token.id()).await);
@@ -408,9 +408,9 @@ async fn the_place_of_a_joiner_that_never_came_is_free_once_it_is_removed() {
     for _ in 0..2 {
         assert_eq!(asked.remove_member(id, None).await, Ok(()));
     }
-    asked.create_join_token(PATIENCE, Some(own)).await.unwrap();
+    asked.create_join_token(TIMEOUT, Some(own)).await.unwrap();
     lost.start().await;
-    let fatal = timeout(PATIENCE, lost.replica().fatal()).await;
+    let fatal = timeout(TIMEOUT, lost.replica().fatal()).await;
     assert_eq!(fatal.unwrap(), Fatal::Removed);
     cluster.replicas.push(lost);
 }
@@ -443,7 +443,7 @@ async fn leadership_is_not_left_to_one_that_is_to_lose_its_vote() {
             }
         }
     };
-    let to = timeout(PATIENCE, moving)
+    let to = timeout(TIMEOUT, moving)
         .await
         .expect("leadership is transferred in time");
     assert_eq!(to, other);

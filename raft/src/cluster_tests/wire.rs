@@ -19,7 +19,7 @@ use tonic::transport::{Channel, Endpoint, Uri};
 use tonic::{Code, Request, Status};
 use tower::service_fn;
 
-use super::harness::{PATIENCE, TestCluster, TestReplica, add};
+use super::harness::{TIMEOUT, TestCluster, TestReplica, add};
 use crate::replication::network::connect;
 use crate::trust::identity::Folder;
 use crate::trust::tls::{client_settings, join_settings, sha256};
@@ -305,7 +305,7 @@ async fn a_replica_of_another_cluster_gets_no_connection() {
             tokio::task::yield_now().await;
         }
     };
-    tokio::time::timeout(PATIENCE, failed).await.unwrap();
+    tokio::time::timeout(TIMEOUT, failed).await.unwrap();
     first.add("k", 1).await;
 }
 
@@ -320,7 +320,7 @@ async fn bytes_that_are_no_tls_end_the_connection_and_nothing_else() {
         .await
         .unwrap();
     let mut answer = Vec::new();
-    let _ = tokio::time::timeout(PATIENCE, stream.read_to_end(&mut answer))
+    let _ = tokio::time::timeout(TIMEOUT, stream.read_to_end(&mut answer))
         .await
         .unwrap();
     // Counted once the connection is closed, which may be a moment after the client notices.
@@ -329,7 +329,7 @@ async fn bytes_that_are_no_tls_end_the_connection_and_nothing_else() {
             tokio::task::yield_now().await;
         }
     };
-    tokio::time::timeout(PATIENCE, counted).await.unwrap();
+    tokio::time::timeout(TIMEOUT, counted).await.unwrap();
     assert_eq!(first.replica().metrics().handshakes_failed, 1);
     first.add("k", 1).await;
 }
@@ -413,7 +413,7 @@ async fn raw_call(
         .map_err(|error| Status::unavailable(error.to_string()))?;
     let path = PathAndQuery::try_from(format!("/hydrascale.raft.v1.Peer/{method}")).unwrap();
     let call = grpc.unary(request(cluster, body), path, RawCodec);
-    let answered = tokio::time::timeout(PATIENCE, call)
+    let answered = tokio::time::timeout(TIMEOUT, call)
         .await
         .expect("the call ends in time");
     Ok(answered?.into_inner())

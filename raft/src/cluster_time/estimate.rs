@@ -19,7 +19,7 @@ pub const CLOCK_TOLERANCE: Duration = Duration::from_secs(10);
 
 /// Interval at which a single replica accepts the small steps that its clock has made, so that
 /// regular corrections of a drifting clock do not add up to a leap.
-const ACCEPT_STEPS_EVERY: Duration = Duration::from_secs(60 * 60);
+const ACCEPT_STEPS_INTERVAL: Duration = Duration::from_secs(60 * 60);
 
 /// Relation between the cluster time and the clocks of the voters.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -146,7 +146,7 @@ impl Estimate {
 
     fn follow(&mut self, ms: i64, is_alone: bool, now: Instant) {
         self.time = reading(ms, now);
-        let is_recent = |it: &Reading| now.saturating_duration_since(it.at) < ACCEPT_STEPS_EVERY;
+        let is_recent = |it: &Reading| now.saturating_duration_since(it.at) < ACCEPT_STEPS_INTERVAL;
         let kept = self.accepted.filter(|it| is_alone && is_recent(it));
         self.accepted = kept.or(Some(self.time));
     }

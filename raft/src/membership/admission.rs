@@ -16,7 +16,7 @@ const QUIET_PROBES: u32 = 10;
 
 /// Requests admission until this replica is a member; the cluster's first replica is a member from
 /// the start.
-pub(crate) async fn seek_admission(core: Arc<Core>) {
+pub(crate) async fn request_admission(core: Arc<Core>) {
     let mut reported = None;
     let mut waited = false;
     let quiet_until = now() + core.timing.probe().saturating_mul(QUIET_PROBES);
@@ -71,14 +71,14 @@ impl Core {
                 name: self.config.name.clone(),
                 addr: self.config.advertise_addr.clone(),
             };
-            let patience = self.timing.connect().saturating_mul(3);
-            let deadline_ms = u32::try_from(patience.as_millis()).unwrap_or(u32::MAX);
+            let timeout = self.timing.connect().saturating_mul(3);
+            let deadline_ms = u32::try_from(timeout.as_millis()).unwrap_or(u32::MAX);
             let message = ManageRequest {
                 op: Some(Op::AddLearner(learner)),
                 deadline_ms,
                 expected_membership: None,
             };
-            match self.ask_to(target, message, patience).await {
+            match self.ask_to(target, message, timeout).await {
                 ManageResult::Done { .. } => return Ok(()),
                 ManageResult::NotLeader {
                     leader: Some(leader),

@@ -80,7 +80,8 @@ impl Core {
             return Ok(());
         }
         let now = self.signing_time();
-        let is_too_long = self.time.state() == TimeState::Confirmed && lasts_too_long(&in_use, now);
+        let is_too_long =
+            self.time.state() == TimeState::Confirmed && is_signed_in_future(&in_use, now);
         if !is_due(&in_use, cluster, records.renewal_of(self.id()), now) && !is_too_long {
             return match others_than(&in_use.authority, cluster) == in_use.also_trusted {
                 true => Ok(()),
@@ -144,7 +145,7 @@ impl Core {
         let Some(cluster) = records.cluster().filter(|cluster| is_replaced(cluster)) else {
             return;
         };
-        if !self.not_yet(cluster).is_empty() {
+        if !self.pending_members(cluster).is_empty() {
             return;
         }
         let op = admin::Op::AdvanceAuthority(pb::AdvanceAuthority {
@@ -157,7 +158,7 @@ impl Core {
     }
 
     /// Returns the members that have not completed the current step of a replacement.
-    fn not_yet(&self, cluster: &ClusterRow) -> Vec<ReplicaId> {
+    fn pending_members(&self, cluster: &ClusterRow) -> Vec<ReplicaId> {
         let stored = self.effective_membership();
         let members = stored.membership().nodes().map(|(id, _)| *id);
         let now_ms = self.time.now_ms();
@@ -196,7 +197,7 @@ impl Core {
             next_is_trusted: !cluster.next_ca_certificate.is_empty(),
             old_is_trusted: !cluster.retired_ca_certificate.is_empty(),
             waits_for: if replaced {
-                self.not_yet(cluster)
+                self.pending_members(cluster)
             } else {
                 Vec::new()
             },
@@ -234,7 +235,7 @@ impl Core {
             reason: error.to_string(),
         })?;
         let records = self.records.load_full();
-        if let Some(joiner) = self.joiner_under_way(&records) {
+        if let Some(joiner) = self.pending_joiner(&records) {
             return Err(AdminError::Refused {
                 reason: format!(
                     "replica {joiner} has used its join token but is not a member yet; start it, \
@@ -259,7 +260,7 @@ impl Core {
 
     /// Returns a replica that has joined but is not a member yet. It trusts only the authority of
     /// its own certificate until it has the cluster's records.
-    fn joiner_under_way(&self, records: &ClusterRecords) -> Option<ReplicaId> {
+    fn pending_joiner(&self, records: &ClusterRecords) -> Option<ReplicaId> {
         let joined = records.tokens().filter_map(|token| token.r#use.as_ref());
         let mut joined = joined.map(|used| used.replica_id);
         let id = joined.find(|id| self.member(*id).is_none() && !records.is_removed(*id))?;
@@ -279,7 +280,7 @@ fn is_due(in_use: &Credentials, cluster: &ClusterRow, asked_at: u64, now: Offset
 }
 
 /// Returns true if the certificate was signed by a clock that was ahead by more than a day.
-fn lasts_too_long(in_use: &Credentials, now: OffsetDateTime) -> bool {
+fn is_signed_in_future(in_use: &Credentials, now: OffsetDateTime) -> bool {
     let latest = now.saturating_add(CERTIFICATE_LIFETIME.saturating_add(time::Duration::DAY));
     expires_ms(&in_use.certificate) > unix_ms(latest)
 }
@@ -376,7 +377,7 @@ mod tests {
     fn a_certificate_from_a_clock_that_was_ahead_lasts_too_long() {
         let made = OffsetDateTime::now_utc();
         let (in_use, _) = signed(made);
-        assert!(!lasts_too_long(&in_use, made - Duration::HOUR));
-        assert!(lasts_too_long(&in_use, made - Duration::days(30)));
+        assert!(!is_signed_in_future(&in_use, made - Duration::HOUR));
+        assert!(is_signed_in_future(&in_use, made - Duration::days(30)));
     }
 }

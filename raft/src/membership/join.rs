@@ -8,7 +8,6 @@ use hydrascale_rpc::join_client::JoinClient;
 use rustls::ClientConfig;
 use rustls_pki_types::CertificateDer;
 use subtle::ConstantTimeEq;
-use tokio::time::timeout;
 use tonic::transport::{Endpoint, Uri};
 use tower::service_fn;
 
@@ -20,7 +19,7 @@ use crate::trust::tls::{PeerName, ReplicaKey, join_settings, sha256};
 use crate::{Cause, InitError, JoinError, JoinToken, ReplicaConfig, ReplicaId};
 
 /// Timeout of a join, which waits for a log entry and possibly for an election.
-const JOIN_PATIENCE: Duration = Duration::from_secs(15);
+const JOIN_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// Joins with the token and writes the new replica's identity to the data folder. For `expect` see
 /// [`Identity`].
@@ -74,14 +73,14 @@ async fn ask(
     key: &ReplicaKey,
     settings: &Arc<ClientConfig>,
 ) -> Result<pb::join_reply::Result, RequestError> {
-    let patience = Timing::new(config.timing_multiplier).connect();
+    let timeout = Timing::new(config.timing_multiplier).connect();
     let dialled = config.dial_overrides.resolve(addr);
     // No replica has id 0: the verifier accepts any replica of the cluster.
     let name = PeerName::new(token.cluster_id.clone(), 0).to_string();
     let settings = Arc::clone(settings);
     let connector = service_fn(move |_: Uri| {
         let (dialled, name, settings) = (dialled.clone(), name.clone(), Arc::clone(&settings));
-        async move { connect(&dialled, &name, settings, patience).await }
+        async move { connect(&dialled, &name, settings, timeout).await }
     });
     let joining = async {
         let endpoint = Endpoint::from_static("http://replica");
@@ -101,7 +100,7 @@ async fn ask(
         let reply = reply?;
         reply.into_inner().result.ok_or(RequestError::Undecodable)
     };
-    timeout(JOIN_PATIENCE, joining)
+    tokio::time::timeout(JOIN_TIMEOUT, joining)
         .await
         .map_err(|_| RequestError::TimedOut)?
 }

@@ -88,8 +88,8 @@ impl Core {
             ));
         };
         let begin = now();
-        let patience = self.timing.reachable_within();
-        self.probe_all(&self.others(), patience).await;
+        let timeout = self.timing.reachable_within();
+        self.probe_all(&self.others(), timeout).await;
         let to = match self.compare_levels(Some(begin)) {
             LevelComparison::All { level, .. } if level > active => level,
             LevelComparison::All { .. } => return Ok(self.id()),

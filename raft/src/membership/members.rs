@@ -12,7 +12,7 @@ use hydrascale_proto::raft::v1::{
 };
 use openraft::ChangeMembers;
 use openraft::async_runtime::Instant as _;
-use tokio::time::{Instant, timeout};
+use tokio::time::Instant;
 
 use crate::log::records::refusals::was_removed;
 use crate::log::type_config::Member;
@@ -58,7 +58,7 @@ impl fmt::Display for ManageResult {
 
 impl From<CallError> for ManageResult {
     fn from(error: CallError) -> Self {
-        match error.is_not_taken() {
+        match error.is_unprocessed() {
             true => Self::Unavailable(error.to_string()),
             false => Self::Unknown(error.to_string()),
         }
@@ -87,8 +87,8 @@ impl Core {
         let deadline = Instant::now() + self.config.request_timeout;
         let mut attempts = Attempts::default();
         loop {
-            let patience = deadline.saturating_duration_since(Instant::now());
-            if patience.is_zero() {
+            let timeout = deadline.saturating_duration_since(Instant::now());
+            if timeout.is_zero() {
                 return Err(match attempts.doubt {
                     Some(reason) => AdminError::Unknown { reason },
                     None => AdminError::Unavailable {
@@ -106,10 +106,10 @@ impl Core {
             let managed = match target {
                 None => ManageResult::NotLeader { leader: None },
                 Some(target) if target == self.id() => {
-                    self.manage_here(op.clone(), expected, patience).await
+                    self.manage_here(op.clone(), expected, timeout).await
                 }
                 Some(target) => {
-                    self.ask_to_manage(target, op.clone(), expected, patience)
+                    self.ask_to_manage(target, op.clone(), expected, timeout)
                         .await
                 }
             };
@@ -121,7 +121,7 @@ impl Core {
                 ManageResult::NotLeader { leader } => attempts.redirected(target, leader),
             }
             if attempts.hint.is_none() {
-                self.await_other_leader(target, patience).await;
+                self.await_other_leader(target, timeout).await;
             }
         }
     }
@@ -131,15 +131,15 @@ impl Core {
         target: u64,
         op: Op,
         expected_membership: Option<u64>,
-        patience: Duration,
+        timeout: Duration,
     ) -> ManageResult {
-        let deadline_ms = u32::try_from(patience.as_millis()).unwrap_or(u32::MAX);
+        let deadline_ms = u32::try_from(timeout.as_millis()).unwrap_or(u32::MAX);
         let message = ManageRequest {
             op: Some(op),
             deadline_ms,
             expected_membership,
         };
-        self.ask_to(target, message, patience).await
+        self.ask_to(target, message, timeout).await
     }
 
     /// Sends one request to one replica.
@@ -147,14 +147,14 @@ impl Core {
         &self,
         target: u64,
         message: ManageRequest,
-        patience: Duration,
+        timeout: Duration,
     ) -> ManageResult {
         let reply = self
             .lanes
             .call(
                 target,
                 Lane::Control,
-                patience,
+                timeout,
                 message,
                 |mut client, request| async move { client.manage(request).await },
             )
@@ -185,7 +185,7 @@ impl Core {
         asker: u64,
         op: Op,
         expected: Option<u64>,
-        patience: Duration,
+        timeout: Duration,
     ) -> ManageResult {
         if self.leader() != Some(self.id()) {
             return ManageResult::NotLeader {
@@ -203,7 +203,7 @@ impl Core {
                 "replica {asker} is not a member of the cluster and cannot change it"
             ));
         }
-        self.manage_here(op, expected, patience).await
+        self.manage_here(op, expected, timeout).await
     }
 
     /// Processes a request if this replica leads. `expected` is the log index of the membership
@@ -212,7 +212,7 @@ impl Core {
         &self,
         op: Op,
         expected: Option<u64>,
-        patience: Duration,
+        timeout: Duration,
     ) -> ManageResult {
         if self.leader() != Some(self.id()) {
             return ManageResult::NotLeader {
@@ -229,7 +229,7 @@ impl Core {
             }
             // Held from the decision until its result, so that changes are made one at a time.
             let _turn = self.membership.lock().await;
-            self.know_the_records(patience).await?;
+            self.wait_for_records(timeout).await?;
             started.store(true, Ordering::Relaxed);
             match op {
                 Op::AddLearner(learner) => self.add_learner(learner).await,
@@ -240,8 +240,8 @@ impl Core {
                 Op::MoveLeadership(_) => Ok(self.id()),
             }
         };
-        let managed = timeout(patience, managing).await;
-        let late = || format!("not finished within {patience:?}");
+        let managed = tokio::time::timeout(timeout, managing).await;
+        let late = || format!("not finished within {timeout:?}");
         match managed {
             Ok(Ok(leader)) => ManageResult::Done { leader },
             Ok(Err(managed)) => managed,
@@ -252,15 +252,15 @@ impl Core {
 
     /// Waits until this leader has applied everything that earlier leaders acknowledged, since its
     /// decisions depend on it.
-    pub(super) async fn know_the_records(&self, patience: Duration) -> Result<(), ManageResult> {
-        let index = match self.read_index_here(patience).await {
+    pub(super) async fn wait_for_records(&self, timeout: Duration) -> Result<(), ManageResult> {
+        let index = match self.read_index_here(timeout).await {
             ReadIndexResult::Index(index) => index,
             ReadIndexResult::NotLeader { leader } => {
                 return Err(ManageResult::NotLeader { leader });
             }
             ReadIndexResult::Unavailable(reason) => return Err(ManageResult::Unavailable(reason)),
         };
-        let applied = self.wait_applied(index, patience).await;
+        let applied = self.wait_applied(index, timeout).await;
         applied.map_err(|error| ManageResult::Unavailable(error.to_string()))
     }
 
@@ -309,9 +309,9 @@ impl Core {
     /// down every commit, and a replica that cannot decode the log would halt.
     async fn check_learner(&self, replica_id: u64, addr: &str) -> Result<(), ManageResult> {
         self.lanes.set_address(replica_id, addr);
-        let patience = self.timing.connect();
+        let timeout = self.timing.connect();
         let asked = IdentifyRequest::default();
-        match self.lanes.identify(replica_id, patience, asked).await {
+        match self.lanes.identify(replica_id, timeout, asked).await {
             Ok(reply) => self.check_levels(&reply).map_err(|error| {
                 ManageResult::Refused(format!("replica {replica_id} is rejected: {error}"))
             }),
@@ -427,8 +427,8 @@ mod tests {
         let denied = ManageResult::from(AdminDenied::Propose(error));
         assert!(matches!(denied, ManageResult::Unavailable(_)), "{denied:?}");
 
-        let patience = Duration::from_secs(1);
-        let silent = ManageResult::from(CallError::TimedOut { patience });
+        let timeout = Duration::from_secs(1);
+        let silent = ManageResult::from(CallError::TimedOut { timeout });
         assert!(matches!(silent, ManageResult::Unknown(_)), "{silent:?}");
         let error = ProposeError::Unknown { reason: reason() };
         let doubtful = ManageResult::from(AdminDenied::Propose(error));

@@ -24,7 +24,7 @@ const CAUGHT_UP_ENTRIES: u64 = 100;
 
 /// Interval between attempts to transfer leadership because of a full disk: the other disks may be
 /// full, too.
-const FULL_DISK_REST: Duration = Duration::from_secs(30);
+const FULL_DISK_INTERVAL: Duration = Duration::from_secs(30);
 
 /// Runs the periodic work until the replica stops.
 pub(crate) async fn reconcile(core: Arc<Core>) {
@@ -46,7 +46,7 @@ pub(crate) async fn reconcile(core: Arc<Core>) {
             continue;
         }
         let rested =
-            handed_over.is_none_or(|at| now().saturating_duration_since(at) > FULL_DISK_REST);
+            handed_over.is_none_or(|at| now().saturating_duration_since(at) > FULL_DISK_INTERVAL);
         if core.disk.is_low() && rested {
             handed_over = Some(now());
             core.step_back_from_full_disk().await;
@@ -54,7 +54,7 @@ pub(crate) async fn reconcile(core: Arc<Core>) {
         }
         let term = core.metrics().current_term;
         if known_term != Some(term) {
-            if core.know_the_records(core.timing.answer()).await.is_err() {
+            if core.wait_for_records(core.timing.answer()).await.is_err() {
                 continue;
             }
             known_term = Some(term);
@@ -100,7 +100,7 @@ impl Core {
             made(self.finish_joint(&stored).await);
             return true;
         }
-        if self.is_unwanted() && made(self.move_leadership(None, &[]).await.map(drop)) {
+        if self.must_step_down() && made(self.move_leadership(None, &[]).await.map(drop)) {
             return true;
         }
         for change in due_changes(&self.records.load_full(), &self.seen()) {
@@ -121,7 +121,7 @@ impl Core {
     }
 
     /// Returns true if the records say that this leader must not vote or must leave the cluster.
-    fn is_unwanted(&self) -> bool {
+    fn must_step_down(&self) -> bool {
         self.records.load().must_not_vote(self.id())
     }
 

@@ -85,7 +85,7 @@ impl Core {
         let without: Vec<String> = self
             .others()
             .into_iter()
-            .filter_map(|id| Some(format!("replica {id} {}", self.lack_of(id, key)?)))
+            .filter_map(|id| Some(format!("replica {id} {}", self.unseal_obstacle(id, key)?)))
             .collect();
         if without.is_empty() {
             return Ok(Some(key));
@@ -98,7 +98,7 @@ impl Core {
     }
 
     /// Returns the reason for which a member cannot unseal secrets sealed with `key`.
-    fn lack_of(&self, id: u64, key: KeyId) -> Option<&'static str> {
+    fn unseal_obstacle(&self, id: u64, key: KeyId) -> Option<&'static str> {
         let answer = self.probes.last(id);
         let within = self.timing.reachable_within();
         let fresh = answer.filter(|last| now().saturating_duration_since(last.at) <= within);

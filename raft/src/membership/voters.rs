@@ -35,7 +35,7 @@ impl Core {
             check_expected(&stored, expected)?;
             self.check_without(&stored, id).await?;
         }
-        self.leave_to_another(id).await?;
+        self.step_down_if_target(id).await?;
         if !removed {
             let op = admin::Op::RemoveReplica(RemoveReplica { replica_id: id });
             self.record(op).await?;
@@ -70,7 +70,7 @@ impl Core {
             }
         }
         if ends {
-            self.leave_to_another(id).await?;
+            self.step_down_if_target(id).await?;
         }
         if !as_wanted {
             let op = admin::Op::SetVoting(SetVoting {
@@ -125,7 +125,7 @@ impl Core {
 
     /// Transfers leadership if `id` is this leader: it must not remove its own vote, because it
     /// would lead a cluster that it does not belong to. The next leader makes the change.
-    async fn leave_to_another(&self, id: u64) -> Result<(), ManageResult> {
+    async fn step_down_if_target(&self, id: u64) -> Result<(), ManageResult> {
         if id != self.id() {
             return Ok(());
         }
@@ -215,7 +215,7 @@ impl Core {
         let voters: BTreeSet<u64> = stored.voter_ids().collect();
         let after = swapped(&voters, old, with);
         self.check_next(&after).await?;
-        self.leave_to_another(old).await?;
+        self.step_down_if_target(old).await?;
         let op = admin::Op::RemoveReplica(RemoveReplica { replica_id: old });
         self.record(op).await?;
         if !voters.contains(&old) {

@@ -76,7 +76,7 @@ impl Listener {
             };
             let listener = Arc::clone(&self);
             self.serving.spawn(async move {
-                let serving = Box::pin(listener.shake_hands_and_serve(stream, source, &permit));
+                let serving = Box::pin(listener.handshake_and_serve(stream, source, &permit));
                 if permit.run(serving).await.is_none() {
                     listener.counters.connections_refused.add_one();
                 }
@@ -84,7 +84,7 @@ impl Listener {
         }
     }
 
-    async fn shake_hands_and_serve(&self, stream: TcpStream, source: Source, permit: &Permit) {
+    async fn handshake_and_serve(&self, stream: TcpStream, source: Source, permit: &Permit) {
         if permit.wait_turn().await.is_err() {
             return self.counters.connections_refused.add_one();
         }

@@ -32,7 +32,7 @@ use crate::replication::network::{Caller, Refusal};
 const FORWARDS_MAX: usize = 4 * IN_FLIGHT_MAX;
 
 /// Timeout between two chunks of a snapshot from its sender.
-const CHUNK_PATIENCE: Duration = Duration::from_secs(10);
+const CHUNK_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Serves the RPCs of the log and its replicas. The guard checks every request first.
 pub(crate) struct PeerService {
@@ -80,7 +80,7 @@ impl PeerService {
     }
 
     async fn append_forwarded(&self, request: pb::ForwardRequest) -> Appended {
-        let patience = Duration::from_millis(request.deadline_ms.into());
+        let timeout = Duration::from_millis(request.deadline_ms.into());
         let Some(proposal) = request.proposal else {
             return Appended::Refused("the proposal is missing".to_owned());
         };
@@ -93,7 +93,7 @@ impl PeerService {
         let span = tracing::debug_span!("propose", traceparent = request.traceparent);
         (self.core.config.continue_trace)(&span, &request.traceparent);
         self.core
-            .append_here(proposal, patience)
+            .append_here(proposal, timeout)
             .instrument(span)
             .await
     }
@@ -196,7 +196,7 @@ impl Peer for PeerService {
         let store = self.core.snapshots.load_full();
         let store = store.ok_or_else(|| Status::unavailable("the replica is stopping"))?;
         let began = Instant::now();
-        let received = snapshot::receive(&store, request.into_inner(), CHUNK_PATIENCE);
+        let received = snapshot::receive(&store, request.into_inner(), CHUNK_TIMEOUT);
         let (vote, file) = received.await.inspect_err(|status| {
             self.core.counters.snapshots_refused.add_one();
             tracing::warn!(
@@ -254,8 +254,8 @@ impl Peer for PeerService {
         request: Request<pb::ReadIndexRequest>,
     ) -> Result<Response<pb::ReadIndexReply>, Status> {
         let request = self.open(request, Ok)?;
-        let patience = Duration::from_millis(request.deadline_ms.into());
-        let result = match self.core.read_index_here(patience).await {
+        let timeout = Duration::from_millis(request.deadline_ms.into());
+        let result = match self.core.read_index_here(timeout).await {
             ReadIndexResult::Index(index) => pb::read_index_reply::Result::Index(index),
             ReadIndexResult::NotLeader { leader } => {
                 pb::read_index_reply::Result::NotLeader(self.not_leader(leader))
@@ -275,11 +275,11 @@ impl Peer for PeerService {
     ) -> Result<Response<pb::ManageReply>, Status> {
         let caller = self.core.guard.admit(&request)?;
         let request = request.into_inner();
-        let patience = Duration::from_millis(request.deadline_ms.into());
+        let timeout = Duration::from_millis(request.deadline_ms.into());
         let managed = match request.op {
             Some(op) => {
                 let (asker, expected) = (caller.replica_id, request.expected_membership);
-                self.core.manage_for(asker, op, expected, patience).await
+                self.core.manage_for(asker, op, expected, timeout).await
             }
             None => ManageResult::Refused("this version does not support the request".to_owned()),
         };

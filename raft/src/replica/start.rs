@@ -21,7 +21,7 @@ use crate::error::StartError;
 use crate::fatal_slot::FatalSlot;
 use crate::log::storage::{OpenError, Storage, StorageConfig};
 use crate::log::type_config::Member;
-use crate::membership::admission::seek_admission;
+use crate::membership::admission::request_admission;
 use crate::membership::certificates::certify;
 use crate::membership::invite::JoinService;
 use crate::membership::reconcile::reconcile;
@@ -49,10 +49,10 @@ pub(super) async fn start(
         reason: error.to_string(),
     })?;
     let overrides = config.dial_overrides.clone();
-    let patience = Timing::new(config.timing_multiplier).connect();
+    let timeout = Timing::new(config.timing_multiplier).connect();
     let open = |name: &PeerName, tls: &Tls, addresses: &AddressBook| {
         let (name, tls) = (name.clone(), tls.clone());
-        let dialer = Dialer::new(name, tls, addresses.clone(), overrides, patience);
+        let dialer = Dialer::new(name, tls, addresses.clone(), overrides, timeout);
         Arc::new(dialer) as Arc<dyn Transport>
     };
     let prepared = prepare(config, machine, open, Storage::open).await?;
@@ -377,7 +377,7 @@ async fn run(prepared: Prepared) -> Result<Inner, StartError> {
         stopping,
         serve_reads(Arc::clone(core), read_requests),
     );
-    spawn(tasks, stopping, seek_admission(Arc::clone(core)));
+    spawn(tasks, stopping, request_admission(Arc::clone(core)));
     Ok(inner)
 }
 

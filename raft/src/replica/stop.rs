@@ -16,7 +16,7 @@ use crate::replication::core::Core;
 
 /// Interval and timeout of the wait until all tasks have released the database.
 const RELEASE_PAUSE: Duration = Duration::from_millis(5);
-const RELEASE_PATIENCE: Duration = Duration::from_secs(2);
+const RELEASE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// State shared by the handles of a replica.
 pub(super) struct Inner {
@@ -120,7 +120,7 @@ impl Inner {
                 sleep(RELEASE_PAUSE).await;
             }
         };
-        if timeout(RELEASE_PATIENCE, released).await.is_err() {
+        if timeout(RELEASE_TIMEOUT, released).await.is_err() {
             tracing::warn!("database still in use after shutdown");
         }
     }

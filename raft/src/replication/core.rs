@@ -122,10 +122,10 @@ impl Core {
     pub(crate) async fn wait_applied(
         &self,
         index: u64,
-        patience: Duration,
+        timeout: Duration,
     ) -> Result<(), ReadError> {
         let mut applied = self.applied.clone();
-        let reached = tokio::time::timeout(patience, applied.wait_for(|at| *at >= index)).await;
+        let reached = tokio::time::timeout(timeout, applied.wait_for(|at| *at >= index)).await;
         match reached {
             Ok(Ok(_)) => Ok(()),
             Ok(Err(_)) => Err(ReadError::Stopped),
@@ -137,12 +137,12 @@ impl Core {
     }
 
     /// Waits for another leader than `than`, but only briefly: the known leader may be outdated.
-    pub(crate) async fn await_other_leader(&self, than: Option<u64>, patience: Duration) {
-        let patience = patience.min(self.timing.retry());
-        let until = tokio::time::Instant::now() + patience;
+    pub(crate) async fn await_other_leader(&self, than: Option<u64>, timeout: Duration) {
+        let timeout = timeout.min(self.timing.retry());
+        let until = tokio::time::Instant::now() + timeout;
         let other =
             |now: &ServerMetrics| now.current_leader.is_some() && now.current_leader != than;
-        if self.wait_server(other, patience).await.is_none() {
+        if self.wait_server(other, timeout).await.is_none() {
             // `wait_server` returns at once when consensus has ended; a caller that retries in a
             // loop must still pause.
             let rest = tokio::time::sleep_until(until);
@@ -178,7 +178,7 @@ impl Core {
     pub(crate) async fn wait_server(
         &self,
         wanted: impl Fn(&ServerMetrics) -> bool,
-        patience: Duration,
+        timeout: Duration,
     ) -> Option<ServerMetrics> {
         let mut server = self.raft.server_metrics();
         let waiting = async {
@@ -190,7 +190,7 @@ impl Core {
                 server.changed().await.ok()?;
             }
         };
-        tokio::time::timeout(patience, waiting).await.ok().flatten()
+        tokio::time::timeout(timeout, waiting).await.ok().flatten()
     }
 
     /// Returns the time since the last proof of a working leader.

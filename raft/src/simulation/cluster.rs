@@ -272,7 +272,7 @@ impl Cluster {
     /// Returns the running replicas whose disk has lost power.
     pub(super) fn powerless(&self) -> Vec<u64> {
         let running = self.all_running();
-        let powerless = running.iter().filter(|one| one.disk.is_powerless());
+        let powerless = running.iter().filter(|one| one.disk.has_lost_power());
         powerless.map(|one| one.replica.id().0).collect()
     }
 
@@ -282,7 +282,7 @@ impl Cluster {
             let Some(fatal) = one.replica.core().fatal.reported() else {
                 continue;
             };
-            if !one.disk.is_powerless() {
+            if !one.disk.has_lost_power() {
                 let id = one.replica.id();
                 violation(format!("no fatal: replica {id} stopped: {fatal}"));
             }

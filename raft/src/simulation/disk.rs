@@ -48,7 +48,7 @@ impl Disk {
         self.is_armed.store(true, Ordering::Relaxed);
     }
 
-    pub(super) fn is_powerless(&self) -> bool {
+    pub(super) fn has_lost_power(&self) -> bool {
         self.left.load(Ordering::Relaxed) == 0
     }
 

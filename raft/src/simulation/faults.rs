@@ -28,7 +28,7 @@ pub(super) async fn inject_faults(cluster: &Arc<Cluster>, time: Duration) -> Don
     let (votes, mut voted) = mpsc::channel(64);
     with(|world| world.voted = Some(votes));
     let until = tokio::time::Instant::now() + time;
-    leave_behind(cluster).await;
+    stop_until_purged(cluster).await;
     while tokio::time::Instant::now() < until {
         let fault = random(0..15);
         note(&[4, fault]);
@@ -55,7 +55,7 @@ pub(super) async fn inject_faults(cluster: &Arc<Cluster>, time: Duration) -> Don
                     done.rotations += u64::from(rotating.await.is_some());
                 }
             }
-            _ => leave_behind(cluster).await,
+            _ => stop_until_purged(cluster).await,
         }
         sleep(millis(0..600)).await;
     }
@@ -99,7 +99,7 @@ async fn crash(cluster: &Arc<Cluster>) {
 }
 
 /// Stops a replica until the others have purged log entries that it lacks.
-async fn leave_behind(cluster: &Arc<Cluster>) {
+async fn stop_until_purged(cluster: &Arc<Cluster>) {
     let Some(id) = choose(&cluster.ids()) else {
         return;
     };

@@ -14,7 +14,6 @@ use std::time::Duration;
 use futures::future::BoxFuture;
 use hyper_util::rt::TokioIo;
 use parking_lot::Mutex;
-use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 use tonic::codegen::http::Uri;
 use tower::service_fn;
@@ -162,9 +161,9 @@ impl Hub {
 
     /// Connects one replica to another, with the timeout of real replicas.
     async fn connect(&self, from: u64, to: u64) -> io::Result<Wire> {
-        let patience = Timing::new(*MULTIPLIERS.start()).connect();
+        let timeout = Timing::new(*MULTIPLIERS.start()).connect();
         let connecting = TcpStream::connect((host_name(to), PORT));
-        let stream = timeout(patience, connecting).await??;
+        let stream = tokio::time::timeout(timeout, connecting).await??;
         Ok(self.wire(stream, from, to))
     }
 

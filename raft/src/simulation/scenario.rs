@@ -185,7 +185,7 @@ async fn observe(seed: u64, size: u64, cluster: Arc<Cluster>) -> Report {
     let clients: Vec<_> = (0..CLIENTS)
         .map(|_| tokio::spawn(client(Arc::clone(&cluster), Arc::clone(&history))))
         .collect();
-    sleep(CALM).await;
+    sleep(FAULT_DELAY).await;
     let done = inject_faults(&cluster, FAULT_TIME).await;
     recover(&history).await;
     clients.iter().for_each(tokio::task::JoinHandle::abort);
@@ -268,7 +268,7 @@ async fn settle(cluster: &Cluster) {
 
 const CLIENTS: usize = 5;
 /// Time before the first fault.
-const CALM: Duration = Duration::from_secs(1);
+const FAULT_DELAY: Duration = Duration::from_secs(1);
 /// Time with faults.
 const FAULT_TIME: Duration = Duration::from_secs(12);
 /// Timeout for the cluster to work again.

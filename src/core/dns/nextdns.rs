@@ -116,7 +116,7 @@ mod tests {
 
     const DEVICE: &str = "device_ip=100.64.0.1&device_model=linux&device_name=Ann%27s%20laptop";
 
-    fn told(addr: &str, attributes: &[&str]) -> String {
+    fn client_view(addr: &str, attributes: &[&str]) -> String {
         let mut viewer = node(1);
         viewer.hostname = "Ann's laptop".to_owned();
         let attributes = attributes.iter().map(|name| ((*name).to_owned(), vec![]));
@@ -132,8 +132,14 @@ mod tests {
     #[test]
     fn nextdns_is_told_which_device_asks() {
         let configured = "https://dns.nextdns.io/abc";
-        assert_eq!(told(configured, &[]), format!("{configured}?{DEVICE}"));
-        assert_eq!(told(configured, &["nextdns:no-device-info"]), configured);
+        assert_eq!(
+            client_view(configured, &[]),
+            format!("{configured}?{DEVICE}")
+        );
+        assert_eq!(
+            client_view(configured, &["nextdns:no-device-info"]),
+            configured
+        );
     }
 
     #[test]
@@ -141,9 +147,12 @@ mod tests {
         for configured in ["https://dns.nextdns.io", "https://dns.nextdns.io/abc?x=1"] {
             let profile = ["nextdns:own1", "nextdns:own2"];
             let own = format!("https://dns.nextdns.io/own1?{DEVICE}");
-            assert_eq!(told(configured, &profile), own);
+            assert_eq!(client_view(configured, &profile), own);
             let alone = ["nextdns:own1", "nextdns:no-device-info"];
-            assert_eq!(told(configured, &alone), "https://dns.nextdns.io/own1");
+            assert_eq!(
+                client_view(configured, &alone),
+                "https://dns.nextdns.io/own1"
+            );
         }
     }
 
@@ -151,7 +160,7 @@ mod tests {
     fn what_the_configured_query_says_stays() {
         let configured = "https://dns.nextdns.io/abc?x=1&device_name=all";
         let expected = format!("https://dns.nextdns.io/abc?x=1&{DEVICE}");
-        assert_eq!(told(configured, &[]), expected);
+        assert_eq!(client_view(configured, &[]), expected);
     }
 
     #[test]
@@ -160,7 +169,7 @@ mod tests {
         for name in ["a/b", "a?b", "a@b", "", "a b", "é", &"a".repeat(65)] {
             let attribute = format!("nextdns:{name}");
             assert_eq!(
-                told(configured, &[&attribute]),
+                client_view(configured, &[&attribute]),
                 format!("{configured}?{DEVICE}")
             );
         }
@@ -173,7 +182,7 @@ mod tests {
             "https://dns.nextdns.io.example.com/abc",
             "https://dns.example.com/nextdns",
         ] {
-            assert_eq!(told(other, &["nextdns:own"]), other);
+            assert_eq!(client_view(other, &["nextdns:own"]), other);
         }
     }
 }

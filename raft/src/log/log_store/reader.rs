@@ -79,7 +79,7 @@ impl LogReader {
             // Purged in the meantime: openraft sends a heartbeat for an empty result, and a
             // snapshot next.
             Some(_) | None if self.is_purged(start) => Ok(Vec::new()),
-            Some(_) | None => Err(hole(start)),
+            Some(_) | None => Err(missing_entry(start)),
         }
     }
 
@@ -210,7 +210,7 @@ fn read_rows(
         let index = codec::log_index(&key)?;
         let previous = entries.last().map(|entry| entry.log_id.index());
         if previous.is_some_and(|previous| previous.checked_add(1) != Some(index)) {
-            return Err(hole(index));
+            return Err(missing_entry(index));
         }
         total = total.saturating_add(row.len());
         if total > bytes_max && !entries.is_empty() {
@@ -221,7 +221,7 @@ fn read_rows(
     Ok(entries)
 }
 
-fn hole(index: u64) -> io::Error {
+fn missing_entry(index: u64) -> io::Error {
     let message = format!("the log has a gap: an entry before or at index {index} is missing");
     io::Error::new(io::ErrorKind::InvalidData, message)
 }

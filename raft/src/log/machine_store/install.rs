@@ -62,7 +62,7 @@ fn check_and_install(
         name: file.name(),
         source,
     };
-    let file = snapshots.bring_in(file).map_err(bad_file)?;
+    let file = snapshots.import_file(file).map_err(bad_file)?;
     let meta = SnapshotReader::open(file.path())
         .and_then(SnapshotReader::verify)
         .map_err(bad_file)?

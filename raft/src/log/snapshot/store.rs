@@ -119,7 +119,7 @@ impl SnapshotStore {
     }
 
     /// Returns `file` if it is in this folder, else a copy in this folder.
-    pub(crate) fn bring_in(&self, file: &SnapshotFile) -> Result<SnapshotFile, SnapshotError> {
+    pub(crate) fn import_file(&self, file: &SnapshotFile) -> Result<SnapshotFile, SnapshotError> {
         if file.path().parent() == Some(self.dir.as_path()) {
             return Ok(file.clone());
         }

@@ -41,7 +41,7 @@ pub(super) fn next_step(own: &pb::UnjoinedReplica, answers: &[GreetingResult]) -
     if let Some(step) = known_cluster(answers) {
         return step;
     }
-    let unclear: Vec<&str> = answers.iter().filter_map(unclear).collect();
+    let unclear: Vec<&str> = answers.iter().filter_map(unclear_reason).collect();
     let others = others(own, answers);
     if let Some(other) = others.iter().find(|(other, _)| other.expect != own.expect) {
         return Step::Wait(format!(
@@ -98,7 +98,7 @@ fn known_cluster(answers: &[GreetingResult]) -> Option<Step> {
     found.map(|invitation| Step::Join(invitation.clone()))
 }
 
-fn unclear(answer: &GreetingResult) -> Option<&str> {
+fn unclear_reason(answer: &GreetingResult) -> Option<&str> {
     match answer {
         GreetingResult::Unclear(reason) => Some(reason),
         GreetingResult::Waiting(_) | GreetingResult::Invited(_) | GreetingResult::Refused(_) => {

@@ -69,7 +69,7 @@ impl JoinService {
             non_voting: request.non_voting,
             ca_sha256: sha256(authority.certificate()).to_vec().into(),
         };
-        self.try_out(&join).await?;
+        self.check_locally(&join).await?;
         let op = Some(admin::Op::UseJoinToken(join));
         let admin = Admin { op };
         let done = self.core.propose_admin(admin).await.map_err(denied)?;
@@ -121,7 +121,7 @@ impl JoinService {
 
     /// Rejects a request that the log would reject, without writing an entry: a client without a
     /// token must not be able to fill the log. Only the log checks the expiry.
-    async fn try_out(&self, join: &UseJoinToken) -> Result<(), Denied> {
+    async fn check_locally(&self, join: &UseJoinToken) -> Result<(), Denied> {
         if self.refusal(join).is_none() {
             return Ok(());
         }

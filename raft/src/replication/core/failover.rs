@@ -21,7 +21,7 @@ use crate::timing::{Timing, now};
 /// Sends heartbeats while this replica leads, and monitors the leader otherwise, until the replica
 /// stops.
 pub(crate) async fn watch_leader(core: Arc<Core>) {
-    let mut ticks = interval(core.timing.glance());
+    let mut ticks = interval(core.timing.leader_check());
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let mut backoff = Backoff::new(core.timing);
     loop {
@@ -57,8 +57,8 @@ struct Backoff {
 impl Backoff {
     fn new(timing: Timing) -> Self {
         Self {
-            next: timing.glance().saturating_mul(4),
-            longest: timing.glance().saturating_mul(80),
+            next: timing.leader_check().saturating_mul(4),
+            longest: timing.leader_check().saturating_mul(80),
             until: Instant::now(),
         }
     }
@@ -111,7 +111,9 @@ impl Core {
         let others = voters
             .iter()
             .filter(|id| **id != leader && **id != self.id());
-        let answers: FuturesUnordered<_> = others.map(|id| self.sees_gone(*id, leader)).collect();
+        let answers: FuturesUnordered<_> = others
+            .map(|id| self.confirms_stopped(*id, leader))
+            .collect();
         let missing = voters.len() / 2;
         // Does not wait for a replica that hangs.
         let confirming: Vec<u64> = answers.filter_map(ready).take(missing).collect().await;
@@ -121,7 +123,7 @@ impl Core {
     }
 
     /// Returns the last log index of `voter` if it confirms that `suspect` is not running.
-    async fn sees_gone(&self, voter: u64, suspect: u64) -> Option<u64> {
+    async fn confirms_stopped(&self, voter: u64, suspect: u64) -> Option<u64> {
         let request = IdentifyRequest {
             suspect,
             ..IdentifyRequest::default()

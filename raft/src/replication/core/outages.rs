@@ -8,7 +8,7 @@ use super::probe::ProbeResult;
 /// Duration of an outage from which it is logged; a restart takes less.
 const LOG_AFTER: Duration = Duration::from_secs(5);
 /// Interval between two lines about the same outage.
-const LOG_EVERY: Duration = Duration::from_secs(60);
+const LOG_INTERVAL: Duration = Duration::from_secs(60);
 
 /// Current outages, by replica.
 #[derive(Debug, Default)]
@@ -41,7 +41,7 @@ impl Outages {
                 None if now >= outage.since + LOG_AFTER => {
                     tracing::warn!(replica.id = id, %error, "replica unreachable");
                 }
-                Some(at) if now >= at + LOG_EVERY => {
+                Some(at) if now >= at + LOG_INTERVAL => {
                     tracing::warn!(replica.id = id, elapsed_s, %error, "replica still unreachable");
                 }
                 None | Some(_) => continue,

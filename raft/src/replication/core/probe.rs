@@ -184,23 +184,23 @@ impl Core {
         others
     }
 
-    /// Probes replicas concurrently; each has `patience` to respond.
-    pub(crate) async fn probe_all(&self, replicas: &[u64], patience: Duration) {
-        join_all(replicas.iter().map(|id| self.probe_one(*id, 0, patience))).await;
+    /// Probes replicas concurrently; each has `timeout` to respond.
+    pub(crate) async fn probe_all(&self, replicas: &[u64], timeout: Duration) {
+        join_all(replicas.iter().map(|id| self.probe_one(*id, 0, timeout))).await;
     }
 
-    async fn probe_one(&self, replica: u64, digest_index: u64, patience: Duration) -> ProbeResult {
+    async fn probe_one(&self, replica: u64, digest_index: u64, timeout: Duration) -> ProbeResult {
         let ask = async || {
             let request = IdentifyRequest {
                 digest_index,
                 ..IdentifyRequest::default()
             };
             let asked = now();
-            let reply = self.lanes.identify(replica, patience, request).await?;
+            let reply = self.lanes.identify(replica, timeout, request).await?;
             let round_trip = now().saturating_duration_since(asked);
             // If this process was frozen meanwhile, the time of the reading is unknown.
-            match round_trip > patience {
-                true => Err(CallError::TimedOut { patience }),
+            match round_trip > timeout {
+                true => Err(CallError::TimedOut { timeout }),
                 false => Ok((reply, round_trip)),
             }
         };

@@ -11,7 +11,7 @@ use hydrascale_proto::raft::v1::{
 };
 use openraft::errors::{ClientWriteError, RaftError};
 use prost::Message;
-use tokio::time::{Instant, timeout, timeout_at};
+use tokio::time::{Instant, timeout_at};
 
 use super::Core;
 use crate::error::{AdminError, ProposeError};
@@ -85,8 +85,8 @@ impl Core {
         };
         let mut attempts = Attempts::default();
         loop {
-            let patience = deadline.saturating_duration_since(Instant::now());
-            if patience.is_zero() {
+            let timeout = deadline.saturating_duration_since(Instant::now());
+            if timeout.is_zero() {
                 return Err(attempts.give_up());
             }
             if self.stopping.is_cancelled() {
@@ -99,14 +99,14 @@ impl Core {
             }
             proposal.lowest_unacked = ticket.lowest_unacked();
             let target = attempts.hint.take().or_else(|| self.leader());
-            let appended = self.attempt(target, proposal.clone(), traceparent, patience);
+            let appended = self.attempt(target, proposal.clone(), traceparent, timeout);
             if let Some(proposed) = attempts.record(target, appended.await)? {
                 return self.applied_here(proposed, deadline).await;
             }
             self.counters.proposal_retries.add_one();
             if attempts.hint.is_none() {
-                let patience = deadline.saturating_duration_since(Instant::now());
-                self.await_other_leader(target, patience).await;
+                let timeout = deadline.saturating_duration_since(Instant::now());
+                self.await_other_leader(target, timeout).await;
             }
         }
     }
@@ -126,14 +126,14 @@ impl Core {
         target: Option<u64>,
         proposal: Proposal,
         traceparent: &str,
-        patience: Duration,
+        timeout: Duration,
     ) -> Appended {
         match target {
             None => Appended::NotTaken("no leader is known".to_owned()),
-            Some(target) if target == self.id() => self.append_here(proposal, patience).await,
+            Some(target) if target == self.id() => self.append_here(proposal, timeout).await,
             Some(target) => tokio::select! {
                 biased;
-                appended = self.forward(target, proposal, traceparent, patience) => appended,
+                appended = self.forward(target, proposal, traceparent, timeout) => appended,
                 () = self.leader_replaced(target) => {
                     Appended::Unknown("the leader changed during the request".to_owned())
                 }
@@ -143,7 +143,7 @@ impl Core {
 
     /// Appends a command if this replica leads, and waits until this replica has applied it. The
     /// leader stamps the command with the cluster time.
-    pub(crate) async fn append_here(&self, mut proposal: Proposal, patience: Duration) -> Appended {
+    pub(crate) async fn append_here(&self, mut proposal: Proposal, timeout: Duration) -> Appended {
         let known = match &proposal.body {
             Some(Body::Command(_)) => true,
             // An operation of a newer version decodes to `None`, and every replica would halt on
@@ -171,8 +171,8 @@ impl Core {
         };
         (proposal.stamped_ms, proposal.time_epoch) = (stamp.ms, stamp.epoch);
         let writing = self.raft.client_write(Command(proposal));
-        let Ok(written) = timeout(patience, writing).await else {
-            return Appended::Unknown(format!("not committed within {patience:?}"));
+        let Ok(written) = tokio::time::timeout(timeout, writing).await else {
+            return Appended::Unknown(format!("not committed within {timeout:?}"));
         };
         match written {
             Ok(written) => match written.data {
@@ -204,12 +204,12 @@ impl Core {
         target: u64,
         proposal: Proposal,
         traceparent: &str,
-        patience: Duration,
+        timeout: Duration,
     ) -> Appended {
         self.counters.forwards_sent.add_one();
         let message = ForwardRequest {
             proposal: Some(proposal),
-            deadline_ms: u32::try_from(patience.as_millis()).unwrap_or(u32::MAX),
+            deadline_ms: u32::try_from(timeout.as_millis()).unwrap_or(u32::MAX),
             traceparent: traceparent.to_owned(),
         };
         let reply = self
@@ -217,14 +217,14 @@ impl Core {
             .call(
                 target,
                 Lane::Log,
-                patience,
+                timeout,
                 message,
                 |mut client, request| async move { client.forward(request).await },
             )
             .await;
         match reply {
             Ok(reply) => self.read_reply(reply),
-            Err(error) if error.is_not_taken() => Appended::NotTaken(error.to_string()),
+            Err(error) if error.is_unprocessed() => Appended::NotTaken(error.to_string()),
             Err(error) => Appended::Unknown(error.to_string()),
         }
     }
@@ -254,8 +254,8 @@ impl Core {
         proposed: Proposed,
         deadline: Instant,
     ) -> Result<Proposed, ProposeError> {
-        let patience = deadline.saturating_duration_since(Instant::now());
-        match self.wait_applied(proposed.index, patience).await {
+        let timeout = deadline.saturating_duration_since(Instant::now());
+        match self.wait_applied(proposed.index, timeout).await {
             Ok(()) => Ok(proposed),
             Err(behind) => Err(ProposeError::Unknown {
                 reason: format!("it is committed at index {}, but {behind}", proposed.index),

@@ -8,7 +8,7 @@ use hydrascale_proto::raft::v1::{ReadIndexRequest, read_index_reply};
 use openraft::ReadPolicy;
 use openraft::errors::{LinearizableReadError, RaftError};
 use tokio::sync::{mpsc, oneshot};
-use tokio::time::{Instant, timeout, timeout_at};
+use tokio::time::{Instant, timeout_at};
 
 use super::Core;
 use crate::ReadError;
@@ -82,12 +82,12 @@ impl Core {
     }
 
     /// Confirms this replica's leadership with a quorum.
-    pub(crate) async fn read_index_here(&self, patience: Duration) -> ReadIndexResult {
+    pub(crate) async fn read_index_here(&self, timeout: Duration) -> ReadIndexResult {
         if is_planted(Bug::StaleLease) && self.leader() == Some(self.id()) {
             return ReadIndexResult::Index(*self.applied.borrow());
         }
         let confirming = self.raft.get_read_linearizer(ReadPolicy::ReadIndex);
-        match timeout(patience, confirming).await {
+        match tokio::time::timeout(timeout, confirming).await {
             Ok(Ok(confirmed)) => ReadIndexResult::Index(confirmed.read_log_id().index()),
             Ok(Err(RaftError::APIError(LinearizableReadError::ForwardToLeader(forward)))) => {
                 ReadIndexResult::NotLeader {
@@ -98,33 +98,33 @@ impl Core {
                 ReadIndexResult::Unavailable(missing.to_string())
             }
             Ok(Err(RaftError::Fatal(fatal))) => ReadIndexResult::Unavailable(fatal.to_string()),
-            Err(_) => ReadIndexResult::Unavailable(format!("no quorum within {patience:?}")),
+            Err(_) => ReadIndexResult::Unavailable(format!("no quorum within {timeout:?}")),
         }
     }
 
     async fn confirm(&self) -> ReadIndexResult {
         self.counters.read_rounds.add_one();
-        let patience = self.timing.election().saturating_mul(2);
+        let timeout = self.timing.election().saturating_mul(2);
         match self.leader() {
             None => ReadIndexResult::Unavailable("no leader is known".to_owned()),
-            Some(leader) if leader == self.id() => self.read_index_here(patience).await,
+            Some(leader) if leader == self.id() => self.read_index_here(timeout).await,
             Some(leader) => tokio::select! {
                 biased;
-                answered = self.ask_leader(leader, patience) => answered,
+                answered = self.ask_leader(leader, timeout) => answered,
                 () = self.leader_replaced(leader) => ReadIndexResult::NotLeader { leader: None },
             },
         }
     }
 
-    async fn ask_leader(&self, leader: u64, patience: Duration) -> ReadIndexResult {
-        let deadline_ms = u32::try_from(patience.as_millis()).unwrap_or(u32::MAX);
+    async fn ask_leader(&self, leader: u64, timeout: Duration) -> ReadIndexResult {
+        let deadline_ms = u32::try_from(timeout.as_millis()).unwrap_or(u32::MAX);
         let message = ReadIndexRequest { deadline_ms };
         let reply = self
             .lanes
             .call(
                 leader,
                 Lane::Control,
-                patience,
+                timeout,
                 message,
                 |mut client, request| async move { client.read_index(request).await },
             )

@@ -164,8 +164,8 @@ impl RaftNetworkV2<C> for PeerNetwork {
         cancel: impl Future<Output = ReplicationClosed> + Send + 'static,
         option: RPCOption,
     ) -> Result<SnapshotResponse<C>, StreamingError<C>> {
-        let (file, patience) = (&snapshot.snapshot, option.soft_ttl());
-        let sending = snapshot::send(self.lanes(), self.target, vote, file, patience);
+        let (file, timeout) = (&snapshot.snapshot, option.soft_ttl());
+        let sending = snapshot::send(self.lanes(), self.target, vote, file, timeout);
         let sent = tokio::select! {
             biased;
             closed = cancel => return Err(closed.into()),
@@ -212,9 +212,9 @@ impl PeerNetwork {
     where
         F: Future<Output = Result<Response<R>, Status>>,
     {
-        let patience = option.hard_ttl();
+        let timeout = option.hard_ttl();
         self.lanes()
-            .call(self.target, Lane::Control, patience, message, method)
+            .call(self.target, Lane::Control, timeout, message, method)
             .await
             .map_err(|error| self.rpc_error(&error, kind))
     }
@@ -223,11 +223,11 @@ impl PeerNetwork {
     /// not if it is only slow.
     fn rpc_error(&self, error: &CallError, action: RPCTypes) -> RPCError<C> {
         match error {
-            CallError::TimedOut { patience } => RPCError::Timeout(Timeout {
+            CallError::TimedOut { timeout } => RPCError::Timeout(Timeout {
                 action,
                 id: self.lanes().own_id(),
                 target: self.target,
-                timeout: *patience,
+                timeout: *timeout,
             }),
             CallError::Busy { .. } => RPCError::Network(NetworkError::new(error)),
             CallError::NotConnected { .. }

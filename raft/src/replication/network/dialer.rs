@@ -10,7 +10,6 @@ use parking_lot::Mutex;
 use rustls::ClientConfig;
 use rustls_pki_types::ServerName;
 use tokio::net::TcpStream;
-use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 
@@ -25,7 +24,7 @@ pub(crate) struct Dialer {
     tls: Tls,
     addresses: AddressBook,
     overrides: DialOverrides,
-    patience: Duration,
+    timeout: Duration,
     /// Time of the last warning about an unexpected certificate, by replica.
     logged_at: Arc<Mutex<BTreeMap<u64, Instant>>>,
 }
@@ -42,20 +41,20 @@ impl fmt::Debug for Dialer {
 pub(crate) type PeerStream = TokioIo<TlsStream<TcpStream>>;
 
 impl Dialer {
-    /// Creates a dialer for the replica `own`; TCP and TLS together may take `patience`.
+    /// Creates a dialer for the replica `own`; TCP and TLS together may take `timeout`.
     pub(crate) fn new(
         own: PeerName,
         tls: Tls,
         addresses: AddressBook,
         overrides: DialOverrides,
-        patience: Duration,
+        timeout: Duration,
     ) -> Self {
         Self {
             own,
             tls,
             addresses,
             overrides,
-            patience,
+            timeout,
             logged_at: Arc::default(),
         }
     }
@@ -72,9 +71,9 @@ impl Dialer {
             .address(target)
             .ok_or(DialError::NoAddress { target })?;
         let name = PeerName::new(self.own.cluster_id.clone(), target).to_string();
-        let connected = connect(&addr, &name, self.tls.client(), self.patience).await;
+        let connected = connect(&addr, &name, self.tls.client(), self.timeout).await;
         match &connected {
-            Err(error @ DialError::Stranger { .. }) if self.is_news(target) => {
+            Err(error @ DialError::Stranger { .. }) if self.should_warn(target) => {
                 tracing::warn!(replica.id = target, %error, "unexpected certificate at the address \
                     of a replica");
             }
@@ -85,14 +84,14 @@ impl Dialer {
 
     /// Returns true if there was no warning about an unexpected certificate of this replica for a
     /// while.
-    fn is_news(&self, target: u64) -> bool {
+    fn should_warn(&self, target: u64) -> bool {
         let mut logged_at = self.logged_at.lock();
         let last = logged_at.insert(target, Instant::now());
-        let is_news = last.is_none_or(|at| at.elapsed() >= TELL_EVERY);
-        if let Some(last) = last.filter(|_| !is_news) {
+        let should_warn = last.is_none_or(|at| at.elapsed() >= WARNING_INTERVAL);
+        if let Some(last) = last.filter(|_| !should_warn) {
             logged_at.insert(target, last);
         }
-        is_news
+        should_warn
     }
 
     /// Returns true if the host of replica `target` refuses connections to its port. A timeout does
@@ -101,7 +100,7 @@ impl Dialer {
         let Some(addr) = self.address(target) else {
             return false;
         };
-        let connected = timeout(self.patience, TcpStream::connect(addr)).await;
+        let connected = tokio::time::timeout(self.timeout, TcpStream::connect(addr)).await;
         connected.is_ok_and(|tcp| {
             tcp.is_err_and(|error| error.kind() == io::ErrorKind::ConnectionRefused)
         })
@@ -122,7 +121,7 @@ pub(crate) async fn connect(
     addr: &str,
     name: &str,
     tls: Arc<ClientConfig>,
-    patience: Duration,
+    timeout: Duration,
 ) -> Result<PeerStream, DialError> {
     let server_name = ServerName::try_from(name.to_owned()).map_err(|_| DialError::Name {
         name: name.to_owned(),
@@ -142,11 +141,11 @@ pub(crate) async fn connect(
         let stream = TlsConnector::from(tls).connect(server_name, tcp).await;
         stream.map_err(|source| refused_handshake(addr, source))
     };
-    match timeout(patience, connecting).await {
+    match tokio::time::timeout(timeout, connecting).await {
         Ok(connected) => connected.map(TokioIo::new),
         Err(_) => Err(DialError::TimedOut {
             addr: addr.to_owned(),
-            patience,
+            timeout,
         }),
     }
 }
@@ -211,14 +210,14 @@ pub(crate) enum DialError {
         source: io::Error,
     },
     /// The connection was not established in time.
-    #[error("{addr} did not respond within {patience:?}")]
+    #[error("{addr} did not respond within {timeout:?}")]
     TimedOut {
         /// Address, `host:port`.
         addr: String,
         /// Timeout.
-        patience: Duration,
+        timeout: Duration,
     },
 }
 
 /// Interval between warnings about one replica; replicas dial several times per second.
-const TELL_EVERY: Duration = Duration::from_secs(60);
+const WARNING_INTERVAL: Duration = Duration::from_secs(60);

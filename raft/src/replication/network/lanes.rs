@@ -12,7 +12,6 @@ use hydrascale_proto::raft::v1::{IdentifyReply, IdentifyRequest};
 use hydrascale_rpc::peer_client::PeerClient;
 use hyper::rt;
 use parking_lot::Mutex;
-use tokio::time::timeout;
 use tonic::body::Body;
 use tonic::codegen::{StdError, http};
 use tonic::transport::{Endpoint, Uri};
@@ -161,7 +160,7 @@ impl Lanes {
         request
     }
 
-    /// Calls `target` on a lane and waits at most `patience` for the response.
+    /// Calls `target` on a lane and waits at most `timeout` for the response.
     ///
     /// # Errors
     /// See [`CallError`].
@@ -169,7 +168,7 @@ impl Lanes {
         &self,
         target: u64,
         lane: Lane,
-        patience: Duration,
+        timeout: Duration,
         message: Q,
         method: impl FnOnce(PeerClient<PeerChannel>, Request<Q>) -> F,
     ) -> Result<R, CallError>
@@ -177,11 +176,11 @@ impl Lanes {
         F: Future<Output = Result<Response<R>, Status>>,
     {
         let mut request = self.request(target, message);
-        request.set_timeout(patience);
-        match timeout(patience, method(self.client(target, lane), request)).await {
+        request.set_timeout(timeout);
+        match tokio::time::timeout(timeout, method(self.client(target, lane), request)).await {
             Ok(Ok(response)) => self.answer(target, response),
             Ok(Err(status)) => Err(self.classify_error(target, &status)),
-            Err(_) => Err(CallError::TimedOut { patience }),
+            Err(_) => Err(CallError::TimedOut { timeout }),
         }
     }
 
@@ -192,13 +191,13 @@ impl Lanes {
     pub(crate) async fn identify(
         &self,
         target: u64,
-        patience: Duration,
+        timeout: Duration,
         request: IdentifyRequest,
     ) -> Result<IdentifyReply, CallError> {
         let method = |mut client: PeerClient<PeerChannel>, request| async move {
             client.identify(request).await
         };
-        self.call(target, Lane::Control, patience, request, method)
+        self.call(target, Lane::Control, timeout, request, method)
             .await
     }
 
@@ -249,16 +248,16 @@ impl Lanes {
     /// Opens new connections with the current certificate for future calls; calls in progress end
     /// on the old connections. Replaces the connections of one replica at a time, and only after a
     /// successful call on the new ones, so that no call waits for a handshake.
-    pub(crate) async fn redial(&self, patience: Duration) {
+    pub(crate) async fn redial(&self, timeout: Duration) {
         let targets: Vec<u64> = self.0.channels.lock().keys().copied().collect();
         for target in targets {
             let lanes = self.lanes_to(target);
             for channel in [&lanes.control, &lanes.log] {
                 let mut request = self.request(target, IdentifyRequest::default());
-                request.set_timeout(patience);
+                request.set_timeout(timeout);
                 // A replica that does not respond is dialled at the next call.
                 let mut client = PeerClient::new(channel.clone());
-                let _ = timeout(patience, client.identify(request)).await;
+                let _ = tokio::time::timeout(timeout, client.identify(request)).await;
             }
             if let Some(before) = self.0.channels.lock().get_mut(&target) {
                 *before = lanes;
@@ -359,10 +358,10 @@ pub(crate) enum CallError {
         reason: String,
     },
     /// No response in time: the message may have been processed.
-    #[error("no response within {patience:?}")]
+    #[error("no response within {timeout:?}")]
     TimedOut {
         /// Timeout.
-        patience: Duration,
+        timeout: Duration,
     },
     /// The connection or the receiver failed: the message may have been processed.
     #[error("failed: {reason}")]
@@ -374,7 +373,7 @@ pub(crate) enum CallError {
 
 impl CallError {
     /// Returns true if the receiver certainly did not process the message.
-    pub(crate) fn is_not_taken(&self) -> bool {
+    pub(crate) fn is_unprocessed(&self) -> bool {
         match self {
             Self::NotConnected { .. } | Self::Refused { .. } | Self::Busy { .. } => true,
             Self::TimedOut { .. } | Self::Failed { .. } => false,

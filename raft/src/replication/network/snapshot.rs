@@ -10,7 +10,7 @@ use std::time::Duration;
 use futures::{Stream, StreamExt, stream};
 use hydrascale_proto::raft::v1 as pb;
 use parking_lot::Mutex;
-use tokio::time::{Instant, timeout, timeout_at};
+use tokio::time::{Instant, timeout_at};
 use tonic::{Request, Status, Streaming};
 
 use super::SNAPSHOT_CHUNK_BYTES;
@@ -24,7 +24,7 @@ use crate::log::snapshot::{SnapshotError, SnapshotFile, SnapshotStore};
 /// Minimum speed of installing a snapshot; a slower replica is considered hung.
 const INSTALL_BYTES_PER_SECOND: u64 = 1 << 20;
 
-/// Sends a snapshot on the bulk lane and waits until it is installed or rejected. `patience` limits
+/// Sends a snapshot on the bulk lane and waits until it is installed or rejected. `timeout` limits
 /// the time to send each chunk, not the whole transfer, which depends on the size.
 ///
 /// HTTP/2 flow control provides backpressure; dropping the call cancels the transfer.
@@ -33,7 +33,7 @@ pub(super) async fn send(
     target: u64,
     vote: Vote,
     snapshot: &SnapshotFile,
-    patience: Duration,
+    timeout: Duration,
 ) -> Result<pb::SnapshotReply, CallError> {
     let unreadable = |error: io::Error| CallError::Failed {
         reason: format!("cannot read snapshot {}: {error}", snapshot.name()),
@@ -57,7 +57,7 @@ pub(super) async fn send(
     let first = pb::SnapshotChunk {
         part: Some(pb::snapshot_chunk::Part::Offer(offer)),
     };
-    let progress = Arc::new(Progress::new(size_bytes, patience));
+    let progress = Arc::new(Progress::new(size_bytes, timeout));
     let chunks = stream::iter([first]).chain(chunks(file, Arc::clone(&progress)));
     let request: Request<_> = lanes.request(target, chunks);
     let mut client = lanes.client(target, Lane::Bulk);
@@ -71,28 +71,28 @@ pub(super) async fn send(
 #[derive(Debug)]
 struct Progress {
     size_bytes: u64,
-    patience: Duration,
+    timeout: Duration,
     deadline: Mutex<Instant>,
 }
 
 impl Progress {
-    fn new(size_bytes: u64, patience: Duration) -> Self {
+    fn new(size_bytes: u64, timeout: Duration) -> Self {
         Self {
             size_bytes,
-            patience,
-            deadline: Mutex::new(Instant::now() + patience),
+            timeout,
+            deadline: Mutex::new(Instant::now() + timeout),
         }
     }
 
     /// Extends the deadline after a chunk was sent.
     fn moved(&self) {
-        *self.deadline.lock() = Instant::now() + self.patience;
+        *self.deadline.lock() = Instant::now() + self.timeout;
     }
 
     /// Extends the deadline after the last chunk: the receiver now installs the snapshot.
     fn sent(&self) {
         let installing = Duration::from_secs(self.size_bytes / INSTALL_BYTES_PER_SECOND);
-        *self.deadline.lock() = Instant::now() + self.patience + installing;
+        *self.deadline.lock() = Instant::now() + self.timeout + installing;
     }
 
     /// Waits for the response until a deadline passes.
@@ -104,8 +104,8 @@ impl Progress {
                 return Ok(answer);
             }
             if *self.deadline.lock() <= Instant::now() {
-                let patience = self.patience;
-                return Err(CallError::TimedOut { patience });
+                let timeout = self.timeout;
+                return Err(CallError::TimedOut { timeout });
             }
         }
     }
@@ -139,7 +139,7 @@ fn chunks(file: File, progress: Arc<Progress>) -> impl Stream<Item = pb::Snapsho
     )
 }
 
-/// Receives a snapshot into a verified, durable file. `patience` limits the wait for each chunk.
+/// Receives a snapshot into a verified, durable file. `timeout` limits the wait for each chunk.
 ///
 /// # Errors
 /// INVALID_ARGUMENT for an invalid stream, ABORTED for one that ends early, INTERNAL when the disk
@@ -147,9 +147,9 @@ fn chunks(file: File, progress: Arc<Progress>) -> impl Stream<Item = pb::Snapsho
 pub(crate) async fn receive(
     snapshots: &Arc<SnapshotStore>,
     mut stream: Streaming<pb::SnapshotChunk>,
-    patience: Duration,
+    timeout: Duration,
 ) -> Result<(Vote, SnapshotFile), Status> {
-    let Some(pb::snapshot_chunk::Part::Offer(offer)) = next(&mut stream, patience).await? else {
+    let Some(pb::snapshot_chunk::Part::Offer(offer)) = next(&mut stream, timeout).await? else {
         return Err(Status::invalid_argument(
             "a snapshot stream must start with its offer",
         ));
@@ -160,7 +160,7 @@ pub(crate) async fn receive(
     let mut receiver = on_disk(move || store.receive()).await?;
     let mut left = size;
     while left > 0 {
-        let Some(pb::snapshot_chunk::Part::Data(chunk)) = next(&mut stream, patience).await? else {
+        let Some(pb::snapshot_chunk::Part::Data(chunk)) = next(&mut stream, timeout).await? else {
             return Err(Status::aborted("the snapshot stream ended early"));
         };
         let length = u64::try_from(chunk.len()).unwrap_or(u64::MAX);
@@ -180,9 +180,9 @@ pub(crate) async fn receive(
 
 async fn next(
     stream: &mut Streaming<pb::SnapshotChunk>,
-    patience: Duration,
+    timeout: Duration,
 ) -> Result<Option<pb::snapshot_chunk::Part>, Status> {
-    match timeout(patience, stream.message()).await {
+    match tokio::time::timeout(timeout, stream.message()).await {
         Ok(chunk) => Ok(chunk?.and_then(|chunk| chunk.part)),
         Err(_) => Err(Status::aborted(
             "the next chunk of the snapshot did not arrive in time",
@@ -205,12 +205,12 @@ mod tests {
 
     use super::*;
 
-    const PATIENCE: Duration = Duration::from_secs(45);
+    const TIMEOUT: Duration = Duration::from_secs(45);
 
     #[tokio::test(start_paused = true)]
     async fn a_large_snapshot_is_not_cancelled_while_it_makes_progress() {
         let size = 300 << 20;
-        let progress = Progress::new(size, PATIENCE);
+        let progress = Progress::new(size, TIMEOUT);
         let slow = async {
             for _ in 0..size / SNAPSHOT_CHUNK_BYTES as u64 {
                 sleep(Duration::from_secs(1)).await;
@@ -224,18 +224,18 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_snapshot_that_makes_no_progress_is_cancelled() {
-        let progress = Progress::new(1, PATIENCE);
+        let progress = Progress::new(1, TIMEOUT);
         let began = Instant::now();
         let stuck = async {
-            sleep(PATIENCE / 2).await;
+            sleep(TIMEOUT / 2).await;
             progress.moved();
-            sleep(PATIENCE * 100).await;
+            sleep(TIMEOUT * 100).await;
         };
         let given_up = progress.watch(stuck).await;
         assert!(
             matches!(given_up, Err(CallError::TimedOut { .. })),
             "{given_up:?}"
         );
-        assert_eq!(began.elapsed(), PATIENCE * 3 / 2);
+        assert_eq!(began.elapsed(), TIMEOUT * 3 / 2);
     }
 }

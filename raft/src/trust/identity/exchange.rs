@@ -58,7 +58,7 @@ impl Folder {
     ///
     /// # Errors
     /// A file or folder cannot be moved.
-    pub(crate) fn give_up_identity(&self, new: &Self, kept: &Path) -> io::Result<()> {
+    pub(crate) fn move_identity(&self, new: &Self, kept: &Path) -> io::Result<()> {
         // Remove the mark of a restore first: another restore could otherwise empty the folder
         // while it has no identity.
         self.remove_restore_mark()?;
@@ -75,7 +75,7 @@ impl Folder {
     /// # Errors
     /// A file or folder cannot be moved.
     pub(crate) fn exchange(&self, new: &Self, kept: &Path) -> io::Result<()> {
-        self.give_up_identity(new, kept)?;
+        self.move_identity(new, kept)?;
         for part in PARTS {
             self.move_away(new, kept, part)?;
         }

@@ -24,10 +24,10 @@ impl Txn<'_> {
                 event.actor = actor.to_owned();
             }
             // An import announces the key expiries of the past, too.
-            let is_news = |since| event.expires_at_ms.is_none_or(|at| at >= since);
+            let expires_after = |since| event.expires_at_ms.is_none_or(|at| at >= since);
             let webhooks = self.state.webhooks.iter();
             let ids: Vec<u64> = webhooks
-                .filter(|it| is_subscribed(it, event.kind()) && is_news(it.created_at_ms))
+                .filter(|it| is_subscribed(it, event.kind()) && expires_after(it.created_at_ms))
                 .map(|it| it.id)
                 .collect();
             self.enqueue(&event, &ids);

@@ -114,7 +114,7 @@ impl Txn<'_> {
 
     fn import_node(&mut self, mut node: Node) -> OpResult {
         self.check_imported_node(&node)?;
-        node.approved_routes = routes::normal(node.approved_routes)?;
+        node.approved_routes = routes::normalize(node.approved_routes)?;
         if let Some(old) = self.state.node(node.id) {
             if (old.machine_key, old.created_at) != (node.machine_key, node.created_at) {
                 return Err(taken(reason::import_id_taken()));

@@ -186,7 +186,7 @@ mod tests {
     use crate::state::testing::{World, done_id, refusal, replica};
     use crate::types::NodeId;
 
-    fn wanting(id: u64, wanted_region_id: u32) -> ReplicaUp {
+    fn replica_with_region(id: u64, wanted_region_id: u32) -> ReplicaUp {
         let mut up = replica(id, 1);
         up.relay.as_mut().unwrap().wanted_region_id = wanted_region_id;
         up
@@ -200,16 +200,16 @@ mod tests {
     #[test]
     fn regions_are_the_lowest_free_or_the_wanted_ones() {
         let mut world = World::new();
-        assert_eq!(done_id(&world.ok(wanting(1, 0))), 900);
-        assert_eq!(done_id(&world.ok(wanting(2, 999))), 999);
+        assert_eq!(done_id(&world.ok(replica_with_region(1, 0))), 900);
+        assert_eq!(done_id(&world.ok(replica_with_region(2, 999))), 999);
         assert_eq!(
-            done_id(&world.ok(wanting(3, 999))),
+            done_id(&world.ok(replica_with_region(3, 999))),
             901,
             "the wanted one is taken"
         );
-        assert_eq!(done_id(&world.ok(wanting(4, 77))), 77);
+        assert_eq!(done_id(&world.ok(replica_with_region(4, 77))), 77);
         assert_eq!(
-            refusal(&world.apply(wanting(5, 65_536))).0,
+            refusal(&world.apply(replica_with_region(5, 65_536))).0,
             RefusalCode::Invalid
         );
     }
@@ -217,10 +217,10 @@ mod tests {
     #[test]
     fn a_region_is_kept_for_good() {
         let mut world = World::new();
-        world.ok(wanting(1, 0));
+        world.ok(replica_with_region(1, 0));
         world.ok(ReplicaUp {
             incarnation: 2,
-            ..wanting(1, 950)
+            ..replica_with_region(1, 950)
         });
         assert_eq!(region(&world, 1), Some(900));
         world.ok(ReplicaUp {
@@ -230,7 +230,7 @@ mod tests {
         });
         assert_eq!(region(&world, 1), Some(900));
         world.remove_replica(1);
-        assert_eq!(done_id(&world.ok(wanting(2, 900))), 901);
+        assert_eq!(done_id(&world.ok(replica_with_region(2, 900))), 901);
     }
 
     #[test]

@@ -21,7 +21,7 @@ impl Txn<'_> {
             routes.extend(exits);
         }
         self.put_node(Node {
-            approved_routes: normal(routes)?,
+            approved_routes: normalize(routes)?,
             routes_set_under: self.state.current_policy_version(),
             ..node
         });
@@ -54,7 +54,7 @@ impl Txn<'_> {
             routes.extend(&node.approved_routes);
         }
         self.put_node(Node {
-            approved_routes: normal(routes)?,
+            approved_routes: normalize(routes)?,
             ..node
         });
         Ok(done(op.node_id))
@@ -62,7 +62,7 @@ impl Txn<'_> {
 }
 
 /// Sorts the routes, removes duplicates and checks their number.
-pub(super) fn normal(mut routes: Vec<IpNet>) -> Result<Vec<IpNet>, Refusal> {
+pub(super) fn normalize(mut routes: Vec<IpNet>) -> Result<Vec<IpNet>, Refusal> {
     routes.sort();
     routes.dedup();
     check_count(routes.len())?;

@@ -13,7 +13,6 @@ use openraft::base::BoxStream;
 use openraft::errors::RPCError;
 use openraft::raft::{AppendEntriesRequest, StreamAppendResult};
 use parking_lot::Mutex;
-use tokio::time::timeout;
 use tonic::Streaming;
 
 use super::stall::StallDetector;
@@ -37,7 +36,7 @@ impl PeerNetwork {
         let Some(first) = input.next().await else {
             return Ok(Box::pin(stream::empty()));
         };
-        let patience = self.factory.timing.append_answer();
+        let timeout = self.factory.timing.append_answer();
         let pending = Arc::new(PendingRequests::default());
         let sent = Arc::clone(&pending);
         let stalled = Arc::new(AtomicBool::new(false));
@@ -55,7 +54,7 @@ impl PeerNetwork {
             });
         let request = self.lanes().request(self.target, outbound);
         let mut client = self.lanes().client(self.target, Lane::Log);
-        let opened = timeout(patience, client.append(request)).await;
+        let opened = tokio::time::timeout(timeout, client.append(request)).await;
         let response = match opened {
             Ok(Ok(response)) => response,
             Ok(Err(status)) => {
@@ -63,7 +62,7 @@ impl PeerNetwork {
                 return Err(self.rpc_error(&error, RPCTypes::AppendEntries));
             }
             Err(_) => {
-                let error = CallError::TimedOut { patience };
+                let error = CallError::TimedOut { timeout };
                 return Err(self.rpc_error(&error, RPCTypes::AppendEntries));
             }
         };
@@ -75,7 +74,7 @@ impl PeerNetwork {
             start,
             pending,
             stalled,
-            patience,
+            timeout,
             ended: false,
         };
         Ok(Box::pin(stream::unfold(answers, AppendResponses::next)))
@@ -104,7 +103,7 @@ impl PendingRequests {
 }
 
 /// Responses of an append stream. A stream without open requests may be idle for any time; an open
-/// request must get a response within `patience`.
+/// request must get a response within `timeout`.
 struct AppendResponses<'s> {
     network: &'s mut PeerNetwork,
     replies: Streaming<pb::AppendReply>,
@@ -113,7 +112,7 @@ struct AppendResponses<'s> {
     pending: Arc<PendingRequests>,
     /// True if the requests were ended because the stream made no progress.
     stalled: Arc<AtomicBool>,
-    patience: Duration,
+    timeout: Duration,
     ended: bool,
 }
 
@@ -139,9 +138,9 @@ impl AppendResponses<'_> {
 
     async fn receive(&mut self) -> Result<Option<pb::AppendReply>, CallError> {
         loop {
-            let rest = self.patience.saturating_sub(self.pending.longest());
+            let rest = self.timeout.saturating_sub(self.pending.longest());
             let lanes = self.network.lanes();
-            match timeout(rest, self.replies.message()).await {
+            match tokio::time::timeout(rest, self.replies.message()).await {
                 // A later start of the replica may have been seen since the stream was opened.
                 Ok(Ok(reply)) => {
                     self.start.synced = reply.as_ref().map_or(0, |reply| reply.synced);
@@ -149,9 +148,9 @@ impl AppendResponses<'_> {
                     return Ok(reply);
                 }
                 Ok(Err(status)) => return Err(lanes.classify_error(self.network.target, &status)),
-                Err(_) if self.pending.longest() >= self.patience => {
+                Err(_) if self.pending.longest() >= self.timeout => {
                     return Err(CallError::TimedOut {
-                        patience: self.patience,
+                        timeout: self.timeout,
                     });
                 }
                 Err(_) => {}
