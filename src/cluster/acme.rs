@@ -17,7 +17,7 @@ impl Cluster {
     }
 
     /// Turns ACME on if this replica has ACME settings and the tailnet does not exist yet.
-    pub(crate) async fn enable_acme_if_new(&self) -> Result<(), ProposeError> {
+    pub async fn enable_acme_if_new(&self) -> Result<(), ProposeError> {
         if self.inner.has_acme_settings.load(Ordering::Relaxed) {
             let op = Op::SetAcmeMode(SetAcmeMode {
                 mode: AcmeMode::TlsOnly.into(),

@@ -7,7 +7,6 @@ use std::thread;
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
-use bytes::Bytes;
 use hydrascale_core::state::{self, Change, DecodedRow, Loader, State};
 use hydrascale_core::types::Timestamp;
 use hydrascale_proto::state::v1 as pb;

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use hydrascale_core::state::{decode_outcome, required_level};
+use hydrascale_net::tasks::joined;
 use hydrascale_proto::state::v1 as pb;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::outcome;

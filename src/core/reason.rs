@@ -214,6 +214,7 @@ hydrascale_machine::reasons! {
     scim_group_not_found(id) "Group \"{id}\" not found";
     scim_name_invalid(attribute, max)
         "{attribute} must have 1 to {max} bytes and no control characters";
+    scim_provider_invalid() "the provider has no valid name";
     scim_user_outdated() "the user was changed at the same time; try again";
     scim_user_too_long(max) "the limit of {max} bytes in a user is exceeded; provision fewer";
     scim_user_without_id() "the SCIM user has no id";

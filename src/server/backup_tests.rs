@@ -212,6 +212,36 @@ async fn a_restored_folder_has_the_state_with_its_keys_and_is_restored_once() {
 }
 
 #[tokio::test]
+async fn backups_of_earlier_builds_are_restored() {
+    let level_2 = include_bytes!("testdata/level_2.backup").as_slice();
+    let level_3 = include_bytes!("testdata/level_3.backup").as_slice();
+    for bytes in [level_2, level_3] {
+        let folder = TempDir::new().unwrap();
+        let file = folder.path().join("b.backup");
+        fs::write(&file, bytes).unwrap();
+        let words = ["backup", "restore", &file.display().to_string()];
+        let (code, out, err) = call_apart(folder.path(), &words);
+        assert_eq!(code, 0, "{out}{err}");
+
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let addr = listener.local_addr().unwrap().to_string();
+        let mut config = ReplicaConfig::new(folder.path().join("new"), "new", addr);
+        config.timing_multiplier = TIMING_MULTIPLIER;
+        let machine = Arc::new(Machine::new());
+        let replica = Replica::start(config, listener, machine.clone())
+            .await
+            .unwrap();
+        let state = machine.state();
+        let node = state.node_by_given_name("laptop").unwrap();
+        assert_eq!(node.user_id, Some(state.user_by_name("alice").unwrap().id));
+        assert_eq!(node.approved_routes, ["10.0.0.0/24".parse().unwrap()]);
+        assert_eq!(state.pre_auth_keys().count(), 1);
+        assert_eq!(state.current_policy_version(), 1);
+        replica.shutdown().await;
+    }
+}
+
+#[tokio::test]
 async fn a_sealed_backup_names_its_key_and_is_not_restored_without_it() {
     let folder = TempDir::new().unwrap();
     let made = folder.path().join("made.key");

@@ -9,6 +9,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join_all;
+use hydrascale_cluster::Cluster;
+use hydrascale_config::{Config, DerpLocation, DerpSource, DerpSourcesConfig, ServerUrl};
 use hydrascale_core::state::{SourceRegions, State};
 use hydrascale_core::tailcfg::{DerpNode, DerpRegion};
 use hydrascale_net::reloadable::Reloadable;

@@ -151,7 +151,7 @@ impl ClusterRecords {
             if cluster.cluster_id == op.cluster_id {
                 return Ok((Vec::new(), 0));
             }
-            return Err(refusals::cluster_exists(cluster.cluster_id));
+            return Err(refusals::cluster_exists(&cluster.cluster_id));
         }
         let cluster = ClusterRow {
             cluster_id: op.cluster_id.clone(),

@@ -3,6 +3,9 @@
 use std::sync::Arc;
 
 use governor::{DefaultDirectRateLimiter, DefaultKeyedRateLimiter, Quota, RateLimiter};
+use hydrascale_cluster::encryption::{decrypt, encrypt};
+use hydrascale_cluster::{Cluster, NoiseKeySource};
+use hydrascale_config::{OidcConfig, ProviderConfig};
 use hydrascale_core::state::{ApplyContext, State, User};
 use hydrascale_core::types::{MachinePrivateKey, Timestamp};
 use hydrascale_net::clock::Clock;

@@ -5,6 +5,8 @@ use std::pin::pin;
 use std::sync::Arc;
 
 use futures::future::join_all;
+use hydrascale_cluster::Cluster;
+use hydrascale_config::ProbeConfig;
 use hydrascale_core::state::Node;
 use hydrascale_core::types::NodeId;
 use hydrascale_proto::state::v1::SetRouterHealth;
@@ -26,7 +28,7 @@ pub struct Prober {
 
 impl Prober {
     /// Probes at the configured interval while this replica leads.
-    pub(crate) async fn run(self) {
+    pub async fn run(self) {
         let mut ticks = interval(self.config.interval);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {

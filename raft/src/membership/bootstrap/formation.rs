@@ -23,7 +23,6 @@ use super::greeting::{open_answer, random, seal_greeting};
 use super::greeting_listener::{GreetingService, serve};
 use super::{ADDRESSES_MAX, BootstrapError, BootstrapOutcome, GREETING_LIMIT, ROUND, TOKEN_PREFIX};
 use crate::config::Bootstrap;
-use crate::fatal::chain;
 use crate::membership::init::init_cluster;
 use crate::membership::join::RequestError;
 use crate::membership::join::join;

@@ -23,7 +23,7 @@ impl Txn<'_> {
         let auth_id: AuthId = op
             .auth_id
             .parse()
-            .map_err(|error| invalid(format!("{error}")))?;
+            .map_err(|_| invalid(reason::auth_id_invalid()))?;
         let (machine_key, node_key, capver) = read_keys(&op.machine_key, &op.node_key, op.capver)?;
         let holder = self.state.node_by_node_key(&node_key);
         if holder.is_some_and(|node| node.machine_key != machine_key) {

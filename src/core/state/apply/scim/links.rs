@@ -6,6 +6,7 @@ use hydrascale_proto::state::v1::{
     Refusal, ScimIdentity, ScimLoginRow, ScimProvider, ScimUserRow, SetUserSuspended, SyncUser,
 };
 
+use crate::reason;
 use crate::state::apply::provider_users::stored_groups;
 use crate::state::apply::result::{OpResult, invalid};
 use crate::state::apply::txn::Txn;
@@ -224,7 +225,7 @@ fn new_login(
 
 pub(super) fn check_provider(provider: Option<&ScimProvider>) -> Result<&ScimProvider, Refusal> {
     let provider = provider.filter(|provider| is_key(&provider.name));
-    provider.ok_or_else(|| invalid("the provider has no valid name"))
+    provider.ok_or_else(|| invalid(reason::scim_provider_invalid()))
 }
 
 pub(super) fn is_key(text: &str) -> bool {
