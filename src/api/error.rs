@@ -282,6 +282,7 @@ mod tests {
         let refusal = Refusal {
             code: RefusalCode::NotFound.into(),
             message: "no node 7".into(),
+            ..Refusal::default()
         };
         let (response, body) = body(refusal.into()).await;
         assert_eq!(response.status(), 404);

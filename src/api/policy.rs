@@ -141,14 +141,13 @@ async fn check(
     ReadState(state): ReadState,
     LargeJsonBody(body): LargeJsonBody<PolicyRequest>,
 ) -> Result<Json<CheckResponse>, ApiError> {
-    let (_, warnings) = validate(&api, state, body.policy).await?;
+    let (_, warnings) = validate(state, body.policy).await?;
     Ok(Json(CheckResponse { warnings }))
 }
 
 /// Validates a policy and returns its text and warnings. Runs on a blocking thread, because it
 /// takes a while for many nodes.
 pub(super) async fn validate(
-    api: &ApiState,
     state: Arc<State>,
     text: String,
 ) -> Result<(String, Vec<String>), ApiError> {
@@ -207,7 +206,7 @@ pub(super) async fn set_policy(
         return Err(ApiError::bad_request(detail));
     }
     let replaces = expected_version(headers, &state)?;
-    let (text, warnings) = validate(api, state, text).await?;
+    let (text, warnings) = validate(state, text).await?;
     let op = Op::SetPolicy(SetPolicy {
         text,
         author,

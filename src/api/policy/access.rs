@@ -24,7 +24,7 @@ pub(super) async fn preview(
     ReadState(state): ReadState,
     LargeJsonBody(body): LargeJsonBody<PolicyRequest>,
 ) -> Result<Json<Preview>, ApiError> {
-    let (text, warnings) = validate(&api, Arc::clone(&state), body.policy).await?;
+    let (text, warnings) = validate(Arc::clone(&state), body.policy).await?;
     let changes = run_blocking(move || explain::access_changes(&text, &state)).await?;
     let changes = changes.map_err(|errors| invalid_policy(&errors))?;
     Ok(Json(Preview {

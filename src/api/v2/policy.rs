@@ -77,7 +77,7 @@ async fn validate(
 ) -> Result<Json<Value>, ApiError> {
     let (text, current) = (read_text(body).await?, Arc::clone(&state));
     let text = run_blocking(move || whole_policy(text, &current)).await??;
-    Ok(Json(match policy::validate(&api, state, text).await {
+    Ok(Json(match policy::validate(state, text).await {
         Ok(_) => json!({}),
         Err(error) => json!({"message": error.to_string()}),
     }))

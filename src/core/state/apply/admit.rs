@@ -13,8 +13,6 @@ use crate::state::login_rules::{self, CredentialKind, NodeState, Outcome, Owner,
 use crate::state::{Node, PreAuthKey, hostinfo, names};
 use crate::types::{MachineKey, NodeId, NodeKey, Timestamp, UserId};
 
-/// Refusal of a tagged key that would take over the node of a suspended user.
-
 /// Registration data of a client, equal for all registration methods.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Registration<'a> {
