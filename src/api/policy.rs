@@ -137,7 +137,6 @@ fn find_version<'a>(
 }
 
 async fn check(
-    AxumState(api): AxumState<ApiState>,
     ReadState(state): ReadState,
     LargeJsonBody(body): LargeJsonBody<PolicyRequest>,
 ) -> Result<Json<CheckResponse>, ApiError> {

@@ -3,14 +3,13 @@
 use std::sync::Arc;
 
 use axum::Json;
-use axum::extract::State as AxumState;
 use hydrascale_api_types::policy::{AccessResponse, PolicyRequest, Preview};
 use hydrascale_core::policy::explain;
 
 use super::super::blocking::run_blocking;
 use super::super::body::LargeJsonBody;
 use super::super::error::ApiError;
-use super::super::state::{ApiState, ReadState};
+use super::super::state::ReadState;
 use super::{invalid_policy, validate};
 
 pub(super) async fn list(ReadState(state): ReadState) -> Result<Json<AccessResponse>, ApiError> {
@@ -20,7 +19,6 @@ pub(super) async fn list(ReadState(state): ReadState) -> Result<Json<AccessRespo
 
 /// Validates a policy like `/policy/check`, and compares it with the one in force.
 pub(super) async fn preview(
-    AxumState(api): AxumState<ApiState>,
     ReadState(state): ReadState,
     LargeJsonBody(body): LargeJsonBody<PolicyRequest>,
 ) -> Result<Json<Preview>, ApiError> {

@@ -70,11 +70,7 @@ async fn set(
 
 /// Validates a policy, or runs a list of tests against the current one. As in Tailscale's API, the
 /// status is 200 in both outcomes, and a failure has a `message`.
-async fn validate(
-    AxumState(api): AxumState<ApiState>,
-    ReadState(state): ReadState,
-    body: Body,
-) -> Result<Json<Value>, ApiError> {
+async fn validate(ReadState(state): ReadState, body: Body) -> Result<Json<Value>, ApiError> {
     let (text, current) = (read_text(body).await?, Arc::clone(&state));
     let text = run_blocking(move || whole_policy(text, &current)).await??;
     Ok(Json(match policy::validate(state, text).await {

@@ -54,7 +54,7 @@ fn a_webhook_keeps_its_key_and_gets_no_expiries_of_the_past() {
     expired.ipv4 = Some([100, 64, 0, 9].into());
     expired.expires_at = Some(Timestamp::from_unix_ms(1));
     let refused = world.apply(import(&world, Change::NoisePrivateKey(vec![8; 32].into())));
-    assert!(refusal(&refused).1.ends_with("has webhooks"));
+    assert!(refusal(&refused).1.contains("Noise key cannot be replaced"));
     world.ok(import(&world, Change::Node(rows::node(&expired).value)));
     assert_eq!(world.take_events(id), "nodeCreated");
 }
