@@ -97,7 +97,7 @@ fn records_loaded_from_their_rows_equal_those_that_wrote_them() {
     let loaded = ClusterRecords::load(stored).unwrap();
     assert_eq!(loaded.cluster(), records.cluster());
     assert_eq!(loaded.tokens, records.tokens);
-    assert_eq!(loaded.tokens["t"].r#use.as_ref().unwrap().replica_id, 3);
+    assert_eq!(loaded.tokens["t"].r#use.as_ref().unwrap().replica_id, 2);
     assert!(loaded.is_removed(7) && !loaded.is_removed(3));
     assert_eq!(loaded.non_voting, BTreeSet::from([4, 6]));
     assert_eq!(loaded.replacements().collect::<Vec<_>>(), [(4, 6)]);
@@ -147,8 +147,16 @@ fn damaged_and_unknown_rows_are_refused() {
     assert!(matches!(unknown, Err(RecordsError::UnknownKey { .. })));
 }
 
-fn with_token() -> ClusterRecords {
+/// Returns the records of a cluster whose next replica gets the id 42.
+fn initialised() -> ClusterRecords {
     let mut records = ClusterRecords::default();
+    records.apply(1, 0, &init("a"));
+    records.count_id(41);
+    records
+}
+
+fn with_token() -> ClusterRecords {
+    let mut records = initialised();
     assert_eq!(
         result(records.apply(5, 0, &create_op("t", HOUR_MS)).1),
         Ok(0)
@@ -181,7 +189,7 @@ fn a_replica_has_one_replacement_and_may_get_another_once_that_is_removed() {
 
 #[test]
 fn a_joiner_takes_the_place_that_its_token_names() {
-    let mut records = ClusterRecords::default();
+    let mut records = initialised();
     let replacing = |id: &str| {
         admin(admin::Op::CreateJoinToken(CreateJoinToken {
             id: id.to_owned(),
@@ -240,7 +248,7 @@ fn a_replica_cannot_replace_itself_or_two_others_at_once() {
 
 #[test]
 fn a_joiner_without_a_vote_does_not_take_the_place_of_a_voter() {
-    let mut records = ClusterRecords::default();
+    let mut records = initialised();
     let token = admin(admin::Op::CreateJoinToken(CreateJoinToken {
         id: "t".to_owned(),
         secret_hash: Bytes::from_static(b"hash"),
@@ -256,8 +264,8 @@ fn a_joiner_without_a_vote_does_not_take_the_place_of_a_voter() {
     assert!(refused.contains("replica 2, which votes"), "{refused}");
     assert!(!records.is_assigned(42));
     result(records.apply(43, 0, &voting(2, false)).1).unwrap();
-    assert_eq!(result(records.apply(44, 0, &wants_none).1), Ok(44));
-    assert!(records.is_assigned(44));
+    assert_eq!(result(records.apply(44, 0, &wants_none).1), Ok(42));
+    assert!(records.is_assigned(42));
 }
 
 fn voting(replica_id: u64, voting: bool) -> Admin {

@@ -4,18 +4,20 @@ use std::path::Path;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use hydrascale_proto::raft::v1::LevelRow;
 use openraft::storage::{RaftSnapshotBuilder, RaftStateMachine};
 use proptest::collection::{btree_map, vec};
 use proptest::prelude::*;
+use prost::Message;
 use tempfile::TempDir;
 
 use super::format::{RECORD_BYTES_MAX, TABLES};
 use super::{SnapshotError, SnapshotFile, SnapshotHeader, SnapshotReader, SnapshotWriter};
 use crate::Levels;
 use crate::log::codec::SnapshotMeta;
-use crate::log::engine::Table;
 use crate::log::engine::fault::FaultEngine;
 use crate::log::engine::sim::SimEngine;
+use crate::log::engine::{Engine, Table, WriteBatch};
 use crate::log::load::Position;
 use crate::testing::{Kind, Opened, count, log_id, membership, open, open_with};
 
@@ -256,7 +258,14 @@ async fn a_received_file_is_checked_before_it_gets_its_name() {
     assert_eq!(files(dir.path()), [""; 0]);
 
     let old_dir = TempDir::new().unwrap();
-    let old = open_with(Arc::new(SimEngine::default()), old_dir.path(), |config| {
+    let (engine, mut batch) = (SimEngine::default(), WriteBatch::new());
+    let level = LevelRow {
+        level: 9,
+        raised_at_ms: 0,
+    };
+    batch.put(Table::Cluster, "level", level.encode_to_vec());
+    engine.write(batch).unwrap();
+    let old = open_with(Arc::new(engine), old_dir.path(), |config| {
         config.levels = Levels { min: 9, max: 9 };
     });
     let refused = receive(&old, &bytes);
