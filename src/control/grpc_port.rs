@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use axum::Router;
 use axum::extract::Request;
-use hydrascale_budget::Paced;
+use hydrascale_budget::paced;
 use hydrascale_net::acceptor::{Acceptor, Connection};
 use hydrascale_net::http2;
 use tokio::io::{AsyncRead, AsyncWrite, BufReader};
@@ -62,7 +62,7 @@ pub(super) async fn serve_http2<T>(control: &Control, io: T, connection: Connect
 where
     T: AsyncRead + AsyncWrite + Unpin + Send + 'static,
 {
-    let io = Paced::new(io, Arc::clone(&connection.permit));
+    let io = paced(io, Arc::clone(&connection.permit));
     let extend = |request: &mut Request| {
         request.extensions_mut().insert(connection.clone());
     };

@@ -11,7 +11,7 @@ use std::time::Duration;
 use axum::Router;
 use axum::extract::Request;
 use hydrascale_acme::Responder;
-use hydrascale_budget::Paced;
+use hydrascale_budget::paced;
 use hydrascale_net::acceptor::{Acceptor, Connection, Rejection};
 use hyper::server::conn::http1;
 use hyper_util::rt::{TokioIo, TokioTimer};
@@ -208,7 +208,7 @@ pub(super) async fn serve_connection<T>(
 ) where
     T: AsyncRead + AsyncWrite + Unpin + Send + 'static,
 {
-    let io = Paced::new(io, Arc::clone(&connection.permit));
+    let io = paced(io, Arc::clone(&connection.permit));
     let service = hyper::service::service_fn(|request: hyper::Request<_>| {
         let mut request: Request = request.map(axum::body::Body::new);
         request.extensions_mut().insert(connection.clone());

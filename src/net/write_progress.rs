@@ -4,14 +4,12 @@
 //! because a write completes only when all of its bytes are written. Below TLS every accepted byte
 //! is visible.
 
-use std::io::{self, IoSlice};
 use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
-use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use hydrascale_budget::{Intercepted, Interceptor};
 use tokio::time::timeout;
 
 /// Time without a sent byte after which an older connection with a request in progress is aborted,
@@ -50,67 +48,14 @@ pub async fn while_progressing<F: Future>(
     }
 }
 
-/// Transport that counts written bytes.
-#[derive(Debug)]
-pub struct CountingIo<S> {
-    io: S,
-    progress: WriteProgress,
-}
-
-impl<S> CountingIo<S> {
-    /// Wraps `io` and returns its counter.
-    pub fn new(io: S) -> (Self, WriteProgress) {
-        let progress = WriteProgress::default();
-        (
-            Self {
-                io,
-                progress: progress.clone(),
-            },
-            progress,
-        )
+impl Interceptor for WriteProgress {
+    fn wrote(&mut self, bytes: usize) {
+        self.add(bytes);
     }
 }
 
-impl<S: AsyncRead + Unpin> AsyncRead for CountingIo<S> {
-    fn poll_read(
-        mut self: Pin<&mut Self>,
-        cx: &mut Context<'_>,
-        buf: &mut ReadBuf<'_>,
-    ) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.io).poll_read(cx, buf)
-    }
-}
-
-impl<S: AsyncWrite + Unpin> AsyncWrite for CountingIo<S> {
-    fn poll_write(
-        mut self: Pin<&mut Self>,
-        cx: &mut Context<'_>,
-        buf: &[u8],
-    ) -> Poll<io::Result<usize>> {
-        let written = ready!(Pin::new(&mut self.io).poll_write(cx, buf))?;
-        self.progress.add(written);
-        Poll::Ready(Ok(written))
-    }
-
-    fn poll_write_vectored(
-        mut self: Pin<&mut Self>,
-        cx: &mut Context<'_>,
-        bufs: &[IoSlice<'_>],
-    ) -> Poll<io::Result<usize>> {
-        let written = ready!(Pin::new(&mut self.io).poll_write_vectored(cx, bufs))?;
-        self.progress.add(written);
-        Poll::Ready(Ok(written))
-    }
-
-    fn is_write_vectored(&self) -> bool {
-        self.io.is_write_vectored()
-    }
-
-    fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.io).poll_flush(cx)
-    }
-
-    fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.io).poll_shutdown(cx)
-    }
+/// Wraps `io` in a transport that counts written bytes, and returns the counter too.
+pub fn counting<S>(io: S) -> (Intercepted<S, WriteProgress>, WriteProgress) {
+    let progress = WriteProgress::default();
+    (Intercepted::new(io, progress.clone()), progress)
 }

@@ -13,7 +13,7 @@ use axum::extract::{ConnectInfo, Request};
 use axum::serve::Listener;
 use hydrascale_control::limits::{HEAD_BYTES_MAX, HEAD_TIMEOUT};
 use hydrascale_net::http2;
-use hydrascale_net::write_progress::{CountingIo, while_progressing};
+use hydrascale_net::write_progress::{counting, while_progressing};
 use hyper::server::conn::http1;
 use hyper_util::rt::{TokioIo, TokioTimer};
 use tokio::io::{AsyncRead, AsyncWrite, BufReader};
@@ -82,7 +82,7 @@ where
         let router = router.clone();
         async move { Ok::<_, Infallible>(router.oneshot(request).await.unwrap_or_else(never)) }
     });
-    let (io, progress) = CountingIo::new(io);
+    let (io, progress) = counting(io);
     let serving = http1::Builder::new()
         .timer(TokioTimer::new())
         .header_read_timeout(HEAD_TIMEOUT)

@@ -6,6 +6,7 @@
 //! ```
 
 mod budget;
+mod intercepted;
 mod ledger;
 mod limits;
 mod paced;
@@ -16,7 +17,8 @@ mod source;
 mod tests;
 
 pub use self::budget::{Budget, Permit};
+pub use self::intercepted::{Intercepted, Interceptor};
 pub use self::ledger::Usage;
 pub use self::limits::{Limits, Refusal};
-pub use self::paced::Paced;
+pub use self::paced::{Pacing, paced};
 pub use self::source::Source;

@@ -12,7 +12,7 @@ use tokio::time::{Instant, advance, timeout};
 use crate::budget::TURN;
 use crate::ledger::{GRACE, PER_PRINCIPAL_MAX};
 use crate::paced::BYTES_PER_TURN;
-use crate::{Budget, Limits, Paced, Permit, Refusal, Source};
+use crate::{Budget, Limits, Permit, Refusal, Source, paced};
 
 #[test]
 fn a_source_is_an_ipv4_address_or_an_ipv6_network() {
@@ -164,8 +164,8 @@ async fn only_the_bytes_of_a_stranger_wait_for_their_turn() {
         (1, 10 * BYTES_PER_TURN, 10),
     ] {
         let (permit, start) = (budget.admit(public(source)).unwrap(), Instant::now());
-        let mut paced = Paced::new(repeat(0).take(bytes as u64), Arc::new(permit));
-        assert_eq!(copy(&mut paced, &mut sink()).await.unwrap(), bytes as u64);
+        let mut io = paced(repeat(0).take(bytes as u64), Arc::new(permit));
+        assert_eq!(copy(&mut io, &mut sink()).await.unwrap(), bytes as u64);
         assert_eq!(start.elapsed(), turns * TURN);
     }
 }
@@ -175,11 +175,11 @@ async fn connections_that_are_no_longer_read_do_not_block_the_others() {
     let (budget, mut buffer) = (Budget::default(), [0; BYTES_PER_TURN]);
     let mut all = Vec::new();
     for permit in admit(&budget, 0..256) {
-        let mut paced = Paced::new(repeat(0), Arc::new(permit));
-        paced.read_exact(&mut buffer).await.unwrap();
+        let mut io = paced(repeat(0), Arc::new(permit));
+        io.read_exact(&mut buffer).await.unwrap();
         let mut context = Context::from_waker(Waker::noop());
-        assert!(pin!(paced.read_u8()).poll(&mut context).is_pending());
-        all.push(paced);
+        assert!(pin!(io.read_u8()).poll(&mut context).is_pending());
+        all.push(io);
     }
     assert!(timeout(1000 * TURN, all[255].read_u8()).await.is_ok());
 }

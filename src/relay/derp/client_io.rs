@@ -21,7 +21,7 @@ use bytes::BytesMut;
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt};
 use tokio::time::timeout;
 
-pub(crate) use self::buffered::BufferedIo;
+pub(crate) use self::buffered::ReadBuffer;
 use self::reader::Reader;
 use self::writer::Writer;
 use super::client::Client;

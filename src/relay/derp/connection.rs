@@ -5,10 +5,10 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use bytes::BytesMut;
-use hydrascale_budget::Permit;
+use hydrascale_budget::{Intercepted, Permit};
 use hydrascale_core::types::NodeKey;
 use hydrascale_net::acceptor::Connection;
-use hydrascale_net::write_progress::{CountingIo, WriteProgress};
+use hydrascale_net::write_progress::{WriteProgress, counting};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::{Instant, timeout};
@@ -17,7 +17,7 @@ use tracing::{Instrument, Span};
 
 use super::admission::{DenyReason, Verdict};
 use super::client::{Client, ConnectionId};
-use super::client_io::{self, BufferedIo};
+use super::client_io::{self, ReadBuffer};
 use super::close_reason::CloseReason;
 use super::frame::{self, ClientInfoFrame, FrameError};
 use super::handshake::{AuthenticatedClient, HandshakeError};
@@ -81,8 +81,10 @@ async fn connect(
     stream: TcpStream,
     connection: &Connection,
 ) -> Result<(), ConnectError> {
-    let (counted, progress) = CountingIo::new(stream);
-    let accept = relay.tls_acceptor().accept(BufferedIo::new(counted));
+    let (counted, progress) = counting(stream);
+    let accept = relay
+        .tls_acceptor()
+        .accept(Intercepted::new(counted, ReadBuffer::default()));
     let io = timeout(TLS_HANDSHAKE_TIMEOUT, accept).await;
     let io = io.unwrap_or_else(|elapsed| Err(elapsed.into()));
     let mut io = io.map_err(ConnectError::Tls)?;
@@ -98,7 +100,7 @@ async fn connect(
         }
         Outcome::Upgraded(read_ahead) => {
             let admitted = upgraded.handshake(&mut io, read_ahead).await?;
-            io.get_mut().0.enable();
+            io.get_mut().0.interceptor().enable();
             admitted.spawn(io);
         }
         Outcome::WebSocket(read_ahead) => {

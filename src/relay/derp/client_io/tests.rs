@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use hydrascale_core::types::NodeKey;
-use hydrascale_net::write_progress::CountingIo;
+use hydrascale_net::write_progress::counting;
 use tokio::io::{AsyncReadExt, DuplexStream, duplex};
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep};
@@ -40,7 +40,7 @@ impl World {
     /// Connects a client whose transport buffers `capacity` bytes in each direction.
     fn connect(&mut self, key: u8, capacity: usize) -> Peer {
         let (ours, theirs) = duplex(capacity);
-        let (counted, progress) = CountingIo::new(theirs);
+        let (counted, progress) = counting(theirs);
         self.next += 1;
         let key = NodeKey::from_bytes([key; 32]);
         let client = Arc::new(Client::new(ConnectionId(self.next), key, Instant::now()));
