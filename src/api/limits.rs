@@ -16,11 +16,11 @@ use http_body_util::BodyExt;
 use hydrascale_core::state::State;
 use hydrascale_core::state::secret::SecretText;
 use hydrascale_net::client_address::ClientAddress;
+use hydrascale_net::limit_counter::LimitCounter;
 use hyper::body::Frame;
 use parking_lot::Mutex;
-use prometheus_client::encoding::{EncodeLabelSet, EncodeLabelValue};
+use prometheus_client::encoding::EncodeLabelValue;
 use prometheus_client::metrics::counter::Counter;
-use prometheus_client::metrics::family::Family;
 use prometheus_client::registry::Registry;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::timeout;
@@ -46,11 +46,6 @@ enum Limit {
     Requests,
     ExpensiveRequests,
     UnknownCredentials,
-}
-
-#[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
-struct LimitLabel {
-    bound: Limit,
 }
 
 struct Slots {
@@ -101,7 +96,7 @@ impl AsRef<[u8]> for AdmittedBytes {
 pub struct ApiLimits {
     callers: Mutex<HashMap<String, Weak<Slots>>>,
     sources: DefaultKeyedRateLimiter<Option<IpAddr>>,
-    hits: Family<LimitLabel, Counter>,
+    hits: LimitCounter<Limit>,
     failures: Counter,
 }
 
@@ -110,7 +105,7 @@ impl Default for ApiLimits {
         Self {
             callers: Mutex::default(),
             sources: RateLimiter::keyed(UNKNOWN_CREDENTIALS),
-            hits: Family::default(),
+            hits: LimitCounter::with_label("bound"),
             failures: Counter::default(),
         }
     }
@@ -120,7 +115,7 @@ impl ApiLimits {
     /// Registers the counter of refusals in `registry`, which adds the prefix `hydrascale`.
     pub fn register(&self, registry: &mut Registry) {
         let help = "API requests refused because a limit was reached";
-        registry.register("api_bound_hits", help, self.hits.clone());
+        self.hits.register(registry, "api_bound_hits", help);
         let help = "API requests without valid credentials";
         registry.register("api_authentication_failures", help, self.failures.clone());
     }
@@ -207,7 +202,7 @@ impl ApiLimits {
     }
 
     fn refuse(&self, bound: Limit) -> ApiError {
-        self.hits.get_or_create(&LimitLabel { bound }).inc();
+        self.hits.hit(bound);
         let detail = match bound {
             Limit::Requests => {
                 format!("{REQUESTS_MAX} of your requests are unfinished; send fewer at once")

@@ -1,8 +1,8 @@
 //! Counters of the cluster handle.
 
-use prometheus_client::encoding::{EncodeLabelSet, EncodeLabelValue};
+use hydrascale_net::limit_counter::LimitCounter;
+use prometheus_client::encoding::EncodeLabelValue;
 use prometheus_client::metrics::counter::Counter;
-use prometheus_client::metrics::family::Family;
 use prometheus_client::registry::Registry;
 
 /// Limits on proposals, as label values.
@@ -22,17 +22,20 @@ pub enum Limit {
     OauthTokens,
 }
 
-#[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
-struct LimitLabel {
-    /// Its name is the label of the metric, which dashboards use.
-    bound: Limit,
+/// Counters of proposals. Clones share them.
+#[derive(Clone, Debug)]
+pub struct ClusterMetrics {
+    limits: LimitCounter<Limit>,
+    soft_retries: Counter,
 }
 
-/// Counters of proposals. Clones share them.
-#[derive(Clone, Debug, Default)]
-pub struct ClusterMetrics {
-    limit_hits: Family<LimitLabel, Counter>,
-    soft_retries: Counter,
+impl Default for ClusterMetrics {
+    fn default() -> Self {
+        Self {
+            limits: LimitCounter::with_label("bound"),
+            soft_retries: Counter::default(),
+        }
+    }
 }
 
 impl ClusterMetrics {
@@ -40,10 +43,10 @@ impl ClusterMetrics {
     pub fn register(&self, registry: &mut Registry) {
         // A family without a series is not exported; reading creates one.
         self.limit_hits(Limit::Queue);
-        registry.register(
+        self.limits.register(
+            registry,
             "proposal_bound_hits",
             "Proposals refused because a limit was reached",
-            self.limit_hits.clone(),
         );
         registry.register(
             "soft_state_retries",
@@ -53,8 +56,8 @@ impl ClusterMetrics {
     }
 
     /// Counts that a limit was reached.
-    pub fn limit_hit(&self, bound: Limit) {
-        self.limit_hits.get_or_create(&LimitLabel { bound }).inc();
+    pub fn limit_hit(&self, limit: Limit) {
+        self.limits.hit(limit);
     }
 
     pub(super) fn soft_retry(&self) {
@@ -62,8 +65,8 @@ impl ClusterMetrics {
     }
 
     /// Returns how often a limit was reached.
-    pub fn limit_hits(&self, bound: Limit) -> u64 {
-        self.limit_hits.get_or_create(&LimitLabel { bound }).get()
+    pub fn limit_hits(&self, limit: Limit) -> u64 {
+        self.limits.count(limit)
     }
 
     /// Returns the number of reports that had to be proposed again.

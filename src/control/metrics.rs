@@ -1,6 +1,7 @@
 //! Metrics of the client port and its sessions.
 
 use hydrascale_budget::Refusal;
+use hydrascale_net::limit_counter::LimitCounter;
 use prometheus_client::encoding::{EncodeLabelSet, EncodeLabelValue};
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
@@ -125,11 +126,6 @@ pub(super) enum SessionEnd {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
-struct LimitLabel {
-    limit: Limit,
-}
-
-#[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
 struct HandshakeLabel {
     result: Handshake,
 }
@@ -148,7 +144,7 @@ struct RequestLabel {
 /// Counters and gauges of the client port. Clones share them.
 #[derive(Clone, Debug, Default)]
 pub struct ControlMetrics {
-    limits: Family<LimitLabel, Counter>,
+    limits: LimitCounter<Limit>,
     handshakes: Family<HandshakeLabel, Counter>,
     session_ends: Family<EndLabel, Counter>,
     requests: Family<RequestLabel, Counter>,
@@ -161,10 +157,10 @@ impl ControlMetrics {
     pub fn register(&self, registry: &mut Registry) {
         // A family without a series is not exported; reading creates one.
         self.limit_hits(Limit::Connections);
-        registry.register(
+        self.limits.register(
+            registry,
             "client_limit_hits",
             "Requests or connections that reached a limit",
-            self.limits.clone(),
         );
         registry.register(
             "noise_handshakes",
@@ -189,7 +185,7 @@ impl ControlMetrics {
     }
 
     pub(super) fn limit_hit(&self, limit: Limit) {
-        self.limits.get_or_create(&LimitLabel { limit }).inc();
+        self.limits.hit(limit);
     }
 
     pub(super) fn handshake(&self, result: Handshake) {
@@ -210,6 +206,6 @@ impl ControlMetrics {
 
     /// Returns how often a limit was reached.
     pub fn limit_hits(&self, limit: Limit) -> u64 {
-        self.limits.get_or_create(&LimitLabel { limit }).get()
+        self.limits.count(limit)
     }
 }

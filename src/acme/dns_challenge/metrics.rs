@@ -1,8 +1,8 @@
 //! Metrics of challenges, of the DNS provider and of the name server.
 
-use prometheus_client::encoding::{EncodeLabelSet, EncodeLabelValue};
+use hydrascale_net::limit_counter::LimitCounter;
+use prometheus_client::encoding::EncodeLabelValue;
 use prometheus_client::metrics::counter::Counter;
-use prometheus_client::metrics::family::Family;
 use prometheus_client::registry::Registry;
 
 /// Limits of this module, as label values.
@@ -24,15 +24,10 @@ pub(super) enum Limit {
     ConnectionTime,
 }
 
-#[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
-struct LimitLabel {
-    limit: Limit,
-}
-
 /// Counters of this module. Clones share them.
 #[derive(Clone, Debug, Default)]
 pub struct DnsMetrics {
-    limits: Family<LimitLabel, Counter>,
+    limits: LimitCounter<Limit>,
     pub(super) published: Counter,
     pub(super) provider_failures: Counter,
     pub(super) queries: Counter,
@@ -44,7 +39,7 @@ impl DnsMetrics {
     pub fn register(&self, registry: &mut Registry) {
         let registry = registry.sub_registry_with_prefix("dns");
         let help = "Challenges, queries or connections that reached a limit";
-        registry.register("limit_hits", help, self.limits.clone());
+        self.limits.register(registry, "limit_hits", help);
         let help = "Published challenges for certificates of nodes";
         registry.register("challenges", help, self.published.clone());
         let help = "Records that the DNS provider failed to add, serve or delete";
@@ -56,6 +51,6 @@ impl DnsMetrics {
     }
 
     pub(super) fn limit_hit(&self, limit: Limit) {
-        self.limits.get_or_create(&LimitLabel { limit }).inc();
+        self.limits.hit(limit);
     }
 }

@@ -1,5 +1,7 @@
 //! Metrics of single sign-on.
 
+use hydrascale_net::limit_counter::LimitCounter;
+use prometheus_client::encoding::EncodeLabelValue;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
@@ -10,7 +12,7 @@ use super::failure::Reason;
 type Labels = Vec<(&'static str, String)>;
 
 /// Limits that have no [`Reason`] of their own.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, EncodeLabelValue)]
 pub(super) enum Limit {
     Callbacks,
     LinkCallbacks,
@@ -27,7 +29,7 @@ pub struct OidcMetrics {
     pub(super) confirmed: Counter,
     pub(super) refreshes: Counter,
     pub(super) suspensions: Counter,
-    limits: Family<Labels, Counter>,
+    limits: LimitCounter<Limit>,
     failures: Family<Labels, Counter>,
     provider_failures: Family<Labels, Counter>,
     unchecked: Family<Labels, Gauge>,
@@ -41,7 +43,8 @@ impl OidcMetrics {
         registry.register("refreshes", "Refreshed tokens", self.refreshes.clone());
         let help = "Users that a token refresh has suspended";
         registry.register("suspensions", help, self.suspensions.clone());
-        registry.register("limit_hits", "Reached limits", self.limits.clone());
+        self.limits
+            .register(registry, "limit_hits", "Reached limits");
         registry.register("failures", "Failed sign-ins", self.failures.clone());
         let help = "Missing or unusable answers of an identity provider";
         registry.register("provider_failures", help, self.provider_failures.clone());
@@ -50,8 +53,7 @@ impl OidcMetrics {
     }
 
     pub(super) fn limit_hit(&self, limit: Limit) {
-        let labels = vec![("limit", format!("{limit:?}"))];
-        self.limits.get_or_create(&labels).inc();
+        self.limits.hit(limit);
     }
 
     pub(super) fn failed(&self, reason: Reason) {

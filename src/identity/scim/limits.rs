@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use hydrascale_net::limit_counter::LimitCounter;
 use prometheus_client::encoding::EncodeLabelValue;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
@@ -43,7 +44,7 @@ pub(super) enum Limit {
 #[derive(Clone, Debug, Default)]
 pub struct ScimMetrics {
     responses: Family<[(&'static str, u16); 1], Counter>,
-    limits: Family<[(&'static str, Limit); 1], Counter>,
+    limits: LimitCounter<Limit>,
 }
 
 impl ScimMetrics {
@@ -53,7 +54,7 @@ impl ScimMetrics {
         let help = "SCIM requests by the status of their response";
         registry.register("requests", help, self.responses.clone());
         let help = "SCIM requests that reached a limit";
-        registry.register("limit_hits", help, self.limits.clone());
+        self.limits.register(registry, "limit_hits", help);
     }
 
     pub(super) fn responded(&self, status: u16) {
@@ -61,6 +62,6 @@ impl ScimMetrics {
     }
 
     pub(super) fn limit_hit(&self, limit: Limit) {
-        self.limits.get_or_create(&[("limit", limit)]).inc();
+        self.limits.hit(limit);
     }
 }

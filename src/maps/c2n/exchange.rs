@@ -18,7 +18,7 @@ use tokio::time::sleep;
 
 use super::inbox::{Inbox, Inboxes};
 use super::links::Links;
-use super::metrics::C2nMetrics;
+use super::metrics::{C2nMetrics, Limit};
 use super::pending::Pending;
 
 /// Request that has no effect, and that all clients know.
@@ -218,7 +218,7 @@ impl C2n {
             .and_then(Weak::upgrade)
             .unwrap_or_default();
         if Arc::strong_count(&slot) > FORWARDED_ANSWERS_MAX {
-            self.metrics.limit_hit("ForwardedAnswers");
+            self.metrics.limit_hit(Limit::ForwardedAnswers);
             return Err(AnswerError::TooMany);
         }
         forwarded.insert(machine, Arc::downgrade(&slot));
@@ -242,7 +242,7 @@ impl C2n {
         if let Kind::Receipt(receipt) = kind {
             self.links.receipts.complete((from, call), receipt);
         } else if !self.links.send_receipt(from, call, self.handle(from, kind)) {
-            self.metrics.limit_hit("Receipts");
+            self.metrics.limit_hit(Limit::Receipts);
         }
         true
     }
@@ -284,7 +284,7 @@ impl C2n {
                 ..PingRequest::default()
             };
             if inbox.requests.try_send(Box::new(ping)).is_err() {
-                self.metrics.limit_hit("QueuedRequests");
+                self.metrics.limit_hit(Limit::QueuedRequests);
             }
         }
         Some(inbox.number.get())
