@@ -15,7 +15,7 @@ use rustls_pki_types::UnixTime;
 use self::estimate::Estimate;
 pub use self::estimate::{CLOCK_TOLERANCE, TimeState};
 pub(crate) use self::estimate::{Evidence, Reading};
-use crate::Clock;
+use crate::WallClock;
 use crate::timing::now;
 
 /// Replicated time: the time of the last applied command.
@@ -30,13 +30,13 @@ pub(crate) struct ReplicatedTime {
 /// Cluster time of one replica, shared by its tasks.
 #[derive(Debug)]
 pub(crate) struct ClusterTime {
-    wall: Clock,
+    wall: WallClock,
     estimate: Mutex<Estimate>,
 }
 
 impl ClusterTime {
     /// Creates the time of a replica that has applied nothing.
-    pub(crate) fn new(wall: Clock) -> Self {
+    pub(crate) fn new(wall: WallClock) -> Self {
         let estimate = Mutex::new(Estimate::new(ReplicatedTime::default(), now()));
         Self { wall, estimate }
     }

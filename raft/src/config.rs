@@ -49,7 +49,7 @@ pub struct ReplicaConfig {
     /// Replacements for dialled addresses; tests use them to put proxies between replicas.
     pub dial_overrides: DialOverrides,
     /// Wall clock of the host. It is one of the clocks from which the cluster time is derived.
-    pub clock: Clock,
+    pub clock: WallClock,
     /// Sets the parent of the span of a change that another replica forwarded. The parent is given
     /// as a W3C `traceparent`.
     pub continue_trace: fn(&Span, &str),
@@ -92,7 +92,7 @@ impl ReplicaConfig {
             log_kept: 20_000,
             request_timeout: Duration::from_secs(10),
             dial_overrides: DialOverrides::default(),
-            clock: Clock::default(),
+            clock: WallClock::default(),
             continue_trace: |_, _| {},
             disk_failure: DiskFailure::ExitProcess,
             non_voting: false,
@@ -139,9 +139,9 @@ impl DialOverrides {
 /// A wall clock. Only the code around the state machine reads it: replicated data contains the
 /// leader's time.
 #[derive(Clone)]
-pub struct Clock(Arc<dyn Fn() -> SystemTime + Send + Sync>);
+pub struct WallClock(Arc<dyn Fn() -> SystemTime + Send + Sync>);
 
-impl Clock {
+impl WallClock {
     /// Creates a clock from a function, for tests that shift the time.
     pub fn new(read: impl Fn() -> SystemTime + Send + Sync + 'static) -> Self {
         Self(Arc::new(read))
@@ -157,14 +157,14 @@ impl Clock {
     }
 }
 
-impl Default for Clock {
+impl Default for WallClock {
     fn default() -> Self {
         Self::new(SystemTime::now)
     }
 }
 
-impl std::fmt::Debug for Clock {
+impl std::fmt::Debug for WallClock {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str("Clock")
+        f.write_str("WallClock")
     }
 }

@@ -56,7 +56,7 @@ pub use self::backup::{
 };
 pub use self::cause::Cause;
 pub use self::cluster_time::{CLOCK_TOLERANCE, TimeState};
-pub use self::config::{Bootstrap, Clock, DialOverrides, DiskFailure, ReplicaConfig};
+pub use self::config::{Bootstrap, DialOverrides, DiskFailure, ReplicaConfig, WallClock};
 pub use self::counters::ReplicaMetrics;
 pub use self::error::{AdminError, Fatal, JoinError, ProposeError, ReadError, StartError};
 pub use self::fatal::{EXIT_IO_ERROR, chain};

@@ -7,7 +7,7 @@ use std::time::{Duration, SystemTime};
 use tokio::time::timeout;
 
 use super::harness::{SET_TIME, TIMEOUT, TestCluster, TestReplica};
-use crate::{CLOCK_TOLERANCE, Clock, ReplicaConfig, TimeState};
+use crate::{CLOCK_TOLERANCE, ReplicaConfig, TimeState, WallClock};
 
 const YEAR_MS: i64 = 366 * 24 * 60 * 60 * 1000;
 
@@ -18,8 +18,8 @@ struct Offsets(Arc<[AtomicI64; 3]>);
 impl Offsets {
     fn configure(&self, config: &mut ReplicaConfig) {
         let (offsets, at) = (self.clone(), usize::from(config.name.as_bytes()[0] - b'a'));
-        config.clock = Clock::new(move || {
-            let ms = Clock::default().now_ms() + offsets.0[at].load(Ordering::SeqCst);
+        config.clock = WallClock::new(move || {
+            let ms = WallClock::default().now_ms() + offsets.0[at].load(Ordering::SeqCst);
             SystemTime::UNIX_EPOCH + Duration::from_millis(ms.unsigned_abs())
         });
     }
@@ -35,9 +35,9 @@ impl Offsets {
 
 /// Checks that a command through `replica`, and its cluster time, have this offset.
 async fn assert_time(replica: &TestReplica, offset_ms: i64) {
-    let earliest_ms = Clock::default().now_ms() + offset_ms;
+    let earliest_ms = WallClock::default().now_ms() + offset_ms;
     replica.add("k", 1).await;
-    let latest_ms = Clock::default().now_ms() + offset_ms;
+    let latest_ms = WallClock::default().now_ms() + offset_ms;
     let tolerance_ms = i64::try_from(CLOCK_TOLERANCE.as_millis()).unwrap();
     let allowed = earliest_ms - tolerance_ms..latest_ms + tolerance_ms;
     for ms in [replica.sums.now_ms(), replica.replica().now().unix_ms()] {
@@ -113,7 +113,7 @@ async fn time_that_a_majority_moved_ahead_is_reset_under_concurrent_writes() {
     let cluster = offsets.cluster().await;
     let first = &cluster.replicas[0];
     (0..3).for_each(|at| offsets.set(at, YEAR_MS));
-    let ahead_ms = Clock::default().now_ms() + YEAR_MS;
+    let ahead_ms = WallClock::default().now_ms() + YEAR_MS;
     cluster
         .until_all("the later time", |now| now.time.unix_ms() >= ahead_ms)
         .await;

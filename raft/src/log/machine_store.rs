@@ -41,7 +41,7 @@ use crate::log::snapshot::{SnapshotBuilder, SnapshotFile, SnapshotStore};
 use crate::log::starts::Starts;
 use crate::log::type_config::{Command, Response, TypeConfig};
 use crate::planted::is_planted;
-use crate::{CLOCK_TOLERANCE, Clock, RowWrite, StateMachine, blocking};
+use crate::{CLOCK_TOLERANCE, RowWrite, StateMachine, WallClock, blocking};
 
 /// Implementation of openraft's state machine. One task owns it and applies the log through it.
 pub(crate) struct MachineStore {
@@ -72,7 +72,7 @@ pub(crate) struct Published {
 
 impl Published {
     /// Creates the values of a replica that has loaded nothing yet.
-    pub(crate) fn new(clock: Clock, starts: Starts) -> Self {
+    pub(crate) fn new(clock: WallClock, starts: Starts) -> Self {
         Self {
             applied: Arc::new(watch::Sender::new(0)),
             records: Arc::default(),
@@ -219,7 +219,7 @@ impl MachineStore {
             position.now_ms = position.now_ms.max(proposal.stamped_ms);
         }
         if is_planted(Bug::ApplyNotDeterministic) {
-            position.now_ms = position.now_ms.max(Clock::default().now_ms());
+            position.now_ms = position.now_ms.max(WallClock::default().now_ms());
         }
         let now_ms = position.now_ms;
         let dedup = &mut self.loaded.dedup;

@@ -34,7 +34,7 @@ use crate::log::records::ClusterRecords;
 use crate::log::snapshot::SnapshotStore;
 use crate::log::starts::Starts;
 use crate::trust::identity::{DATABASE_FOLDER, SNAPSHOT_FOLDER};
-use crate::{Clock, blocking};
+use crate::{WallClock, blocking};
 
 /// Configuration of a replica's storage.
 #[derive(Clone)]
@@ -52,7 +52,7 @@ pub(crate) struct StorageConfig {
     /// Feature levels that the replica supports.
     pub(crate) levels: Levels,
     /// Wall clock of the host.
-    pub(crate) clock: Clock,
+    pub(crate) clock: WallClock,
 }
 
 impl StorageConfig {
@@ -65,7 +65,7 @@ impl StorageConfig {
             on_fatal: IoErrorHandler::exit(),
             counters: Arc::default(),
             levels: FEATURE_LEVELS,
-            clock: Clock::default(),
+            clock: WallClock::default(),
         }
     }
 }

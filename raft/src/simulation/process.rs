@@ -16,7 +16,7 @@ use crate::log::meta;
 use crate::log::type_config::Member;
 use crate::trust::tls::PeerName;
 use crate::world::{chance, check_promise, note, passed, violation};
-use crate::{Clock, DiskFailure, Replica, ReplicaConfig};
+use crate::{DiskFailure, Replica, ReplicaConfig, WallClock};
 
 /// Adds a host for each replica of `cluster` to the simulation.
 pub(super) fn add_hosts(cluster: &Arc<Cluster>, sim: &mut Sim<'_>) {
@@ -92,7 +92,7 @@ fn config(id: u64, replica: &SimulatedReplica) -> ReplicaConfig {
     config.disk_failure = DiskFailure::Report;
     config.sync_append = chance(10);
     let ahead = replica.clock_ahead;
-    config.clock = Clock::new(move || SystemTime::UNIX_EPOCH + CLOCK + passed() + ahead);
+    config.clock = WallClock::new(move || SystemTime::UNIX_EPOCH + CLOCK + passed() + ahead);
     config
 }
 
