@@ -63,8 +63,7 @@ pub(crate) async fn another_owner(context: Context) -> Result<()> {
     tailnet.administer(&approve).await?;
     router.up(&log_in(&options.auth_key, "")).await?;
     expect_node(&mut tailnet, &["tag:blue"], &["10.7.0.0/16"]).await?;
-    // With `--force-reauth` the daemon may register twice, with two node keys, so these keys are reusable.
-    let green = tailnet.create_key("--reusable --tags tag:green").await?;
+    let green = tailnet.create_key("--tags tag:green").await?;
     router.up(&log_in(&green, "--force-reauth")).await?;
     expect_node(&mut tailnet, &["tag:green"], &[]).await?;
 
@@ -89,7 +88,7 @@ pub(crate) async fn another_owner(context: Context) -> Result<()> {
     ensure!(new_address != address.trim(), "a member kept the address");
     router.expect("ip -4", &new_address).await?;
 
-    let blue = tailnet.create_key("--reusable --tags tag:blue").await?;
+    let blue = tailnet.create_key("--tags tag:blue").await?;
     router.up(&log_in(&blue, "--force-reauth")).await?;
     tailnet.administer(&approve).await?;
     router.run("logout").await?;

@@ -85,7 +85,7 @@ pub(super) fn decide(
     match key {
         Some(text) => {
             let known = node.filter(|node| !node.is_expired(now));
-            admit(state, text.expose(), known, request, now)
+            admit(state, text.expose(), machine_key, known, request, now)
         }
         None => Step::Begin,
     }
@@ -96,6 +96,7 @@ pub(super) fn decide(
 fn admit(
     state: &State,
     text: &str,
+    machine_key: MachineKey,
     known: Option<&Arc<Node>>,
     request: &RegisterRequest,
     now: Timestamp,
@@ -110,6 +111,11 @@ fn admit(
             .cloned()
             .map_or(Step::Refuse(USER_SUSPENDED), Step::Known);
     }
+    let can_repeat = |row| {
+        state
+            .nodes_by_machine(machine_key)
+            .any(|node| node.can_repeat_login(row, now))
+    };
     match (key, known) {
         (Some(key), known) if state.unverified_hash(&key).is_some() => {
             let id = state.pre_auth_key_by_prefix(key.prefix()).map(|row| row.id);
@@ -129,6 +135,7 @@ fn admit(
         }
         (Some(key), None) => match verified.map(|row| key_refusal(row, now)) {
             Some(None) => Step::Admit(key, None),
+            Some(Some(_)) if verified.is_some_and(can_repeat) => Step::Admit(key, None),
             Some(Some(text)) => Step::Refuse(text),
             None => Step::Refuse(INVALID_KEY),
         },

@@ -1,10 +1,14 @@
 //! Access of nodes to the tailnet, as far as it does not depend on the policy.
 
 use std::sync::Arc;
+use std::time::Duration;
 
-use super::{Node, RefreshDenial, State, SuspendedBy, User};
+use super::{Node, PreAuthKey, RefreshDenial, State, SuspendedBy, User};
 use crate::reason::USER_SUSPENDED;
 use crate::types::{Timestamp, UserId};
+
+/// Time after the use of a single-use key in which its node can repeat the login.
+const LOGIN_REPEAT_WINDOW: Duration = Duration::from_secs(60);
 
 impl State {
     /// Returns true if this owner of a node or a key is a suspended user.
@@ -110,6 +114,16 @@ impl Node {
     pub(super) fn end_grants(&mut self) {
         self.approved_routes.clear();
         self.attributes = self.attributes.reported();
+    }
+
+    /// Returns true if the node has just used this single-use key, and is still logged in.
+    /// `tailscale up --force-reauth` of client 1.102 can send its key twice: with the old node key,
+    /// and then with a new one.
+    pub fn can_repeat_login(&self, key: &PreAuthKey, now: Timestamp) -> bool {
+        let is_recent = |used_at| now.saturating_since(used_at) < LOGIN_REPEAT_WINDOW;
+        self.pre_auth_key_id == Some(key.id)
+            && !self.is_expired(now)
+            && key.ended_at.is_some_and(is_recent)
     }
 
     /// Returns true if the node is authorized and its key has not expired.

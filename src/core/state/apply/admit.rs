@@ -84,7 +84,7 @@ impl Txn<'_> {
             .decoded
             .request_tags;
         let (state, node) = self.find_node(registration, credential, &wanted)?;
-        let validity = self.check_credential(credential);
+        let validity = self.check_credential(credential, node.as_deref(), &wanted);
         let kind = match validity {
             Err(_) => CredentialKind::Invalid,
             Ok(()) if credential.tags().is_empty() => CredentialKind::User,
@@ -169,14 +169,7 @@ impl Txn<'_> {
         let Some(key) = credential.key.filter(|_| !node.is_expired(self.now())) else {
             return false;
         };
-        let has_owner = if key.tags.is_empty() && wanted.is_empty() {
-            node.user_id == key.user_id
-        } else {
-            key.tags
-                .iter()
-                .chain(wanted)
-                .all(|it| node.tags.contains(it))
-        };
+        let has_owner = has_owner(node, key, wanted);
         let gains_approval = node.awaits_approval && credential.approves(node);
         let previous = node
             .pre_auth_key_id
@@ -189,7 +182,17 @@ impl Txn<'_> {
         node.pre_auth_key_id == Some(key.id) || (has_owner || is_successor) && !gains_approval
     }
 
-    fn check_credential(&self, credential: &Credential<'_>) -> Result<(), Refusal> {
+    fn check_credential(
+        &self,
+        credential: &Credential<'_>,
+        node: Option<&Node>,
+        wanted: &[String],
+    ) -> Result<(), Refusal> {
+        let is_repeated = |key| {
+            node.is_some_and(|node| {
+                node.can_repeat_login(key, self.now()) && has_owner(node, key, wanted)
+            })
+        };
         match credential.key {
             Some(key) if key.revoked => Err(refuse(
                 RefusalCode::AuthKeyRevoked,
@@ -199,7 +202,7 @@ impl Txn<'_> {
                 RefusalCode::AuthKeyExpired,
                 reason::auth_key_expired(),
             )),
-            Some(key) if key.used && !key.reusable => {
+            Some(key) if key.used && !key.reusable && !is_repeated(key) => {
                 Err(refuse(RefusalCode::AuthKeyUsed, reason::auth_key_used()))
             }
             Some(_) | None => self.check_not_suspended(credential.user),
@@ -256,6 +259,15 @@ impl Txn<'_> {
         tags.dedup();
         Ok(tags)
     }
+}
+
+/// Returns true if the node already has the user or the tags that a login with the key would give it.
+fn has_owner(node: &Node, key: &PreAuthKey, wanted: &[String]) -> bool {
+    if key.tags.is_empty() && wanted.is_empty() {
+        return node.user_id == key.user_id;
+    }
+    let mut tags = key.tags.iter().chain(wanted);
+    tags.all(|tag| node.tags.contains(tag))
 }
 
 pub(super) fn machine_mismatch() -> Refusal {

@@ -71,7 +71,7 @@ impl Txn<'_> {
     }
 
     fn use_key(&mut self, key: Option<&PreAuthKey>) {
-        if let Some(key) = key.filter(|key| !key.reusable) {
+        if let Some(key) = key.filter(|key| !key.reusable && !key.used) {
             self.put_pre_auth_key(PreAuthKey {
                 used: true,
                 ended_at: Some(self.now()),

@@ -52,10 +52,31 @@ fn a_one_time_key_lets_in_one_device() {
     assert!(world.state.pre_auth_key(key.id).unwrap().used);
     let used = (RefusalCode::AuthKeyUsed, "authkey already used".to_owned());
     assert_eq!(refused(&mut world, registration(2, 2, &key)), used);
+    world.pass(60_000);
     assert_eq!(
         refused(&mut world, registration(1, 9, &key)),
         used,
         "rotation needs a valid key"
+    );
+}
+
+#[test]
+fn a_forced_login_with_a_one_time_key_is_not_refused_as_already_used() {
+    let mut world = World::new();
+    let user = world.create_user("alice");
+    let reusable = world.auth_key(user);
+    let id = world.register(1, &reusable);
+    let key = one_time_key(&mut world, user);
+    world.ok(registration(1, 1, &key));
+    world.pass(40_000);
+    assert_eq!(done_id(&world.ok(registration(1, 9, &key))), id.0);
+    assert_eq!(node(&world, id).node_key, NodeKey::from_bytes([9; 32]));
+    world.pass(40_000);
+    let (code, _) = refused(&mut world, registration(1, 10, &key));
+    assert_eq!(
+        code,
+        RefusalCode::AuthKeyUsed,
+        "a repetition extends nothing"
     );
 }
 
