@@ -11,13 +11,13 @@ use bytes::Bytes;
 use futures::future::BoxFuture;
 use http_body_util::{BodyExt, Limited};
 use hydrascale_core::types::Timestamp;
+use hydrascale_net::http_client;
 use instant_acme::{BodyWrapper, BytesResponse, HttpClient};
 use parking_lot::Mutex;
 use reqwest::{Body, Client};
 use serde_json::Value;
 use time::OffsetDateTime;
 use time::format_description::well_known::Rfc2822;
-use tokio::task::spawn_blocking;
 
 use super::failure::Failure;
 
@@ -44,13 +44,12 @@ pub(super) struct Transport {
 
 impl Transport {
     pub(super) async fn new(clock: fn() -> Timestamp) -> Result<Self, Failure> {
-        let builder = Client::builder()
+        let builder = http_client::builder()
             .https_only(true)
             .connect_timeout(CONNECT_TIMEOUT)
             .timeout(REQUEST_TIMEOUT);
         Ok(Self {
-            // Building reads the system's certificate authorities from disk.
-            client: spawn_blocking(|| builder.build()).await??,
+            client: http_client::build(builder).await?,
             clock,
             demanded: Arc::default(),
         })

@@ -6,6 +6,7 @@ pub mod certificate;
 pub mod client_address;
 pub mod clock;
 pub mod http2;
+pub mod http_client;
 pub mod limit_counter;
 pub mod page;
 pub mod proxy_protocol;

@@ -2,13 +2,13 @@
 
 use futures::FutureExt;
 use futures::future::BoxFuture;
+use hydrascale_net::http_client;
 use hydrascale_raft::chain;
 use reqwest::dns::{Addrs, Name, Resolve, Resolving};
 use reqwest::header::CONTENT_TYPE;
-use reqwest::{Client, StatusCode, redirect};
+use reqwest::{Client, StatusCode};
 use tokio::net::lookup_host;
 use tokio::sync::OnceCell;
-use tokio::task::{JoinError, spawn_blocking};
 use zeroize::Zeroizing;
 
 use super::destination::{DestinationError, Destinations};
@@ -56,16 +56,11 @@ impl Http {
 
     async fn client(&self, has_tls: bool) -> Result<Client, TransportError> {
         // A proxy or a redirect could reach an address that was not checked.
-        let builder = Client::builder()
-            .no_proxy()
-            .redirect(redirect::Policy::none())
-            .dns_resolver(Resolver {
-                destinations: self.destinations.clone(),
-                has_tls,
-            })
-            .user_agent("hydrascale");
-        // Building reads the system's certificate authorities from disk.
-        Ok(spawn_blocking(|| builder.build()).await??)
+        let builder = http_client::direct().dns_resolver(Resolver {
+            destinations: self.destinations.clone(),
+            has_tls,
+        });
+        Ok(http_client::build(builder).await?)
     }
 }
 
@@ -82,8 +77,6 @@ pub(super) enum TransportError {
     Destination(#[from] DestinationError),
     #[error("{}", chain(.0))]
     Request(reqwest::Error),
-    #[error(transparent)]
-    Task(#[from] JoinError),
 }
 
 impl From<reqwest::Error> for TransportError {

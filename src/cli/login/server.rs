@@ -7,6 +7,7 @@ use form_urlencoded::Serializer;
 use http_body_util::{BodyExt, Limited};
 use hydrascale_config::{ClientConfig, ServerUrl};
 use hydrascale_core::state::CLI_LOGIN_LIFETIME;
+use hydrascale_net::http_client;
 use reqwest::StatusCode;
 use reqwest::header::CONTENT_TYPE;
 use serde::Deserialize;
@@ -50,9 +51,7 @@ impl Server {
         let scheme = if url.contains("://") { "" } else { "https://" };
         let url = ServerUrl::parse(&format!("{scheme}{url}"))
             .map_err(|problem| anyhow!("invalid server {url:?}: {problem}"))?;
-        let http = reqwest::Client::builder()
-            .no_proxy()
-            .redirect(reqwest::redirect::Policy::none())
+        let http = http_client::direct()
             .pool_max_idle_per_host(0)
             .timeout(config.timeout)
             .tls_danger_accept_invalid_certs(config.insecure)

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use futures::future::BoxFuture;
+use hydrascale_net::http_client;
 use hydrascale_raft::chain;
 use openidconnect::url::form_urlencoded::{Serializer, byte_serialize};
 use openidconnect::{AsyncHttpClient, HttpRequest, HttpResponse};
@@ -10,7 +11,6 @@ use reqwest::header::{CONTENT_TYPE, LOCATION};
 use reqwest::redirect::Policy;
 use reqwest::{Client, Request, StatusCode, Url};
 use serde::de::DeserializeOwned;
-use tokio::task::spawn_blocking;
 
 use super::failure::{Failure, Reason};
 use super::limits::{ANSWER_BYTES_MAX, REQUEST_TIMEOUT};
@@ -28,20 +28,12 @@ pub(super) struct Http {
 impl Http {
     pub(super) async fn new(issuer: &str) -> Result<Self, Failure> {
         let issuer = Url::parse(issuer).map_err(|error| Reason::ProviderError.because(error))?;
-        let mut builder = Client::builder()
-            .https_only(issuer.scheme() == "https")
+        let builder = http_client::for_url(&issuer)
             .redirect(Policy::none())
             .connect_timeout(REQUEST_TIMEOUT)
-            .pool_idle_timeout(IDLE_TIMEOUT)
-            .user_agent("hydrascale");
-        if matches!(issuer.host_str(), Some("localhost" | "127.0.0.1" | "[::1]")) {
-            builder = builder.no_proxy();
-        }
-        // Building reads the system's certificate authorities from disk.
-        let built = spawn_blocking(|| builder.build()).await;
-        let built = built.map_err(|error| Reason::Unavailable.because(error))?;
+            .pool_idle_timeout(IDLE_TIMEOUT);
         Ok(Self {
-            client: built.map_err(no_answer)?,
+            client: http_client::build(builder).await.map_err(no_answer)?,
             timeout: REQUEST_TIMEOUT,
         })
     }

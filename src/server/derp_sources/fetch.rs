@@ -5,8 +5,9 @@ use std::time::Duration;
 use hydrascale_config::DerpLocation;
 use hydrascale_core::policy::{PolicyErrors, parse_derp_source};
 use hydrascale_core::state::SourceRegions;
+use hydrascale_net::http_client;
 use hydrascale_raft::chain;
-use reqwest::{Client, StatusCode, Url};
+use reqwest::{StatusCode, Url};
 use tokio::task::{JoinError, spawn_blocking};
 use tokio::time::timeout;
 
@@ -32,16 +33,7 @@ pub(super) async fn fetch(location: &DerpLocation) -> Result<SourceRegions, Fetc
 }
 
 async fn download(url: &Url) -> Result<String, FetchError> {
-    // A redirect must neither leave TLS nor reveal the URL.
-    let mut builder = Client::builder()
-        .https_only(url.scheme() == "https")
-        .referer(false)
-        .user_agent("hydrascale");
-    if matches!(url.host_str(), Some("localhost" | "127.0.0.1" | "[::1]")) {
-        builder = builder.no_proxy();
-    }
-    // Building reads the system's certificate authorities from disk.
-    let client = spawn_blocking(|| builder.build()).await??;
+    let client = http_client::build(http_client::for_url(url)).await?;
     let mut response = client.get(url.clone()).send().await?;
     if response.status() != StatusCode::OK {
         return Err(FetchError::Status(response.status()));
