@@ -231,7 +231,7 @@ fn log_clock_change(before: &Status, now: &Status) {
     match (wrong_ms(before), wrong_ms(now), now.time_state) {
         (None, Some(offset_ms), _) => tracing::warn!(
             offset_ms,
-            "clock differs from those of the other replicas; not ready until it is corrected"
+            "clock differs from the clocks of the other replicas; not ready until it is corrected"
         ),
         (Some(_), None, TimeState::Confirmed) => tracing::info!("clock correct again"),
         _ => {}

@@ -16,7 +16,7 @@ export interface Field {
   isOptional?: boolean;
 }
 
-/** Values by name; that of a checkbox is present if it is checked. */
+/** Values by name; the value of a checkbox is present if it is checked. */
 export type Values = Record<string, string>;
 
 interface FormProps {

@@ -1,4 +1,4 @@
-//! Users and groups that identity providers provision by SCIM (`src/scim/DESIGN.md`).
+//! Users and groups that identity providers provision by SCIM (`src/identity/scim/DESIGN.md`).
 
 use std::sync::{Arc, LazyLock};
 

@@ -41,7 +41,7 @@ impl Divergence {
             tracing::error!(
                 replica.id = replica,
                 raft.index = index,
-                "state differs from that of another replica; see `cluster status`"
+                "state differs from the state of another replica; see `cluster status`"
             );
         } else if !differs && differing.remove(&replica) {
             tracing::info!(replica.id = replica, "state equal again");
@@ -71,7 +71,7 @@ impl Core {
     async fn halt(&self, index: u64) {
         let id = self.id();
         let reason = format!(
-            "the state of replica {id} differs from that of a majority of the replicas at log index \
+            "the state of replica {id} differs from the state of a majority of the replicas at log index \
              {index}, so it has stopped serving. Keep a copy of its data folder, which may contain \
              changes that the others have lost; then run `cluster replace {id}` on another replica"
         );

@@ -23,7 +23,7 @@ export const Cluster = () => (
 );
 
 function Page({ status }: { status: ClusterStatus }) {
-  // A replica without a quorum no longer answers, so its last status can be that of a healthy cluster.
+  // A replica without a quorum no longer answers, so its last status can show a healthy cluster.
   const quorum = status.quorum && live.outage?.status !== 503;
   const [problems, { upgrade }] = [problemsOf({ ...status, quorum }), status];
   const facts = {
