@@ -173,6 +173,11 @@ fn mask(line: &str) -> String {
 
 /// Returns the length of a log position, and its mask: refusals are recorded in the background.
 fn log_position(text: &str) -> Option<(usize, String)> {
+    for field in ["\"committedIndex\": ", "\"appliedIndex\": "] {
+        if text.starts_with(field) {
+            return Some((text.find(',')?, format!("{field}N")));
+        }
+    }
     text.strip_prefix(", applied ")?;
     Some((text.find(", feature")?, ", applied N of N".to_owned()))
 }

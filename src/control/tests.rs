@@ -15,3 +15,15 @@ mod reports;
 mod session;
 mod ssh;
 mod tags;
+
+impl super::testing::TestServer {
+    /// Returns the number of log entries, without the audit records of refusals, which are collected
+    /// and written in the background.
+    fn changes(&self) -> u64 {
+        let state = self.cluster.state();
+        let records = state.audit_log().before(u64::MAX);
+        let refusals =
+            records.filter(|row| row.entry.as_ref().is_some_and(|it| it.refusal.is_some()));
+        self.cluster.applied_index() - refusals.count() as u64
+    }
+}

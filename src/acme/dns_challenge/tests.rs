@@ -190,6 +190,8 @@ async fn a_record_is_visible_over_tcp_beside_idle_connections_but_not_in_another
     assert!(refused.unwrap_err().0.contains("check_servers"));
 }
 
+const START_MS: i64 = 1_750_000_000_000;
+
 /// Tailnet with the node `web`, a publisher, and the zone on a lagging replica.
 struct Site {
     cluster: Cluster,
@@ -201,7 +203,7 @@ struct Site {
 
 impl Site {
     async fn new() -> Self {
-        let start = Timestamp::from_unix_ms(1_750_000_000_000);
+        let start = Timestamp::from_unix_ms(START_MS);
         let (cluster, control) = Cluster::local(plain_tailnet(), start).await.unwrap();
         add_node(&cluster).await;
         let provider = Arc::<Mutex<Records>>::default();
@@ -263,6 +265,7 @@ async fn add_node(cluster: &Cluster) {
         prefix: proof.prefix.clone(),
         secret_hash: proof.secret_hash.clone(),
         user_id: Some(1),
+        expires_at_ms: Some(START_MS + 60_000),
         ..Default::default()
     };
     let node = RegisterNode {

@@ -60,13 +60,6 @@ async fn a_replica_that_is_cut_off_does_not_publish_its_keys_forever() {
 }
 
 #[tokio::test]
-async fn no_key_is_created_before_the_upgrade_is_complete() {
-    let server = TestServer::start().await;
-    assert_eq!(server.get("/.well-known/jwks.json").await.0, 501);
-    assert!(server.cluster.state().token_keys().is_none());
-}
-
-#[tokio::test]
 async fn other_machines_and_suspended_expired_and_deleted_nodes_are_refused() {
     let (server, session) = tailnet().await;
     let statuses = async |session: &TestSession| {

@@ -39,13 +39,13 @@ async fn hashed_and_plaintext_keys_admit_nodes_and_wrong_ones_write_nothing() {
         let client = TestClient::new(1);
         let session = client.dial(&server).await;
         let request = |key: &str| client.register_request(json!({"Auth": {"AuthKey": key}}));
-        let index = server.cluster.applied_index();
+        let changes = server.changes();
         let wrong = request(&format!("{}0", &text[..text.len() - 1]));
         assert_eq!(
             session.register(&wrong).await["Error"],
             "invalid pre auth key"
         );
-        assert_eq!(server.cluster.applied_index(), index);
+        assert_eq!(server.changes(), changes);
         assert_eq!(
             session.register(&request(&text)).await["MachineAuthorized"],
             true

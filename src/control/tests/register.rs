@@ -63,7 +63,7 @@ async fn a_used_key_lets_the_same_node_back_in_but_no_other() {
     let session = first.dial(&server).await;
     let request = first.register_request(with_key(&key));
     session.register(&request).await;
-    let index = server.cluster.applied_index();
+    let changes = server.changes();
     let again = session.register(&request).await;
     assert_eq!(
         (error(&again), &again["MachineAuthorized"]),
@@ -75,7 +75,7 @@ async fn a_used_key_lets_the_same_node_back_in_but_no_other() {
         .await;
     assert_eq!(error(&refused), "authkey already used");
     // Neither request cost a write.
-    assert_eq!(server.cluster.applied_index(), index);
+    assert_eq!(server.changes(), changes);
     assert_eq!(server.cluster.state().node_count(), 1);
 }
 

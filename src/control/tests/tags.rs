@@ -91,14 +91,14 @@ async fn a_known_device_that_asks_another_owners_key_for_tags_costs_no_log_entry
     assert_eq!(session.register(&request).await["MachineAuthorized"], true);
     let tagged = |key: &mut pb::CreatePreAuthKey| key.tags = vec!["tag:db".to_owned()];
     let tagged = server.create_key(bob, tagged).await;
-    let index = server.cluster.applied_index();
+    let changes = server.changes();
     // A node of the key's owner would need another node key.
     let request = client.register_request(asking(&bobs, &["tag:db"]));
     assert_eq!(session.register(&request).await["NodeKeyExpired"], true);
     let request = client.register_request(asking(&tagged, &["tag:lost"]));
     let text = "requested tags [tag:lost] are invalid or not permitted";
     assert!(error(&session.register(&request).await).starts_with(text));
-    assert_eq!(server.cluster.applied_index(), index);
+    assert_eq!(server.changes(), changes);
     // The key that admitted the node changes nothing, whatever tags it requests.
     let request = client.register_request(asking(&anns, &["tag:lost"]));
     assert_eq!(session.register(&request).await["MachineAuthorized"], true);
@@ -141,9 +141,9 @@ async fn without_a_policy_no_user_owns_a_tag() {
     let text = "requested tags [tag:web] are invalid or not permitted";
     assert!(error(&response).starts_with(text));
     // The client repeats the request forever, which must not cost log entries.
-    let index = server.cluster.applied_index();
+    let changes = server.changes();
     assert!(error(&session.register(&request).await).starts_with(text));
-    assert_eq!(server.cluster.applied_index(), index);
+    assert_eq!(server.changes(), changes);
     // The key is still unused.
     let plain = client.register_request(asking(&key, &[]));
     assert_eq!(session.register(&plain).await["MachineAuthorized"], true);
