@@ -66,6 +66,8 @@ BASELINE_SERVER = $(HYDRASCALE_TEST_CACHE)/predecessor/$(BASELINE_COMMIT)/hydras
 # Cargo unifies features over the selected packages and targets. Every build of the tests selects the
 # workspace and a test, so that nothing is compiled twice.
 TEST_BUILD := cargo build --locked --workspace --test scenarios --bin hydrascale
+# The features that the tests select, for a build of the server alone.
+TEST_FEATURES := hydrascale-api/testing,hydrascale-control/testing,hydrascale-migration/testing,hydrascale-relay/testing
 RELEASE_BUILD := cargo build --locked --release --workspace --bin hydrascale
 CARGO_TEST := cargo test --locked --workspace
 
@@ -280,7 +282,7 @@ bench-policy: setup-build
 	@.ci/bench-policy
 
 build: setup-build
-	@$(STAGE) build cargo build --locked --workspace --bin hydrascale --features hydrascale/testing
+	@$(STAGE) build cargo build --locked --workspace --bin hydrascale --features $(TEST_FEATURES)
 
 setup-build:
 	@.ci/packages build
