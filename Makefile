@@ -84,6 +84,7 @@ help:
 check: setup-build setup-tools
 	@$(STAGE) format cargo fmt --all --check
 	@$(STAGE) console .ci/console check
+	@.ci/packages python
 	@$(STAGE) architecture .ci/architecture
 	@$(STAGE) clippy cargo clippy --locked --workspace --all-targets -- -D warnings
 	@RUSTDOCFLAGS="-D warnings" $(STAGE) docs cargo doc --locked --workspace --no-deps
