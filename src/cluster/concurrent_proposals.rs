@@ -70,7 +70,7 @@ fn a_planted_bug_that_lets_the_proposer_choose_addresses_is_caught() {
     use hydrascale_machine::{Bug, PLANTED_BUG};
 
     let name = "nodes_registered_at_once_on_two_replicas_share_nothing";
-    let path = format!("cluster::concurrent_proposals::{name}");
+    let path = format!("concurrent_proposals::{name}");
     let run = |bug: &str| {
         let program = std::env::current_exe().unwrap();
         let mut command = std::process::Command::new(program);
