@@ -145,7 +145,7 @@ pub fn recover(
         // The lock prevents that the old replica is started or recovered by another process before
         // its identity is moved away.
         let locked = storage::open_stopped(folder.path(), &identity.cluster_id, config.levels);
-        let old = locked.map_err(|error| failed(error.into()))?;
+        let old = locked.map_err(|error| RecoverError::opening(folder.path(), error))?;
         let identity = read_identity(&folder)?;
         make(config, &*old, &making, &identity, machine, before).map_err(failed)?;
         if let Err(source) = accept() {
@@ -190,10 +190,9 @@ fn read_identity(folder: &Folder) -> Result<Identity, RecoverError> {
 }
 
 fn inspect(folder: &Folder, identity: &Identity, levels: Levels) -> Result<Loss, RecoverError> {
-    let failed = |error: NewClusterError| RecoverError::failed(folder.path(), error);
     let opened = storage::open_stopped(folder.path(), &identity.cluster_id, levels);
-    let engine = opened.map_err(|error| failed(error.into()))?;
-    loss_of(&*engine, identity).map_err(failed)
+    let engine = opened.map_err(|error| RecoverError::opening(folder.path(), error))?;
+    loss_of(&*engine, identity).map_err(|error| RecoverError::failed(folder.path(), error))
 }
 
 /// Checks that a recovery would change anything, and that it can stop before the entry `before`.
@@ -406,8 +405,17 @@ pub enum RecoverError {
     /// The identity or the certificates cannot be read.
     #[error("cannot read the identity of the data folder")]
     Identity(#[source] Cause),
-    /// The old store cannot be read, or the new one cannot be created.
+    /// The database cannot be opened; a running replica holds its lock.
     #[error("cannot recover the replica in {}; stop it first if it is running", path.display())]
+    Database {
+        /// Path of the folder.
+        path: PathBuf,
+        /// Cause.
+        #[source]
+        source: Cause,
+    },
+    /// The old store cannot be read, or the new one cannot be created.
+    #[error("cannot recover the replica in {}", path.display())]
     Failed {
         /// Path of the folder.
         path: PathBuf,
@@ -423,6 +431,14 @@ impl RecoverError {
             path: path.to_owned(),
             source: source.into(),
         }
+    }
+
+    fn opening(path: &Path, error: OpenError) -> Self {
+        if matches!(error, OpenError::Engine(_)) && !error.is_damage() {
+            let (path, source) = (path.to_owned(), error.into());
+            return Self::Database { path, source };
+        }
+        Self::failed(path, error)
     }
 
     fn refused(path: &Path, source: Cause) -> Self {

@@ -107,6 +107,22 @@ async fn a_backup_that_is_read_more_slowly_than_it_is_written_is_whole() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn only_a_running_replica_is_told_to_stop_before_a_recovery() {
+    let mut cluster = TestCluster::three().await;
+    let index = cluster.replicas[0].add("k", 1).await.index;
+    cluster.applied(index).await;
+    let mut config = cluster.replicas[1].config.clone();
+    let running = examine(&config, None).await.unwrap_err().to_string();
+    assert!(running.contains("stop it first"), "{running}");
+
+    cluster.replicas[1].kill().await;
+    config.levels.max += 1;
+    config.levels.min = config.levels.max;
+    let too_new = examine(&config, None).await.unwrap_err().to_string();
+    assert!(!too_new.contains("stop it first"), "{too_new}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn one_of_three_is_recovered_alone_with_all_entries_of_its_log() {
     let mut old = TestCluster::three().await;
     for _ in 0..20 {
