@@ -130,7 +130,7 @@ function Certificates() {
       />
     ) : (
       <p class="quiet">
-        The cluster orders no certificate for clients. Those of the replicas are renewed automatically.
+        The cluster orders no certificate for clients. The replicas' certificates are renewed automatically.
       </p>
     );
   const actions = can('cluster') && [

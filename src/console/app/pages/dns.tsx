@@ -108,7 +108,7 @@ function edit(settings: Configuration) {
       preferences: { magicDNS: 'magicDNS' in values, overrideLocalDNS: 'overrideLocalDNS' in values },
     });
   }
-  const content = <p>These values then replace those of the configuration file, on all replicas.</p>;
+  const content = <p>On all replicas, these values then replace the values in the configuration file.</p>;
   return { title: 'DNS settings', content, submit: 'Save', fields, action };
 }
 
