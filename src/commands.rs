@@ -30,11 +30,11 @@ use hydrascale_cli::{
     oauth_clients, oidc, policy, preauthkeys, routes, users, webhooks,
 };
 use hydrascale_config::{ClientConfig, Config, Environment, OutputForm};
+use hydrascale_demo::DemoArgs;
 use hydrascale_net::version::VersionInfo;
 
 use crate::server::ServeError;
 
-pub use self::args::DemoArgs;
 use self::args::NewTailnetArgs;
 use self::command::{Cli, Command};
 

@@ -8,7 +8,6 @@
 //! `.github/CONTRIBUTING.md` has the diagram of all packages.
 
 pub mod commands;
-pub mod demo;
 #[cfg(any(test, feature = "fuzz"))]
 pub mod fuzz;
 pub mod server;

@@ -7,10 +7,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Context;
-use hydrascale::commands::{self, DemoArgs, Hooks};
-use hydrascale::{demo, server};
+use hydrascale::commands::{self, Hooks};
+use hydrascale::server;
 use hydrascale_cli::Output;
 use hydrascale_config::{Config, Environment, telemetry};
+use hydrascale_demo::DemoArgs;
 use mimalloc::MiMalloc;
 use rustix::process::{self, Resource, Rlimit, setrlimit};
 use tokio::runtime::{Builder, Runtime};
@@ -114,7 +115,8 @@ fn handle_signals(
 
 fn run_demo(args: DemoArgs, _environment: &Environment) -> anyhow::Result<()> {
     let mut out = io::stdout();
-    let outcome = run_to_end(runtime()?, demo::run(args, &mut out), SHUTDOWN_TIMEOUT);
+    let demo = hydrascale_demo::run(args, server::STOP_MAX, &mut out);
+    let outcome = run_to_end(runtime()?, demo, SHUTDOWN_TIMEOUT);
     out.flush()?;
     outcome
 }

@@ -62,7 +62,7 @@ pub(crate) use self::new_cluster::{check_init, check_providers, check_start};
 use self::policy_file::PolicyFile;
 pub use self::policy_file::PolicyFileError;
 pub(crate) use self::reachability::check_reachability;
-pub(crate) use self::running::STOP_MAX;
+pub use self::running::STOP_MAX;
 use self::running::{Reload, RunningReplica};
 pub use self::sealing_source::SealingSourceError;
 use self::tls::ClientTls;

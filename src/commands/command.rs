@@ -18,8 +18,9 @@ use hydrascale_cli::preauthkeys::PreauthkeysCommand;
 use hydrascale_cli::routes::RoutesCommand;
 use hydrascale_cli::users::UsersCommand;
 use hydrascale_cli::webhooks::WebhooksCommand;
+use hydrascale_demo::DemoArgs;
 
-use super::args::{DemoArgs, NewTailnetArgs};
+use super::args::NewTailnetArgs;
 use super::backup::BackupCommand;
 use super::cluster::ClusterCommand;
 use super::config::ConfigCommand;

@@ -3,6 +3,7 @@
 use std::io::Write;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use anyhow::Context;
 use serde_json::Value;
@@ -125,8 +126,9 @@ impl Demo {
         Ok(text(&created, "key")?.to_owned())
     }
 
-    pub(super) async fn stop(&mut self) {
-        futures::future::join_all(self.replicas.iter_mut().map(DemoReplica::stop)).await;
+    pub(super) async fn stop(&mut self, limit: Duration) {
+        futures::future::join_all(self.replicas.iter_mut().map(|replica| replica.stop(limit)))
+            .await;
     }
 
     /// Prints the last lines of each log after a failure.

@@ -13,8 +13,6 @@ use serde_json::Value;
 use tokio::process::{Child, Command};
 use tokio::time::{sleep, timeout};
 
-use crate::server::STOP_MAX;
-
 /// Interval of status checks during the start.
 pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
@@ -149,8 +147,8 @@ impl DemoReplica {
         }
     }
 
-    /// Stops the process with SIGTERM, which drains the replica; kills it after [`STOP_MAX`].
-    pub(super) async fn stop(&mut self) {
+    /// Stops the process with SIGTERM, which drains the replica; kills it after `limit`.
+    pub(super) async fn stop(&mut self, limit: Duration) {
         let Some(pid) = self.pid() else { return };
         let sent = Command::new("kill")
             .arg("-TERM")
@@ -162,7 +160,7 @@ impl DemoReplica {
         let Some(child) = self.process.as_mut() else {
             return;
         };
-        if sent.is_err() || timeout(STOP_MAX, child.wait()).await.is_err() {
+        if sent.is_err() || timeout(limit, child.wait()).await.is_err() {
             // The process may have ended by itself in the meantime.
             let _ = child.kill().await;
         }

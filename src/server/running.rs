@@ -69,7 +69,7 @@ const CLIENT_DRAIN_TIMEOUT: Duration = Duration::from_secs(12);
 /// slow host.
 const CONSENSUS_SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(5);
 /// Time that a supervisor should wait for a replica to stop before it kills it.
-pub(crate) const STOP_MAX: Duration = HOME_CHANGE_TIMEOUT
+pub const STOP_MAX: Duration = HOME_CHANGE_TIMEOUT
     .saturating_add(HOME_CHANGE_GRACE)
     .saturating_add(CLIENT_DRAIN_TIMEOUT)
     .saturating_add(RELAY_SHUTDOWN_TIMEOUT)

@@ -10,25 +10,44 @@ mod view;
 
 use std::io::Write;
 use std::net::SocketAddr;
+use std::path::PathBuf;
 use std::time::Duration;
 
 use anyhow::Context;
+use clap::Args;
 use tokio::net::TcpListener;
 use tokio::task::JoinSet;
 
 use self::cluster::Demo;
 use self::folder::DemoFolder;
-use crate::commands::DemoArgs;
 
 /// Maximum time until all replicas are ready.
 const START_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Runs the demo until Ctrl-C or SIGTERM.
+/// Options of the demonstration cluster.
+#[derive(Clone, Debug, Args)]
+pub struct DemoArgs {
+    /// Number of replicas, 1 to 7; each is a separate process
+    #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u8).range(1..=7))]
+    pub replicas: u8,
+    /// Listen address for clients; connections are distributed over all replicas
+    #[arg(long, default_value = "127.0.0.1:8080", value_name = "ADDR")]
+    pub listen_addr: SocketAddr,
+    /// Folder for the replicas' data [default: a temporary folder, deleted at exit]
+    #[arg(long, value_name = "FOLDER")]
+    pub data_dir: Option<PathBuf>,
+}
+
+/// Runs the demo until Ctrl-C or SIGTERM. A replica that needs more than `stop_max` to stop is killed.
 ///
 /// # Errors
 /// The folder or the address cannot be used, or a replica does not start; the message contains the
 /// path of its log.
-pub async fn run(args: DemoArgs, out: &mut (dyn Write + Send)) -> anyhow::Result<()> {
+pub async fn run(
+    args: DemoArgs,
+    stop_max: Duration,
+    out: &mut (dyn Write + Send),
+) -> anyhow::Result<()> {
     let folder = DemoFolder::create(args.data_dir.as_deref())?;
     let listener = listen(args.listen_addr).await?;
     let server_url = format!("http://{}", listener.local_addr()?);
@@ -51,7 +70,7 @@ pub async fn run(args: DemoArgs, out: &mut (dyn Write + Send)) -> anyhow::Result
         demo.print_logs(out)?;
     }
     writeln!(out, "stopping the replicas")?;
-    demo.stop().await;
+    demo.stop(stop_max).await;
     outcome
 }
 
