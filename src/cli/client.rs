@@ -221,8 +221,13 @@ impl ApiClient {
         Err(ClientError::Unreachable(failures.join("; ")))
     }
 
+    async fn connect(&self, address: &Address) -> Result<Stream, ConnectError> {
+        let is_only = self.addresses.len() == 1;
+        stream::connect(address, is_only, self.timeout, &self.tls).await
+    }
+
     async fn attempt(&self, address: &Address, request: &ApiRequest<'_>) -> Attempt {
-        let stream = match stream::connect(address, self.timeout, &self.tls).await {
+        let stream = match self.connect(address).await {
             Ok(stream) => stream,
             Err(ConnectError::Tls(reason)) => {
                 return Attempt::Answered(Err(ClientError::Tls(reason)));
@@ -346,6 +351,21 @@ mod tests {
     use hydrascale_api_types::cluster::Digest;
 
     use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_command_waits_for_a_socket_only_if_it_has_no_other_address() {
+        for (count, waits) in [(1, true), (2, false)] {
+            let client = ApiClient {
+                addresses: vec![Address::Socket("/missing/replica.sock".into()); count],
+                api_key: None,
+                timeout: Duration::from_secs(5),
+                tls: tls::Connector::new(false),
+            };
+            let start = tokio::time::Instant::now();
+            assert!(client.connect(&client.addresses[0]).await.is_err());
+            assert_eq!(start.elapsed() > Duration::ZERO, waits);
+        }
+    }
 
     #[test]
     fn a_response_without_an_expected_member_is_an_error() {

@@ -12,7 +12,6 @@ use hyper_util::rt::TokioIo;
 use super::address::Address;
 use super::{
     ApiClient, ApiRequest, Attempt, ClientError, ConnectError, RESPONSE_BYTES_MAX, check_status,
-    stream,
 };
 
 /// Maximum time without data before a download fails.
@@ -47,7 +46,7 @@ impl ApiClient {
         address: &Address,
         request: &ApiRequest<'_>,
     ) -> Result<Incoming, Attempt> {
-        let stream = stream::connect(address, self.timeout, &self.tls).await;
+        let stream = self.connect(address).await;
         let stream = stream.map_err(|error| match error {
             ConnectError::Tls(reason) => Attempt::Answered(Err(ClientError::Tls(reason))),
             ConnectError::Unreachable(reason) => Attempt::Next(reason),

@@ -34,13 +34,18 @@ pub(super) trait Transport: AsyncRead + AsyncWrite + Send + Unpin {}
 
 impl<T: AsyncRead + AsyncWrite + Send + Unpin> Transport for T {}
 
+/// Connects to `address`. Waits for a local socket to appear only if there is no other address.
 pub(super) async fn connect(
     address: &Address,
+    is_only: bool,
     timeout: Duration,
     tls: &Connector,
 ) -> Result<Stream, ConnectError> {
     let connected = match address {
-        Address::Socket(path) => tokio::time::timeout(timeout, connect_socket(path, timeout)).await,
+        Address::Socket(path) => {
+            let retry_for = if is_only { timeout } else { Duration::ZERO };
+            tokio::time::timeout(timeout, connect_socket(path, retry_for)).await
+        }
         Address::Host {
             tls: wanted,
             host,
