@@ -87,8 +87,8 @@ impl DirectArgs {
     fn refuse(&self) -> anyhow::Result<()> {
         if self.bypass_server_and_access_database_directly {
             bail!(
-                "direct access to the database is not supported: only replicas have the policy; \
-                 start a replica and omit the --bypass flag"
+                "this program is Hydrascale, where only replicas have the policy: omit the --bypass \
+                 flag to ask a replica, or use headscale's own program for its database"
             );
         }
         Ok(())
