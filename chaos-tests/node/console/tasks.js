@@ -136,7 +136,22 @@ const TASKS = {
   },
 };
 
+/** The link of the demo. */
+async function aLinkSignsInOnce(open) {
+  const [first, second, key] = [await open(), await open(), await createKey()];
+  const link = `${first.serverUrl}/console#/sign-in?once=${key}`;
+  await first.page.goto(`${first.serverUrl}/console`);
+  await first.see('Sign in to Hydrascale');
+  await first.page.goto(link);
+  await first.see('Sign out');
+  assert.ok(!first.page.url().includes(key));
+  await second.page.goto(link);
+  await second.see('the link was already used');
+  for (const admin of [first, second]) await admin.page.close();
+}
+
 module.exports = async ({ open }) => {
+  await aLinkSignsInOnce(open);
   await startTailnet();
   await register(['old1-a', 'old1-b', 'old2-a', 'old2-b']);
   const [admin, key] = [await open(), await createKey()];

@@ -14,7 +14,7 @@ import { Network } from './pages/network';
 import { Policy } from './pages/policy';
 import { Users } from './pages/users';
 import { route } from './route';
-import { SignIn, finishSso, mainConsole, signOut } from './sign_in';
+import { SignIn, finishSignIn, mainConsole, signOut } from './sign_in';
 import { duration } from './text';
 import { Button, Message, Notice } from './ui';
 
@@ -103,11 +103,13 @@ function Outage() {
 }
 
 async function start() {
-  if (route().page === 'sign-in') await finishSso();
+  if (route().page === 'sign-in') await finishSignIn();
   startProbes();
   mount(App, document.getElementById('app')!);
   let shown = route();
   addEventListener('hashchange', () => {
+    // A link that is pasted into an open console does not load the page again.
+    if (route().page === 'sign-in') return location.reload();
     const isNewPage = shown.page !== route().page || shown.id !== route().id;
     shown = route();
     closeDialog();

@@ -1,4 +1,4 @@
-// Sign-in with an API key, or at an identity provider (authorization code with PKCE, RFC 7636).
+// Sign-in with an API key, with a link that works once, or at an identity provider (authorization code with PKCE, RFC 7636).
 
 import { ApiError, asError, call, storeKey, storedKey } from './api';
 import { h, redraw } from './dom';
@@ -10,6 +10,8 @@ import { Message, Notice } from './ui';
 const LOGIN = 'hydrascale.login';
 /** Set if the key was issued for this tab, and can be deleted at the sign-out. */
 const OWNS_KEY = 'hydrascale.owns-key';
+/** Lifetime of a key that replaces the key of a link: as long as after single sign-on. */
+const SESSION_MS = 12 * 3600_000;
 
 const { serverUrl, sso } = document.documentElement.dataset;
 /** Console behind the balancer, if this page is not that one. */
@@ -52,8 +54,27 @@ async function startSso() {
   location.assign(url);
 }
 
+/** Completes the sign-in whose secret is in the location. */
+export const finishSignIn = () => (parameter('once') ? finishLink() : finishSso());
+
+/** Replaces the key of a link by a new one, because the browser's history keeps the link. */
+async function finishLink() {
+  const key = parameter('once');
+  history.replaceState(null, '', '#/');
+  try {
+    const { apiKey } = await call<{ apiKey: string }>('POST /v1/apikey', { key, body: { lifetimeMs: SESSION_MS } });
+    await call('DELETE /v1/session', { key });
+    storeKey(apiKey);
+    sessionStorage.setItem(OWNS_KEY, 'true');
+  } catch (thrown) {
+    const { status, message } = asError(thrown);
+    if (!storedKey())
+      live.refusal = status === 401 ? 'the link was already used or has expired; get a new one' : message;
+  }
+}
+
 /** Exchanges the code with which the browser has returned. */
-export async function finishSso() {
+async function finishSso() {
   const [code, login] = [parameter('code'), JSON.parse(sessionStorage.getItem(LOGIN) ?? 'null')];
   sessionStorage.removeItem(LOGIN);
   history.replaceState(null, '', login?.hash || '#/');
