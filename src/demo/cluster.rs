@@ -6,18 +6,23 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::Context;
-use serde_json::Value;
+use serde_json::{Value, json};
 
+use super::program;
 use super::replica::{DemoReplica, POLL_INTERVAL};
 
 /// User who owns the nodes that connect with the printed key.
 const USER: &str = "demo";
 /// Lifetime of the printed key.
 const KEY_LIFETIME: &str = "24h";
+/// Time for which an unused link to the console is valid.
+const LINK_LIFETIME: &str = "1h";
 
 /// Replicas of the demo, and the program that runs their commands.
 pub(super) struct Demo {
     pub(super) program: PathBuf,
+    pub(super) folder: PathBuf,
+    pub(super) server_url: String,
     pub(super) replicas: Vec<DemoReplica>,
 }
 
@@ -29,7 +34,22 @@ impl Demo {
             .map(|number| DemoReplica::prepare(folder, number, server_url))
             .collect::<Result<_, _>>()
             .context("cannot write the folders of the replicas")?;
-        Ok(Self { program, replicas })
+        let demo = Self {
+            program,
+            folder: folder.to_owned(),
+            server_url: server_url.to_owned(),
+            replicas,
+        };
+        let address = |it: &DemoReplica| format!("unix://{}", it.socket_path().display());
+        let addresses: Vec<_> = demo.replicas.iter().map(address).collect();
+        let config = format!("cli:\n  address: {}\n", json!(addresses));
+        std::fs::write(demo.cli_config(), config).context("cannot write cli.yaml")?;
+        Ok(demo)
+    }
+
+    /// Returns the configuration with which a command uses the first replica that answers.
+    pub(super) fn cli_config(&self) -> PathBuf {
+        self.folder.join("cli.yaml")
     }
 
     pub(super) fn client_addrs(&self) -> Vec<SocketAddr> {
@@ -95,14 +115,77 @@ impl Demo {
         })
     }
 
-    /// Runs a command on each replica in turn until one succeeds, and returns its output.
-    pub(super) async fn query(&self, args: &[&str]) -> Option<Value> {
-        for replica in &self.replicas {
-            if let Ok(output) = replica.command(&self.program, args).await {
-                return Some(output);
+    /// Runs a command on the first replica that answers, and returns its output.
+    pub(super) async fn query(&self, args: &[&str]) -> anyhow::Result<Value> {
+        program::run(&self.program, &self.cli_config(), args).await
+    }
+
+    /// Returns the position of the leader, if it is a running replica.
+    async fn leader(&mut self) -> Option<usize> {
+        let status = self.query(&["cluster", "status"]).await.ok()?;
+        let mut members = status["members"].as_array()?.iter();
+        let leader = members.find(|member| member["id"] == status["leader"])?;
+        let is_leader = |it: &mut DemoReplica| leader["name"] == it.name && it.pid().is_some();
+        self.replicas.iter_mut().position(is_leader)
+    }
+
+    /// Waits for the end of an election; `None` if too few replicas are running for one.
+    async fn wait_for_leader(&mut self) -> Option<usize> {
+        while self.running() >= self.majority() {
+            if let Some(leader) = self.leader().await {
+                return Some(leader);
             }
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
         None
+    }
+
+    fn running(&mut self) -> usize {
+        let pids = self.replicas.iter_mut().filter_map(DemoReplica::pid);
+        pids.count()
+    }
+
+    pub(super) const fn majority(&self) -> usize {
+        self.replicas.len() / 2 + 1
+    }
+
+    /// Kills the leader, and waits for the next one if a majority is left.
+    pub(super) async fn kill_leader(&mut self) -> anyhow::Result<String> {
+        let no_leader = "there is no leader, because too few replicas are running: use `restart`";
+        let old = self.wait_for_leader().await.context(no_leader)?;
+        self.replicas[old].kill().await?;
+        let result = match self.wait_for_leader().await {
+            Some(new) => format!("The new leader is {}.", self.replicas[new].name),
+            None => "Too few replicas are left: changes wait until you use `restart`.".to_owned(),
+        };
+        let old = &self.replicas[old].name;
+        Ok(format!("Killed the leader {old}. {result}"))
+    }
+
+    /// Starts the replicas that are not running, and waits until they are ready.
+    pub(super) async fn restart(&mut self) -> anyhow::Result<String> {
+        let mut names = Vec::new();
+        for replica in &mut self.replicas {
+            if replica.pid().is_none() {
+                replica.start(&self.program)?;
+                names.push(replica.name.clone());
+            }
+        }
+        if names.is_empty() {
+            return Ok("All replicas are running.".to_owned());
+        }
+        for replica in &mut self.replicas {
+            replica.wait_ready(&self.program).await?;
+        }
+        Ok(format!("Started {}.", names.join(", ")))
+    }
+
+    /// Returns a link that signs in to the console once.
+    pub(super) async fn console_link(&self) -> anyhow::Result<String> {
+        let create = ["apikeys", "create", "--expiration", LINK_LIFETIME];
+        let created = self.query(&create).await?;
+        let key = created.as_str().context("the response is not a key")?;
+        Ok(format!("{}/console#/sign-in?once={key}", self.server_url))
     }
 
     /// Creates the demo's user if it does not exist, and a new pre-auth key for it.

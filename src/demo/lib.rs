@@ -2,8 +2,10 @@
 //! view. Each replica is a separate process with its own data folder; one TCP port distributes
 //! clients over them. Ctrl-C drains the replicas and ends the demo.
 
+mod actions;
 mod cluster;
 mod folder;
+mod program;
 mod proxy;
 mod replica;
 mod view;
@@ -18,6 +20,7 @@ use clap::Args;
 use tokio::net::TcpListener;
 use tokio::task::JoinSet;
 
+pub use self::actions::Action;
 use self::cluster::Demo;
 use self::folder::DemoFolder;
 
@@ -27,6 +30,9 @@ const START_TIMEOUT: Duration = Duration::from_secs(60);
 /// Options of the demonstration cluster.
 #[derive(Clone, Debug, Args)]
 pub struct DemoArgs {
+    /// Act on the demo that runs in --data-dir, instead of starting one
+    #[arg(requires = "data_dir", conflicts_with_all = ["replicas", "listen_addr"])]
+    pub action: Option<Action>,
     /// Number of replicas, 1 to 7; each is a separate process
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u8).range(1..=7))]
     pub replicas: u8,
@@ -38,7 +44,8 @@ pub struct DemoArgs {
     pub data_dir: Option<PathBuf>,
 }
 
-/// Runs the demo until Ctrl-C or SIGTERM. A replica that needs more than `stop_max` to stop is killed.
+/// Runs the demo until Ctrl-C or SIGTERM, or performs an action on a running demo. A replica that
+/// needs more than `stop_max` to stop is killed.
 ///
 /// # Errors
 /// The folder or the address cannot be used, or a replica does not start; the message contains the
@@ -48,7 +55,12 @@ pub async fn run(
     stop_max: Duration,
     out: &mut (dyn Write + Send),
 ) -> anyhow::Result<()> {
+    if let (Some(action), Some(folder)) = (args.action, &args.data_dir) {
+        let result = actions::request(folder, action).await?;
+        return Ok(writeln!(out, "{result}")?);
+    }
     let folder = DemoFolder::create(args.data_dir.as_deref())?;
+    let requests = actions::listen(&folder.path).await?;
     let listener = listen(args.listen_addr).await?;
     let server_url = format!("http://{}", listener.local_addr()?);
     let mut demo = Demo::prepare(&folder.path, usize::from(args.replicas), &server_url)?;
@@ -59,8 +71,9 @@ pub async fn run(
     let showing = async {
         let started = tokio::time::timeout(START_TIMEOUT, demo.start(out)).await;
         let key = started.with_context(|| format!("not ready after {START_TIMEOUT:?}"))??;
-        view::print_instructions(out, &server_url, &key, &mut demo)?;
-        view::print_status(out, &mut demo).await
+        let link = demo.console_link().await?;
+        writeln!(out, "{}", view::instructions(&demo, &key, &link))?;
+        view::print_status(out, &mut demo, &requests).await
     };
     let outcome = tokio::select! {
         outcome = showing => outcome,

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::process::Stdio;
 use std::time::Duration;
 
-use anyhow::{Context, bail};
+use anyhow::bail;
 use hydrascale_config::{Config, Environment};
 use serde_json::Value;
 use tokio::process::{Child, Command};
@@ -15,6 +15,7 @@ use tokio::time::{sleep, timeout};
 
 /// Interval of status checks during the start.
 pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(50);
+const SOCKET: &str = "replica.sock";
 
 /// Replica that runs as a separate process.
 pub(super) struct DemoReplica {
@@ -51,6 +52,10 @@ impl DemoReplica {
         self.folder.join("config.yaml")
     }
 
+    pub(super) fn socket_path(&self) -> PathBuf {
+        self.folder.join(SOCKET)
+    }
+
     pub(super) fn log_path(&self) -> PathBuf {
         self.folder.join("log")
     }
@@ -62,33 +67,7 @@ impl DemoReplica {
 
     /// Runs a command of the program against this replica and returns its JSON output.
     pub(super) async fn command(&self, program: &Path, args: &[&str]) -> anyhow::Result<Value> {
-        let mut command = Command::new(program);
-        command
-            .arg("--config")
-            .arg(self.config_path())
-            .args(["--output", "json"])
-            // The program may have the name `headscale`.
-            .env("HYDRASCALE_CLI_OUTPUT_FORM", "0.30")
-            .args(args);
-        let output = command
-            .stdin(Stdio::null())
-            .kill_on_drop(true)
-            .output()
-            .await?;
-        if !output.status.success() {
-            let error = String::from_utf8_lossy(&output.stderr);
-            bail!(
-                "`{}` failed on {}: {}",
-                args.join(" "),
-                self.name,
-                error.trim()
-            );
-        }
-        if output.stdout.is_empty() {
-            return Ok(Value::Null);
-        }
-        serde_json::from_slice(&output.stdout)
-            .with_context(|| format!("output of `{}` is not valid JSON", args.join(" ")))
+        super::program::run(program, &self.config_path(), args).await
     }
 
     /// Waits until the replica has joined the cluster and answers requests.
@@ -144,6 +123,14 @@ impl DemoReplica {
         match child.try_wait() {
             Ok(None) => child.id(),
             Ok(Some(_)) | Err(_) => None,
+        }
+    }
+
+    /// Ends the process with SIGKILL, as a crash would.
+    pub(super) async fn kill(&mut self) -> io::Result<()> {
+        match &mut self.process {
+            Some(child) => child.kill().await,
+            None => Ok(()),
         }
     }
 
@@ -229,7 +216,7 @@ fn config_text(name: &str, folder: &Path, addrs: &Addresses, server_url: &str) -
 server_url: {server_url}
 listen_addr: {client}
 metrics_listen_addr: {metrics}
-unix_socket: {folder}/replica.sock
+unix_socket: {folder}/{SOCKET}
 unix_socket_permission: \"0700\"
 prefixes:
   v4: 100.64.0.0/10

@@ -5,70 +5,74 @@ use std::time::Duration;
 
 use comfy_table::{Table, presets};
 use serde_json::Value;
+use tokio::net::UnixListener;
 use tokio::time::{MissedTickBehavior, interval};
 
+use super::actions::{self, Action};
 use super::cluster::Demo;
+use super::program::quote;
 
 /// Interval at which the status is refreshed.
 const REFRESH_INTERVAL: Duration = Duration::from_secs(1);
 /// Escape sequence that clears the terminal from the cursor down.
 const CLEAR_BELOW: &str = "\x1b[J";
 
-/// Prints how to connect a device, run commands and test the failover.
-pub(super) fn print_instructions(
-    out: &mut dyn Write,
-    server_url: &str,
-    key: &str,
-    demo: &mut Demo,
-) -> anyhow::Result<()> {
-    let count = demo.replicas.len();
-    let program = demo.program.display().to_string();
-    writeln!(out, "\nThe cluster is ready at {server_url}\n")?;
-    writeln!(
-        out,
-        "Connect this host (the key is valid for 24 hours and for any number of devices):\n"
-    )?;
-    writeln!(
-        out,
-        "    tailscale up --login-server {server_url} --auth-key {key}\n"
-    )?;
-    let Some(first) = demo.replicas.first_mut() else {
-        return Ok(());
-    };
-    let config = first.config_path();
-    writeln!(out, "Run a command, such as a list of the nodes:\n")?;
-    writeln!(
-        out,
-        "    {program} --config {} nodes list\n",
-        config.display()
-    )?;
-    if let Some(pid) = first.pid().filter(|_| count > 1) {
-        writeln!(out, "Kill a replica to test the failover:\n")?;
-        writeln!(out, "    kill -9 {pid}\n")?;
-        writeln!(out, "{}\n", expected_failover(count))?;
-    }
-    writeln!(out, "Press Ctrl-C to stop the demo.\n")?;
-    Ok(())
-}
-
-/// Describes the effect of a killed replica in a cluster of `count` replicas.
-fn expected_failover(count: usize) -> String {
-    let majority = count / 2 + 1;
+/// Returns the text that says how to connect a device, run commands and test the failover.
+pub(super) fn instructions(demo: &Demo, key: &str, link: &str) -> String {
+    let Demo { server_url, .. } = demo;
+    let [program, folder, config] =
+        [&demo.program, &demo.folder, &demo.cli_config()].map(|path| quote(path));
+    let [kill, restart, console] = [Action::KillLeader, Action::Restart, Action::Console]
+        .map(|action| format!("{program} demo {} --data-dir {folder}", action.name()));
+    let (count, majority) = (demo.replicas.len(), demo.majority());
     format!(
-        "Connections between devices continue. Clients of the killed replica connect to another one
-within seconds, and a killed leader is replaced in less than a second. Changes, such as new
-devices, need {majority} of the {count} replicas: with fewer, they wait."
+        "
+The cluster is ready at {server_url}
+
+Connect this host (the key is valid for 24 hours and for any number of devices):
+
+    tailscale up --login-server {server_url} --auth-key {key}
+
+Open the console. The link signs in once, within an hour; the command prints a new link:
+
+    {link}
+    {console}
+
+Run a command on any replica that answers, such as a list of the nodes:
+
+    {program} --config {config} nodes list
+
+Kill the leader, and start it again:
+
+    {kill}
+    {restart}
+
+Connections between devices continue. Changes, such as new devices, need {majority} of the {count} replicas.
+While these run, a killed leader is replaced in less than a second, and its clients connect to
+another replica within seconds.
+
+Press Ctrl-C to stop the demo.
+"
     )
 }
 
 /// Refreshes the status until dropped: in place on a terminal, else only if it has changed.
-pub(super) async fn print_status(out: &mut dyn Write, demo: &mut Demo) -> anyhow::Result<()> {
+/// Performs the requested actions between two refreshes.
+pub(super) async fn print_status(
+    out: &mut (dyn Write + Send),
+    demo: &mut Demo,
+    requests: &UnixListener,
+) -> anyhow::Result<()> {
     let in_place = std::io::stdout().is_terminal();
     let mut ticks = interval(REFRESH_INTERVAL);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let mut shown = String::new();
     loop {
-        ticks.tick().await;
+        tokio::select! {
+            biased;
+            Ok((stream, _)) = requests.accept() => actions::answer(stream, demo).await,
+            _ = ticks.tick() => {}
+        }
         let view = render(demo).await;
         if view == shown {
             continue;
