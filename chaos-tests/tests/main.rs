@@ -9,6 +9,7 @@ mod crash;
 mod failover;
 mod faults;
 mod frozen;
+mod guides;
 mod harness;
 mod headscale;
 mod keycloak;
@@ -39,6 +40,7 @@ fn main() -> ExitCode {
         failover::group(),
         faults::group(),
         frozen::group(),
+        guides::group(),
         harness::group(),
         headscale::group(),
         keycloak::group(),
