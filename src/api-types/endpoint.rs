@@ -16,6 +16,9 @@ pub const V1: &str = "/api/v1";
 /// Start of the paths of API v2.
 pub const V2: &str = "/api/v2";
 
+/// Default for [`Route::body_bytes_max`]; the largest legitimate body is a list of routes or tags.
+const BODY_BYTES_MAX: usize = 256 * 1024;
+
 /// Route with the types of its bodies, and the number of placeholders in its path.
 pub struct Endpoint<Request, Response, const PLACEHOLDERS: usize = 0> {
     pub route: Route,
@@ -34,6 +37,8 @@ pub struct Route {
     /// Action in the audit log.
     pub action: &'static str,
     pub parameters: &'static [Parameter],
+    /// Maximum size of the body of a request.
+    pub body_bytes_max: usize,
     pub openapi: Option<Operation>,
     /// Method of `headscale.v1.HeadscaleService`.
     pub grpc: Option<&'static str>,
@@ -127,6 +132,7 @@ impl<Request, Response, const PLACEHOLDERS: usize> Endpoint<Request, Response, P
             permission,
             action,
             parameters: &[],
+            body_bytes_max: BODY_BYTES_MAX,
             openapi: None,
             grpc: None,
             validated_field: None,
@@ -171,6 +177,11 @@ impl<Request, Response, const PLACEHOLDERS: usize> Endpoint<Request, Response, P
 
     pub(crate) const fn parameters(mut self, parameters: &'static [Parameter]) -> Self {
         self.route.parameters = parameters;
+        self
+    }
+
+    pub(crate) const fn body_bytes_max(mut self, bytes: usize) -> Self {
+        self.route.body_bytes_max = bytes;
         self
     }
 

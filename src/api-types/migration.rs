@@ -13,10 +13,14 @@ use crate::parameter::Kind::Flag;
 use crate::parameter::query;
 use crate::{Endpoint, NoBody};
 
+/// Maximum size of an imported tailnet; 10,000 nodes take 20 to 50 MB.
+const DOCUMENT_BYTES_MAX: usize = 256 << 20;
+
 pub const IMPORT_TAILNET: Endpoint<Document, Report> =
     Endpoint::v1(Post, "/import", Operate(Secrets), "tailnet.import")
         .openapi("importTailnet", "Import a tailnet; can be repeated")
         .parameters(&[query("dryRun", Flag, "True to get the report alone.")])
+        .body_bytes_max(DOCUMENT_BYTES_MAX)
         .expensive();
 
 pub const EXPORT_TAILNET: Endpoint<NoBody, Document> =

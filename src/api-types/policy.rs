@@ -2,6 +2,7 @@
 
 use hydrascale_core::policy::explain::{AccessList, Explanation};
 use hydrascale_core::rights::Area::Policy;
+use hydrascale_core::state::POLICY_BYTES_MAX;
 use hydrascale_core::types::Timestamp;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
@@ -12,6 +13,9 @@ use crate::parameter::Kind::{Id, Text};
 use crate::parameter::{Parameter, header, path, query};
 use crate::schema::Time;
 use crate::{Endpoint, IdText, NoBody};
+
+/// Maximum size of a body with a policy: JSON may encode a byte as six.
+const POLICY_BODY_BYTES_MAX: usize = 6 * POLICY_BYTES_MAX + 1024;
 
 const IF_MATCH: Parameter = header("If-Match", Text, "ETag of the version to replace.");
 
@@ -25,12 +29,14 @@ pub const SET_POLICY: Endpoint<PolicyRequest, PolicyResponse> =
         .openapi("setPolicy", "Replace the policy")
         .grpc("SetPolicy")
         .parameters(&[IF_MATCH])
+        .body_bytes_max(POLICY_BODY_BYTES_MAX)
         .expensive();
 
 pub const CHECK_POLICY: Endpoint<PolicyRequest, CheckResponse> =
     Endpoint::v1(Post, "/policy/check", Read(Policy), "policy.check")
         .openapi("checkPolicy", "Validate a policy and run its tests")
         .grpc("CheckPolicy")
+        .body_bytes_max(POLICY_BODY_BYTES_MAX)
         .expensive();
 
 pub const EXPLAIN_POLICY: Endpoint<NoBody, ExplainResponse> =
@@ -51,6 +57,7 @@ pub const LIST_ACCESS: Endpoint<NoBody, AccessResponse> =
 pub const PREVIEW_POLICY: Endpoint<PolicyRequest, Preview> =
     Endpoint::v1(Post, "/policy/preview", Read(Policy), "policy.preview")
         .openapi("previewPolicy", "Validate a policy and compare its access")
+        .body_bytes_max(POLICY_BODY_BYTES_MAX)
         .expensive();
 
 pub const LIST_POLICY_VERSIONS: Endpoint<NoBody, HistoryResponse> =

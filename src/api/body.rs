@@ -10,23 +10,16 @@ use std::time::Duration;
 use axum::body::{Body, Bytes, to_bytes};
 use axum::extract::{FromRequest, FromRequestParts, Query, Request};
 use axum::http::request::Parts;
-use hydrascale_api_types::ROLES;
-use hydrascale_core::state::{POLICY_BYTES_MAX, UserRole};
+use hydrascale_api_types::{ROLES, Route};
+use hydrascale_core::state::UserRole;
 use serde::de::DeserializeOwned;
 use tokio::time::timeout;
 
-use super::error::{ApiError, ErrorKind};
+use super::error::{ApiError, ErrorKind, no_such_route};
 
 /// Time limit for receiving a body. It is below the timeout of the request, whose error leaves open
 /// whether a change was made.
 const BODY_TIMEOUT: Duration = Duration::from_secs(20);
-
-/// Maximum size of a body, except for policies; the largest legitimate one is a list of routes or
-/// tags.
-const BODY_BYTES_MAX: usize = 256 * 1024;
-
-/// Maximum size of a body with a policy: JSON may encode a byte as six.
-const POLICY_BODY_BYTES_MAX: usize = 6 * POLICY_BYTES_MAX + 1024;
 
 /// JSON body; an absent one counts as `{}`.
 pub(super) struct JsonBody<T>(pub(super) T);
@@ -35,18 +28,18 @@ impl<S: Send + Sync, T: DeserializeOwned> FromRequest<S> for JsonBody<T> {
     type Rejection = ApiError;
 
     async fn from_request(request: Request, _state: &S) -> Result<Self, ApiError> {
-        read_json(request, BODY_BYTES_MAX).await.map(Self)
+        parse_json(&read_body(request).await?).map(Self)
     }
 }
 
-/// JSON body that contains a policy.
-pub(super) struct LargeJsonBody<T>(pub(super) T);
+/// Body in a format other than JSON.
+pub(super) struct FileBody(pub(super) Bytes);
 
-impl<S: Send + Sync, T: DeserializeOwned> FromRequest<S> for LargeJsonBody<T> {
+impl<S: Send + Sync> FromRequest<S> for FileBody {
     type Rejection = ApiError;
 
     async fn from_request(request: Request, _state: &S) -> Result<Self, ApiError> {
-        read_json(request, POLICY_BODY_BYTES_MAX).await.map(Self)
+        read_body(request).await.map(Self)
     }
 }
 
@@ -57,7 +50,7 @@ impl<S: Send + Sync, T: DeserializeOwned> FromRequest<S> for RequiredJsonBody<T>
     type Rejection = ApiError;
 
     async fn from_request(request: Request, _state: &S) -> Result<Self, ApiError> {
-        let bytes = read_bytes(request.into_body(), BODY_BYTES_MAX).await?;
+        let bytes = read_body(request).await?;
         if bytes.trim_ascii().is_empty() {
             let detail = "the body is empty; send {} to delete all values";
             return Err(ApiError::bad_request(detail).at("body"));
@@ -66,17 +59,35 @@ impl<S: Send + Sync, T: DeserializeOwned> FromRequest<S> for RequiredJsonBody<T>
     }
 }
 
+/// Reads a body within the size limit of its endpoint, and within a time limit.
+async fn read_body(request: Request) -> Result<Bytes, ApiError> {
+    let limit = size_limit(&request)?;
+    read_bytes(request.into_body(), limit).await
+}
+
+/// Like [`read_body`], for a body so large that it may need all the time of its request.
+pub(super) async fn read_slow_body(request: Request) -> Result<Bytes, ApiError> {
+    let limit = size_limit(&request)?;
+    let read = to_bytes(request.into_body(), limit).await;
+    read.map_err(|_| too_large(limit))
+}
+
 /// Reads a body of at most `limit` bytes, within a time limit.
 pub(super) async fn read_bytes(body: Body, limit: usize) -> Result<Bytes, ApiError> {
     let read = timeout(BODY_TIMEOUT, to_bytes(body, limit)).await;
-    read.ok().and_then(Result::ok).ok_or_else(|| {
-        let detail = format!("the body is incomplete or longer than {limit} bytes");
-        ApiError::new(ErrorKind::TooLarge, detail)
-    })
+    read.ok()
+        .and_then(Result::ok)
+        .ok_or_else(|| too_large(limit))
 }
 
-async fn read_json<T: DeserializeOwned>(request: Request, limit: usize) -> Result<T, ApiError> {
-    parse_json(&read_bytes(request.into_body(), limit).await?)
+fn size_limit(request: &Request) -> Result<usize, ApiError> {
+    let route = request.extensions().get::<Route>();
+    Ok(route.ok_or_else(no_such_route)?.body_bytes_max)
+}
+
+fn too_large(limit: usize) -> ApiError {
+    let detail = format!("the body is incomplete or longer than {limit} bytes");
+    ApiError::new(ErrorKind::TooLarge, detail)
 }
 
 fn parse_json<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, ApiError> {

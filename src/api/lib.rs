@@ -181,9 +181,10 @@ async fn respond(
     record_use(api, &parts, &caller);
     parts.extensions.insert(ReadState(Arc::clone(&state)));
     parts.extensions.insert(caller.clone());
-    let request = Request::from_parts(parts, body);
     let response = match route {
         Ok(route) => {
+            parts.extensions.insert(*route);
+            let request = Request::from_parts(parts, body);
             let handle =
                 |request| authorize::run(&api.cluster, &state, &caller, route, request, next);
             let run = Box::pin(recheck::run(api, &caller, request, handle));

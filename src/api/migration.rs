@@ -3,7 +3,6 @@
 use std::sync::Arc;
 
 use axum::Json;
-use axum::body::to_bytes;
 use axum::extract::{Request, State as AxumState};
 use axum::response::{IntoResponse, Response};
 use hydrascale_api_types::migration as endpoints;
@@ -13,13 +12,10 @@ use hydrascale_cluster::unseal_noise_key;
 use hydrascale_migration::ImportError;
 
 use super::blocking::run_blocking;
-use super::body::Params;
+use super::body::{Params, read_slow_body};
 use super::error::{ApiError, ErrorKind};
 use super::routes::Routes;
 use super::state::{ApiState, ReadState};
-
-/// Maximum size of an imported tailnet; 10,000 nodes take 20 to 50 MB.
-const DOCUMENT_BYTES_MAX: usize = 256 << 20;
 
 pub(super) fn routes() -> Routes {
     Routes::default()
@@ -33,13 +29,7 @@ async fn import(
     request: Request,
 ) -> Result<Json<Report>, ApiError> {
     let dry_run = params.parsed("dryRun", "true or false")?.unwrap_or(false);
-    let body = to_bytes(request.into_body(), DOCUMENT_BYTES_MAX)
-        .await
-        .map_err(|_| {
-            let detail =
-                format!("the body is incomplete or longer than {DOCUMENT_BYTES_MAX} bytes");
-            ApiError::new(ErrorKind::TooLarge, detail)
-        })?;
+    let body = read_slow_body(request).await?;
     let document = Arc::new(run_blocking(move || parse(&body)).await??);
     match hydrascale_migration::import(&api.cluster, document, api.clock.now(), dry_run).await {
         Ok(report) => Ok(Json(report)),

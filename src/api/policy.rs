@@ -26,7 +26,7 @@ use hydrascale_proto::state::v1::{RefusalCode, SetPolicy};
 use sha2::{Digest, Sha256};
 
 use super::blocking::run_blocking;
-use super::body::{JsonBody, LargeJsonBody, parse_id};
+use super::body::{JsonBody, parse_id};
 use super::caller::Caller;
 use super::error::{ApiError, ErrorKind};
 use super::routes::Routes;
@@ -138,7 +138,7 @@ fn find_version<'a>(
 
 async fn check(
     ReadState(state): ReadState,
-    LargeJsonBody(body): LargeJsonBody<PolicyRequest>,
+    JsonBody(body): JsonBody<PolicyRequest>,
 ) -> Result<Json<CheckResponse>, ApiError> {
     let (_, warnings) = validate(state, body.policy).await?;
     Ok(Json(CheckResponse { warnings }))
@@ -168,7 +168,7 @@ async fn replace(
     ReadState(state): ReadState,
     Extension(caller): Extension<Caller>,
     headers: HeaderMap,
-    LargeJsonBody(body): LargeJsonBody<PolicyRequest>,
+    JsonBody(body): JsonBody<PolicyRequest>,
 ) -> Result<PolicyWithEtag, ApiError> {
     let author = author(body.author.as_deref(), &caller);
     let (policy, warnings) = set_policy(&api, state, &headers, body.policy, author).await?;

@@ -3,7 +3,6 @@
 
 use std::sync::LazyLock;
 
-use axum::body::Body;
 use axum::extract::{Path, Query, Request, State as AxumState};
 use axum::handler::Handler;
 use axum::http::HeaderMap;
@@ -12,7 +11,7 @@ use axum::routing::{MethodFilter, on};
 use axum::{Extension, Json, Router};
 use hydrascale_api_types::{Endpoint, File, Method, NoBody, Route};
 
-use super::body::{JsonBody, LargeJsonBody, Params, RequiredJsonBody};
+use super::body::{FileBody, JsonBody, Params, RequiredJsonBody};
 use super::error::{self, ApiError};
 use super::state::{ApiState, ReadState};
 use super::{v1_routes, v2};
@@ -110,9 +109,8 @@ serves!(A, B, C, D);
 pub(super) trait Reads<In> {}
 
 impl<In> Reads<In> for JsonBody<In> {}
-impl<In> Reads<In> for LargeJsonBody<In> {}
 impl<In> Reads<In> for RequiredJsonBody<In> {}
-impl Reads<File> for Body {}
+impl Reads<File> for FileBody {}
 /// The handler decodes the body itself.
 impl<In> Reads<In> for Request {}
 impl Reads<NoBody> for AxumState<ApiState> {}

@@ -7,7 +7,7 @@ use hydrascale_api_types::policy::{AccessResponse, PolicyRequest, Preview};
 use hydrascale_core::policy::explain;
 
 use super::super::blocking::run_blocking;
-use super::super::body::LargeJsonBody;
+use super::super::body::JsonBody;
 use super::super::error::ApiError;
 use super::super::state::ReadState;
 use super::{invalid_policy, validate};
@@ -20,7 +20,7 @@ pub(super) async fn list(ReadState(state): ReadState) -> Result<Json<AccessRespo
 /// Validates a policy like `/policy/check`, and compares it with the one in force.
 pub(super) async fn preview(
     ReadState(state): ReadState,
-    LargeJsonBody(body): LargeJsonBody<PolicyRequest>,
+    JsonBody(body): JsonBody<PolicyRequest>,
 ) -> Result<Json<Preview>, ApiError> {
     let (text, warnings) = validate(Arc::clone(&state), body.policy).await?;
     let changes = run_blocking(move || explain::access_changes(&text, &state)).await?;

@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use axum::body::Body;
 use axum::extract::State as AxumState;
 use axum::http::HeaderMap;
 use axum::http::header::{ACCEPT, CONTENT_TYPE, ETAG, IF_MATCH};
@@ -11,11 +10,11 @@ use axum::{Extension, Json};
 use data_encoding::BASE64;
 use hydrascale_api_types::v2::policy as endpoints;
 use hydrascale_core::policy::{PolicyError, Translation, is_yaml, to_json, with_tests};
-use hydrascale_core::state::{POLICY_BYTES_MAX, State};
+use hydrascale_core::state::State;
 use serde_json::{Value, json};
 
 use crate::blocking::run_blocking;
-use crate::body::{Params, read_bytes};
+use crate::body::{FileBody, Params};
 use crate::caller::Caller;
 use crate::error::ApiError;
 use crate::nodes::unreadable_policy;
@@ -54,7 +53,7 @@ async fn set(
     ReadState(state): ReadState,
     Extension(caller): Extension<Caller>,
     mut headers: HeaderMap,
-    body: Body,
+    body: FileBody,
 ) -> Result<Response, ApiError> {
     // Unlike in v1, there is always a policy: the default one.
     if headers
@@ -63,15 +62,15 @@ async fn set(
     {
         headers.remove(IF_MATCH);
     }
-    let (text, author) = (read_text(body).await?, policy::author(None, &caller));
+    let (text, author) = (into_text(body)?, policy::author(None, &caller));
     let (stored, _) = policy::set_policy(&api, state, &headers, text, author).await?;
     run_blocking(move || respond(&stored.text, &headers)).await?
 }
 
 /// Validates a policy, or runs a list of tests against the current one. As in Tailscale's API, the
 /// status is 200 in both outcomes, and a failure has a `message`.
-async fn validate(ReadState(state): ReadState, body: Body) -> Result<Json<Value>, ApiError> {
-    let (text, current) = (read_text(body).await?, Arc::clone(&state));
+async fn validate(ReadState(state): ReadState, body: FileBody) -> Result<Json<Value>, ApiError> {
+    let (text, current) = (into_text(body)?, Arc::clone(&state));
     let text = run_blocking(move || whole_policy(text, &current)).await??;
     Ok(Json(match policy::validate(state, text).await {
         Ok(_) => json!({}),
@@ -86,9 +85,8 @@ fn whole_policy(text: String, state: &State) -> Result<String, ApiError> {
     }
 }
 
-/// Reads a policy. An empty body is the default policy: the Terraform provider resets it this way.
-async fn read_text(body: Body) -> Result<String, ApiError> {
-    let bytes = read_bytes(body, POLICY_BYTES_MAX).await?;
+/// Decodes a policy. An empty body is the default policy: the Terraform provider resets it this way.
+fn into_text(FileBody(bytes): FileBody) -> Result<String, ApiError> {
     if bytes.is_empty() {
         return Ok(DEFAULT_POLICY.to_owned());
     }
