@@ -1,16 +1,18 @@
 //! Devices.
 
-use std::net::Ipv4Addr;
+use std::collections::BTreeMap;
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
 use hydrascale_core::rights::Area::{Devices, Routes};
+use hydrascale_core::types::{MachineKey, NodeKey, Timestamp};
+use ipnet::IpNet;
 use serde::{Deserialize, Serialize};
-use serde_json::Value;
 
 use crate::Method::{Delete, Get, Post};
 use crate::Permission::{Read, Write};
 use crate::{Empty, Endpoint, NoBody};
 
-pub const LIST_DEVICES: Endpoint<NoBody, Value, 1> = Endpoint::v2(
+pub const LIST_DEVICES: Endpoint<NoBody, DevicesResponse, 1> = Endpoint::v2(
     Get,
     "/tailnet/{tailnet}/devices",
     Read(Devices),
@@ -18,7 +20,7 @@ pub const LIST_DEVICES: Endpoint<NoBody, Value, 1> = Endpoint::v2(
 )
 .expensive();
 
-pub const GET_DEVICE: Endpoint<NoBody, Value, 1> =
+pub const GET_DEVICE: Endpoint<NoBody, DeviceJson, 1> =
     Endpoint::v2(Get, "/device/{id}", Read(Devices), "node.get");
 
 pub const DELETE_DEVICE: Endpoint<NoBody, Empty, 1> =
@@ -49,10 +51,10 @@ pub const SET_IPV4: Endpoint<AddressRequest, Empty, 1> =
     Endpoint::v2(Post, "/device/{id}/ip", Write(Devices), "node.set_address")
         .validated_field("body.ipv4");
 
-pub const GET_ROUTES: Endpoint<NoBody, Value, 1> =
+pub const GET_ROUTES: Endpoint<NoBody, RoutesResponse, 1> =
     Endpoint::v2(Get, "/device/{id}/routes", Read(Routes), "node.get_routes");
 
-pub const SET_ROUTES: Endpoint<RoutesRequest, Value, 1> = Endpoint::v2(
+pub const SET_ROUTES: Endpoint<RoutesRequest, RoutesResponse, 1> = Endpoint::v2(
     Post,
     "/device/{id}/routes",
     Write(Routes),
@@ -93,4 +95,99 @@ pub struct AddressRequest {
 pub struct RoutesRequest {
     #[serde(deserialize_with = "Option::deserialize")]
     pub routes: Option<Vec<String>>,
+}
+
+/// The server encodes the list from another type than `Vec`, one device at a time.
+#[derive(Clone, Serialize, Deserialize)]
+pub struct DevicesResponse<List = Vec<DeviceJson>> {
+    pub devices: List,
+}
+
+/// Device. Its routes, connectivity, distribution and `sshEnabled` need `?fields=all`.
+#[derive(Clone, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct DeviceJson {
+    pub addresses: Vec<IpAddr>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub advertised_routes: Option<Vec<IpNet>>,
+    pub authorized: bool,
+    pub blocks_incoming_connections: bool,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub client_connectivity: Option<Connectivity>,
+    pub client_version: String,
+    pub connected_to_control: bool,
+    pub created: Timestamp,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub distro: Option<Distro>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub enabled_routes: Option<Vec<IpNet>>,
+    /// Go's zero time if the key never expires.
+    pub expires: String,
+    pub hostname: String,
+    pub id: String,
+    pub is_ephemeral: bool,
+    pub is_external: bool,
+    pub key_expiry_disabled: bool,
+    /// Absent while the device is connected.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub last_seen: Option<Timestamp>,
+    pub machine_key: MachineKey,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub multiple_connections: bool,
+    pub name: String,
+    pub node_id: String,
+    pub node_key: NodeKey,
+    pub os: String,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub ssh_enabled: Option<bool>,
+    pub tags: Vec<String>,
+    pub tailnet_lock_error: String,
+    pub tailnet_lock_key: String,
+    pub update_available: bool,
+    pub user: String,
+}
+
+#[derive(Clone, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Connectivity {
+    pub client_supports: ClientSupports,
+    /// Name of the home region, or empty.
+    pub derp: String,
+    pub endpoints: Vec<SocketAddr>,
+    /// Latencies by the names of their regions.
+    pub latency: BTreeMap<String, Latency>,
+    #[serde(rename = "mappingVariesByDestIP")]
+    pub mapping_varies_by_dest_ip: bool,
+}
+
+/// Results of the client's tests of its network; null until it reports one.
+#[derive(Clone, Serialize, Deserialize)]
+pub struct ClientSupports {
+    pub ipv6: Option<bool>,
+    pub pcp: Option<bool>,
+    pub pmp: Option<bool>,
+    pub udp: Option<bool>,
+    pub upnp: Option<bool>,
+}
+
+#[derive(Clone, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Latency {
+    pub latency_ms: f64,
+    pub preferred: bool,
+}
+
+#[derive(Clone, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Distro {
+    pub code_name: String,
+    pub name: String,
+    pub version: String,
+}
+
+#[derive(Clone, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct RoutesResponse {
+    pub advertised_routes: Vec<IpNet>,
+    pub enabled_routes: Vec<IpNet>,
 }

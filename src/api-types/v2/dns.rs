@@ -4,90 +4,89 @@ use std::collections::BTreeMap;
 
 use hydrascale_core::rights::Area::Dns;
 use serde::{Deserialize, Serialize};
-use serde_json::Value;
 
 use crate::Method::{Delete, Get, Patch, Post, Put};
 use crate::Permission::{Read, Write};
 use crate::{Endpoint, NoBody};
 
-pub const GET_NAMESERVERS: Endpoint<NoBody, Value, 1> = Endpoint::v2(
+pub const GET_NAMESERVERS: Endpoint<NoBody, GlobalResponse, 1> = Endpoint::v2(
     Get,
     "/tailnet/{tailnet}/dns/nameservers",
     Read(Dns),
     "dns.get",
 );
 
-pub const SET_NAMESERVERS: Endpoint<GlobalRequest, Value, 1> = Endpoint::v2(
+pub const SET_NAMESERVERS: Endpoint<GlobalRequest, GlobalResponse, 1> = Endpoint::v2(
     Post,
     "/tailnet/{tailnet}/dns/nameservers",
     Write(Dns),
     "dns.set",
 );
 
-pub const GET_SEARCH_PATHS: Endpoint<NoBody, Value, 1> = Endpoint::v2(
+pub const GET_SEARCH_PATHS: Endpoint<NoBody, SearchResponse, 1> = Endpoint::v2(
     Get,
     "/tailnet/{tailnet}/dns/searchpaths",
     Read(Dns),
     "dns.get",
 );
 
-pub const SET_SEARCH_PATHS: Endpoint<SearchRequest, Value, 1> = Endpoint::v2(
+pub const SET_SEARCH_PATHS: Endpoint<SearchRequest, SearchResponse, 1> = Endpoint::v2(
     Post,
     "/tailnet/{tailnet}/dns/searchpaths",
     Write(Dns),
     "dns.set",
 );
 
-pub const GET_PREFERENCES: Endpoint<NoBody, Value, 1> = Endpoint::v2(
+pub const GET_PREFERENCES: Endpoint<NoBody, MagicDns, 1> = Endpoint::v2(
     Get,
     "/tailnet/{tailnet}/dns/preferences",
     Read(Dns),
     "dns.get",
 );
 
-pub const SET_PREFERENCES: Endpoint<MagicDnsRequest, Value, 1> = Endpoint::v2(
+pub const SET_PREFERENCES: Endpoint<MagicDns, MagicDns, 1> = Endpoint::v2(
     Post,
     "/tailnet/{tailnet}/dns/preferences",
     Write(Dns),
     "dns.set",
 );
 
-pub const GET_CONFIGURATION: Endpoint<NoBody, Value, 1> = Endpoint::v2(
+pub const GET_CONFIGURATION: Endpoint<NoBody, ConfigurationResponse, 1> = Endpoint::v2(
     Get,
     "/tailnet/{tailnet}/dns/configuration",
     Read(Dns),
     "dns.get",
 );
 
-pub const SET_CONFIGURATION: Endpoint<Configuration, Value, 1> = Endpoint::v2(
+pub const SET_CONFIGURATION: Endpoint<Configuration, ConfigurationResponse, 1> = Endpoint::v2(
     Post,
     "/tailnet/{tailnet}/dns/configuration",
     Write(Dns),
     "dns.set",
 );
 
-pub const RESET_CONFIGURATION: Endpoint<NoBody, Value, 1> = Endpoint::v2(
+pub const RESET_CONFIGURATION: Endpoint<NoBody, ConfigurationResponse, 1> = Endpoint::v2(
     Delete,
     "/tailnet/{tailnet}/dns/configuration",
     Write(Dns),
     "dns.reset",
 );
 
-pub const GET_SPLIT_DNS: Endpoint<NoBody, Value, 1> = Endpoint::v2(
+pub const GET_SPLIT_DNS: Endpoint<NoBody, SplitResponse, 1> = Endpoint::v2(
     Get,
     "/tailnet/{tailnet}/dns/split-dns",
     Read(Dns),
     "dns.get",
 );
 
-pub const SET_SPLIT_DNS: Endpoint<SplitRequest, Value, 1> = Endpoint::v2(
+pub const SET_SPLIT_DNS: Endpoint<SplitRequest, SplitResponse, 1> = Endpoint::v2(
     Put,
     "/tailnet/{tailnet}/dns/split-dns",
     Write(Dns),
     "dns.set",
 );
 
-pub const UPDATE_SPLIT_DNS: Endpoint<SplitRequest, Value, 1> = Endpoint::v2(
+pub const UPDATE_SPLIT_DNS: Endpoint<SplitRequest, SplitResponse, 1> = Endpoint::v2(
     Patch,
     "/tailnet/{tailnet}/dns/split-dns",
     Write(Dns),
@@ -113,7 +112,7 @@ pub struct SearchRequest {
 }
 
 #[derive(Clone, Default, Serialize, Deserialize)]
-pub struct MagicDnsRequest {
+pub struct MagicDns {
     #[serde(rename = "magicDNS")]
     pub magic_dns: bool,
 }
@@ -132,10 +131,10 @@ pub struct Configuration {
 #[derive(Clone, Default, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct Preferences {
-    #[serde(rename = "overrideLocalDNS")]
-    pub override_local_dns: bool,
     #[serde(rename = "magicDNS")]
     pub magic_dns: bool,
+    #[serde(rename = "overrideLocalDNS")]
+    pub override_local_dns: bool,
 }
 
 #[derive(Clone, Default, Serialize, Deserialize)]
@@ -153,4 +152,31 @@ impl From<String> for Resolver {
             use_with_exit_node: false,
         }
     }
+}
+
+/// Addresses of name servers by domain.
+pub type SplitResponse = BTreeMap<String, Vec<String>>;
+
+#[derive(Clone, Serialize, Deserialize)]
+pub struct GlobalResponse {
+    pub dns: Vec<String>,
+    /// Only in the response to a change.
+    #[serde(rename = "magicDNS", skip_serializing_if = "Option::is_none")]
+    pub magic_dns: Option<bool>,
+}
+
+#[derive(Clone, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct SearchResponse {
+    pub search_paths: Vec<String>,
+}
+
+#[derive(Clone, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct ConfigurationResponse {
+    pub nameservers: Vec<Resolver>,
+    pub preferences: Preferences,
+    pub search_paths: Vec<String>,
+    #[serde(rename = "splitDNS")]
+    pub split: BTreeMap<String, Vec<Resolver>>,
 }

@@ -2,7 +2,7 @@
 
 use hydrascale_core::rights::Area::Policy;
 use hydrascale_core::state::POLICY_BYTES_MAX;
-use serde_json::Value;
+use serde::{Deserialize, Serialize};
 
 use crate::Method::{Get, Post};
 use crate::Permission::{Read, Write};
@@ -16,7 +16,7 @@ pub const SET_POLICY: Endpoint<File, File, 1> =
         .body_bytes_max(POLICY_BYTES_MAX)
         .expensive();
 
-pub const VALIDATE_POLICY: Endpoint<File, Value, 1> = Endpoint::v2(
+pub const VALIDATE_POLICY: Endpoint<File, ValidationResponse, 1> = Endpoint::v2(
     Post,
     "/tailnet/{tailnet}/acl/validate",
     Read(Policy),
@@ -24,3 +24,19 @@ pub const VALIDATE_POLICY: Endpoint<File, Value, 1> = Endpoint::v2(
 )
 .body_bytes_max(POLICY_BYTES_MAX)
 .expensive();
+
+/// Response of [`GET_POLICY`] with `?details=true`.
+#[derive(Clone, Serialize, Deserialize)]
+pub struct DetailsResponse {
+    /// Text of the policy in Base64.
+    pub acl: String,
+    pub errors: Vec<String>,
+    pub warnings: Vec<String>,
+}
+
+#[derive(Clone, Serialize, Deserialize)]
+pub struct ValidationResponse {
+    /// Errors; absent if the policy is valid and passes its tests.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub message: Option<String>,
+}

@@ -1,6 +1,9 @@
 //! Posture attributes of devices.
 
+use std::collections::BTreeMap;
+
 use hydrascale_core::rights::Area::Posture;
+use hydrascale_core::types::Timestamp;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
@@ -8,7 +11,7 @@ use crate::Method::{Delete, Get, Post};
 use crate::Permission::{Read, Write};
 use crate::{Empty, Endpoint, NoBody};
 
-pub const LIST_ATTRIBUTES: Endpoint<NoBody, Value, 1> = Endpoint::v2(
+pub const LIST_ATTRIBUTES: Endpoint<NoBody, AttributesResponse, 1> = Endpoint::v2(
     Get,
     "/device/{id}/attributes",
     Read(Posture),
@@ -37,4 +40,11 @@ pub struct SetRequest {
     pub expiry: Option<String>,
     /// Reason for the change, for the audit log.
     pub comment: Option<String>,
+}
+
+#[derive(Clone, Serialize, Deserialize)]
+pub struct AttributesResponse {
+    /// Each value is a text, a number or a boolean.
+    pub attributes: BTreeMap<String, Value>,
+    pub expiries: BTreeMap<String, Timestamp>,
 }

@@ -1,13 +1,13 @@
 //! Tailscale Services. None can be created.
 
 use hydrascale_core::rights::Area::Services;
-use serde_json::Value;
+use serde::{Deserialize, Serialize};
 
 use crate::Method::{Delete, Get, Put};
 use crate::Permission::{Any, Write};
 use crate::{Empty, Endpoint, NoBody};
 
-pub const LIST_SERVICES: Endpoint<NoBody, Value, 1> =
+pub const LIST_SERVICES: Endpoint<NoBody, ServicesResponse, 1> =
     Endpoint::v2(Get, "/tailnet/{tailnet}/vip-services", Any, "service.list");
 
 pub const GET_SERVICE: Endpoint<NoBody, Empty, 2> = Endpoint::v2(
@@ -30,3 +30,9 @@ pub const DELETE_SERVICE: Endpoint<NoBody, Empty, 2> = Endpoint::v2(
     Write(Services),
     "service.delete",
 );
+
+#[derive(Clone, Default, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct ServicesResponse {
+    pub vip_services: [Empty; 0],
+}

@@ -1,27 +1,28 @@
 //! Settings of the tailnet.
 
 use hydrascale_core::rights::Area::Settings;
+use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
 use crate::Method::{Delete, Get, Patch};
 use crate::Permission::{Read, Write};
 use crate::{Endpoint, NoBody};
 
-pub const GET_SETTINGS: Endpoint<NoBody, Value, 1> = Endpoint::v2(
+pub const GET_SETTINGS: Endpoint<NoBody, SettingsJson, 1> = Endpoint::v2(
     Get,
     "/tailnet/{tailnet}/settings",
     Read(Settings),
     "settings.get",
 );
 
-pub const UPDATE_SETTINGS: Endpoint<UpdateRequest, Value, 1> = Endpoint::v2(
+pub const UPDATE_SETTINGS: Endpoint<UpdateRequest, SettingsJson, 1> = Endpoint::v2(
     Patch,
     "/tailnet/{tailnet}/settings",
     Write(Settings),
     "settings.update",
 );
 
-pub const RESET_SETTINGS: Endpoint<NoBody, Value, 1> = Endpoint::v2(
+pub const RESET_SETTINGS: Endpoint<NoBody, SettingsJson, 1> = Endpoint::v2(
     Delete,
     "/tailnet/{tailnet}/settings",
     Write(Settings),
@@ -30,3 +31,21 @@ pub const RESET_SETTINGS: Endpoint<NoBody, Value, 1> = Endpoint::v2(
 
 /// New values by the names of their settings.
 pub type UpdateRequest = Map<String, Value>;
+
+#[derive(Clone, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct SettingsJson {
+    pub acls_external_link: String,
+    pub acls_externally_managed_on: bool,
+    pub devices_approval_on: bool,
+    pub devices_auto_updates_on: bool,
+    /// 0 if keys do not expire.
+    pub devices_key_duration_days: u64,
+    pub https_enabled: bool,
+    pub network_flow_logging_on: bool,
+    pub posture_identity_collection_on: bool,
+    pub regional_routing_on: bool,
+    pub route_selection: String,
+    pub users_approval_on: bool,
+    pub users_role_allowed_to_join_external_tailnets: String,
+}

@@ -1,17 +1,17 @@
 //! Users.
 
 use hydrascale_core::rights::Area::Users;
+use hydrascale_core::types::Timestamp;
 use serde::{Deserialize, Serialize};
-use serde_json::Value;
 
 use crate::Method::{Get, Post};
 use crate::Permission::{Read, Write};
 use crate::{Empty, Endpoint, NoBody};
 
-pub const LIST_USERS: Endpoint<NoBody, Value, 1> =
+pub const LIST_USERS: Endpoint<NoBody, UsersResponse, 1> =
     Endpoint::v2(Get, "/tailnet/{tailnet}/users", Read(Users), "user.list");
 
-pub const GET_USER: Endpoint<NoBody, Value, 1> =
+pub const GET_USER: Endpoint<NoBody, UserJson, 1> =
     Endpoint::v2(Get, "/users/{id}", Read(Users), "user.get");
 
 pub const SET_USER_ROLE: Endpoint<RoleRequest, Empty, 1> =
@@ -29,4 +29,29 @@ pub const DELETE_USER: Endpoint<NoBody, Empty, 1> =
 #[derive(Clone, Default, Serialize, Deserialize)]
 pub struct RoleRequest {
     pub role: String,
+}
+
+#[derive(Clone, Serialize, Deserialize)]
+pub struct UsersResponse {
+    pub users: Vec<UserJson>,
+}
+
+#[derive(Clone, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct UserJson {
+    pub created: Timestamp,
+    pub currently_connected: bool,
+    pub device_count: usize,
+    pub display_name: String,
+    pub id: String,
+    pub last_seen: Timestamp,
+    pub login_name: String,
+    pub profile_pic_url: String,
+    pub role: String,
+    /// `active` or `suspended`.
+    pub status: String,
+    pub tailnet_id: String,
+    /// Always `member`: no device is shared with a user of another tailnet.
+    #[serde(rename = "type")]
+    pub kind: String,
 }

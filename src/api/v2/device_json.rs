@@ -3,12 +3,15 @@
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
+use hydrascale_api_types::v2::devices::{
+    ClientSupports, Connectivity, DeviceJson, Distro, Latency, RoutesResponse,
+};
 use hydrascale_core::dns::node_name;
 use hydrascale_core::netmap::{TAGGED_DEVICES, user_profile};
 use hydrascale_core::state::{Node, State};
 use hydrascale_core::tailcfg::{DerpRegion, Hostinfo, NetInfo};
 use hydrascale_core::types::RegionId;
-use serde_json::{Map, Value, json};
+use serde_json::{Value, json};
 
 use crate::error::ApiError;
 
@@ -70,17 +73,17 @@ impl<'a> DeviceView<'a> {
     }
 
     /// Returns the selected fields of a device.
-    pub(super) fn device(&self, node: &Node) -> Value {
+    pub(super) fn device(&self, node: &Node) -> DeviceJson {
         let hostinfo = node.full_hostinfo();
         let mut device = self.default_fields(node, &hostinfo);
         if self.all_fields {
             add_routes_and_ssh(&mut device, node);
-            device["clientConnectivity"] =
-                self.connectivity(node, hostinfo.net_info.unwrap_or_default());
-            device["distro"] = json!({
-                "name": hostinfo.distro,
-                "version": hostinfo.distro_version,
-                "codeName": hostinfo.distro_code_name,
+            device.client_connectivity =
+                Some(self.connectivity(node, hostinfo.net_info.unwrap_or_default()));
+            device.distro = Some(Distro {
+                name: hostinfo.distro,
+                version: hostinfo.distro_version,
+                code_name: hostinfo.distro_code_name,
             });
         }
         device
@@ -94,6 +97,7 @@ impl<'a> DeviceView<'a> {
         }
         let mut device = self.default_fields(node, &node.full_hostinfo());
         add_routes_and_ssh(&mut device, node);
+        let device = json!(device);
         self.filters
             .iter()
             .all(|(name, wanted)| match &device[name] {
@@ -104,77 +108,85 @@ impl<'a> DeviceView<'a> {
             })
     }
 
-    fn default_fields(&self, node: &Node, hostinfo: &Hostinfo) -> Value {
-        let (state, id) = (self.state, node.id.to_string());
+    fn default_fields(&self, node: &Node, hostinfo: &Hostinfo) -> DeviceJson {
+        let state = self.state;
         let addresses = [node.ipv4.map(IpAddr::V4), node.ipv6.map(IpAddr::V6)];
         let owner = user_profile(state, node.user_id.unwrap_or(TAGGED_DEVICES));
         let lock_key = state.lock().key_of(node.id).map(|key| key.to_string());
         let lock_error = state.lock().locks_out(node).then_some("no valid signature");
-        let mut device = json!({
-            "id": id,
-            "nodeId": id,
-            "name": node_name(node, self.base_domain).trim_end_matches('.'),
-            "hostname": node.hostname,
-            "addresses": addresses.iter().flatten().collect::<Vec<_>>(),
-            "user": owner.unwrap_or_default().login_name,
-            "tags": node.tags,
-            "authorized": !node.awaits_approval,
-            "created": node.created_at,
-            "expires": node.expires_at.map_or_else(|| ZERO_TIME.to_owned(), |at| at.to_string()),
-            "keyExpiryDisabled": node.expires_at.is_none(),
-            "connectedToControl": state.is_connected(node),
-            "isEphemeral": node.ephemeral,
-            "isExternal": false,
-            "machineKey": node.machine_key,
-            "nodeKey": node.node_key,
-            "os": hostinfo.os,
-            "clientVersion": hostinfo.ipn_version,
-            "updateAvailable": false,
-            "blocksIncomingConnections": hostinfo.shields_up,
-            "tailnetLockKey": lock_key.unwrap_or_default(),
-            "tailnetLockError": lock_error.unwrap_or_default(),
-        });
-        if !state.is_connected(node) {
-            device["lastSeen"] = json!(state.last_connected(node));
+        let name = node_name(node, self.base_domain);
+        let expires = node.expires_at.map(|at| at.to_string());
+        DeviceJson {
+            id: node.id.to_string(),
+            node_id: node.id.to_string(),
+            name: name.trim_end_matches('.').to_owned(),
+            hostname: node.hostname.clone(),
+            addresses: addresses.into_iter().flatten().collect(),
+            user: owner.unwrap_or_default().login_name,
+            tags: node.tags.clone(),
+            authorized: !node.awaits_approval,
+            created: node.created_at,
+            expires: expires.unwrap_or_else(|| ZERO_TIME.to_owned()),
+            key_expiry_disabled: node.expires_at.is_none(),
+            connected_to_control: state.is_connected(node),
+            last_seen: (!state.is_connected(node)).then(|| state.last_connected(node)),
+            multiple_connections: state.is_duplicated(node.id),
+            is_ephemeral: node.ephemeral,
+            is_external: false,
+            machine_key: node.machine_key,
+            node_key: node.node_key,
+            os: hostinfo.os.clone(),
+            client_version: hostinfo.ipn_version.clone(),
+            update_available: false,
+            blocks_incoming_connections: hostinfo.shields_up,
+            tailnet_lock_key: lock_key.unwrap_or_default(),
+            tailnet_lock_error: lock_error.unwrap_or_default().to_owned(),
+            advertised_routes: None,
+            enabled_routes: None,
+            ssh_enabled: None,
+            client_connectivity: None,
+            distro: None,
         }
-        if state.is_duplicated(node.id) {
-            device["multipleConnections"] = json!(true);
-        }
-        device
     }
 
-    fn connectivity(&self, node: &Node, net: NetInfo) -> Value {
+    fn connectivity(&self, node: &Node, net: NetInfo) -> Connectivity {
         let latencies = self.regions.iter().filter_map(|(id, region)| {
             let measured = [4, 6].map(|version| net.derp_latency.get(&format!("{id}-v{version}")));
             let seconds = measured.into_iter().flatten().copied().reduce(f64::min)?;
-            let preferred = node.home_derp == Some(*id);
-            let latency = json!({"latencyMs": seconds * 1000.0, "preferred": preferred});
+            let latency = Latency {
+                latency_ms: seconds * 1000.0,
+                preferred: node.home_derp == Some(*id),
+            };
             Some((region.region_name.clone(), latency))
         });
         let home = node.home_derp.and_then(|id| self.regions.get(&id));
-        json!({
-            "endpoints": node.endpoints.iter().map(|it| it.addr).collect::<Vec<_>>(),
-            "derp": home.map_or("", |region| &region.region_name),
-            "mappingVariesByDestIP": net.mapping_varies_by_dest_ip.unwrap_or_default(),
-            "latency": latencies.collect::<Map<_, _>>(),
-            "clientSupports": {
-                "ipv6": net.working_ipv6,
-                "udp": net.working_udp,
-                "pcp": net.pcp,
-                "pmp": net.pmp,
-                "upnp": net.upnp,
+        Connectivity {
+            endpoints: node.endpoints.iter().map(|it| it.addr).collect(),
+            derp: home.map(|it| it.region_name.clone()).unwrap_or_default(),
+            mapping_varies_by_dest_ip: net.mapping_varies_by_dest_ip.unwrap_or_default(),
+            latency: latencies.collect(),
+            client_supports: ClientSupports {
+                ipv6: net.working_ipv6,
+                udp: net.working_udp,
+                pcp: net.pcp,
+                pmp: net.pmp,
+                upnp: net.upnp,
             },
-        })
+        }
     }
 }
 
-fn add_routes_and_ssh(device: &mut Value, node: &Node) {
-    add_routes(device, node);
-    device["sshEnabled"] = json!(!node.hostinfo.ssh_host_keys.is_empty());
+fn add_routes_and_ssh(device: &mut DeviceJson, node: &Node) {
+    let routes = routes_of(node);
+    device.advertised_routes = Some(routes.advertised_routes);
+    device.enabled_routes = Some(routes.enabled_routes);
+    device.ssh_enabled = Some(!node.hostinfo.ssh_host_keys.is_empty());
 }
 
-/// Adds the advertised and the approved routes to an object.
-pub(super) fn add_routes(object: &mut Value, node: &Node) {
-    object["advertisedRoutes"] = json!(node.hostinfo.routable_ips);
-    object["enabledRoutes"] = json!(node.approved_routes);
+/// Returns the advertised and the approved routes.
+pub(super) fn routes_of(node: &Node) -> RoutesResponse {
+    RoutesResponse {
+        advertised_routes: node.hostinfo.routable_ips.clone(),
+        enabled_routes: node.approved_routes.clone(),
+    }
 }

@@ -9,8 +9,8 @@ use axum::response::{IntoResponse, Response};
 use axum::{Extension, Json};
 use hydrascale_api_types::Empty;
 use hydrascale_api_types::v2::devices::{
-    self as endpoints, AddressRequest, AuthorizedRequest, KeyRequest, NameRequest, RoutesRequest,
-    TagsRequest,
+    self as endpoints, AddressRequest, AuthorizedRequest, DeviceJson, DevicesResponse, KeyRequest,
+    NameRequest, RoutesRequest, RoutesResponse, TagsRequest,
 };
 use hydrascale_cluster::AuditEvent;
 use hydrascale_core::dns::extra_records;
@@ -22,9 +22,8 @@ use hydrascale_proto::state::v1::{
     ApproveNode, DeleteNode, RenameNode, RevokeNodeApproval, SetNodeIpv4,
 };
 use serde::{Serialize, Serializer};
-use serde_json::{Value, json};
 
-use super::device_json::{DeviceView, add_routes};
+use super::device_json::{DeviceView, routes_of};
 use crate::blocking::run_blocking;
 use crate::body::JsonBody;
 use crate::caller::Caller;
@@ -57,11 +56,6 @@ pub(super) fn find<'a>(state: &'a State, id: &str) -> Result<&'a Arc<Node>, ApiE
     node.ok_or_else(|| ApiError::not_found(format!("there is no device \"{id:.64}\"")))
 }
 
-#[derive(Serialize)]
-struct ListResponse<'a> {
-    devices: Devices<'a>,
-}
-
 /// List that builds one device at a time while it is encoded.
 struct Devices<'a>(&'a State, DeviceView<'a>);
 
@@ -81,7 +75,7 @@ async fn list(
     let encode = move || {
         let dns = &api.streams.config().dns;
         let devices = Devices(&state, DeviceView::new(&state, &dns.base_domain, query)?);
-        Ok(Json(ListResponse { devices }).into_response())
+        Ok(Json(DevicesResponse { devices }).into_response())
     };
     run_blocking(encode).await?
 }
@@ -91,7 +85,7 @@ async fn get(
     ReadState(state): ReadState,
     Path(id): Path<String>,
     Query(query): Query<Vec<(String, String)>>,
-) -> Result<Json<Value>, ApiError> {
+) -> Result<Json<DeviceJson>, ApiError> {
     let dns = &api.streams.config().dns;
     let view = DeviceView::new(&state, &dns.base_domain, query)?;
     Ok(Json(view.device(find(&state, &id)?)))
@@ -222,10 +216,8 @@ async fn set_ipv4(
 async fn get_routes(
     ReadState(state): ReadState,
     Path(id): Path<String>,
-) -> Result<Json<Value>, ApiError> {
-    let mut routes = json!({});
-    add_routes(&mut routes, find(&state, &id)?);
-    Ok(Json(routes))
+) -> Result<Json<RoutesResponse>, ApiError> {
+    Ok(Json(routes_of(find(&state, &id)?)))
 }
 
 async fn set_routes(
@@ -233,7 +225,7 @@ async fn set_routes(
     ReadState(state): ReadState,
     Path(id): Path<String>,
     JsonBody(body): JsonBody<RoutesRequest>,
-) -> Result<Json<Value>, ApiError> {
+) -> Result<Json<RoutesResponse>, ApiError> {
     let node_id = find(&state, &id)?.id.0;
     nodes::propose_routes(&api, node_id, body.routes.unwrap_or_default()).await?;
     get_routes(ReadState(api.cluster.state()), Path(id)).await

@@ -2,12 +2,13 @@
 //! configuration file that it covers.
 
 use std::collections::BTreeMap;
+use std::future::{Ready, ready};
 
 use axum::Json;
 use axum::extract::State as AxumState;
 use hydrascale_api_types::v2::dns::{
-    self as endpoints, Configuration, GlobalRequest, List, MagicDnsRequest, Resolver,
-    SearchRequest, SplitRequest,
+    self as endpoints, Configuration, ConfigurationResponse, GlobalRequest, GlobalResponse, List,
+    MagicDns, Preferences, Resolver, SearchRequest, SearchResponse, SplitRequest, SplitResponse,
 };
 use hydrascale_cluster::AuditEvent;
 use hydrascale_config::{parse_ascii_domain, parse_nameserver};
@@ -26,137 +27,161 @@ use crate::routes::Routes;
 use crate::state::{ApiState, ReadState};
 
 pub(super) fn routes() -> Routes {
-    let get = |show: fn(&DnsSettings) -> Value| {
-        move |AxumState(api): AxumState<ApiState>, ReadState(state): ReadState| async move {
-            Json(show(&settings(&api, &state)))
-        }
-    };
     Routes::default()
-        .serve(endpoints::GET_NAMESERVERS, get(show_global))
+        .serve(endpoints::GET_NAMESERVERS, |api, state| {
+            get(api, state, show_global)
+        })
         .serve(endpoints::SET_NAMESERVERS, set_global)
-        .serve(endpoints::GET_SEARCH_PATHS, get(show_search))
+        .serve(endpoints::GET_SEARCH_PATHS, |api, state| {
+            get(api, state, show_search)
+        })
         .serve(endpoints::SET_SEARCH_PATHS, set_search)
-        .serve(endpoints::GET_PREFERENCES, get(show_magic_dns))
+        .serve(endpoints::GET_PREFERENCES, |api, state| {
+            get(api, state, show_magic_dns)
+        })
         .serve(endpoints::SET_PREFERENCES, set_magic_dns)
-        .serve(endpoints::GET_CONFIGURATION, get(show_all))
+        .serve(endpoints::GET_CONFIGURATION, |api, state| {
+            get(api, state, show_all)
+        })
         .serve(endpoints::SET_CONFIGURATION, set_all)
         .serve(endpoints::RESET_CONFIGURATION, reset)
-        .serve(endpoints::GET_SPLIT_DNS, get(show_split))
+        .serve(endpoints::GET_SPLIT_DNS, |api, state| {
+            get(api, state, show_split)
+        })
         .serve(endpoints::SET_SPLIT_DNS, set_split)
         .serve(endpoints::UPDATE_SPLIT_DNS, patch_split)
+}
+
+fn get<T>(
+    AxumState(api): AxumState<ApiState>,
+    ReadState(state): ReadState,
+    show: fn(DnsSettings) -> T,
+) -> Ready<Json<T>> {
+    ready(Json(show(settings(&api, &state))))
 }
 
 fn settings(api: &ApiState, state: &State) -> DnsSettings {
     DnsSettings::of(&api.streams.config().dns, state)
 }
 
-fn show_global(dns: &DnsSettings) -> Value {
-    json!({"dns": addresses(&dns.global)})
+fn show_global(dns: DnsSettings) -> GlobalResponse {
+    GlobalResponse {
+        dns: addresses(&dns.global),
+        magic_dns: None,
+    }
 }
 
-fn show_search(dns: &DnsSettings) -> Value {
-    json!({"searchPaths": dns.search_domains})
+fn show_search(dns: DnsSettings) -> SearchResponse {
+    let search_paths = dns.search_domains;
+    SearchResponse { search_paths }
 }
 
-fn show_magic_dns(dns: &DnsSettings) -> Value {
-    json!({"magicDNS": dns.magic_dns})
+fn show_magic_dns(DnsSettings { magic_dns, .. }: DnsSettings) -> MagicDns {
+    MagicDns { magic_dns }
 }
 
-fn show_split(dns: &DnsSettings) -> Value {
+fn show_split(dns: DnsSettings) -> SplitResponse {
     by_domain(&dns.split, addresses)
 }
 
-fn show_all(dns: &DnsSettings) -> Value {
-    json!({
-        "nameservers": resolvers(&dns.global),
-        "splitDNS": by_domain(&dns.split, resolvers),
-        "searchPaths": dns.search_domains,
-        "preferences": {"overrideLocalDNS": dns.override_local_dns, "magicDNS": dns.magic_dns},
-    })
+fn show_all(dns: DnsSettings) -> ConfigurationResponse {
+    ConfigurationResponse {
+        nameservers: resolvers(&dns.global),
+        split: by_domain(&dns.split, resolvers),
+        search_paths: dns.search_domains,
+        preferences: Preferences {
+            override_local_dns: dns.override_local_dns,
+            magic_dns: dns.magic_dns,
+        },
+    }
 }
 
-fn by_domain(split: &[SplitDomain], show: fn(&[Nameserver]) -> Value) -> Value {
-    let domains = split.iter();
-    domains.map(|it| (&it.domain, show(&it.servers))).collect()
+fn by_domain<T>(split: &[SplitDomain], show: fn(&[Nameserver]) -> T) -> BTreeMap<String, T> {
+    let entry = |it: &SplitDomain| (it.domain.clone(), show(&it.servers));
+    split.iter().map(entry).collect()
 }
 
-fn addresses(servers: &[Nameserver]) -> Value {
-    servers.iter().map(|it| it.address.as_str()).collect()
+fn addresses(servers: &[Nameserver]) -> Vec<String> {
+    servers.iter().map(|it| it.address.clone()).collect()
 }
 
-fn resolvers(servers: &[Nameserver]) -> Value {
-    let resolver =
-        |it: &Nameserver| json!({"address": it.address, "useWithExitNode": it.use_with_exit_node});
+fn resolvers(servers: &[Nameserver]) -> Vec<Resolver> {
+    let resolver = |it: &Nameserver| Resolver {
+        address: it.address.clone(),
+        use_with_exit_node: it.use_with_exit_node,
+    };
     servers.iter().map(resolver).collect()
 }
 
 async fn set_global(
     AxumState(api): AxumState<ApiState>,
     JsonBody(body): JsonBody<GlobalRequest>,
-) -> Result<Json<Value>, ApiError> {
+) -> Result<Json<GlobalResponse>, ApiError> {
     let servers = parse_servers(body.dns, "body.dns")?;
     let set = DnsOverrides {
         global: Some(Nameservers { servers }),
         ..Default::default()
     };
     let dns = propose(&api, Some(set)).await?;
-    let response = json!({"dns": addresses(&dns.global), "magicDNS": dns.magic_dns});
-    Ok(Json(response))
+    Ok(Json(GlobalResponse {
+        magic_dns: Some(dns.magic_dns),
+        ..show_global(dns)
+    }))
 }
 
 async fn set_search(
     AxumState(api): AxumState<ApiState>,
     JsonBody(body): JsonBody<SearchRequest>,
-) -> Result<Json<Value>, ApiError> {
+) -> Result<Json<SearchResponse>, ApiError> {
     let set = DnsOverrides {
         search: Some(parse_search(body.domains)?),
         ..Default::default()
     };
-    Ok(Json(show_search(&propose(&api, Some(set)).await?)))
+    Ok(Json(show_search(propose(&api, Some(set)).await?)))
 }
 
 async fn set_magic_dns(
     AxumState(api): AxumState<ApiState>,
-    JsonBody(body): JsonBody<MagicDnsRequest>,
-) -> Result<Json<Value>, ApiError> {
+    JsonBody(body): JsonBody<MagicDns>,
+) -> Result<Json<MagicDns>, ApiError> {
     let set = DnsOverrides {
         magic_dns: Some(body.magic_dns),
         ..Default::default()
     };
-    Ok(Json(show_magic_dns(&propose(&api, Some(set)).await?)))
+    Ok(Json(show_magic_dns(propose(&api, Some(set)).await?)))
 }
 
 async fn set_split(
     AxumState(api): AxumState<ApiState>,
     RequiredJsonBody(body): RequiredJsonBody<SplitRequest>,
-) -> Result<Json<Value>, ApiError> {
+) -> Result<Json<SplitResponse>, ApiError> {
     let mut domains = parse_split(body.unwrap_or_default(), "body")?;
     domains.retain(|it| !it.servers.is_empty());
     let set = DnsOverrides {
         split: Some(SplitDns { domains }),
         ..Default::default()
     };
-    Ok(Json(show_split(&propose(&api, Some(set)).await?)))
+    Ok(Json(show_split(propose(&api, Some(set)).await?)))
 }
 
 /// Changes single domains. Apply merges them, because Terraform sends several requests at once.
 async fn patch_split(
     AxumState(api): AxumState<ApiState>,
     JsonBody(body): JsonBody<SplitRequest>,
-) -> Result<Json<Value>, ApiError> {
+) -> Result<Json<SplitResponse>, ApiError> {
     let op = PatchSplitDns {
         updates: parse_split(body.unwrap_or_default(), "body")?,
         configured: settings(&api, &State::default()).split,
     };
-    AuditEvent::set_target(by_domain(&op.updates, addresses).to_string());
+    AuditEvent::set_target(json!(by_domain(&op.updates, addresses)).to_string());
     api.cluster.propose(Op::PatchSplitDns(op)).await?;
-    Ok(Json(show_split(&settings(&api, &api.cluster.state()))))
+    Ok(Json(show_split(settings(&api, &api.cluster.state()))))
 }
 
 async fn set_all(
     AxumState(api): AxumState<ApiState>,
     RequiredJsonBody(body): RequiredJsonBody<Configuration>,
-) -> Result<Json<Value>, ApiError> {
+) -> Result<Json<ConfigurationResponse>, ApiError> {
     let servers = parse_servers(body.nameservers, "body.nameservers")?;
     // As in the file, clients answer a domain with an empty list from their own records.
     let mut split = body.split.unwrap_or_default();
@@ -170,12 +195,14 @@ async fn set_all(
         magic_dns: Some(preferences.magic_dns),
         override_local_dns: Some(preferences.override_local_dns),
     };
-    Ok(Json(show_all(&propose(&api, Some(set)).await?)))
+    Ok(Json(show_all(propose(&api, Some(set)).await?)))
 }
 
 /// Returns to the configuration file. Tailscale's API has no such route.
-async fn reset(AxumState(api): AxumState<ApiState>) -> Result<Json<Value>, ApiError> {
-    Ok(Json(show_all(&propose(&api, None).await?)))
+async fn reset(
+    AxumState(api): AxumState<ApiState>,
+) -> Result<Json<ConfigurationResponse>, ApiError> {
+    Ok(Json(show_all(propose(&api, None).await?)))
 }
 
 async fn propose(api: &ApiState, set: Option<DnsOverrides>) -> Result<DnsSettings, ApiError> {
@@ -197,7 +224,7 @@ fn describe(set: &DnsOverrides) -> String {
     let values = [
         (
             "nameservers",
-            set.global.as_ref().map(|it| addresses(&it.servers)),
+            set.global.as_ref().map(|it| json!(addresses(&it.servers))),
         ),
         ("magicDNS", set.magic_dns.map(Value::from)),
         ("overrideLocalDNS", set.override_local_dns.map(Value::from)),
@@ -207,7 +234,7 @@ fn describe(set: &DnsOverrides) -> String {
         ),
         (
             "splitDNS",
-            split.map(|it| by_domain(&it.domains, addresses)),
+            split.map(|it| json!(by_domain(&it.domains, addresses))),
         ),
     ];
     let parts = values.map(|(name, value)| Some(format!("{name} {}", value?)));

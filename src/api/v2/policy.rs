@@ -8,10 +8,9 @@ use axum::http::header::{ACCEPT, CONTENT_TYPE, ETAG, IF_MATCH};
 use axum::response::{IntoResponse, Response};
 use axum::{Extension, Json};
 use data_encoding::BASE64;
-use hydrascale_api_types::v2::policy as endpoints;
+use hydrascale_api_types::v2::policy::{self as endpoints, DetailsResponse, ValidationResponse};
 use hydrascale_core::policy::{PolicyError, Translation, is_yaml, to_json, with_tests};
 use hydrascale_core::state::State;
-use serde_json::{Value, json};
 
 use crate::blocking::run_blocking;
 use crate::body::{FileBody, Params};
@@ -44,7 +43,11 @@ async fn get(
     let reading = api.cluster.policy(&state).await;
     let warnings = run_blocking(move || reading.warnings().lines()).await?;
     let text = current_text(&state);
-    let body = json!({"acl": BASE64.encode(text.as_bytes()), "warnings": warnings, "errors": []});
+    let body = DetailsResponse {
+        acl: BASE64.encode(text.as_bytes()),
+        errors: Vec::new(),
+        warnings,
+    };
     Ok(([(ETAG, quoted_etag(text))], Json(body)).into_response())
 }
 
@@ -69,13 +72,15 @@ async fn set(
 
 /// Validates a policy, or runs a list of tests against the current one. As in Tailscale's API, the
 /// status is 200 in both outcomes, and a failure has a `message`.
-async fn validate(ReadState(state): ReadState, body: FileBody) -> Result<Json<Value>, ApiError> {
+async fn validate(
+    ReadState(state): ReadState,
+    body: FileBody,
+) -> Result<Json<ValidationResponse>, ApiError> {
     let (text, current) = (into_text(body)?, Arc::clone(&state));
     let text = run_blocking(move || whole_policy(text, &current)).await??;
-    Ok(Json(match policy::validate(state, text).await {
-        Ok(_) => json!({}),
-        Err(error) => json!({"message": error.to_string()}),
-    }))
+    let error = policy::validate(state, text).await.err();
+    let message = error.map(|error| error.to_string());
+    Ok(Json(ValidationResponse { message }))
 }
 
 fn whole_policy(text: String, state: &State) -> Result<String, ApiError> {

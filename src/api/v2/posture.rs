@@ -1,18 +1,16 @@
 //! Posture attributes of devices.
 
-use std::collections::BTreeMap;
-
 use axum::Json;
 use axum::extract::{Path, State as AxumState};
 use hydrascale_api_types::Empty;
-use hydrascale_api_types::v2::posture::{self as endpoints, SetRequest};
+use hydrascale_api_types::v2::posture::{self as endpoints, AttributesResponse, SetRequest};
 use hydrascale_cluster::AuditEvent;
 use hydrascale_core::policy::{attribute_updates, built_in_attributes};
 use hydrascale_core::state::AttributeKind::{Assigned, Reported};
 use hydrascale_core::types::{NodeId, Timestamp};
 use hydrascale_proto::state::v1::SetNodeAttributes;
 use hydrascale_proto::state::v1::command::Op;
-use serde_json::{Map, Value, json};
+use serde_json::{Map, Value};
 
 use super::device_json::ZERO_TIME;
 use super::devices::find;
@@ -31,15 +29,16 @@ pub(super) fn routes() -> Routes {
 async fn list(
     ReadState(state): ReadState,
     Path(id): Path<String>,
-) -> Result<Json<Value>, ApiError> {
+) -> Result<Json<AttributesResponse>, ApiError> {
     let node = find(&state, &id)?;
-    let mut attributes: BTreeMap<&str, Value> = built_in_attributes(node).collect();
-    attributes.extend(node.attributes.of_kind(Reported));
-    attributes.extend(node.attributes.of_kind(Assigned));
-    let expiries: BTreeMap<_, _> = node.attributes.expiries().collect();
-    Ok(Json(
-        json!({"attributes": attributes, "expiries": expiries}),
-    ))
+    let attributes = built_in_attributes(node)
+        .chain(node.attributes.of_kind(Reported))
+        .chain(node.attributes.of_kind(Assigned));
+    let expiries = node.attributes.expiries();
+    Ok(Json(AttributesResponse {
+        attributes: attributes.map(|(name, it)| (name.to_owned(), it)).collect(),
+        expiries: expiries.map(|(name, at)| (name.to_owned(), at)).collect(),
+    }))
 }
 
 async fn set(

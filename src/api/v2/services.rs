@@ -2,8 +2,7 @@
 //! to verify its credentials.
 
 use axum::Json;
-use hydrascale_api_types::v2::services as endpoints;
-use serde_json::json;
+use hydrascale_api_types::v2::services::{self as endpoints, ServicesResponse};
 
 use super::error::unsupported;
 use crate::error::ApiError;
@@ -12,7 +11,7 @@ use crate::routes::Routes;
 const FEATURE: &str = "Tailscale Services";
 
 pub(super) fn routes() -> Routes {
-    let list = || async { Json(json!({"vipServices": []})) };
+    let list = || async { Json(ServicesResponse::default()) };
     let absent = || async { ApiError::not_found(unsupported(FEATURE).to_string()) };
     let refuse = || async { unsupported(FEATURE) };
     Routes::default()

@@ -2,7 +2,7 @@
 
 use axum::Json;
 use axum::extract::State as AxumState;
-use hydrascale_api_types::v2::settings::{self as endpoints, UpdateRequest};
+use hydrascale_api_types::v2::settings::{self as endpoints, SettingsJson, UpdateRequest};
 use hydrascale_cluster::AuditEvent;
 use hydrascale_config::PolicyMode;
 use hydrascale_core::state::State;
@@ -27,39 +27,43 @@ pub(super) fn routes() -> Routes {
         .serve(endpoints::RESET_SETTINGS, reset)
 }
 
-async fn get(AxumState(api): AxumState<ApiState>, ReadState(state): ReadState) -> Json<Value> {
+async fn get(
+    AxumState(api): AxumState<ApiState>,
+    ReadState(state): ReadState,
+) -> Json<SettingsJson> {
     Json(show(&api, &state))
 }
 
-fn show(api: &ApiState, state: &State) -> Value {
+fn show(api: &ApiState, state: &State) -> SettingsJson {
     let config = api.streams.config();
     let key_life = state.node_expiry().unwrap_or_default();
-    json!({
-        "devicesApprovalOn": state.requires_device_approval(),
-        "devicesAutoUpdatesOn": state.auto_update(config.features.auto_update),
-        "devicesKeyDurationDays": key_life.as_secs().div_ceil(DAY_SECONDS),
-        "aclsExternallyManagedOn": *api.policy_mode.get() != PolicyMode::Database,
-        "aclsExternalLink": "",
-        "httpsEnabled": config.dns.certificates,
-        "usersApprovalOn": false,
-        "usersRoleAllowedToJoinExternalTailnets": "none",
-        "networkFlowLoggingOn": false,
-        "postureIdentityCollectionOn": false,
-        "regionalRoutingOn": false,
-        "routeSelection": "active-passive-failover",
-    })
+    SettingsJson {
+        devices_approval_on: state.requires_device_approval(),
+        devices_auto_updates_on: state.auto_update(config.features.auto_update),
+        devices_key_duration_days: key_life.as_secs().div_ceil(DAY_SECONDS),
+        acls_externally_managed_on: *api.policy_mode.get() != PolicyMode::Database,
+        acls_external_link: String::new(),
+        https_enabled: config.dns.certificates,
+        users_approval_on: false,
+        users_role_allowed_to_join_external_tailnets: "none".to_owned(),
+        network_flow_logging_on: false,
+        posture_identity_collection_on: false,
+        regional_routing_on: false,
+        route_selection: "active-passive-failover".to_owned(),
+    }
 }
 
 async fn update(
     AxumState(api): AxumState<ApiState>,
     ReadState(state): ReadState,
     JsonBody(mut body): JsonBody<UpdateRequest>,
-) -> Result<Json<Value>, ApiError> {
-    let current = show(&api, &state);
+) -> Result<Json<SettingsJson>, ApiError> {
+    let settings = show(&api, &state);
+    let current = json!(settings);
     // A client that sends back what it has read overrides nothing.
     body.retain(|name, value| !value.is_null() && current[name] != *value);
     if body.is_empty() {
-        return Ok(Json(current));
+        return Ok(Json(settings));
     }
     let mut op = OverrideSettings::default();
     for (name, value) in &body {
@@ -93,7 +97,7 @@ fn unchangeable(name: &str) -> ApiError {
 }
 
 /// Returns to the configuration file. Tailscale's API has no such route.
-async fn reset(AxumState(api): AxumState<ApiState>) -> Result<Json<Value>, ApiError> {
+async fn reset(AxumState(api): AxumState<ApiState>) -> Result<Json<SettingsJson>, ApiError> {
     let op = OverrideSettings {
         reset: true,
         ..Default::default()
@@ -101,7 +105,7 @@ async fn reset(AxumState(api): AxumState<ApiState>) -> Result<Json<Value>, ApiEr
     propose(&api, op).await
 }
 
-async fn propose(api: &ApiState, op: OverrideSettings) -> Result<Json<Value>, ApiError> {
+async fn propose(api: &ApiState, op: OverrideSettings) -> Result<Json<SettingsJson>, ApiError> {
     api.cluster.propose(Op::OverrideSettings(op)).await?;
     Ok(Json(show(api, &api.cluster.state())))
 }

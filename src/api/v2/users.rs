@@ -4,13 +4,12 @@ use std::sync::Arc;
 
 use axum::extract::{Path, State as AxumState};
 use axum::{Extension, Json};
-use hydrascale_api_types::v2::users::{self as endpoints, RoleRequest};
+use hydrascale_api_types::v2::users::{self as endpoints, RoleRequest, UserJson, UsersResponse};
 use hydrascale_api_types::{Empty, role_name};
 use hydrascale_cluster::AuditEvent;
 use hydrascale_core::netmap::user_profile;
 use hydrascale_core::state::{State, User};
 use hydrascale_core::types::{Timestamp, UserId};
-use serde_json::{Value, json};
 
 use super::tailnet::TAILNET_ID;
 use crate::blocking::run_blocking;
@@ -35,7 +34,7 @@ async fn list(
     AxumState(api): AxumState<ApiState>,
     ReadState(state): ReadState,
     params: Params,
-) -> Result<Json<Value>, ApiError> {
+) -> Result<Json<UsersResponse>, ApiError> {
     let lists_members = match params.text("type") {
         None | Some("all" | "member") => true,
         Some("shared") => false,
@@ -51,7 +50,9 @@ async fn list(
             .users()
             .filter(|user| lists_members && role.is_none_or(|role| user.role == role))
             .map(|user| user_json(&state, user, now));
-        Json(json!({"users": users.collect::<Value>()}))
+        Json(UsersResponse {
+            users: users.collect(),
+        })
     };
     run_blocking(build).await
 }
@@ -60,7 +61,7 @@ async fn get(
     AxumState(api): AxumState<ApiState>,
     ReadState(state): ReadState,
     Path(id): Path<String>,
-) -> Result<Json<Value>, ApiError> {
+) -> Result<Json<UserJson>, ApiError> {
     Ok(Json(user_json(&state, find(&state, &id)?, api.clock.now())))
 }
 
@@ -101,23 +102,29 @@ fn find<'a>(state: &'a State, id: &str) -> Result<&'a Arc<User>, ApiError> {
     user.ok_or_else(|| ApiError::not_found(format!("there is no user \"{id:.64}\"")))
 }
 
-fn user_json(state: &State, user: &User, now: Timestamp) -> Value {
+fn user_json(state: &State, user: &User, now: Timestamp) -> UserJson {
     let profile = user_profile(state, user.id).unwrap_or_default();
     let nodes = || state.nodes_by_user(user.id);
     let is_connected = nodes().any(|node| state.is_connected(node));
     let last_seen = nodes().filter_map(|node| node.last_seen).max();
-    json!({
-        "id": user.id.to_string(),
-        "displayName": profile.display_name,
-        "loginName": profile.login_name,
-        "profilePicUrl": profile.profile_pic_url,
-        "tailnetId": TAILNET_ID,
-        "created": user.created_at,
-        "type": "member",
-        "role": role_name(user.role),
-        "status": if user.is_suspended() { "suspended" } else { "active" },
-        "deviceCount": nodes().count(),
-        "lastSeen": if is_connected { now } else { last_seen.unwrap_or(user.created_at) },
-        "currentlyConnected": is_connected,
-    })
+    let status = if user.is_suspended() {
+        "suspended"
+    } else {
+        "active"
+    };
+    let last_seen = is_connected.then_some(now).or(last_seen);
+    UserJson {
+        id: user.id.to_string(),
+        display_name: profile.display_name,
+        login_name: profile.login_name,
+        profile_pic_url: profile.profile_pic_url,
+        tailnet_id: TAILNET_ID.to_owned(),
+        created: user.created_at,
+        kind: "member".to_owned(),
+        role: role_name(user.role).to_owned(),
+        status: status.to_owned(),
+        device_count: nodes().count(),
+        last_seen: last_seen.unwrap_or(user.created_at),
+        currently_connected: is_connected,
+    }
 }
