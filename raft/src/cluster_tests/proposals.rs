@@ -114,7 +114,7 @@ async fn a_single_replica_restarts_with_everything_and_refuses_what_is_too_large
     let mut cluster = TestCluster::single_with(|config| config.timing_multiplier = 3).await;
     let only = &mut cluster.replicas[0];
     only.add("k", 5).await;
-    let large = bytes::Bytes::from(vec![b'x'; 2 << 20]);
+    let large = bytes::Bytes::from(vec![b'x'; crate::COMMAND_BYTES_MAX + 1]);
     let refused = only.replica().propose(large).await;
     assert!(matches!(refused, Err(ProposeError::TooLarge { .. })));
     assert_eq!(only.replica().metrics().proposals_too_large, 1);

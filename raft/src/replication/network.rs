@@ -31,8 +31,8 @@ pub(crate) use self::lanes::{ChannelError, PeerChannel, channel};
 pub(crate) use self::leader_contact::LeaderContact;
 
 /// Maximum size of a message in either direction. Entries are batched up to about 1 MiB, and a
-/// single entry may have 1 MiB.
-pub(crate) const MESSAGE_BYTES_MAX: usize = 4 << 20;
+/// single entry, which is then sent alone, may have 4 MiB.
+pub(crate) const MESSAGE_BYTES_MAX: usize = 8 << 20;
 
 /// Maximum size of a request without a client certificate: a token, a name and a public key, or a
 /// greeting.

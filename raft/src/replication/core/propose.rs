@@ -21,7 +21,7 @@ use crate::replication::network::{Lane, MESSAGE_BYTES_MAX};
 
 /// Maximum size of a command in bytes: with its metadata and a batch of others it fits into one
 /// message.
-pub const COMMAND_BYTES_MAX: usize = MESSAGE_BYTES_MAX / 4;
+pub const COMMAND_BYTES_MAX: usize = MESSAGE_BYTES_MAX / 2;
 
 impl Core {
     /// Proposes until this replica has applied the command, the failure is certain, or the timeout

@@ -13,6 +13,7 @@ use openraft::base::BoxStream;
 use openraft::errors::RPCError;
 use openraft::raft::{AppendEntriesRequest, StreamAppendResult};
 use parking_lot::Mutex;
+use prost::Message as _;
 use tonic::Streaming;
 
 use super::stall::StallDetector;
@@ -49,8 +50,9 @@ impl PeerNetwork {
                 ready(!reached)
             })
             .map(move |request| {
-                sent.sent();
-                append_to_proto(&request)
+                let message = append_to_proto(&request);
+                sent.sent(transfer_time(message.encoded_len(), timeout));
+                message
             });
         let request = self.lanes().request(self.target, outbound);
         let mut client = self.lanes().client(self.target, Lane::Log);
@@ -81,13 +83,23 @@ impl PeerNetwork {
     }
 }
 
-/// Send times of the requests of an append stream that have no response yet.
+/// Returns the time that a request of this size gets in addition to `timeout`: the same again for
+/// each full MiB.
+fn transfer_time(bytes: usize, timeout: Duration) -> Duration {
+    timeout.saturating_mul(u32::try_from(bytes >> 20).unwrap_or(u32::MAX))
+}
+
+/// Times at which the timeouts start, for the requests of an append stream that have no response
+/// yet.
 #[derive(Default)]
 struct PendingRequests(Mutex<VecDeque<Instant>>);
 
 impl PendingRequests {
-    fn sent(&self) {
-        self.0.lock().push_back(now());
+    /// Adds a request. It is transferred after the earlier ones.
+    fn sent(&self, transfer: Duration) {
+        let mut pending = self.0.lock();
+        let start = pending.back().map_or_else(now, |last| now().max(*last));
+        pending.push_back(start.checked_add(transfer).unwrap_or(start));
     }
 
     fn answered(&self) {
@@ -252,6 +264,20 @@ mod tests {
             let input = stream::iter([append_request(5, 9, 2)]).chain(stream::pending());
             assert!(network.pipeline(input).await.is_err());
             assert_eq!(other.calls.load(Ordering::Relaxed), attempt);
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_large_request_and_those_behind_it_get_time_for_the_transfer() {
+        let timeout = Duration::from_secs(1);
+        let pending = PendingRequests::default();
+        for bytes in [100, 4 << 20, 100] {
+            pending.sent(transfer_time(bytes, timeout));
+        }
+        tokio::time::advance(5 * timeout).await;
+        for waited in [5 * timeout, timeout, timeout] {
+            assert_eq!(pending.longest(), waited);
+            pending.answered();
         }
     }
 
