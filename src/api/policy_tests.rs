@@ -2,6 +2,7 @@
 
 use axum::http::Response;
 use hydrascale_config::PolicyMode;
+use hydrascale_core::state::POLICY_BYTES_MAX;
 use serde_json::{Value, json};
 
 use super::state::Access;
@@ -126,9 +127,9 @@ async fn a_wrong_policy_changes_nothing_and_all_errors_are_told() {
     assert_eq!(status.status(), 400, "{answer}");
     assert_eq!(put(&tailnet, " \n", None).await.0.status(), 400);
     assert_eq!(tailnet.call("PUT", "/policy", Some(json!({}))).await.0, 400);
-    let huge = format!("{OPEN} // {}", "x".repeat(600 * 1024));
+    let huge = format!("{OPEN} // {}", "x".repeat(POLICY_BYTES_MAX));
     assert_eq!(put(&tailnet, &huge, None).await.0.status(), 413);
-    let huger = "x".repeat(4 * 1024 * 1024);
+    let huger = "x".repeat(7 * POLICY_BYTES_MAX);
     assert_eq!(put(&tailnet, &huger, None).await.0.status(), 413);
     assert_eq!(tailnet.cluster.state().policy().unwrap().version, 1);
 }

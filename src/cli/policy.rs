@@ -224,9 +224,15 @@ async fn diff(args: DiffArgs, context: &mut Context<'_, '_>) -> anyhow::Result<(
     show(context, (&names.0, &old), (&names.1, &new))
 }
 
+/// Time after which a diff is completed without looking for the shortest one, which takes minutes
+/// for two long policies with little in common.
+const DIFF_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(5);
+
 /// Prints the unified diff of two named texts; nothing if they are equal.
 fn show(context: &mut Context<'_, '_>, old: (&str, &str), new: (&str, &str)) -> anyhow::Result<()> {
-    let diff = TextDiff::from_lines(old.1, new.1);
+    let diff = TextDiff::configure()
+        .timeout(DIFF_TIMEOUT)
+        .diff_lines(old.1, new.1);
     let text = diff.unified_diff().header(old.0, new.0).to_string();
     let value = Value::object(&[("from", old.0), ("to", new.0), ("diff", &text)]);
     context.out.text_or(&text, &value)

@@ -16,7 +16,7 @@ from headscale.v1.headscale_pb2_grpc import HeadscaleServiceStub
 KEY, CERTIFICATE, SERVER_NAME, *TARGETS = sys.argv[1:]
 SERVICE = pb.DESCRIPTOR.services_by_name["HeadscaleService"]
 LATER = {"seconds": 4_000_000_000}
-POLICY = '{"tagOwners": {"tag:web": []}} // ' + "long " * 80_000 + "\n"
+POLICY = '{"tagOwners": {"tag:web": []}} // ' + "long " * 420_000 + "\n"
 
 
 def connect(target):

@@ -256,7 +256,7 @@ fn replicas_settings_and_policies() {
         text: "x".repeat(POLICY_BYTES_MAX + 1),
         ..Default::default()
     };
-    let text = "the policy has 524289 bytes: 524288 are allowed";
+    let text = "the policy has 4000001 bytes: 4000000 are allowed";
     refused(&mut world, long, text);
     let outdated = v1::SetPolicy {
         replaces: Some(7),

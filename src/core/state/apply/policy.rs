@@ -8,15 +8,15 @@ use super::txn::Txn;
 use crate::reason;
 use crate::state::PolicyVersion;
 
-/// Maximum length of a policy, in bytes. A policy of 1,000 rules has about 100 KB; a larger one is
-/// too large for one log entry.
-pub const POLICY_BYTES_MAX: usize = 512 * 1024;
+/// Maximum length of a policy, in bytes. A policy of 1,000 rules has about 100 KB. With its
+/// metadata the longest one fits into 4 MiB: one log entry, and the default limit of gRPC clients.
+pub const POLICY_BYTES_MAX: usize = 4_000_000;
 /// Maximum length of the author's name, in bytes.
 const AUTHOR_BYTES_MAX: usize = 256;
 /// Maximum number of stored versions. Old versions are kept in memory, for review and rollback.
 const VERSIONS_KEPT: usize = 100;
 /// Maximum length of all stored versions together, in bytes; the current version is always kept.
-const VERSIONS_BYTES_MAX: usize = 8 * 1024 * 1024;
+const VERSIONS_BYTES_MAX: usize = 8 * POLICY_BYTES_MAX;
 
 impl Txn<'_> {
     pub(super) fn set_policy(&mut self, op: &SetPolicy) -> OpResult {
@@ -120,7 +120,7 @@ mod tests {
         }
         let kept = versions(&world);
         assert_eq!((kept.len(), kept[0]), (VERSIONS_KEPT, 6));
-        for number in 0..20 {
+        for number in 0..10 {
             let filler = "x".repeat(POLICY_BYTES_MAX - 10);
             world.ok(policy(&format!("// {number} {filler}"), None));
         }
