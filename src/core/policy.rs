@@ -55,6 +55,7 @@ mod follow_tests;
 mod tests;
 
 pub use self::attribute_update::{InvalidAttribute, attribute_updates};
+pub(crate) use self::attributes::SUGGEST_EXIT_NODE;
 pub use self::check::{Warnings, check};
 pub use self::convert::{is_yaml, to_json, with_tests};
 pub use self::difference::{Difference, PeerChange};

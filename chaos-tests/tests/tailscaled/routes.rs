@@ -87,7 +87,6 @@ pub(crate) async fn exit_node(context: Context) -> Result<()> {
     tailnet.kill_leader().await?;
     let policy = json!({
         "grants": [{"src": ["alice@"], "dst": ["autogroup:internet"], "ip": ["*"]}],
-        "nodeAttrs": [{"target": ["*"], "attr": ["suggest-exit-node"]}],
     });
     tailnet.set_policy(&policy).await?;
     approve(&mut tailnet, &gateway, "0.0.0.0/0").await?;

@@ -13,6 +13,7 @@ use super::self_description::{endpoints, hostinfo};
 use super::{Basis, NetmapConfig};
 use crate::dns::node_name;
 use crate::lock::LOCK_ATTRIBUTE;
+use crate::policy::SUGGEST_EXIT_NODE;
 use crate::state::{Node, State};
 use crate::tailcfg::{self, CapMap, MapResponse};
 use crate::types::{MachineKey, NodeKey, RegionId, Timestamp};
@@ -22,6 +23,11 @@ use crate::types::{MachineKey, NodeKey, RegionId, Timestamp};
 const STORE_NETMAP: &str = "cache-network-maps";
 /// Attribute by which a policy takes [`STORE_NETMAP`] away. Clients do not evaluate it themselves.
 const STORE_NO_NETMAP: &str = "disable-cache-network-maps";
+/// Attribute of a node whose client shows the suggested exit node. Apple clients 1.102 are reported
+/// to list no exit nodes without it.
+const SHOW_SUGGESTION: &str = "suggest-exit-node-ui";
+/// Attribute by which a policy takes [`SHOW_SUGGESTION`] away.
+const SHOW_NO_SUGGESTION: &str = "disable-suggest-exit-node-ui";
 
 /// Input from which the nodes of netmaps are built.
 #[derive(Clone, Copy)]
@@ -34,8 +40,12 @@ pub(super) struct NodeContext<'a> {
 impl NodeContext<'_> {
     /// Returns a node as sent to its peers; `routes` are those that the peers can use.
     pub(super) fn peer(&self, node: &Node, routes: BTreeSet<IpNet>) -> tailcfg::Node {
+        let mut cap_map = self.basis.engine.peer_attributes(node.id);
+        if !cap_map.is_empty() && routes.iter().all(|route| route.prefix_len() > 0) {
+            cap_map.remove(SUGGEST_EXIT_NODE);
+        }
         tailcfg::Node {
-            cap_map: self.basis.engine.peer_attributes(node.id),
+            cap_map,
             ..self.node(node, routes)
         }
     }
@@ -48,6 +58,9 @@ impl NodeContext<'_> {
         cap_map.extend(self.basis.engine.attributes(node.id));
         if !stores_netmap(&cap_map) {
             cap_map.remove(STORE_NETMAP);
+        }
+        if cap_map.contains_key(SHOW_NO_SUGGESTION) {
+            cap_map.remove(SHOW_SUGGESTION);
         }
         if self.basis.state.lock().enabled().is_some() {
             cap_map.entry(LOCK_ATTRIBUTE.to_owned()).or_default();
@@ -175,6 +188,7 @@ fn capabilities(config: &NetmapConfig, state: &State) -> CapMap {
     let none = Vec::<Value>::new;
     let mut map = CapMap::from([
         (STORE_NETMAP.to_owned(), none()),
+        (SHOW_SUGGESTION.to_owned(), none()),
         ("https://tailscale.com/cap/ssh".to_owned(), none()),
         (
             "default-auto-update".to_owned(),

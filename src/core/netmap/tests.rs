@@ -4,6 +4,7 @@ mod attributes;
 mod authorization;
 mod connectors;
 mod convergence;
+mod exit_nodes;
 mod messages;
 mod overrides;
 mod policy;

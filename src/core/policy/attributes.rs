@@ -18,7 +18,9 @@ const IS_ADMIN: &str = "https://tailscale.com/cap/is-admin";
 const IS_OWNER: &str = "https://tailscale.com/cap/is-owner";
 
 /// Attribute of an exit node that clients may suggest.
-const SUGGEST_EXIT_NODE: &str = "suggest-exit-node";
+pub(crate) const SUGGEST_EXIT_NODE: &str = "suggest-exit-node";
+/// Attribute by which a policy takes [`SUGGEST_EXIT_NODE`] away.
+pub(super) const SUGGEST_NO_EXIT_NODE: &str = "disable-suggest-exit-node";
 /// Attribute of a node whose IPv4 address is sent to no node.
 pub(super) const DISABLE_IPV4: &str = "disable-ipv4";
 /// Attribute of a peer with which clients use no post-quantum handshake (capver 152).
@@ -101,7 +103,7 @@ pub(super) fn of_node(
 }
 
 /// Returns the attributes of a node that are sent to its peers (`tailcfg.Node.CapMap` of a peer).
-/// They only matter for exit nodes.
+/// They only matter for exit nodes. All of these are suggested, unless the policy chooses some.
 pub(super) fn for_peers(
     grants: &[AttributeGrant],
     terms: &ResolvedTerms,
@@ -112,6 +114,13 @@ pub(super) fn for_peers(
         return CapMap::new();
     }
     let mut attributes = of_node(grants, terms, table, index);
+    let chooses = |grant: &AttributeGrant| grant.attributes.contains_key(SUGGEST_EXIT_NODE);
+    if attributes.contains_key(SUGGEST_NO_EXIT_NODE) {
+        return CapMap::new();
+    }
+    if !grants.iter().any(chooses) {
+        attributes.entry(SUGGEST_EXIT_NODE.to_owned()).or_default();
+    }
     attributes.retain(|name, _| name == SUGGEST_EXIT_NODE);
     attributes
 }

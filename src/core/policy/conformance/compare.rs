@@ -209,6 +209,11 @@ impl<'a> ApprovedTailnet<'a> {
             let allowed: BTreeSet<IpNet> = allowed.filter(|p| !addresses.contains(p)).collect();
             let what = format!("{name} routes of {peer}");
             compare(&mut found, &what, &json!(routes), &json!(allowed));
+            if routes.iter().any(|route| route.prefix_len() == 0) {
+                let ours = own_caps(&json!(self.engine.peer_attributes(peer_id)));
+                let what = format!("{name} attributes of {peer}");
+                compare(&mut found, &what, &ours, &own_caps(&captured["CapMap"]));
+            }
             let ours: BTreeSet<_> = routes.iter().filter(|p| p.prefix_len() > 0).collect();
             let theirs: BTreeSet<_> = prefixes(&captured["PrimaryRoutes"]).into_iter().collect();
             let what = format!("{name} primary routes of {peer}");

@@ -1,0 +1,90 @@
+//! Attributes with which clients suggest exit nodes.
+
+use hydrascale_proto::state::v1 as pb;
+use serde_json::json;
+
+use crate::netmap::testing::client::Client;
+use crate::netmap::testing::{World, frames_for, full_map};
+use crate::netmap::{DeltaFrames, Encoding};
+use crate::types::NodeId;
+
+const VIEWER: NodeId = NodeId(1);
+const EXIT: [&str; 2] = ["0.0.0.0/0", "::/0"];
+
+/// Returns a viewer's client, and a world in which nodes 2 (bob) and 3 (alice) offer exit routes.
+fn start() -> (World, Client) {
+    let mut world = World::new();
+    for (device, user) in [(1, "alice"), (2, "bob"), (3, "alice")] {
+        world.register(device, device + 10, user).unwrap();
+    }
+    for id in [2, 3] {
+        let update = pb::UpdateNode {
+            hostinfo_json: json!({"RoutableIPs": EXIT}).to_string().into(),
+            ..Default::default()
+        };
+        world.update(NodeId(id), update);
+    }
+    world.take_delta();
+    let (mut client, basis) = (Client::default(), world.basis());
+    client.take(full_map(
+        &basis,
+        &world.config,
+        VIEWER,
+        world.now,
+        Encoding::Raw,
+    ));
+    (world, client)
+}
+
+/// Applies the delta. Returns the suggested peers, and true if the client shows suggestions.
+fn suggestions(world: &mut World, client: &mut Client) -> (Vec<u64>, bool) {
+    let delta = world.take_delta();
+    if let DeltaFrames::Frames(frames) = frames_for(world, &delta, VIEWER, Encoding::Raw) {
+        client.take_frames(&frames);
+    }
+    let peers = client.peers.values();
+    let peers = peers.filter(|peer| peer.cap_map.contains_key("suggest-exit-node"));
+    let own = &client.node.as_ref().unwrap().cap_map;
+    let is_shown = own.contains_key("suggest-exit-node-ui");
+    (peers.map(|peer| peer.id.0).collect(), is_shown)
+}
+
+#[test]
+fn without_a_policy_an_exit_node_is_suggested_while_it_is_approved() {
+    let (mut world, mut client) = start();
+    assert_eq!(suggestions(&mut world, &mut client), (vec![], true));
+    world.approve(NodeId(2), &EXIT);
+    assert_eq!(suggestions(&mut world, &mut client), (vec![2], true));
+    world.approve(NodeId(2), &[]);
+    assert_eq!(suggestions(&mut world, &mut client), (vec![], true));
+}
+
+#[test]
+fn a_policy_can_choose_the_suggested_exit_nodes_or_turn_suggestions_off() {
+    let (mut world, mut client) = start();
+    world.approve(NodeId(2), &EXIT);
+    world.approve(NodeId(3), &EXIT);
+    let attr = |target, name| json!({"nodeAttrs": [{"target": [target], "attr": [name]}]});
+    let no_internet = json!({"tagOwners": {"tag:other": []}, "grants": [
+        {"src": ["*"], "dst": ["autogroup:member"], "ip": ["*"]},
+        {"src": ["*"], "dst": ["autogroup:internet"], "ip": ["*"], "via": ["tag:other"]},
+    ]});
+    for (policy, peers, is_shown) in [
+        (attr("bob@", "disable-suggest-exit-node"), vec![3], true),
+        (attr("bob@", "suggest-exit-node"), vec![2], true),
+        (
+            attr("alice@", "disable-suggest-exit-node-ui"),
+            vec![2, 3],
+            false,
+        ),
+        (no_internet, vec![], true),
+        (json!({}), vec![2, 3], true),
+    ] {
+        world.set_policy(&policy.to_string());
+        assert_eq!(
+            suggestions(&mut world, &mut client),
+            (peers, is_shown),
+            "{policy}"
+        );
+    }
+}
