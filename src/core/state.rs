@@ -83,6 +83,7 @@ pub use self::model::{
     PreAuthKey, RefreshDenial, RegisterMethod, Relay, Replica, Settings, SshApproval, SshCheck,
     SshLogin, SuspendedBy, User, UserRole,
 };
+pub(crate) use self::names::tag_problem;
 pub use self::names::{Reserved, label_of, profile_text_problem, tags_not_permitted};
 pub use self::oauth::OAUTH_TOKEN_LIFETIME;
 pub use self::origins::{LastIds, free_label, node_origin, storable_text};

@@ -107,6 +107,14 @@ impl AddressSet {
         Self::join(prefixes.into_iter().map(|prefix| Range::of(&prefix)))
     }
 
+    /// Parses `first-last`, two addresses of one family in ascending order.
+    pub(super) fn parse_range(text: &str) -> Option<Self> {
+        let (first, last) = text.split_once('-')?;
+        let (is_v6, first) = key(first.trim().parse().ok()?);
+        let (ends_in_v6, last) = key(last.trim().parse().ok()?);
+        (is_v6 == ends_in_v6 && first <= last).then(|| Self(vec![Range { is_v6, first, last }]))
+    }
+
     fn join(ranges: impl IntoIterator<Item = Range>) -> Self {
         let mut sorted: Vec<Range> = ranges.into_iter().collect();
         sorted.sort_unstable();

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::fmt;
 
 use super::attributes::{disables_hybrid_handshakes, harm, names_hybrid_handshakes, risk};
-use super::document::Document;
+use super::document::{Document, tag_warning};
 use super::error::{PolicyError, PolicyErrors, Position};
 use super::node_table::NodeTable;
 use super::plan::Plan;
@@ -150,6 +150,7 @@ fn attribute_names(document: &Document) -> impl Iterator<Item = (Position, &str)
 pub(super) fn warnings(document: &Document, users: &PolicyUsers) -> Warnings {
     let mut warnings = name_warnings(document, users);
     warnings.extend(effect_warnings(document));
+    warnings.extend(document.warnings.iter().cloned());
     warnings.sort_by_key(|warning| warning.at);
     Warnings(warnings)
 }
@@ -174,7 +175,9 @@ fn name_warnings(document: &Document, users: &PolicyUsers) -> Vec<PolicyError> {
                 }
             }
             Selector::Tag(tag) if !document.names.tag_owners.contains_key(tag) => {
-                let message = format!("{tag:?} has no owners: only an administrator can set it");
+                let message = tag_warning(tag).unwrap_or_else(|| {
+                    format!("{tag:?} has no owners: only an administrator can set it")
+                });
                 unowned.push(PolicyError { at: *at, message });
             }
             Selector::Domain(domain) if !directory.has_domain(domain) => {

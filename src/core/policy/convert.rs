@@ -7,7 +7,7 @@ use super::{hujson, yaml};
 
 /// Returns true if a valid policy has headscale's old YAML format.
 pub fn is_yaml(text: &str) -> bool {
-    !hujson::begins(without_byte_order_mark(text))
+    yaml::begins(without_byte_order_mark(text))
 }
 
 /// Converts a policy or a list of tests to plain JSON, without its comments.

@@ -3,6 +3,7 @@
 //! This module does not use nodes; other modules resolve the rules to nodes.
 
 mod attrs;
+mod capabilities;
 mod decode;
 mod derp;
 mod derp_regions;
@@ -14,6 +15,8 @@ mod posture;
 mod rules;
 mod selectors;
 mod ssh;
+mod tests_section;
+mod unsupported;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -23,9 +26,10 @@ use ipnet::IpNet;
 
 pub use self::derp_regions::DerpRegions;
 pub use self::derp_source::parse_derp_source;
+pub(super) use self::names::tag_warning;
 pub(super) use self::ssh::localpart_domain;
 use super::address_set::AddressSet;
-use super::error::Position;
+use super::error::{PolicyError, Position};
 use super::posture::{Attributes, Posture};
 use super::selector::{LocatedSelector, Selector, SelectorError};
 use crate::tailcfg::PortRange;
@@ -71,6 +75,10 @@ pub struct Document {
     pub default_src_posture: Arc<[String]>,
     /// True for a policy of headscale 0.22 or earlier (YAML), in which tags need no owners.
     pub(super) is_legacy: bool,
+    /// Length of the text.
+    pub(super) text_bytes: usize,
+    /// Warnings that depend only on the text: parts that were left out, names that cannot work.
+    pub(super) warnings: Vec<PolicyError>,
     /// True if any rule uses device postures.
     uses_postures: bool,
 }

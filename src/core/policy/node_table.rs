@@ -11,6 +11,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use imbl::{OrdMap, Vector};
+use ipnet::Ipv4Net;
 
 use super::address_set::AddressSet;
 use super::approved_routes::{ApprovedRoute, ApprovedRoutes};
@@ -46,6 +47,8 @@ pub(super) struct NodeTable {
     /// Posture attributes that replace the attributes of all nodes while the policy's own tests
     /// run.
     pub(super) test_attributes: Option<Arc<Attributes>>,
+    /// Range from which nodes get IPv4 addresses; set only for the policy's own tests.
+    pub(super) ipv4_prefix: Option<Ipv4Net>,
 }
 
 /// Error: a new node has a lower id than the last one and cannot be appended.
@@ -59,7 +62,10 @@ impl NodeTable {
     /// Creates the table for the tests of a policy. It has all nodes, so that a suspension does not
     /// prevent changes of the policy.
     pub(super) fn for_tests(state: &State) -> Self {
-        Self::with(state, true, |_| true)
+        Self {
+            ipv4_prefix: state.tailnet().and_then(|it| it.settings.ipv4_prefix),
+            ..Self::with(state, true, |_| true)
+        }
     }
 
     fn with(state: &State, needs_hostinfo: bool, includes: fn(&Node) -> bool) -> Self {
@@ -77,7 +83,6 @@ impl NodeTable {
     }
 
     /// Creates a table; `nodes` are in id order.
-    #[cfg(test)]
     pub(super) fn new(nodes: Vec<PolicyNode>, users: PolicyUsers) -> Self {
         let mut table = Self::empty(users);
         let addresses = nodes

@@ -63,7 +63,8 @@ pub(super) struct Plan {
     pub(super) rules: Vec<Rule>,
     /// For each term, the terms that a rule links it with, as source or as destination. Nodes that
     /// may connect in one direction see each other in both.
-    pub(super) links: Vec<NodeSet>,
+    /// Sorted lists: sets of bits would take memory in proportion to the square of the terms.
+    pub(super) links: Vec<Vec<TermNo>>,
     pub(super) via_links: Vec<ViaLink>,
     /// Sources of rules with `autogroup:self`.
     pub(super) self_sources: Vec<SourceNo>,

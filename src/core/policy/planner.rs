@@ -54,6 +54,10 @@ struct Planner<'a> {
 impl Planner<'_> {
     fn finish(self) -> Plan {
         let mut plan = self.plan;
+        for links in &mut plan.links {
+            links.sort_unstable();
+            links.dedup();
+        }
         let linked = plan.links.iter().enumerate();
         let linked = linked.filter(|(_, links)| !links.is_empty());
         let mut signature_terms = NodeSet::of(linked.map(|(term, _)| term));
@@ -77,7 +81,7 @@ impl Planner<'_> {
         }
         let number = self.plan.terms.len();
         self.plan.terms.push(term.clone());
-        self.plan.links.push(NodeSet::default());
+        self.plan.links.push(Vec::new());
         self.numbers.insert(term, number);
         number
     }
@@ -224,10 +228,10 @@ impl Planner<'_> {
         for from in self.terms_in_source(source) {
             for to in &reached {
                 if let Some(links) = self.plan.links.get_mut(from) {
-                    links.insert(*to);
+                    links.push(*to);
                 }
                 if let Some(links) = self.plan.links.get_mut(*to) {
-                    links.insert(from);
+                    links.push(from);
                 }
             }
         }

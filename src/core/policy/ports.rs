@@ -20,6 +20,10 @@ const PROTOCOLS: [(&str, u8); 14] = [
     ("fc", 133),
 ];
 
+/// IP protocol number of ICMP for IPv4.
+pub(super) const ICMP: u8 = 1;
+/// IP protocol number of ICMP for IPv6.
+pub(super) const ICMP_V6: u8 = 58;
 /// IP protocol number of TCP.
 pub(super) const TCP: u8 = 6;
 /// IP protocol number of UDP.

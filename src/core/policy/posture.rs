@@ -146,6 +146,16 @@ const REPORTED: [(&str, Kind); 6] = [
     ("node:tsStateEncrypted", Kind::Bool),
 ];
 
+/// Values of the attributes that have few.
+const VALUES: [(&str, &str); 2] = [
+    (
+        "node:os",
+        "aix, android, dragonfly, freebsd, illumos, ios, js, linux, macos, netbsd, openbsd, plan9, \
+         solaris, tvos, windows",
+    ),
+    ("node:tsReleaseTrack", "stable, unstable"),
+];
+
 /// Returns the type of an attribute; `None` if the attribute does not exist.
 fn kind(attribute: &str) -> Option<Kind> {
     if !attribute.starts_with("node:") {
@@ -168,7 +178,17 @@ impl Condition {
     pub(super) fn warning(&self) -> Option<String> {
         let attribute = &self.attribute;
         match Setter::of(attribute) {
-            Setter::Hostinfo | Setter::Administrator => None,
+            Setter::Hostinfo => self.unknown_value(),
+            Setter::Administrator | Setter::Node if self.comparison == Comparison::NotSet => {
+                Some(match self.is_known_to_be_unset() {
+                    true => format!("every node meets this until you set {attribute:?} on it"),
+                    false => format!(
+                        "no node can match: NOT SET works only for node: and custom: attributes, \
+                         because nothing reports {attribute:?} to this server"
+                    ),
+                })
+            }
+            Setter::Administrator => None,
             Setter::Unsupported => Some(format!(
                 "{attribute:?} is not set on any node: no node can match"
             )),
@@ -179,11 +199,30 @@ impl Condition {
         }
     }
 
+    /// Returns a warning if an attribute is compared with a value that no client reports.
+    fn unknown_value(&self) -> Option<String> {
+        let attribute = &self.attribute;
+        let (_, values) = VALUES.iter().find(|(name, _)| name == attribute)?;
+        let (literals, _) = self.comparison.literals();
+        literals.iter().find_map(|literal| match literal {
+            Literal::Text(text) if !values.split(", ").any(|value| value == text) => Some(format!(
+                "{attribute} is never {text:?}; its values are {values}"
+            )),
+            Literal::Text(_) | Literal::Number(_) | Literal::Bool(_) => None,
+        })
+    }
+
+    /// Returns true if a missing value means the same as in Tailscale. There, integrations set the
+    /// attributes of other namespaces, so `NOT SET` would match more nodes here.
+    fn is_known_to_be_unset(&self) -> bool {
+        self.attribute.starts_with("node:") || self.attribute.starts_with("custom:")
+    }
+
     /// Returns true if the condition is met. If the attribute is not set, only `NOT SET` is met.
     fn holds(&self, value: Option<Literal>) -> bool {
         use Comparison::{Above, AtLeast, AtMost, Below, In, Is, IsNot, IsSet, NotIn, NotSet};
         let Some(value) = value else {
-            return self.comparison == NotSet;
+            return self.comparison == NotSet && self.is_known_to_be_unset();
         };
         let order = |literal: &Literal| self.order(&value, literal);
         let equals = |literal: &Literal| order(literal) == Some(Ordering::Equal);

@@ -5,6 +5,7 @@ mod term_index;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, OnceLock};
 
+pub(super) use self::term_index::named_users;
 use self::term_index::{TermIndex, named_postures};
 use super::address_scope::{AddressScope, without_others};
 use super::address_set::AddressSet;

@@ -1,24 +1,23 @@
 //! `tests` and `sshTests`: the policy's own tests, run with the tailnet's users and nodes.
 
+mod connections;
 mod effort;
 mod logins;
 mod selectors;
+mod stand_ins;
 
 use std::sync::Arc;
 
-use ipnet::IpNet;
-
+use self::connections::Protocols;
 use self::effort::{Effort, RANGE_STEPS};
 use self::selectors::TestSelectors;
-use super::address_set::Range;
-use super::document::{Document, Test};
+use self::stand_ins::with_stand_ins;
+use super::document::{Document, Names, Test};
 use super::error::{PolicyErrors, Position};
 use super::node_set::NodeSet;
 use super::node_table::NodeTable;
-use super::plan::{Plan, Rule, SourceNo, Target};
-use super::ports::{
-    DEFAULT_PROTOCOLS, PortError, SCTP, TCP, UDP, parse_ports, parse_protocol, split_ports,
-};
+use super::plan::Plan;
+use super::ports::{PortError, parse_ports, split_ports};
 use super::posture::Attributes;
 use super::resolved_terms::{ResolvedTerm, ResolvedTerms};
 use super::selector::{Autogroup, Selector};
@@ -31,7 +30,7 @@ const TEST_ATTRIBUTES_MAX: usize = 64;
 
 /// Maximum number of connections and logins in all tests together: each is tried against every
 /// rule.
-const CHECKS_MAX: usize = 10_000;
+const CHECKS_MAX: usize = 100_000;
 
 /// Runs all tests and adds the failures to `errors`. `term_entries` is the size of the plan's terms.
 pub(super) fn run(
@@ -51,14 +50,23 @@ pub(super) fn run(
         );
         return errors.push(Position::default(), message);
     }
-    let selectors = TestSelectors::of(document, table);
+    let mut selectors = TestSelectors::of(document, &document.names, table);
+    let extended = with_stand_ins(document, table, selectors.without_match());
+    let (names, table) = match &extended {
+        Some((names, table)) => {
+            selectors = TestSelectors::of(document, names, table);
+            (names, table)
+        }
+        None => (&document.names, table),
+    };
     let mut runner = TestRunner {
         document,
+        names,
         plan,
-        terms: &ResolvedTerms::of(&plan.terms, &document.names, table),
+        terms: &ResolvedTerms::of(&plan.terms, names, table),
         table,
         selectors: &selectors,
-        effort: &Effort::default(),
+        effort: &Effort::for_text(document.text_bytes),
         errors,
     };
     if document.needs_hostinfo() {
@@ -105,9 +113,10 @@ fn run_with_attributes(runner: &mut TestRunner<'_>, term_entries: usize) {
         }
         let mut table = runner.table.clone();
         table.test_attributes = Some(Arc::new(attributes.clone()));
-        let terms = ResolvedTerms::of(&runner.plan.terms, &document.names, &table);
+        let terms = ResolvedTerms::of(&runner.plan.terms, runner.names, &table);
         let mut runner = TestRunner {
             document,
+            names: runner.names,
             plan: runner.plan,
             terms: &terms,
             table: &table,
@@ -140,6 +149,8 @@ fn count_checks(document: &Document) -> usize {
 /// Runner of the tests of one policy.
 struct TestRunner<'a> {
     document: &'a Document,
+    /// Names of the document, with a member in each empty group that a test names.
+    names: &'a Names,
     plan: &'a Plan,
     terms: &'a ResolvedTerms,
     table: &'a NodeTable,
@@ -160,14 +171,12 @@ impl TestRunner<'_> {
     }
 
     fn test(&mut self, test: &Test) {
-        if test.accept.is_empty() && test.deny.is_empty() {
-            let message = "test entry must have at least one of \"accept\" or \"deny\"";
-            self.fail(test.at, message);
-        }
-        let setup = protocols(&test.proto).and_then(|protocols| {
-            let source = self.resolve(&test.src)?;
-            Ok((protocols, source))
-        });
+        let setup = Protocols::parse(&test.proto)
+            .map_err(TestError::from)
+            .and_then(|protocols| {
+                let source = self.resolve(&test.src)?;
+                Ok((protocols, source))
+            });
         let (protocols, source) = match setup {
             Ok(setup) => setup,
             Err(error) => return self.fail(test.at, &error.to_string()),
@@ -176,8 +185,8 @@ impl TestRunner<'_> {
         let deny = test.deny.iter().map(|dst| (dst, false));
         for (dst, wanted) in accept.chain(deny) {
             let allowed = self
-                .destination(dst)
-                .map(|dst| self.allows(&source, &protocols, &dst));
+                .destination(dst, protocols)
+                .map(|dst| self.allows(&source, protocols, &dst));
             match allowed {
                 Err(error) => self.fail(test.at, &format!("{dst:?}: {error}")),
                 Ok(None) => return,
@@ -203,8 +212,8 @@ impl TestRunner<'_> {
         }
     }
 
-    /// Resolves a selector of a test; it is an error if nothing matches, since the test would check
-    /// nothing.
+    /// Resolves a selector of a test. It is an error if not even a stand-in matches, since the test
+    /// would check nothing.
     fn resolve(&self, text: &str) -> Result<Arc<ResolvedTerm>, TestError> {
         let names = &self.document.names;
         let selector = names
@@ -221,15 +230,15 @@ impl TestRunner<'_> {
         Ok(resolved)
     }
 
-    fn destination(&self, text: &str) -> Result<Destination, TestError> {
+    fn destination(&self, text: &str, protocols: Protocols) -> Result<Destination, TestError> {
         let (selector, ports) = split_ports(text)?;
-        let ports = parse_ports(ports)?;
-        let [port] = ports.as_slice() else {
-            return Err(TestError::NotSinglePort);
+        let port = match ports {
+            "0" if !protocols.have_ports() => 0,
+            _ => match parse_ports(ports)?.as_slice() {
+                [range] if range.first == range.last => range.first,
+                _ => return Err(TestError::NotSinglePort),
+            },
         };
-        if port.first != port.last {
-            return Err(TestError::NotSinglePort);
-        }
         match self.document.names.parse_selector(&selector) {
             Ok(Selector::Auto(Autogroup::Internet)) => {
                 return Err(TestError::Internet);
@@ -243,7 +252,6 @@ impl TestRunner<'_> {
             _ => {}
         }
         let resolved = self.resolve(&selector)?;
-        let port = port.first;
         Ok(Destination { resolved, port })
     }
 
@@ -251,98 +259,6 @@ impl TestRunner<'_> {
     fn is_single(&self, host: &str) -> bool {
         let prefix = self.document.names.hosts.get(host);
         prefix.is_none_or(|prefix| prefix.prefix_len() == prefix.max_prefix_len())
-    }
-
-    /// Returns true if every source may reach one of the destination's addresses; `None` if the
-    /// effort is exhausted.
-    fn allows(&self, source: &ResolvedTerm, protocols: &[i32], dst: &Destination) -> Option<bool> {
-        let dst_prefixes = self.prefixes(&dst.resolved)?;
-        let mut lists = NodeSet::default();
-        for rule in &self.plan.rules {
-            if let Rule::Ports {
-                connections,
-                targets,
-                ..
-            } = rule
-            {
-                self.effort.spend(connections.ports.len(), 1)?;
-                self.effort.spend(targets.len(), 1 + dst_prefixes.len())?;
-            }
-            self.effort.spend(1, 1)?;
-            if let Some(list) = self.opens(rule, protocols, dst, &dst_prefixes) {
-                lists.insert(list);
-            }
-        }
-        let lists = lists.iter().filter_map(|list| self.plan.sources.get(list));
-        let terms: Vec<_> = lists.flat_map(|list| list.terms.iter().copied()).collect();
-        self.effort.spend(terms.len(), 1)?;
-        let terms: Vec<_> = NodeSet::of(terms).iter().collect();
-        let ranges = self
-            .terms
-            .each(&terms)
-            .map(|it| 1 + it.scope.addresses.ranges().len());
-        self.effort.spend(ranges.sum(), RANGE_STEPS)?;
-        let open = self.terms.union(&terms);
-        let unnamed = source.scope.nodes.without(&open.nodes);
-        self.effort.spend(unnamed.len(), 1)?;
-        let mut addresses = self.table.nodes_at(&unnamed).flat_map(|it| &it.addresses);
-        let is_open = |prefix: &IpNet| open.overlaps(self.table, prefix);
-        let nodes_are_open =
-            addresses.all(|ip| source.scope.addresses.contains(*ip) || is_open(&IpNet::from(*ip)));
-        Some(nodes_are_open && self.prefixes(source)?.iter().all(is_open))
-    }
-
-    /// Returns the addresses that a term names directly; `None` if the effort is exhausted.
-    fn prefixes(&self, term: &ResolvedTerm) -> Option<Vec<IpNet>> {
-        let prefixes = term.scope.addresses.ranges().flat_map(Range::prefixes);
-        let counted = prefixes.map(|prefix| self.effort.spend(1, RANGE_STEPS).map(|()| prefix));
-        counted.collect()
-    }
-
-    /// Returns the source list of a rule if it opens the destination's port.
-    fn opens(
-        &self,
-        rule: &Rule,
-        protocols: &[i32],
-        dst: &Destination,
-        dst_prefixes: &[IpNet],
-    ) -> Option<SourceNo> {
-        let Rule::Ports {
-            source,
-            connections,
-            targets,
-        } = rule
-        else {
-            return None;
-        };
-        let mut ports = connections.ports.iter();
-        let has_port = ports.any(|range| (range.first..=range.last).contains(&dst.port));
-        let own = connections.protocol.map(i32::from);
-        let has_protocol = match own {
-            Some(own) => protocols.contains(&own),
-            None => protocols
-                .iter()
-                .any(|wanted| DEFAULT_PROTOCOLS.contains(wanted)),
-        };
-        let reaches = |target: &Target| match target {
-            Target::Any => true,
-            Target::Term(term) => {
-                let resolved = self.terms.resolved(*term);
-                resolved
-                    .is_some_and(|resolved| self.overlaps(resolved, &dst.resolved, dst_prefixes))
-            }
-        };
-        (has_port && has_protocol && targets.iter().any(reaches)).then_some(*source)
-    }
-
-    /// Returns true if two terms have a node or an address in common; `prefixes` are the addresses
-    /// of `other`.
-    fn overlaps(&self, one: &ResolvedTerm, other: &ResolvedTerm, prefixes: &[IpNet]) -> bool {
-        let mut matched = one.matched_nodes();
-        matched.any(|nodes| nodes.intersects(&other.scope.nodes))
-            || prefixes
-                .iter()
-                .any(|prefix| one.scope.overlaps(self.table, prefix))
     }
 }
 
@@ -354,23 +270,14 @@ fn matched_nodes(resolved: &ResolvedTerm) -> NodeSet {
     matched
 }
 
-fn protocols(text: &str) -> Result<Vec<i32>, TestError> {
-    if text.is_empty() {
-        return Ok(DEFAULT_PROTOCOLS.to_vec());
-    }
-    let protocol = parse_protocol(text)?;
-    if ![TCP, UDP, SCTP].contains(&protocol) {
-        return Err(TestError::Protocol);
-    }
-    Ok(vec![protocol.into()])
-}
-
 /// Error in the source or a destination of a test.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 enum TestError {
     #[error("invalid selector {text:?}")]
     InvalidSelector { text: String },
-    #[error("{text:?} matches no node and no address")]
+    #[error(
+        "{text:?} matches no node and no address; correct the name, or define it in the policy"
+    )]
     NoMatch { text: String },
     #[error("{text:?} matches no node")]
     NoNode { text: String },
@@ -378,8 +285,6 @@ enum TestError {
     NotSinglePort,
     #[error("autogroup:internet not valid as a test destination")]
     Internet,
-    #[error("test protocol must be tcp, udp, sctp, or empty")]
-    Protocol,
     #[error("SSH tests dst contains disallowed element {text:?}")]
     SshDisallowed { text: String },
     #[error(

@@ -72,19 +72,25 @@ pub enum Role {
 impl Role {
     /// Returns true if the user has this role.
     pub(super) fn is_of(self, user: &User) -> bool {
+        user.role == self.user_role() || (self == Self::Admin && user.role == UserRole::Owner)
+    }
+
+    pub(super) const fn user_role(self) -> UserRole {
         match self {
-            Self::Owner => user.role == UserRole::Owner,
-            Self::Admin => matches!(user.role, UserRole::Admin | UserRole::Owner),
-            Self::ItAdmin => user.role == UserRole::ItAdmin,
-            Self::NetworkAdmin => user.role == UserRole::NetworkAdmin,
-            Self::BillingAdmin => user.role == UserRole::BillingAdmin,
-            Self::Auditor => user.role == UserRole::Auditor,
+            Self::Owner => UserRole::Owner,
+            Self::Admin => UserRole::Admin,
+            Self::ItAdmin => UserRole::ItAdmin,
+            Self::NetworkAdmin => UserRole::NetworkAdmin,
+            Self::BillingAdmin => UserRole::BillingAdmin,
+            Self::Auditor => UserRole::Auditor,
         }
     }
 }
 
-const AUTOGROUPS: [(&str, Autogroup); 13] = [
+/// Of two names for one autogroup the first is displayed.
+const AUTOGROUPS: [(&str, Autogroup); 14] = [
     ("member", Autogroup::Member),
+    ("members", Autogroup::Member),
     ("tagged", Autogroup::Tagged),
     ("self", Autogroup::SelfNodes),
     ("internet", Autogroup::Internet),

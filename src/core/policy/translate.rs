@@ -29,9 +29,9 @@ impl Translation {
     /// The text has a syntax error, or is not an object.
     pub fn parse(text: &str) -> Result<Self, PolicyErrors> {
         let text = text.strip_prefix('\u{feff}').unwrap_or(text);
-        let value = match hujson::begins(text) {
-            true => hujson::parse(text)?,
-            false => yaml::parse(text)?,
+        let value = match yaml::begins(text) {
+            true => yaml::parse(text)?,
+            false => hujson::parse(text)?,
         };
         if let Some(Value::Object(members)) = value.map(|value| value.to_json()) {
             return Ok(Self(members));
@@ -41,7 +41,7 @@ impl Translation {
 
     /// Returns true if the text is in YAML, which headscale read up to 0.22.
     pub fn is_yaml(text: &str) -> bool {
-        !hujson::begins(text.strip_prefix('\u{feff}').unwrap_or(text))
+        yaml::begins(text.strip_prefix('\u{feff}').unwrap_or(text))
     }
 
     /// Returns the names of the sections.

@@ -258,9 +258,12 @@ fn links(signature: &NodeSet, plan: &Plan) -> (NodeSet, NodeSet) {
         let Some(linked) = plan.links.get(term) else {
             continue;
         };
-        links.add(linked);
-        if plan.terms.get(term) != Some(&Term::ExitNodes) {
-            route_terms.add(linked);
+        let gives_routes = plan.terms.get(term) != Some(&Term::ExitNodes);
+        for other in linked {
+            links.insert(*other);
+            if gives_routes {
+                route_terms.insert(*other);
+            }
         }
     }
     (links, route_terms)

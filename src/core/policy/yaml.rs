@@ -15,6 +15,25 @@ const ALIASED_MAX: usize = 10_000;
 /// HuJSON.
 const DEPTH_MAX: usize = 32;
 
+/// Returns true if the first line that is not a `#` comment is the start of a YAML document or a
+/// key. All other texts are HuJSON, so that a stray line before `{` is reported at that line.
+pub(super) fn begins(text: &str) -> bool {
+    let mut lines = text.lines().map(str::trim);
+    let first = lines.find(|line| !line.is_empty() && !line.starts_with('#'));
+    let first = first.unwrap_or_default();
+    if first.starts_with("---") || first.starts_with("%YAML") {
+        return true;
+    }
+    let Some((key, value)) = first.split_once(':') else {
+        return false;
+    };
+    let name = key.trim_end().trim_matches(['"', '\'']);
+    let is_name = |c: char| c.is_ascii_alphanumeric() || "_-".contains(c);
+    // Sections of HuJSON whose outer braces are missing.
+    let is_fragment = key.starts_with('"') && value.ends_with(['{', '[', ',']);
+    !name.is_empty() && name.chars().all(is_name) && !is_fragment
+}
+
 /// Parses a text; returns `None` if it is not a mapping, and so not a policy in YAML.
 pub(super) fn parse(text: &str) -> Result<Option<Value>, PolicyError> {
     if text.len() > TEXT_BYTES_MAX {
@@ -22,7 +41,13 @@ pub(super) fn parse(text: &str) -> Result<Option<Value>, PolicyError> {
     }
     let options = serde_saphyr::options! {
         strict_booleans: true,
-        budget: serde_saphyr::budget! { max_depth: DEPTH_MAX },
+        budget: serde_saphyr::budget! {
+            max_depth: DEPTH_MAX,
+            // By default, 33 lines of comments after a key are an error.
+            max_buffered_comment_events: TEXT_BYTES_MAX / 4,
+            max_nodes: TEXT_BYTES_MAX / 4,
+            max_events: TEXT_BYTES_MAX / 2,
+        },
         alias_limits: serde_saphyr::alias_limits! {
             max_total_replayed_events: ALIASED_MAX,
         },

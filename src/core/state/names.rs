@@ -222,6 +222,11 @@ pub(super) fn checked_tags(tags: &[String]) -> Result<Vec<String>, FieldError> {
 /// few.
 const MAX_TAGS: usize = 128;
 
+/// Returns the reason why no node or key can have this tag.
+pub(crate) fn tag_problem(tag: &str) -> Option<String> {
+    check_tag(tag).err().map(|error| error.to_string())
+}
+
 fn check_tag(tag: &str) -> Result<(), FieldError> {
     check_text(tag)?;
     match tag.strip_prefix("tag:") {

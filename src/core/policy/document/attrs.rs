@@ -1,10 +1,10 @@
-//! `autoApprovers`, `nodeAttrs`, `tests` and `sshTests`.
+//! `autoApprovers` and `nodeAttrs`.
 
 use ipnet::{IpNet, Ipv4Net};
 
 use super::decode::Decoder;
 use super::selectors::SelectorContext;
-use super::{AutoApprovers, NodeAttr, SshTest, Test, Text};
+use super::{AutoApprovers, NodeAttr, Text};
 use crate::policy::hujson::{Member, Value};
 use crate::policy::selector::parse_prefix;
 
@@ -15,7 +15,8 @@ const CGNAT: &str = "100.64.0.0/10";
 
 impl Decoder<'_> {
     pub(super) fn auto_approvers(&mut self, value: &Value) -> AutoApprovers {
-        let fields = self.fields(value, &["routes", "exitNode"]);
+        let fields = self.fields(value, &["routes", "exitNode", "services"]);
+        self.ignore_services(&fields);
         let mut approvers = AutoApprovers::default();
         if let Some(routes) = fields.get("routes") {
             for Member { at, key, value } in self.members(routes) {
@@ -37,9 +38,10 @@ impl Decoder<'_> {
         let fields = self.fields(value, &["target", "attr", "app", "ipPool"]);
         let target = self.trimmed(&fields, "target");
         let app = fields.get("app").map(|value| self.attr_app(value));
+        let attr = self.texts(&fields, "attr");
         Some(NodeAttr {
             target: self.selectors(target, SelectorContext::Target),
-            attr: self.strings(&fields, "attr"),
+            attr: self.attr(attr),
             app: app.unwrap_or_default(),
             ip_pool: self
                 .texts(&fields, "ipPool")
@@ -47,21 +49,6 @@ impl Decoder<'_> {
                 .filter_map(|text| self.ip_pool(&text))
                 .collect(),
         })
-    }
-
-    /// Decodes attributes with values; unlike in grants, Tailscale's own names are allowed.
-    fn attr_app(
-        &mut self,
-        value: &Value,
-    ) -> std::collections::BTreeMap<String, Vec<serde_json::Value>> {
-        self.members(value)
-            .iter()
-            .map(|member| {
-                let values = self.items(&member.value);
-                let values = values.iter().map(Value::to_json).collect();
-                (member.key.clone(), values)
-            })
-            .collect()
     }
 
     fn ip_pool(&mut self, text: &Text) -> Option<IpNet> {
@@ -88,37 +75,5 @@ impl Decoder<'_> {
             return None;
         }
         Some(prefix.trunc().into())
-    }
-
-    pub(super) fn test(&mut self, value: &Value) -> Option<Test> {
-        let fields = self.fields(
-            value,
-            &["src", "srcPostureAttrs", "proto", "accept", "deny"],
-        );
-        let src = self.string(&fields, "src");
-        let proto = self.string(&fields, "proto");
-        Some(Test {
-            at: value.at,
-            src: src.map_or_else(String::new, |src| src.text.trim().to_owned()),
-            attributes: self.posture_attributes(&fields),
-            proto: proto.map_or_else(String::new, |proto| proto.text.to_lowercase()),
-            accept: self.strings(&fields, "accept"),
-            deny: self.strings(&fields, "deny"),
-        })
-    }
-
-    pub(super) fn ssh_test(&mut self, value: &Value) -> Option<SshTest> {
-        let known = ["src", "srcPostureAttrs", "dst", "accept", "deny", "check"];
-        let fields = self.fields(value, &known);
-        let src = self.string(&fields, "src");
-        Some(SshTest {
-            at: value.at,
-            src: src.map_or_else(String::new, |src| src.text.trim().to_owned()),
-            attributes: self.posture_attributes(&fields),
-            dst: self.trimmed(&fields, "dst"),
-            accept: self.strings(&fields, "accept"),
-            deny: self.strings(&fields, "deny"),
-            check: self.strings(&fields, "check"),
-        })
     }
 }

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use super::{Document, Names, Text};
-use crate::policy::error::{PolicyErrors, Position};
+use crate::policy::error::{PolicyError, PolicyErrors, Position};
 use crate::policy::hujson::{Kind, Member, Value};
 use crate::policy::policy_users::{Directory, PolicyUsers};
 
@@ -26,6 +26,7 @@ pub(super) struct Decoder<'a> {
     /// Number of address ranges in all targets of ipsets so far.
     pub(super) ipset_ranges_named: usize,
     pub(super) errors: PolicyErrors,
+    pub(super) warnings: Vec<PolicyError>,
 }
 
 /// Maximum number of pairs of sources, destinations and ports in all rules together: each takes
@@ -53,10 +54,10 @@ const TOP_LEVEL: &[&str] = &[
     "randomizeClientPort",
     "disableIPv4",
     "OneCGNATRoute",
+    "attrConfig",
+    "externalTailnets",
+    "extraDNSRecords",
 ];
-
-/// Keys of Tailscale's policy language that are refused: ignoring one could widen access.
-const UNSUPPORTED: [&str; 1] = ["services"];
 
 impl<'a> Decoder<'a> {
     pub(super) fn new(users: &'a PolicyUsers) -> Self {
@@ -70,6 +71,7 @@ impl<'a> Decoder<'a> {
             ipset_ranges: 0,
             ipset_ranges_named: 0,
             errors: PolicyErrors::default(),
+            warnings: Vec::new(),
         }
     }
 
@@ -86,6 +88,7 @@ impl<'a> Decoder<'a> {
         let mut document = Document::default();
         // Names first: everything else refers to them.
         self.read_names(&fields);
+        self.ignore_sections(&fields);
         if let Some(value) = fields.get("acls") {
             document.acls = Some(self.each(value, Self::acl));
         }
@@ -115,6 +118,7 @@ impl<'a> Decoder<'a> {
         document.is_legacy = self.is_legacy;
         document.default_src_posture = self.default_posture;
         document.names = self.names;
+        document.warnings = self.warnings;
         let pairs = document.pairs();
         if pairs > PAIRS_MAX {
             let message = format!(
@@ -144,6 +148,11 @@ impl<'a> Decoder<'a> {
 
     pub(super) fn error(&mut self, at: Position, message: impl Into<String>) {
         self.errors.push(at, message);
+    }
+
+    pub(super) fn warn(&mut self, at: Position, message: impl Into<String>) {
+        let message = message.into();
+        self.warnings.push(PolicyError { at, message });
     }
 
     /// Reports a value of the wrong type.
@@ -178,7 +187,7 @@ impl<'a> Decoder<'a> {
                 .find(|name| name.eq_ignore_ascii_case(&member.key));
             let Some(name) = name else {
                 if !self.is_derp_source {
-                    self.unknown(member);
+                    self.error(member.at, format!("unknown field: {:?}", member.key));
                 }
                 continue;
             };
@@ -191,19 +200,6 @@ impl<'a> Decoder<'a> {
             }
         }
         fields
-    }
-
-    fn unknown(&mut self, member: &Member) {
-        let key = &member.key;
-        let message = if UNSUPPORTED
-            .iter()
-            .any(|name| name.eq_ignore_ascii_case(key))
-        {
-            format!("unknown field: {key:?}: Hydrascale does not support it")
-        } else {
-            format!("unknown field: {key:?}")
-        };
-        self.error(member.at, message);
     }
 
     /// Decodes the elements of a list; those that cannot be decoded are left out.

@@ -35,7 +35,12 @@ const NODE: [&str; 12] = [
 
 impl Decoder<'_> {
     pub(super) fn derp_map(&mut self, value: &Value) -> DerpRegions {
-        let fields = self.fields(value, &["OmitDefaultRegions", "Regions"]);
+        let fields = self.fields(value, &["OmitDefaultRegions", "Regions", "HomeParams"]);
+        self.ignore(
+            &fields,
+            "HomeParams",
+            "clients choose a region by its latency",
+        );
         let mut map = DerpRegions {
             omit_default: self.flag(&fields, "OmitDefaultRegions"),
             regions: BTreeMap::new(),

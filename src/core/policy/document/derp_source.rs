@@ -13,10 +13,10 @@ use crate::state::{DERP_SOURCE_BYTES_MAX, SourceRegions};
 /// of a server, is an error and not an empty map.
 pub fn parse_derp_source(text: &str) -> Result<SourceRegions, PolicyErrors> {
     let text = text.strip_prefix('\u{feff}').unwrap_or(text);
-    let value = if hujson::begins(text) {
-        hujson::parse(text)?
-    } else {
+    let value = if yaml::begins(text) {
         yaml::parse(text)?
+    } else {
+        hujson::parse(text)?
     };
     let users = PolicyUsers::default();
     let mut decoder = Decoder {

@@ -10,10 +10,11 @@ use crate::policy::error::Position;
 use crate::policy::hujson::{Kind, Member, Value};
 use crate::policy::ranges::{covers_internet, internet};
 use crate::policy::selector::{LocatedSelector, Selector, parse_prefix};
+use crate::state::tag_problem;
 
-/// Maximum number of address ranges in all ipsets together, about 5 MB. An ipset that names another
+/// Maximum number of address ranges in all ipsets together, about 12 MB. An ipset that names another
 /// one includes all its ranges.
-const IPSET_RANGES_MAX: usize = 100_000;
+const IPSET_RANGES_MAX: usize = 250_000;
 /// Maximum number of address ranges in all targets of ipsets together. A large ipset that is named
 /// in a thousand lines adds nothing, but takes memory a thousand times.
 const IPSET_RANGES_NAMED_MAX: usize = 1_000_000;
@@ -100,6 +101,13 @@ impl Decoder<'_> {
                 self.error(member.at, format!("invalid hostname: {name:?}"));
                 continue;
             }
+            if name.trim() != name || !matches!(Selector::parse(name), Ok(Selector::Host(_))) {
+                let message = format!(
+                    "host {name:?} cannot be used: a name must not be an address or \"*\", or have \
+                     spaces around it"
+                );
+                self.warn(member.at, message);
+            }
             let Some(address) = self.text(&member.value) else {
                 continue;
             };
@@ -130,6 +138,8 @@ impl Decoder<'_> {
                 let message =
                     format!("tagOwners[{key:?}]: tag names must start with a letter, after 'tag:'");
                 self.error(*at, message);
+            } else if let Some(message) = tag_warning(key) {
+                self.warn(*at, message);
             }
             self.names.tag_owners.insert(key.clone(), Vec::new());
         }
@@ -237,6 +247,9 @@ impl Decoder<'_> {
         if target == "autogroup:internet" {
             return Some(internet().clone());
         }
+        if let Some(range) = AddressSet::parse_range(target) {
+            return Some(range);
+        }
         let found = match Selector::parse(target) {
             Ok(Selector::Prefix(prefix)) => Some(AddressSet::of([prefix])),
             Ok(Selector::Host(host)) => {
@@ -258,7 +271,7 @@ impl Decoder<'_> {
         };
         if found.is_none() {
             let message = format!(
-                "ipsets[{name:?}]: invalid target {target:?}: use an address, a host, \
+                "ipsets[{name:?}]: invalid target {target:?}: use an address, a range, a host, \
                  autogroup:internet or a defined ipset without a cycle"
             );
             self.error(at, message);
@@ -308,6 +321,21 @@ impl Edit {
         }
         edits.pop().unwrap_or_default().adds
     }
+}
+
+/// Returns a warning if this server or clients refuse the name of a tag.
+pub(in crate::policy) fn tag_warning(tag: &str) -> Option<String> {
+    if let Some(error) = tag_problem(tag) {
+        return Some(format!("no node can have {tag:?}: {error}"));
+    }
+    let name = tag.strip_prefix("tag:")?;
+    let is_allowed = |c: char| c.is_ascii_alphanumeric() || c == '-';
+    (!name.chars().all(is_allowed)).then(|| {
+        format!(
+            "no client can request {tag:?}: --advertise-tags allows only letters, digits and \
+             dashes; an administrator or a pre-auth key can set it"
+        )
+    })
 }
 
 fn group_member(group: &str, user: &str) -> Result<(), NameError> {

@@ -16,15 +16,19 @@ impl Document {
     pub fn parse(text: &str, users: &PolicyUsers) -> Result<Self, PolicyErrors> {
         // Some editors write a byte order mark at the start of a file.
         let text = text.strip_prefix('\u{feff}').unwrap_or(text);
-        if !hujson::begins(text)
+        let document = if yaml::begins(text)
             && let Some(value) = yaml::parse(text)?
         {
-            return Decoder::legacy(users).document(&value);
-        }
-        match hujson::parse(text)? {
-            Some(value) => Decoder::new(users).document(&value),
-            None => Ok(Self::default()),
-        }
+            Decoder::legacy(users).document(&value)?
+        } else if let Some(value) = hujson::parse(text)? {
+            Decoder::new(users).document(&value)?
+        } else {
+            Self::default()
+        };
+        Ok(Self {
+            text_bytes: text.len(),
+            ..document
+        })
     }
 
     /// Returns a document that allows nothing.

@@ -14,14 +14,26 @@ impl Decoder<'_> {
                 let message = format!("posture must start with 'posture:', got: {name:?}");
                 self.error(member.at, message);
             }
-            let conditions = self.each(&member.value, Self::condition);
-            if self.items(&member.value).is_empty() {
+            let list = self.assertions(&member.value);
+            let conditions = list.map(|list| self.each(list, Self::condition));
+            let conditions = conditions.unwrap_or_default();
+            if list.is_none_or(|list| list.items().is_empty()) {
                 let message = format!("postures[{name:?}]: at least one condition is required");
                 self.error(member.at, message);
             }
             let posture = Posture { conditions };
             self.names.postures.insert(name.clone(), posture);
         }
+    }
+
+    /// Returns the list of conditions of a posture, which is that list or an object.
+    fn assertions<'v>(&mut self, posture: &'v Value) -> Option<&'v Value> {
+        if !matches!(posture.kind, Kind::Object(_)) {
+            return Some(posture);
+        }
+        let fields = self.fields(posture, &["assertions", "onFailure"]);
+        self.ignore(&fields, "onFailure", "no alerts are shown");
+        fields.get("assertions").copied()
     }
 
     fn condition(&mut self, value: &Value) -> Option<Condition> {

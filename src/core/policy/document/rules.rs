@@ -1,27 +1,16 @@
 //! `acls` and `grants`.
 
-use std::collections::BTreeMap;
-
 use super::decode::{Decoder, Fields};
 use super::selectors::SelectorContext;
 use super::{Acl, Grant, IpEntry, Text};
 use crate::policy::error::Position;
-use crate::policy::hujson::{Kind, Member, Value};
+use crate::policy::hujson::{Kind, Value};
 use crate::policy::ports::{
     PortError, SCTP, TCP, UDP, parse_ports, parse_protocol, protocol_name, split_ports,
 };
 use crate::policy::selector::{Autogroup, LocatedSelector, Selector};
 use crate::tailcfg::PortRange;
 
-/// Capabilities in the tailscale.com domain that a policy may grant.
-const TAILSCALE_CAPS: [&str; 6] = [
-    "tailscale.com/cap/drive",
-    "tailscale.com/cap/relay",
-    "tailscale.com/cap/webui",
-    "tailscale.com/cap/kubernetes",
-    "tailscale.com/cap/tsidp",
-    "tailscale.com/cap/secrets",
-];
 const ACL_FIELDS: [&str; 7] = [
     "action",
     "proto",
@@ -134,8 +123,8 @@ impl Decoder<'_> {
         let app = fields.get("app").map(|value| self.app(value));
         let app = app.unwrap_or_default();
         let via = self.via(&fields);
-        let has_ip = fields.get("ip").is_some_and(|value| !is_empty(value));
-        let has_app = fields.get("app").is_some_and(|value| !is_empty(value));
+        let has_ip = fields.get("ip").is_some_and(|value| !value.is_empty());
+        let has_app = fields.get("app").is_some_and(|value| !value.is_empty());
         if !has_ip && !has_app {
             self.error(value.at, "ip and app can not both be empty");
         }
@@ -172,24 +161,6 @@ impl Decoder<'_> {
                 None
             }
         }
-    }
-
-    /// Decodes peer capabilities with their values.
-    pub(super) fn app(&mut self, value: &Value) -> BTreeMap<String, Vec<serde_json::Value>> {
-        let mut app = BTreeMap::new();
-        for Member { at, key, value } in self.members(value) {
-            if key.contains("://") {
-                self.error(*at, "capability name must have the form {domain}/{path}");
-            } else if key.starts_with("tailscale.com/") && !TAILSCALE_CAPS.contains(&key.as_str()) {
-                self.error(
-                    *at,
-                    "capability name must not be in the tailscale.com domain",
-                );
-            }
-            let values = self.items(value);
-            app.insert(key.clone(), values.iter().map(Value::to_json).collect());
-        }
-        app
     }
 
     fn via(&mut self, fields: &Fields<'_>) -> Vec<String> {
@@ -231,14 +202,6 @@ impl Decoder<'_> {
         if !src.iter().all(is_identity) {
             self.error(found.at, SELF_NEEDS_IDENTITY);
         }
-    }
-}
-
-fn is_empty(value: &Value) -> bool {
-    match &value.kind {
-        Kind::Array(items) => items.is_empty(),
-        Kind::Object(members) => members.is_empty(),
-        Kind::Null | Kind::Bool(_) | Kind::Number(_) | Kind::String(_) => false,
     }
 }
 

@@ -63,6 +63,9 @@ impl Decoder<'_> {
         text: Text,
         context: SelectorContext,
     ) -> Option<LocatedSelector> {
+        if self.ignores_selector(&text, context) {
+            return None;
+        }
         let Text { at, text } = text;
         let found = self
             .names
@@ -201,17 +204,16 @@ fn autogroup_allowed(
         (SelectorContext::AclDst | SelectorContext::GrantDst, DangerAll) => {
             Err(NameError::DangerAllAsDestination)
         }
-        (SelectorContext::Src, Member | Tagged | DangerAll | Shared | Role(_))
+        (SelectorContext::Src, Member | Tagged | DangerAll | Role(_))
         | (
             SelectorContext::AclDst | SelectorContext::GrantDst,
             Member | Tagged | Internet | SelfNodes | Role(_),
         )
         | (SelectorContext::SshSrc, Member | Tagged | Role(_))
         | (SelectorContext::SshDst, Member | Tagged | SelfNodes | Role(_))
-        | (SelectorContext::Target, Member | Tagged | Role(_))
-        | (SelectorContext::Owner, Member | Role(_)) => Ok(()),
+        | (SelectorContext::Target | SelectorContext::Owner, Member | Tagged | Role(_)) => Ok(()),
         (SelectorContext::Recorder, _) => Err(wrong()),
-        (_, Nonroot | Shared | SelfNodes | DangerAll | Internet | Tagged) => Err(wrong()),
+        (_, Nonroot | Shared | SelfNodes | DangerAll | Internet) => Err(wrong()),
     }
 }
 
@@ -253,15 +255,11 @@ pub(super) fn exists(
             Err(NameError::UnknownIpSet { name: name.clone() })
         }
         Selector::User(token) => unambiguous(token, directory),
-        Selector::Domain(domain) if !directory.has_domain(domain) => {
-            let domain = domain.clone();
-            Err(
-                if matches!(context, SelectorContext::SshSrc | SelectorContext::SshDst) {
-                    NameError::SshForeignDomain(domain)
-                } else {
-                    NameError::ForeignDomain(domain)
-                },
-            )
+        // Captured behaviour. In other rules a domain without users is a warning.
+        Selector::Domain(domain)
+            if context == SelectorContext::SshSrc && !directory.has_domain(domain) =>
+        {
+            Err(NameError::SshForeignDomain(domain.clone()))
         }
         Selector::Any
         | Selector::Domain(_)
@@ -297,7 +295,7 @@ pub(super) fn unambiguous(token: &str, directory: &Directory<'_>) -> Result<(), 
 /// Error in a selector or in a member of a group.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub(super) enum NameError {
-    #[error("invalid alias format: {text:?}: Tailscale services are not supported")]
+    #[error("invalid alias format: {text:?}: a service can only be a destination")]
     Service { text: String },
     #[error("invalid alias format: {text:?}")]
     Format { text: String },
@@ -352,8 +350,6 @@ pub(super) enum NameError {
     NestedGroup { group: String, user: String },
     #[error("username must contain @, got: {user:?}")]
     UserWithoutAt { user: String },
-    #[error("{}", foreign_domain(.0))]
-    ForeignDomain(String),
     #[error("[ssh] {}", foreign_domain(.0))]
     SshForeignDomain(String),
     #[error("multiple users found: token {token:?} found: users {ids}")]

@@ -40,6 +40,9 @@ impl Decoder<'_> {
         if let Some(empty) = accept_env.iter().find(|text| text.text.is_empty()) {
             self.error(empty.at, "acceptEnv values cannot be empty");
         }
+        for Text { at, text } in accept_env.iter().filter(|name| name.text.contains('=')) {
+            self.warn(*at, format!("no variable can have the name {text:?}"));
+        }
         let recorder = self.trimmed(&fields, "recorder");
         let recorder = self.selectors(recorder, SelectorContext::Recorder);
         let enforce_recorder = self.flag(&fields, "enforceRecorder");
@@ -118,6 +121,14 @@ impl Decoder<'_> {
         for Text { at, text } in &users {
             if text.is_empty() || text == "*" {
                 self.error(*at, format!("user {text:?} is not valid"));
+            }
+            let is_pattern = text == "autogroup:nonroot" || localpart_domain(text).is_some();
+            if !is_pattern && text.contains([':', '*']) {
+                let message = format!(
+                    "no account can have the name {text:?}: the only patterns in users are \
+                     autogroup:nonroot and localpart:*@DOMAIN"
+                );
+                self.warn(*at, message);
             }
             if let Some(domain) = localpart_domain(text)
                 && !self.directory.has_domain(&domain)

@@ -2,12 +2,7 @@
 
 use std::net::IpAddr;
 
-use crate::policy::ports::{SCTP, TCP, UDP, parse_protocol, protocol_name};
-
-/// IP protocol number of ICMP for IPv4.
-const ICMP: u8 = 1;
-/// IP protocol number of ICMP for IPv6.
-const ICMP_V6: u8 = 58;
+use crate::policy::ports::{ICMP, ICMP_V6, SCTP, TCP, UDP, parse_protocol, protocol_name};
 
 /// Question: may the source connect to the destination?
 #[derive(Clone, Debug, PartialEq, Eq)]

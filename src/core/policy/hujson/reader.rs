@@ -31,11 +31,6 @@ impl<'a> Reader<'a> {
         Ok(reader)
     }
 
-    /// Returns true if the first value is an object, or there is none.
-    pub(super) fn begins(&mut self) -> bool {
-        self.skip().is_err() || matches!(self.rest.peek(), None | Some('{'))
-    }
-
     pub(super) fn document(&mut self) -> Read<Option<Value>> {
         self.skip()?;
         if self.rest.peek().is_none() {
@@ -44,6 +39,7 @@ impl<'a> Reader<'a> {
         let value = self.value()?;
         self.skip()?;
         match self.rest.peek() {
+            Some(':') => self.fail("a key outside an object; enclose the policy in { and }"),
             None => Ok(Some(value)),
             Some(_) => self.fail("unexpected text after the policy"),
         }
@@ -84,6 +80,7 @@ impl<'a> Reader<'a> {
                     self.next();
                 }
                 Some('/') => self.comment()?,
+                Some('#') => return self.fail("'#' does not begin a comment; write // instead"),
                 _ => return Ok(()),
             }
         }

@@ -1,10 +1,11 @@
 //! Values of a HuJSON text, and its limits.
 
 use crate::policy::error::Position;
+use crate::state::POLICY_BYTES_MAX;
 
 /// Maximum size of a text, checked before parsing; the largest policy that is stored has half of
 /// it.
-pub(in crate::policy) const TEXT_BYTES_MAX: usize = 1024 * 1024;
+pub(in crate::policy) const TEXT_BYTES_MAX: usize = 2 * POLICY_BYTES_MAX;
 
 /// Maximum nesting depth: a policy needs five levels and the values of capabilities a few more;
 /// each level uses stack space.
@@ -47,6 +48,31 @@ impl Value {
             Kind::String(_) => "string",
             Kind::Array(_) => "array",
             Kind::Object(_) => "object",
+        }
+    }
+
+    /// Returns the members of an object; none for other types.
+    pub(in crate::policy) fn members(&self) -> &[Member] {
+        match &self.kind {
+            Kind::Object(members) => members,
+            Kind::Null | Kind::Bool(_) | Kind::Number(_) | Kind::String(_) | Kind::Array(_) => &[],
+        }
+    }
+
+    /// Returns the elements of a list; none for other types.
+    pub(in crate::policy) fn items(&self) -> &[Self] {
+        match &self.kind {
+            Kind::Array(items) => items,
+            Kind::Null | Kind::Bool(_) | Kind::Number(_) | Kind::String(_) | Kind::Object(_) => &[],
+        }
+    }
+
+    /// Returns true for a list or an object without content.
+    pub(in crate::policy) const fn is_empty(&self) -> bool {
+        match &self.kind {
+            Kind::Array(items) => items.is_empty(),
+            Kind::Object(members) => members.is_empty(),
+            Kind::Null | Kind::Bool(_) | Kind::Number(_) | Kind::String(_) => false,
         }
     }
 

@@ -9,8 +9,12 @@ impl Condition {
             text: text.to_owned(),
             problem,
         };
-        let mut cursor = Cursor { rest: text.trim() };
+        let mut cursor = Cursor {
+            rest: text.trim(),
+            is_bool: false,
+        };
         let attribute = cursor.attribute().map_err(said)?;
+        cursor.is_bool = kind(&attribute) == Some(Kind::Bool);
         let comparison = cursor.comparison().map_err(said)?;
         if !cursor.rest.is_empty() {
             return Err(said(Problem::Unexpected(cursor.rest.to_owned())));
@@ -31,11 +35,6 @@ impl Condition {
                 attribute: attribute.clone(),
             });
         };
-        if kind == Kind::Any && self.comparison == Comparison::NotSet {
-            return Err(Problem::NotSet {
-                attribute: attribute.clone(),
-            });
-        }
         let (literals, needs_order) = self.comparison.literals();
         for literal in literals {
             let fits = match (kind, literal) {
@@ -58,7 +57,7 @@ impl Condition {
 
 impl Comparison {
     /// Returns the operands, and true if the operator needs an order.
-    fn literals(&self) -> (&[Literal], bool) {
+    pub(super) fn literals(&self) -> (&[Literal], bool) {
         match self {
             Self::Is(literal) | Self::IsNot(literal) => (std::slice::from_ref(literal), false),
             Self::Below(literal)
@@ -73,6 +72,8 @@ impl Comparison {
 
 struct Cursor<'a> {
     rest: &'a str,
+    /// True if the attribute is true or false; Tailscale also writes these values in quotes.
+    is_bool: bool,
 }
 
 impl<'a> Cursor<'a> {
@@ -148,7 +149,8 @@ impl<'a> Cursor<'a> {
                     return Err(Problem::QuoteNotClosed);
                 };
                 self.rest = rest.trim_start();
-                return Ok(Literal::Text(text.to_owned()));
+                let flag = text.parse().ok().filter(|_| self.is_bool);
+                return Ok(flag.map_or_else(|| Literal::Text(text.to_owned()), Literal::Bool));
             }
         }
         let word = self.run(|c| c.is_ascii_alphanumeric() || "+-.".contains(c));
@@ -180,11 +182,6 @@ pub(in crate::policy) struct ConditionError {
 enum Problem {
     #[error("unknown attribute {attribute:?}")]
     UnknownAttribute { attribute: String },
-    #[error(
-        "NOT SET is supported only for node: attributes, because every node would meet it until \
-         {attribute:?} is set; compare with a value instead"
-    )]
-    NotSet { attribute: String },
     #[error("{attribute:?} cannot be compared this way")]
     Incomparable { attribute: String },
     #[error("expected an attribute, as in node:os")]
@@ -249,7 +246,6 @@ mod tests {
         assert!(refused("node:os == true").contains("cannot be compared"));
         assert!(refused("node:tsVersion > 1.40").contains("cannot be compared"));
         assert!(refused("custom:tier > 'a'").contains("cannot be compared"));
-        assert!(refused("ip:country NOT SET").contains("every node would meet"));
         assert!(refused("node:os = 'linux'").contains("expected one of"));
         assert!(refused("node:os == 'linux").contains("missing closing quote"));
         assert!(refused("node:os == linux").contains("expected a quoted text"));

@@ -121,7 +121,7 @@ fn has_posture_addresses(term: &Term, addresses: Option<&AddressSet>) -> bool {
 
 /// Returns the users that a selector names. A name that matches no user or several users is
 /// ignored.
-fn named_users(
+pub(in crate::policy) fn named_users(
     selector: &Selector,
     names: &Names,
     users: &PolicyUsers,

@@ -19,11 +19,6 @@ impl TestRunner<'_> {
         if test.dst.is_empty() {
             return self.fail(test.at, "SSH tests entry must have at least one dst");
         }
-        if test.accept.is_empty() && test.deny.is_empty() && test.check.is_empty() {
-            let message = "SSH tests entry must have at least one of \"accept\", \"deny\" or \
-                           \"check\"";
-            return self.fail(test.at, message);
-        }
         let source = match self.resolve(&test.src) {
             Ok(source) => source,
             Err(error) => return self.fail(test.at, &error.to_string()),
@@ -117,9 +112,9 @@ impl TestRunner<'_> {
         Ok(nodes)
     }
 
-    /// Returns the nodes of the sources' owners.
-    fn owned_with(&self, source: &ResolvedTerm) -> NodeSet {
-        let matched = matched_nodes(source);
+    /// Returns all nodes of the owners of the nodes that a term matches.
+    pub(super) fn owned_with(&self, term: &ResolvedTerm) -> NodeSet {
+        let matched = matched_nodes(term);
         let owners: BTreeSet<_> = self
             .table
             .nodes_at(&matched)

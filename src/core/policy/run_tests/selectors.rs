@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use crate::policy::document::Document;
+use crate::policy::document::{Document, Names};
 use crate::policy::node_table::NodeTable;
 use crate::policy::ports::split_ports;
 use crate::policy::resolved_terms::{ResolvedTerm, ResolvedTerms};
@@ -14,7 +14,7 @@ use crate::policy::term::Term;
 pub(super) struct TestSelectors(BTreeMap<Selector, Arc<ResolvedTerm>>);
 
 impl TestSelectors {
-    pub(super) fn of(document: &Document, table: &NodeTable) -> Self {
+    pub(super) fn of(document: &Document, names: &Names, table: &NodeTable) -> Self {
         let tests = document.tests.iter();
         let tests = tests.flat_map(|test| {
             let ends = test.accept.iter().chain(&test.deny);
@@ -25,7 +25,6 @@ impl TestSelectors {
             let dst = test.dst.iter().map(|dst| dst.text.clone());
             dst.chain([test.src.clone()])
         });
-        let names = &document.names;
         let texts = tests.chain(logins);
         let selectors = texts.filter_map(|text| names.parse_selector(&text).ok());
         let mut all: Vec<Selector> = selectors.collect();
@@ -36,6 +35,12 @@ impl TestSelectors {
         let resolved_terms = ResolvedTerms::of(&terms, names, table);
         let resolved = |number| resolved_terms.resolved(number).cloned().unwrap_or_default();
         Self(all.into_iter().zip((0..).map(resolved)).collect())
+    }
+
+    /// Returns the selectors that match no node and no address.
+    pub(super) fn without_match(&self) -> impl Iterator<Item = &Selector> {
+        let empty = self.0.iter().filter(|(_, term)| term.scope.is_empty());
+        empty.map(|(selector, _)| selector)
     }
 
     pub(super) fn resolved(&self, selector: &Selector) -> Arc<ResolvedTerm> {

@@ -24,9 +24,9 @@ fn many_ipsets_that_name_a_large_one_are_refused() {
         .map(|n| format!("\"10.{}.{}.1\"", n / 250, n % 250))
         .collect();
     let mut sets = vec![format!(r#""ipset:large":[{}]"#, lines.join(","))];
-    sets.extend((0..100).map(|n| format!(r#""ipset:{n}":["ipset:large"]"#)));
+    sets.extend((0..130).map(|n| format!(r#""ipset:{n}":["ipset:large"]"#)));
     let why = refused(&format!(r#"{{"ipsets":{{{}}}}}"#, sets.join(",")));
-    assert!(why.contains("more than 100000 address ranges"), "{why}");
+    assert!(why.contains("more than 250000 address ranges"), "{why}");
 }
 
 #[test]
@@ -109,13 +109,13 @@ fn the_last_line_of_an_ipset_that_names_an_address_decides() {
 #[test]
 fn a_policy_with_too_many_tests_is_refused() {
     let tailnet = Tailnet::of(&["u1"]);
-    let ends = vec![r#""u1@:22""#; 101].join(",");
+    let ends = vec![r#""u1@:22""#; 1_001].join(",");
     let test = format!(r#"{{"src":"u1@","accept":[{ends}]}}"#);
     let tests = vec![test; 100].join(",");
     let why = tailnet.try_engine(&format!(r#"{{"tests":[{tests}]}}"#));
     let why = why.map(drop).unwrap_err();
     assert!(
-        why.contains("more than 10000 connections and logins"),
+        why.contains("more than 100000 connections and logins"),
         "{why}"
     );
     assert_eq!(why.lines().count(), 1);
@@ -205,4 +205,25 @@ fn tests_that_take_too_long_over_a_large_ipset_are_refused() {
     let why = check_error(&policy);
     assert!(why.contains("the tests take too long"), "{why}");
     assert_eq!(why.lines().count(), 1);
+}
+
+#[test]
+fn a_generated_policy_of_two_megabytes_loads_and_runs_its_tests() {
+    let tags = (0..11_000).map(|n| (format!("tag:team-{n}"), json!(["u1@"])));
+    let rule = |n| {
+        let dst = [format!("{}:{}", address(n), n + 1)];
+        json!({"action": "accept", "src": [format!("tag:team-{n}")], "dst": dst})
+    };
+    let test = |n| {
+        let dst = [format!("{}:{}", address(n), n + 1)];
+        json!({"src": format!("tag:team-{n}"), "accept": dst})
+    };
+    let policy = json!({
+        "tagOwners": serde_json::Map::from_iter(tags),
+        "acls": Vec::from_iter((0..11_000).map(rule)),
+        "tests": Vec::from_iter((0..11_000).step_by(100).map(test)),
+    });
+    let text = format!("{policy:#}");
+    assert!(text.len() > 1_700_000, "{}", text.len());
+    assert_eq!(Tailnet::of(&["u1"]).warnings(&text), "");
 }

@@ -156,10 +156,10 @@ fn answers_of(engine: &Engine, tailnet: &Tailnet) -> String {
 
 /// Parses a text and returns its canonical form.
 fn reprinted(text: &str) -> Option<String> {
-    let value = if hujson::begins(text) {
-        hujson::parse(text).ok()?
-    } else {
+    let value = if yaml::begins(text) {
         yaml::parse(text).ok()?
+    } else {
+        hujson::parse(text).ok()?
     };
     value.as_ref().map(print::canonical)
 }
@@ -171,7 +171,7 @@ fn corpus_files_are_valid_unless_named_wrong() {
         let set = answers(&text, &tailnet);
         assert_eq!(set.is_err(), name.starts_with("wrong"), "{name}: {set:?}");
         let is_yaml = name.ends_with(".yaml");
-        assert_eq!(hujson::begins(&text), !is_yaml, "{name}");
+        assert_eq!(yaml::begins(&text), is_yaml, "{name}");
         if let Some(printed) = reprinted(&text).filter(|_| set.is_ok() && !is_yaml) {
             assert_eq!(answers(&printed, &tailnet), set, "{name}");
         }
@@ -198,7 +198,7 @@ fn mutated_texts_cause_no_panic_and_have_a_stable_canonical_form() {
             // In YAML, bare words have more meanings, so only HuJSON is compared with its canonical
             // text.
             if let (Ok(found), Some(printed)) = (found, printed)
-                && hujson::begins(&text)
+                && !yaml::begins(&text)
             {
                 accepted += 1;
                 assert_eq!(answers(&printed, &tailnet), Ok(found), "{name} {round}");

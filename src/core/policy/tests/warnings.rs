@@ -20,3 +20,50 @@ fn a_derp_map_without_relays_causes_a_warning() {
         "Regions": {"1": {"Nodes": [{"Name": "a", "HostName": "relay.example.com"}]}}}}"#;
     assert_eq!(tailnet.warnings(own), "");
 }
+
+#[test]
+fn a_name_that_cannot_work_causes_a_warning_with_its_place() {
+    let ssh = r#"{"ssh": [{"action": "accept", "users": ["root"], "acceptEnv": [@]}]}"#;
+    let users = r#"{"ssh": [{"action": "accept", "users": [@]}]}"#;
+    let apps =
+        r#"{"nodeAttrs": [{"app": {"tailscale.com/app-connectors": [{"connectors": [@]}]}}]}"#;
+    let (tags, hosts) = (r#"{"tagOwners": {@: []}}"#, r#"{"hosts": {@: "10.0.0.1"}}"#);
+    let attrs = r#"{"nodeAttrs": [{"target": ["*"], "attr": [@]}]}"#;
+    let postures = r#"{"postures": {"posture:a": [@]}}"#;
+    for (policy, name, expected) in [
+        (tags, "tag:ci_runner", "no client can request"),
+        (tags, "tag:web.prod", "no client can request"),
+        (tags, "tag:Web", "no node can have"),
+        (tags, "tag:a b", "no node can have"),
+        (hosts, "10.0.0.2", "cannot be used"),
+        (hosts, "db ", "cannot be used"),
+        (users, "autogroup:non-root", "no account can have"),
+        (users, "localpart:ada@example.com", "no account can have"),
+        (users, "deploy*", "no account can have"),
+        (ssh, "LANG=C", "no variable can have"),
+        (attrs, "Drive:Share", "write \"drive:share\""),
+        (
+            attrs,
+            "randomizeClientPort",
+            "write \"randomize-client-port\"",
+        ),
+        (apps, "tag:typo", "is not a tag of tagOwners"),
+        (
+            postures,
+            "node:os IN ['linux', 'macOS']",
+            "is never \"macOS\"",
+        ),
+        (
+            postures,
+            "node:tsReleaseTrack != 'beta'",
+            "is never \"beta\"",
+        ),
+    ] {
+        let place = format!("line 1, column {}: ", policy.find('@').unwrap() + 1);
+        let warnings = Tailnet::default().warnings(&policy.replace('@', &format!("{name:?}")));
+        assert!(warnings.starts_with(&place), "{name}: {warnings}");
+        assert!(warnings.contains(expected), "{name}: {warnings}");
+    }
+    let sound = r#"{"tagOwners": {"tag:k8s-operator": []}, "hosts": {"db_1.lan": "10.0.0.1"}}"#;
+    assert_eq!(Tailnet::default().warnings(sound), "");
+}

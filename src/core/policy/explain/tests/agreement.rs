@@ -254,11 +254,10 @@ proptest! {
         rules in proptest::collection::vec(rule(), 0..6),
     ) {
         let world = tailnet();
-        // Tests do not cover routers and `autogroup:self`, and define the posture attributes of
-        // their source.
+        // Tests do not depend on routers, and define the posture attributes of their source.
         let plain = |rule: &serde_json::Value| {
             let text = rule.to_string();
-            !["via", "autogroup:self", "posture"].iter().any(|word| text.contains(word))
+            !["via", "posture"].iter().any(|word| text.contains(word))
         };
         let rules: Vec<_> = rules.into_iter().filter(|(_, rule)| plain(rule)).collect();
         let text = policy(&rules, &serde_json::json!([]));

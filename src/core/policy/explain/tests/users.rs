@@ -9,7 +9,7 @@ const POLICY: &str = r#"{
     "acls": [{"action": "accept", "src": ["group:a:ops@idp"], "dst": ["tag:web:22"]}],
     "grants": [{"src": ["bob@"], "dst": ["group:a:ops@idp"], "ip": ["80"]}],
     "ssh": [{"action": "accept", "src": ["group:a:ops@idp"], "dst": ["tag:web"], "users": ["root"]}],
-    "nodeAttrs": [{"target": ["group:a:ops@idp"], "attr": ["funnel"]}],
+    "nodeAttrs": [{"target": ["group:a:ops@idp"], "attr": ["drive:share"]}],
     "autoApprovers": {"routes": {"10.2.0.0/16": ["group:a:ops@idp"]}},
     "tests": [{"src": "bob@", "accept": ["group:a:ops@idp:80"]}],
 }"#;
@@ -45,7 +45,7 @@ fn a_group_of_a_provider_counts_in_every_section_until_the_user_leaves_it() {
             engine.sees(WEB, LAPTOP),
             engine.sees(DESK, LAPTOP),
             ssh.contains("100.64.0.1"),
-            engine.attributes(LAPTOP).contains_key("funnel"),
+            engine.attributes(LAPTOP).contains_key("drive:share"),
             !grant.tags.is_empty(),
             !routes.is_empty(),
             check(POLICY, state).is_ok_and(|warnings| warnings.is_empty()),

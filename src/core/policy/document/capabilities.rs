@@ -1,0 +1,155 @@
+//! Capabilities of grants and attributes of `nodeAttrs`. Clients and applications interpret them, so
+//! a name that is unknown here is sent all the same.
+
+use std::collections::BTreeMap;
+
+use super::Text;
+use super::decode::Decoder;
+use crate::policy::attributes::{SUGGEST_EXIT_NODE, SUGGEST_NO_EXIT_NODE};
+use crate::policy::error::Position;
+use crate::policy::hujson::{Member, Value};
+
+type Values = BTreeMap<String, Vec<serde_json::Value>>;
+
+/// Capabilities under `tailscale.com/cap/` that Tailscale documents for grants.
+const DOCUMENTED_CAPS: [&str; 12] = [
+    "aperture",
+    "conn25",
+    "drive",
+    "golink",
+    "kubernetes",
+    "pam",
+    "proxy-to-grafana",
+    "relay",
+    "secrets",
+    "tailsql",
+    "tsidp",
+    "webui",
+];
+/// Capabilities under `tailscale.com/cap/` that only the control server may grant.
+const RESERVED_CAPS: [&str; 4] = ["drive-sharer", "funnel", "ingress", "relay-target"];
+
+const APP_CONNECTORS: &str = "tailscale.com/app-connectors";
+/// Attributes that are common in policies, to recognise other spellings of them.
+const COMMON_ATTRIBUTES: [&str; 15] = [
+    "disable-cache-network-maps",
+    "disable-captive-portal-detection",
+    "disable-ipv4",
+    "disable-web-client",
+    "drive:access",
+    "drive:share",
+    "https://tailscale.com/cap/file-sharing",
+    "magicdns-aaaa",
+    "nextdns:no-device-info",
+    "only-tcp-443",
+    "randomize-client-port",
+    "suggest-exit-node-ui",
+    APP_CONNECTORS,
+    SUGGEST_EXIT_NODE,
+    SUGGEST_NO_EXIT_NODE,
+];
+/// Attributes that need a service which only Tailscale runs.
+const HOSTED_ATTRIBUTES: [(&str, &str); 3] = [
+    ("funnel", "Funnel is not supported"),
+    ("mullvad", "Mullvad exit nodes are not supported"),
+    (
+        "tailscale.com/visible-groups",
+        "clients do not receive the groups of users",
+    ),
+];
+
+impl Decoder<'_> {
+    /// Decodes the peer capabilities of a grant.
+    pub(super) fn app(&mut self, value: &Value) -> Values {
+        for Member { at, key, .. } in value.members() {
+            self.check_capability(*at, key);
+        }
+        self.values(value)
+    }
+
+    fn check_capability(&mut self, at: Position, name: &str) {
+        if name.contains("://") {
+            return self.error(at, "capability name must have the form {domain}/{path}");
+        }
+        let Some(path) = name.strip_prefix("tailscale.com/") else {
+            return;
+        };
+        let product = path.strip_prefix("cap/");
+        let product = product.and_then(|rest| rest.split('/').next());
+        match product.filter(|product| !RESERVED_CAPS.contains(product)) {
+            None => self.error(
+                at,
+                "capability name must not be in the tailscale.com domain",
+            ),
+            Some(product) if DOCUMENTED_CAPS.contains(&product) => {}
+            Some(_) => self.warn(
+                at,
+                format!("{name:?} is not a known capability of Tailscale; it is sent as written"),
+            ),
+        }
+    }
+
+    /// Decodes node attributes with values; unlike in grants, all names are allowed.
+    pub(super) fn attr_app(&mut self, value: &Value) -> Values {
+        for Member { at, key, value } in value.members() {
+            self.check_attribute(*at, key);
+            if key == APP_CONNECTORS {
+                self.check_applications(value);
+            }
+        }
+        self.values(value)
+    }
+
+    /// Returns the names of node attributes without values.
+    pub(super) fn attr(&mut self, names: Vec<Text>) -> Vec<String> {
+        for name in &names {
+            self.check_attribute(name.at, &name.text);
+        }
+        names.into_iter().map(|name| name.text).collect()
+    }
+
+    fn check_attribute(&mut self, at: Position, name: &str) {
+        let hosted = HOSTED_ATTRIBUTES.iter().find(|(known, _)| *known == name);
+        let is_meant = |known: &&&str| **known != name && letters(known).eq(letters(name));
+        if let Some((_, reason)) = hosted {
+            self.warn(at, format!("{name:?} has no effect: {reason}"));
+        } else if let Some(meant) = COMMON_ATTRIBUTES.iter().find(is_meant) {
+            self.warn(at, format!("{name:?} has no effect: write {meant:?}"));
+        }
+    }
+
+    /// Warns about applications that no connector can serve.
+    fn check_applications(&mut self, applications: &Value) {
+        let fields = applications.items().iter().flat_map(Value::members);
+        for Member { at, key, value } in fields {
+            if key.eq_ignore_ascii_case("presetAppID") {
+                let message = "presetAppID has no effect: list the domains of the application";
+                self.warn(*at, message);
+            } else if key.eq_ignore_ascii_case("connectors") {
+                for item in value.items() {
+                    let name = self.scalar(item).unwrap_or_default();
+                    if name != "*" && !self.names.tag_owners.contains_key(&name) {
+                        let message = format!("connector {name:?} is not a tag of tagOwners");
+                        self.warn(item.at, message);
+                    }
+                }
+            }
+        }
+    }
+
+    fn values(&mut self, value: &Value) -> Values {
+        let members = self.members(value).iter();
+        let entries = members.map(|Member { key, value, .. }| {
+            let values = self.items(value).iter().map(Value::to_json);
+            (key.clone(), values.collect())
+        });
+        entries.collect()
+    }
+}
+
+/// Returns the letters and digits of a name in lower case, without the scheme of a URL.
+fn letters(name: &str) -> impl Iterator<Item = u8> {
+    let bytes = name.trim_start_matches("https://").bytes();
+    let letters = bytes.filter(u8::is_ascii_alphanumeric);
+    letters.map(|byte| byte.to_ascii_lowercase())
+}

@@ -1,0 +1,188 @@
+//! Stand-ins: nodes that exist only while tests run, for the tags, users and groups that have no
+//! node at present. With them, the rules alone decide such a test.
+
+use std::collections::BTreeSet;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
+use std::sync::Arc;
+
+use ipnet::Ipv4Net;
+
+use crate::policy::document::{Document, Names, Text};
+use crate::policy::error::Position;
+use crate::policy::node_table::NodeTable;
+use crate::policy::policy_node::PolicyNode;
+use crate::policy::policy_users::{Directory, PolicyUsers, local_name};
+use crate::policy::resolved_terms::named_users;
+use crate::policy::selector::{Autogroup, Selector};
+use crate::state::User;
+use crate::types::{NodeId, UserId};
+
+/// Maximum number of stand-ins; each takes one bit in every term.
+const STAND_INS_MAX: usize = 20_000;
+/// Range of their addresses if the tailnet's own has no free ones.
+const SPARE_RANGE: Ipv4Net = Ipv4Net::new_assert(Ipv4Addr::new(100, 126, 0, 0), 16);
+/// Their IPv6 addresses are this one plus the IPv4 address.
+const IPV6_BASE: Ipv6Addr = Ipv6Addr::new(0xfd7a, 0x115c, 0xa1e0, 0xffff, 0, 0, 0, 0);
+/// Tag of the stand-in for `autogroup:tagged`; no policy can define it.
+const ANY_TAG: &str = "tag:";
+
+/// Returns the names and the nodes with stand-ins for these selectors; `None` if there are none.
+pub(super) fn with_stand_ins<'s>(
+    document: &Document,
+    table: &NodeTable,
+    selectors: impl Iterator<Item = &'s Selector>,
+) -> Option<(Names, NodeTable)> {
+    let mut selectors = selectors.peekable();
+    selectors.peek()?;
+    let members = document.names.groups.values().flatten();
+    let named = document.selectors().filter_map(|selector| match selector {
+        Selector::User(token) | Selector::Tag(token) => Some(token),
+        Selector::Any
+        | Selector::Domain(_)
+        | Selector::Group(_)
+        | Selector::Auto(_)
+        | Selector::IpSet(_)
+        | Selector::Host(_)
+        | Selector::Prefix(_) => None,
+    });
+    let named = named.chain(members.map(|member| &member.text));
+    let mut stand_ins = StandIns {
+        named: named.map(|token| local_name(token)).collect(),
+        directory: Directory::of(&table.users),
+        names: document.names.clone(),
+        users: PolicyUsers::clone(&table.users),
+        invented: BTreeSet::new(),
+        owners: BTreeSet::new(),
+        tags: BTreeSet::new(),
+    };
+    for selector in selectors.take(STAND_INS_MAX) {
+        stand_ins.add(selector, &table.users);
+    }
+    let existing = table.iter().map(|(_, node)| node.clone());
+    let nodes = existing.chain(stand_ins.nodes(table)).collect();
+    Some((stand_ins.names, NodeTable::new(nodes, stand_ins.users)))
+}
+
+/// Owners that need a stand-in.
+struct StandIns<'a> {
+    /// Users and tags that the policy names outside its tests. Other unknown names are more likely
+    /// typing errors, and get no stand-in.
+    named: BTreeSet<&'a str>,
+    /// Users that exist.
+    directory: Directory<'a>,
+    names: Names,
+    /// Users that exist, followed by those that were invented.
+    users: PolicyUsers,
+    /// Names of the invented users.
+    invented: BTreeSet<String>,
+    owners: BTreeSet<UserId>,
+    tags: BTreeSet<String>,
+}
+
+impl StandIns<'_> {
+    fn add(&mut self, selector: &Selector, existing: &PolicyUsers) {
+        let users = named_users(selector, &self.names, existing, &self.directory);
+        if !users.is_empty() {
+            return self.owners.extend(users);
+        }
+        match selector {
+            Selector::Tag(tag) => {
+                if self.names.tag_owners.contains_key(tag) || self.named.contains(tag.as_str()) {
+                    self.tags.insert(tag.clone());
+                }
+            }
+            Selector::Auto(Autogroup::Tagged) => {
+                self.tags.insert(ANY_TAG.to_owned());
+            }
+            Selector::User(token) if self.named.contains(local_name(token)) => {
+                self.invent_named(token);
+            }
+            Selector::Group(group) => self.invent_member(group),
+            Selector::Domain(domain) => self.invent(User {
+                email: format!("*@{domain}"),
+                ..User::default()
+            }),
+            Selector::Auto(Autogroup::Member) => self.invent(User::default()),
+            Selector::Auto(Autogroup::Role(role)) => self.invent(User {
+                role: role.user_role(),
+                ..User::default()
+            }),
+            Selector::Any
+            | Selector::User(_)
+            | Selector::Auto(_)
+            | Selector::IpSet(_)
+            | Selector::Host(_)
+            | Selector::Prefix(_) => {}
+        }
+    }
+
+    /// Invents the members of a group of which no member exists, or one if it lists none.
+    fn invent_member(&mut self, group: &str) {
+        if let Some(provided) = self.names.provider_group(group) {
+            return self.invent(User {
+                groups: [provided.to_owned()].into(),
+                ..User::default()
+            });
+        }
+        let Some(members) = self.names.groups.get_mut(group) else {
+            return;
+        };
+        if members.is_empty() {
+            members.push(Text {
+                at: Position::default(),
+                text: format!("member of {group}"),
+            });
+        }
+        for member in members.clone() {
+            self.invent_named(&member.text);
+        }
+    }
+
+    fn invent_named(&mut self, token: &str) {
+        let name = local_name(token);
+        if self.directory.named(token).is_empty() && self.invented.insert(name.to_owned()) {
+            let email = name.contains('@').then(|| name.to_owned());
+            self.invent(User {
+                name: name.to_owned(),
+                email: email.unwrap_or_default(),
+                ..User::default()
+            });
+        }
+    }
+
+    fn invent(&mut self, user: User) {
+        let last = self.users.list.last().map_or(0, |last| last.id.0);
+        let id = UserId(last.saturating_add(1));
+        self.users.list.push(Arc::new(User { id, ..user }));
+        self.owners.insert(id);
+    }
+
+    /// Returns the nodes. They get the highest free addresses of the tailnet, which rules are least
+    /// likely to name one by one.
+    fn nodes(&self, table: &NodeTable) -> Vec<PolicyNode> {
+        let tagged = self.tags.iter().map(|tag| (None, vec![tag.clone()]));
+        let owned = self.owners.iter().map(|owner| (Some(*owner), Vec::new()));
+        let ranges = table.ipv4_prefix.into_iter().chain([SPARE_RANGE]);
+        let mut taken = BTreeSet::new();
+        let free = ranges.flat_map(|range| range.hosts().rev());
+        let free =
+            free.filter(|ip| table.with_address((*ip).into()).is_none() && taken.insert(*ip));
+        let last = table.ids().last().map_or(0, |last| last.0);
+        let all = tagged.chain(owned).take(STAND_INS_MAX).zip(free).zip(1..);
+        let nodes = all.map(|(((owner, tags), ipv4), number)| {
+            let ipv6 = Ipv6Addr::from_bits(IPV6_BASE.to_bits() | u128::from(ipv4.to_bits()));
+            PolicyNode {
+                id: NodeId(last.saturating_add(number)),
+                owner,
+                tags,
+                addresses: vec![IpAddr::V4(ipv4), IpAddr::V6(ipv6)],
+                subnets: Vec::new(),
+                exits: Vec::new(),
+                rank: Default::default(),
+                device: Default::default(),
+                attributes: Default::default(),
+            }
+        });
+        nodes.collect()
+    }
+}

@@ -1,0 +1,88 @@
+//! Detection of the format of a policy.
+
+use super::tailnet::Tailnet;
+use crate::policy::{Translation, is_yaml, to_json};
+
+const HUJSON: &str = "{\n  // rules: none\n  \"acls\": [],\n}\n";
+
+#[test]
+fn a_stray_line_before_hujson_is_reported_at_that_line() {
+    for (before, expected) in [
+        (
+            "# policy\n",
+            "line 1, column 1: parsing HuJSON: '#' does not begin a comment",
+        ),
+        (
+            "\u{feff}# a: b\r\n#\r\n",
+            "line 1, column 1: parsing HuJSON: '#'",
+        ),
+        (
+            "// policy\n  # old\n",
+            "line 2, column 3: parsing HuJSON: '#'",
+        ),
+        (
+            "```json\n",
+            "line 1, column 1: parsing HuJSON: unexpected character",
+        ),
+        (
+            "; policy\n",
+            "line 1, column 1: parsing HuJSON: unexpected character",
+        ),
+        (
+            "<<<<<<< HEAD\n",
+            "line 1, column 1: parsing HuJSON: unexpected character",
+        ),
+        (
+            "\u{a0}",
+            "line 1, column 1: parsing HuJSON: unexpected character",
+        ),
+        ("acl = ", "line 1, column "),
+    ] {
+        let text = format!("{before}{HUJSON}");
+        let error = Tailnet::default().try_engine(&text).err().unwrap();
+        assert!(error.starts_with(expected), "{before:?}: {error}");
+        assert_eq!(to_json(&text).unwrap_err().to_string(), error);
+        assert_eq!(Translation::parse(&text).unwrap_err().to_string(), error);
+    }
+}
+
+#[test]
+fn broken_hujson_is_not_read_as_yaml() {
+    for (text, expected) in [
+        (
+            "# plain JSON\n{\"acls\": []}",
+            "line 1, column 1: parsing HuJSON: '#'",
+        ),
+        (
+            "# only a comment\n",
+            "line 1, column 1: parsing HuJSON: '#'",
+        ),
+        (
+            "{\n\"acls\": [], # none\n}",
+            "line 2, column 13: parsing HuJSON: '#'",
+        ),
+        (
+            "\"acls\": [\n],\n\"ssh\": [],",
+            "enclose the policy in { and }",
+        ),
+        ("[\n// a: b: c\n{}]", "expected object, got array"),
+    ] {
+        let error = Tailnet::default().try_engine(text).err().unwrap();
+        assert!(error.contains(expected), "{text:?}: {error}");
+    }
+}
+
+#[test]
+fn yaml_may_begin_with_comments_a_marker_or_a_quoted_key() {
+    let comments = "# {\n".repeat(200);
+    for text in [
+        &format!("{comments}\nacls:\n{comments}  []\n"),
+        "# flow style\n---\n{acls: []}",
+        "%YAML 1.2\n---\nacls: []",
+        "\"acls\": []\n\"groups\":\n  \"group:a\": []\n",
+        "  ACLs : []\r\n",
+    ] {
+        assert!(is_yaml(text), "{text}");
+        assert!(!Tailnet::default().engine(text).document().allows_all());
+    }
+}

@@ -1,0 +1,169 @@
+//! The sections `tests` and `sshTests`.
+
+use serde_json::{Value, json};
+
+use super::tailnet::Tailnet;
+
+/// Returns the error of a policy with these grants and this test; empty if it passes. Node 1
+/// belongs to ada and 2 has `tag:web`; bob has no node, and carol has never logged in.
+fn failure(grants: &Value, test: &Value) -> String {
+    let mut tailnet = Tailnet::of(&["ada", "bob"]);
+    tailnet.node(1, "ada");
+    tailnet.node(2, "");
+    tailnet.tag(2, &["tag:web"]);
+    let section = if test["dst"].is_array() {
+        "sshTests"
+    } else {
+        "tests"
+    };
+    let policy = json!({
+        "tagOwners": {"tag:ci": [], "tag:db": [], "tag:web": []},
+        "groups": {"group:idle": ["bob@"], "group:new": ["carol@example.com"], "group:none": []},
+        "postures": {"posture:linux": ["node:os == 'linux'"]},
+        "grants": grants,
+        "ssh": [{"action": "accept", "src": ["tag:ci"], "dst": ["tag:db"], "users": ["ci"]}],
+        section: [test],
+    });
+    tailnet
+        .try_engine(&policy.to_string())
+        .err()
+        .unwrap_or_default()
+}
+
+fn grant(src: &str, dst: &str, ip: &str) -> Value {
+    json!([{"src": [src], "dst": [dst], "ip": [ip]}])
+}
+
+/// Checks that the test passes only with the right one of `accept` and `deny`.
+fn assert_judged(grants: &Value, test: &Value, dst: &str, is_allowed: bool) {
+    for (list, passes) in [("accept", is_allowed), ("deny", !is_allowed)] {
+        let mut test = test.clone();
+        test[list] = json!([dst]);
+        let failure = failure(grants, &test);
+        let is_right = if passes {
+            failure.is_empty()
+        } else {
+            failure.contains(": expected ")
+        };
+        assert!(is_right, "{grants} {test}: {failure}");
+    }
+}
+
+#[test]
+fn a_test_of_a_name_without_nodes_is_judged_by_the_rules() {
+    for name in [
+        "tag:ci",
+        "bob@",
+        "carol@example.com",
+        "group:idle",
+        "group:new",
+        "group:none",
+        "group:ops@idp",
+        "autogroup:auditor",
+        "user:*@example.org",
+    ] {
+        let test = json!({"src": name});
+        for src in [name, "*"] {
+            let grants = grant(src, "10.1.0.0/24", "443");
+            assert_judged(&grants, &test, "10.1.0.5:443", true);
+            assert_judged(&grants, &test, "10.1.0.5:22", false);
+        }
+        assert_judged(&grant("ada@", "*", "*"), &test, "10.1.0.5:443", false);
+        let (test, dst) = (json!({"src": "ada@"}), format!("{name}:22"));
+        assert_judged(&grant("ada@", name, "22"), &test, &dst, true);
+        assert_judged(&grant("ada@", "tag:web", "22"), &test, &dst, false);
+    }
+}
+
+#[test]
+fn a_stand_in_is_in_the_groups_of_its_owner_and_has_the_posture_of_the_test() {
+    for (rule, src, is_allowed) in [
+        ("autogroup:tagged", "tag:ci", true),
+        ("autogroup:member", "tag:ci", false),
+        ("autogroup:member", "group:none", true),
+        ("group:idle", "bob@", true),
+        ("group:new", "carol@example.com", true),
+        ("user:*@example.com", "group:new", true),
+        ("tag:db", "tag:ci", false),
+    ] {
+        let test = json!({"src": src});
+        assert_judged(&grant(rule, "tag:db", "*"), &test, "tag:db:1", is_allowed);
+    }
+    let mut grants = grant("tag:ci", "tag:web", "*");
+    grants[0]["srcPosture"] = json!(["posture:linux"]);
+    for os in ["linux", "ios"] {
+        let test = json!({"src": "tag:ci", "srcPostureAttrs": {"node:os": os}});
+        assert_judged(&grants, &test, "tag:web:1", os == "linux");
+    }
+}
+
+#[test]
+fn an_ssh_test_of_tags_without_nodes_is_judged_by_the_rules() {
+    let test = json!({"src": "tag:ci", "dst": ["tag:db"]});
+    assert_judged(&json!([]), &test, "ci", true);
+    assert_judged(&json!([]), &test, "root", false);
+}
+
+#[test]
+fn a_name_that_only_a_test_has_is_an_error() {
+    for src in ["tag:cj", "karol@example.com", "group:typo", "nohost"] {
+        let failure = failure(&json!([]), &json!({"src": src, "deny": ["tag:web:22"]}));
+        assert!(failure.contains("matches no node"), "{src}: {failure}");
+    }
+}
+
+#[test]
+fn tests_see_rules_with_autogroup_self_or_via() {
+    let own = grant("autogroup:member", "autogroup:self", "22");
+    for (src, dst, is_allowed) in [
+        ("ada@", "ada@:22", true),
+        ("100.64.0.1", "ada@:22", true),
+        ("ada@", "100.64.0.1:22", true),
+        ("bob@", "bob@:22", true),
+        ("ada@", "ada@:23", false),
+        ("bob@", "ada@:22", false),
+        ("tag:web", "tag:web:22", false),
+    ] {
+        assert_judged(&own, &json!({"src": src}), dst, is_allowed);
+    }
+    let via = json!([{"src": ["ada@"], "dst": ["10.1.0.0/24", "tag:web"], "ip": ["22"],
+        "via": ["tag:db"]}]);
+    assert_judged(&via, &json!({"src": "ada@"}), "10.1.0.5:22", true);
+    assert_judged(&via, &json!({"src": "bob@"}), "10.1.0.5:22", false);
+    assert_judged(&via, &json!({"src": "ada@"}), "tag:web:22", false);
+}
+
+#[test]
+fn tests_judge_protocols_as_clients_do() {
+    for (ip, proto, port, is_allowed) in [
+        ("icmp:*", "icmp", 0, true),
+        ("tcp:22", "icmp", 0, true),
+        ("icmp:*", "", 22, false),
+        ("udp:53", "", 53, true),
+        ("gre:*", "gre", 0, true),
+        ("*", "gre", 0, false),
+        ("*", "sctp", 9, false),
+        ("sctp:9", "sctp", 9, true),
+    ] {
+        let (grants, dst) = (grant("ada@", "tag:web", ip), format!("tag:web:{port}"));
+        assert_judged(
+            &grants,
+            &json!({"src": "ada@", "proto": proto}),
+            &dst,
+            is_allowed,
+        );
+    }
+    assert_judged(
+        &json!([]),
+        &json!({"src": "ada@", "proto": "icmp"}),
+        "tag:web:0",
+        false,
+    );
+}
+
+#[test]
+fn the_oldest_names_of_the_fields_of_a_test_work() {
+    let test = json!({"user": "ada@", "allow": ["tag:web:22"]});
+    assert_eq!(failure(&grant("ada@", "tag:web", "22"), &test), "");
+    assert!(failure(&json!([]), &test).contains("expected ALLOWED"));
+}
