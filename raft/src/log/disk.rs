@@ -17,7 +17,7 @@ impl FreeSpace {
     ///
     /// # Errors
     /// The path does not exist.
-    pub(crate) fn of(path: &Path) -> io::Result<Self> {
+    pub fn of(path: &Path) -> io::Result<Self> {
         let found = rustix::fs::statvfs(path)?;
         Ok(Self {
             available: found.f_bavail.saturating_mul(found.f_frsize),
