@@ -65,7 +65,12 @@ impl Tree {
         {
             return Ok(Self::empty());
         }
-        let raw: Spanned<YamlValue> = serde_saphyr::from_str(text).map_err(|error| {
+        // By default, 33 lines of comments after a key are an error.
+        let options = serde_saphyr::options! {
+            budget: serde_saphyr::budget! { max_buffered_comment_events: text.len() },
+        };
+        let read = serde_saphyr::from_str_with_options(text, options);
+        let raw: Spanned<YamlValue> = read.map_err(|error| {
             let error = error.without_snippet();
             let line = error
                 .location()
@@ -186,6 +191,13 @@ mod tests {
             Value::Scalar(text) => text,
             other @ (Value::Null | Value::List(_) | Value::Map(_)) => panic!("{other:?}"),
         }
+    }
+
+    #[test]
+    fn a_section_can_begin_with_a_long_comment() {
+        let comment = "  # text\n".repeat(200);
+        let tree = Tree::parse(&format!("log:\n{comment}  level: info\n")).unwrap();
+        assert_eq!(text(&tree, "log.level"), "info");
     }
 
     #[test]
