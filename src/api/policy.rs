@@ -1,16 +1,17 @@
 //! Routes under `/policy`: the current policy, its earlier versions, and its replacement.
 //!
-//! Every version has an ETag, the SHA-256 of its text. With `If-Match`, a replacement succeeds only
-//! if the version with that ETag is current.
+//! Every version has an ETag, the SHA-256 of its text. API v2 hashes the formatted text
+//! instead. With `If-Match`, a replacement succeeds only if the version with that ETag is current.
 
 mod access;
 mod explain;
+mod format;
 
 use std::sync::Arc;
 
 use axum::extract::{Path, State as AxumState};
 use axum::http::header::{ETAG, IF_MATCH};
-use axum::http::{HeaderMap, HeaderName};
+use axum::http::{HeaderMap, HeaderName, HeaderValue};
 use axum::{Extension, Json};
 use data_encoding::HEXLOWER;
 use hydrascale_api_types::policy::{
@@ -72,8 +73,14 @@ fn with_etag(policy: &PolicyVersion, warnings: Vec<String>) -> PolicyWithEtag {
 }
 
 /// Returns the SHA-256 of the text as 64 hex digits.
-pub(super) fn etag(text: &str) -> String {
+fn etag(text: &str) -> String {
     HEXLOWER.encode(&Sha256::digest(text))
+}
+
+/// Returns the ETag of API v2: gitops-pusher expects the hash of the formatted text. Call it on a
+/// blocking thread.
+pub(super) fn formatted_etag(text: &str) -> String {
+    etag(format::format(text).as_deref().unwrap_or(text))
 }
 
 pub(super) fn current_text(state: &State) -> &str {
@@ -204,7 +211,8 @@ pub(super) async fn set_policy(
                       to database";
         return Err(ApiError::bad_request(detail));
     }
-    let replaces = expected_version(headers, &state)?;
+    let (condition, current) = (headers.get(IF_MATCH).cloned(), Arc::clone(&state));
+    let replaces = run_blocking(move || expected_version(condition, &current)).await??;
     let (text, warnings) = validate(state, text).await?;
     let op = Op::SetPolicy(SetPolicy {
         text,
@@ -238,17 +246,17 @@ fn if_match_error(error: ProposeError) -> ApiError {
 }
 
 /// Returns the version that must still be current: the one with the ETag in `If-Match`.
-fn expected_version(headers: &HeaderMap, state: &State) -> Result<Option<u64>, ApiError> {
-    let Some(wanted) = headers.get(IF_MATCH) else {
+fn expected_version(if_match: Option<HeaderValue>, state: &State) -> Result<Option<u64>, ApiError> {
+    let Some(wanted) = if_match else {
         return Ok(None);
     };
     let (text, version) = (current_text(state), state.current_policy_version());
-    let current = etag(text);
+    let current = [etag(text), formatted_etag(text)];
     let matches = |tag: &str| match tag.trim().trim_matches('"') {
         // Clients of Tailscale's API send this as a condition that no policy has been set.
         "ts-default" => text == DEFAULT_POLICY,
         "*" => state.policy().is_some(),
-        tag => tag == current,
+        tag => current.iter().any(|it| it == tag),
     };
     if wanted
         .to_str()

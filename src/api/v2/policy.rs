@@ -17,7 +17,7 @@ use crate::body::{FileBody, Params};
 use crate::caller::Caller;
 use crate::error::ApiError;
 use crate::nodes::unreadable_policy;
-use crate::policy::{self, DEFAULT_POLICY, current_text, etag};
+use crate::policy::{self, DEFAULT_POLICY, current_text, formatted_etag};
 use crate::routes::Routes;
 use crate::state::{ApiState, ReadState};
 
@@ -41,14 +41,16 @@ async fn get(
         return run_blocking(move || respond(current_text(&state), &headers)).await?;
     }
     let reading = api.cluster.policy(&state).await;
-    let warnings = run_blocking(move || reading.warnings().lines()).await?;
-    let text = current_text(&state);
-    let body = DetailsResponse {
-        acl: BASE64.encode(text.as_bytes()),
-        errors: Vec::new(),
-        warnings,
+    let details = move || {
+        let text = current_text(&state);
+        let body = DetailsResponse {
+            acl: BASE64.encode(text.as_bytes()),
+            errors: Vec::new(),
+            warnings: reading.warnings().lines(),
+        };
+        ([(ETAG, quoted_etag(text))], Json(body)).into_response()
     };
-    Ok(([(ETAG, quoted_etag(text))], Json(body)).into_response())
+    run_blocking(details).await
 }
 
 async fn set(
@@ -118,7 +120,7 @@ fn respond(text: &str, request: &HeaderMap) -> Result<Response, ApiError> {
 }
 
 fn quoted_etag(text: &str) -> String {
-    format!("\"{}\"", etag(text))
+    format!("\"{}\"", formatted_etag(text))
 }
 
 fn unreadable(error: PolicyError) -> ApiError {

@@ -21,6 +21,8 @@ func policy(api *tailscale.PolicyFileResource) {
 	check(api.Validate(ctx, *initial))
 	check(api.Set(ctx, policyText, "ts-default"))
 	refused(api.Set(ctx, *initial, initial.ETag), 412)
+	etags(api)
+	check(api.Set(ctx, policyText, ""))
 	raw := must(api.Raw(ctx))
 	equal(raw.HuJSON, policyText)
 

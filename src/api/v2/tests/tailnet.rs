@@ -27,6 +27,22 @@ async fn the_default_policy_has_an_etag_and_an_empty_body_restores_it() {
 }
 
 #[tokio::test]
+async fn the_etag_is_the_hash_that_gitops_pusher_computes_for_a_policy_with_spaces() {
+    const HASH: &str = "\"fd329e43c93ffd6c6ed4c46ded8cbbb41d6fefd5efcf2150a3688abf7619baf3\"";
+    let api = Api::new().await;
+    let text = "{\n    \"acls\": [],\n    \"tagOwners\": {}\n}";
+    let set = format!("POST acl {text}");
+    for line in [&set, "GET acl", "GET acl?details=1"] {
+        assert_eq!(api.send(line, &[]).await.1["etag"], HASH, "{line}");
+    }
+    let history = api.0.ok("GET", "/policy/history", json!({})).await;
+    for etag in [HASH, history["versions"][0]["etag"].as_str().unwrap()] {
+        let (status, _, stored) = api.send(&set, &[("if-match", etag)]).await;
+        assert_eq!((status, stored.as_str()), (200, text));
+    }
+}
+
+#[tokio::test]
 async fn a_policy_in_any_format_is_read_as_json_and_can_be_tested() {
     let api = Api::new().await;
     for text in [
