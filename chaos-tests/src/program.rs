@@ -45,6 +45,8 @@ pub enum Program {
     Python,
     /// Folder with gRPC for Python and its code generator.
     GrpcTools,
+    /// Folder with the Python client of Tailscale's API.
+    PythonClient,
     /// Checker of Prometheus.
     Promtool,
     /// Python of the environment that has schemathesis.
@@ -101,6 +103,7 @@ impl Program {
             Self::Knot => in_path("knotd").unwrap_or_else(|| PathBuf::from("knotd")),
             Self::Kdig => in_path("kdig").unwrap_or_else(|| PathBuf::from("kdig")),
             Self::GrpcTools => clients.join("grpc-1.86.0"),
+            Self::PythonClient => clients.join("python-client-1.0.0"),
             Self::Traefik => clients.join("traefik-3.7.1/traefik"),
             Self::Promtool => clients.join("promtool"),
             Self::Pebble => clients.join("pebble-2.10.3/pebble"),
@@ -173,6 +176,7 @@ impl Program {
             Self::Chromium => ".ci/packages browser",
             Self::Etcd => ".ci/packages etcd",
             Self::GrpcTools => ".ci/grpc-tools",
+            Self::PythonClient => ".ci/python-client",
             Self::Traefik => ".ci/traefik",
             Self::Promtool => ".ci/promtool",
             Self::Schemathesis => ".ci/schemathesis",

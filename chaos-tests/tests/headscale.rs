@@ -9,6 +9,7 @@ mod import;
 mod kubernetes;
 mod monitoring;
 mod oauth;
+mod python_client;
 mod schemathesis;
 mod walkthrough;
 mod webhooks;
@@ -21,6 +22,7 @@ pub(crate) fn group() -> Group {
         .parallel(oauth::scenarios())
         .parallel(webhooks::scenarios())
         .parallel(go_client::scenarios())
+        .parallel(python_client::scenarios())
         .parallel(grpc::scenarios())
         .parallel(monitoring::scenarios())
         .alone(import::scenarios())

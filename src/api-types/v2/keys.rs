@@ -4,7 +4,7 @@ use hydrascale_core::rights::Area::OauthKeys;
 use hydrascale_core::state::PreAuthKey;
 use hydrascale_core::types::Timestamp;
 use hydrascale_proto::state::v1::OauthClientRow;
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize};
 
 use crate::Method::{Delete, Get, Post, Put};
 use crate::Permission::{ReadKeys, Write, WriteKeys};
@@ -67,7 +67,13 @@ pub struct NewDevices {
     pub ephemeral: bool,
     pub preauthorized: bool,
     pub reusable: bool,
-    pub tags: Option<Vec<String>>,
+    #[serde(deserialize_with = "null_as_empty")]
+    pub tags: Vec<String>,
+}
+
+/// Go encodes an empty list as null.
+fn null_as_empty<'de, D: Deserializer<'de>>(list: D) -> Result<Vec<String>, D::Error> {
+    Option::deserialize(list).map(Option::unwrap_or_default)
 }
 
 /// Pre-auth key or OAuth client, with the fields in the order of headscale's command line.
@@ -106,7 +112,7 @@ impl KeyJson {
             ephemeral: key.ephemeral,
             preauthorized: key.preapproved,
             reusable: key.reusable,
-            tags: Some(key.tags.clone()),
+            tags: key.tags.clone(),
         };
         let lifetime_ms = |end: Timestamp| end.unix_ms().saturating_sub(key.created_at.unix_ms());
         let rounded_seconds = |ms: i64| ms.max(0).saturating_add(500) / 1000;

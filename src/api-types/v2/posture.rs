@@ -18,7 +18,7 @@ pub const LIST_ATTRIBUTES: Endpoint<NoBody, AttributesResponse, 1> = Endpoint::v
     "node.get_posture",
 );
 
-pub const SET_ATTRIBUTE: Endpoint<SetRequest, Empty, 2> = Endpoint::v2(
+pub const SET_ATTRIBUTE: Endpoint<SetRequest, AttributesResponse, 2> = Endpoint::v2(
     Post,
     "/device/{id}/attributes/{attribute}",
     Write(Posture),

@@ -10,6 +10,10 @@ use crate::{Empty, Endpoint, NoBody};
 pub const LIST_SERVICES: Endpoint<NoBody, ServicesResponse, 1> =
     Endpoint::v2(Get, "/tailnet/{tailnet}/vip-services", Any, "service.list");
 
+/// Newer path of [`LIST_SERVICES`].
+pub const LIST_SERVICES_BY_NEW_PATH: Endpoint<NoBody, ServicesResponse, 1> =
+    Endpoint::v2(Get, "/tailnet/{tailnet}/services", Any, "service.list");
+
 pub const GET_SERVICE: Endpoint<NoBody, Empty, 2> = Endpoint::v2(
     Get,
     "/tailnet/{tailnet}/vip-services/{id}",

@@ -97,7 +97,7 @@ async fn create_auth_key(
 ) -> Result<KeyJson, ApiError> {
     caller.require(Rights::write(AuthKeys), "creating an auth key")?;
     let devices = body.capabilities.unwrap_or_default().devices.create;
-    let tags = devices.tags.unwrap_or_default();
+    let tags = devices.tags;
     let at_tags = |error: ApiError| error.at("body.capabilities.devices.create.tags");
     caller
         .require_tags(&api.cluster, state, &tags)

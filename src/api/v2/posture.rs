@@ -46,8 +46,8 @@ async fn set(
     ReadState(state): ReadState,
     Path((id, name)): Path<(String, String)>,
     JsonBody(body): JsonBody<SetRequest>,
-) -> Result<Json<Empty>, ApiError> {
-    let id = find(&state, &id)?.id;
+) -> Result<Json<AttributesResponse>, ApiError> {
+    let node_id = find(&state, &id)?.id;
     let missing = || ApiError::bad_request("the value is missing").at("body.value");
     let value = body.value.ok_or_else(missing)?;
     let expiry = body.expiry.filter(|it| !it.is_empty() && it != ZERO_TIME);
@@ -66,7 +66,8 @@ async fn set(
     if let Some(comment) = body.comment.filter(|it| !it.is_empty()) {
         AuditEvent::extend_target(&format!("comment {comment}"));
     }
-    propose(&api, id, (name, value), expires_at).await
+    propose(&api, node_id, (name, value), expires_at).await?;
+    list(ReadState(api.cluster.state()), Path(id)).await
 }
 
 async fn delete(
@@ -74,7 +75,8 @@ async fn delete(
     ReadState(state): ReadState,
     Path((id, name)): Path<(String, String)>,
 ) -> Result<Json<Empty>, ApiError> {
-    propose(&api, find(&state, &id)?.id, (name, Value::Null), None).await
+    propose(&api, find(&state, &id)?.id, (name, Value::Null), None).await?;
+    Ok(Json(Empty {}))
 }
 
 async fn propose(
@@ -82,7 +84,7 @@ async fn propose(
     NodeId(node_id): NodeId,
     attribute: (String, Value),
     expires_at: Option<Timestamp>,
-) -> Result<Json<Empty>, ApiError> {
+) -> Result<(), ApiError> {
     let mut updates = attribute_updates(Assigned, &Map::from_iter([attribute]))
         .map_err(|error| ApiError::bad_request(error.to_string()))?;
     for update in &mut updates {
@@ -90,5 +92,5 @@ async fn propose(
     }
     let op = Op::SetNodeAttributes(SetNodeAttributes { node_id, updates });
     api.cluster.propose(op).await?;
-    Ok(Json(Empty {}))
+    Ok(())
 }

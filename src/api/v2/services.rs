@@ -8,7 +8,7 @@ use super::error::unsupported;
 use crate::error::ApiError;
 use crate::routes::Routes;
 
-const FEATURE: &str = "Tailscale Services";
+pub(super) const FEATURE: &str = "Tailscale Services";
 
 pub(super) fn routes() -> Routes {
     let list = || async { Json(ServicesResponse::default()) };
@@ -16,6 +16,7 @@ pub(super) fn routes() -> Routes {
     let refuse = || async { unsupported(FEATURE) };
     Routes::default()
         .serve(endpoints::LIST_SERVICES, list)
+        .serve(endpoints::LIST_SERVICES_BY_NEW_PATH, list)
         .serve(endpoints::GET_SERVICE, absent)
         .serve(endpoints::SET_SERVICE, refuse)
         .serve(endpoints::DELETE_SERVICE, absent)

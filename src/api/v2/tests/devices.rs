@@ -55,6 +55,16 @@ async fn changes_are_read_back() {
 }
 
 #[tokio::test]
+async fn setting_an_attribute_returns_all_attributes() {
+    let api = Api::new().await;
+    let set = api
+        .ok(r#"POST /device/1/attributes/custom:Tier {"value":"Prod"}"#)
+        .await;
+    assert_eq!(set["attributes"]["custom:Tier"], "Prod");
+    assert_eq!(set, api.ok("GET /device/1/attributes").await);
+}
+
+#[tokio::test]
 async fn a_caller_cannot_grant_or_take_a_stronger_role() {
     let api = Api::new().await;
     api.ok(r#"POST /users/2/role {"role":"admin"}"#).await;

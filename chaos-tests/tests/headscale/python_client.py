@@ -1,0 +1,169 @@
+"""Makes every call of the package `tailscale`: python_client.py HOST:PORT
+
+API_KEY has the credential. The tailnet has the node "server" of the user "alice".
+"""
+
+import asyncio
+import inspect
+import os
+import sys
+from datetime import UTC, datetime, timedelta
+
+from aiohttp import ClientSession
+from tailscale import Tailscale, models
+from tailscale.exceptions import TailscaleResponseError
+
+POLICY = """{
+    "tagOwners": {"tag:server": ["alice@"]}, // Comments are kept.
+    "acls": [{"action": "accept", "src": ["*"], "dst": ["*:*"]}],
+}"""
+
+# Parts of the names of the calls that must be refused as unsupported.
+UNSUPPORTED = (
+    "approve_user audit_logs aws contact delete_tailnet flow_logs invite log_stream oauth_app organization "
+    "posture_integration preview service update_device_posture_attributes"
+).split()
+
+# Arguments of those calls by their names, if a text does not serve.
+NOW = datetime.now(UTC).replace(microsecond=0)
+ARGUMENTS = {
+    "approved": True,
+    "attributes": {},
+    "configuration": models.LogStreamConfiguration(destination_type="splunk"),
+    "end": NOW,
+    "log_type": "configuration",
+    "service": models.TailscaleService(name="svc:web"),
+    "start": NOW,
+}
+
+
+class Session:
+    """Sends the requests to a replica: the package has no setting for the address."""
+
+    def __init__(self, session):
+        self.session = session
+
+    def request(self, method, url, **options):
+        return self.session.request(method, f"http://{sys.argv[1]}{url.raw_path_qs}", **options)
+
+
+class Recorder:
+    """Client that records the names of its calls."""
+
+    def __init__(self, client):
+        self.client, self.called = client, set()
+
+    def __getattr__(self, name):
+        self.called.add(name)
+        return getattr(self.client, name)
+
+
+def equal(got, wanted):
+    assert got == wanted, f"got {got!r}, wanted {wanted!r}"
+
+
+async def policy(api):
+    stored = await api.set_policy_file(POLICY, etag=(await api.policy_file()).etag)
+    equal((await api.policy_file(), stored.policy), (stored, POLICY))
+    assert (await api.validate_policy_file(POLICY)).valid
+    assert not (await api.validate_policy_file('{"acls": 1}')).valid
+    assert (await api.test_policy_file([{"src": "alice@", "accept": ["100.64.0.1:22"]}])).valid
+
+
+async def dns(api):
+    configuration = await api.dns_configuration()
+    configuration.split_dns = {"old.test": [models.DNSResolver("127.0.0.8", True)]}
+    equal(await api.set_dns_configuration(configuration), configuration)
+    servers = ["127.0.0.9", "127.0.0.2"]
+    await api.set_dns_nameservers(dns=servers)
+    equal((await api.dns_nameservers()).dns, servers)
+    await api.set_dns_search_paths(search_paths=[])
+    equal((await api.dns_search_paths()).search_paths, [])
+    equal(await api.set_dns_preferences(magic_dns=True), await api.dns_preferences())
+    await api.set_split_dns(split_dns={"a.test": servers})
+    await api.update_split_dns(split_dns={"a.test": None, "b.test": servers})
+    equal(await api.split_dns(), {"b.test": servers})
+
+
+async def keys(api):
+    key = await api.create_key(tags=["tag:server"], description="Build")
+    equal((await api.key(key.key_id)).capabilities.devices.create.tags, ["tag:server"])
+    client = await api.create_key(key_type="client", scopes=["dns"])
+    changed = await api.set_key(client.key_id, key_type="client", scopes=["users:read"])
+    assert changed in await api.keys()
+    credentials = {"oauth_client_id": client.key_id, "oauth_client_secret": client.key}
+    async with Tailscale(session=api.client.session, **credentials) as other:
+        equal(len(await other.users()), 1)
+    await api.delete_key(client.key_id)
+
+
+async def webhooks(api):
+    hook = await api.create_webhook(endpoint_url="http://127.0.0.1:9/", subscriptions=["nodeCreated"])
+    await api.update_webhook(hook.endpoint_id, subscriptions=["userCreated"])
+    equal((await api.webhook(hook.endpoint_id)).subscriptions, ["userCreated"])
+    await api.test_webhook(hook.endpoint_id)
+    assert (await api.rotate_webhook_secret(hook.endpoint_id)).secret not in (None, hook.secret)
+    await api.delete_webhook(hook.endpoint_id)
+    equal(await api.webhooks(), [])
+
+
+async def devices(api):
+    [node] = await api.devices()
+    await api.authorize_device(node, authorized=True)
+    await api.rename_device(node, name="db")
+    await api.set_device_ipv4_address(node, ipv4_address="100.64.7.7")
+    await api.set_device_tags(node, tags=["tag:server"])
+    await api.set_device_key_expiry(node, key_expiry_disabled=True)
+    device = await api.device(node)
+    equal((device.name, device.addresses[0], device.tags), ("db.tail.test", "100.64.7.7", ["tag:server"]))
+    routes = await api.set_device_routes(node, routes=["0.0.0.0/0", "::/0"])
+    equal((await api.device_routes(node)).enabled_routes, routes.advertised_routes)
+    expiry = NOW + timedelta(hours=1)
+    posture = await api.set_device_posture_attribute(node, "custom:tier", value=3, expiry=expiry)
+    equal((posture.attributes["custom:tier"], posture.expiries), (3, {"custom:tier": expiry}))
+    await api.delete_device_posture_attribute(node, "custom:tier")
+    equal((await api.device_posture_attributes(node)).expiries, {})
+    await api.expire_device_key(node)
+    await api.delete_device(node)
+
+
+async def users(api):
+    [alice] = await api.users(user_type="member")
+    await api.set_user_role(alice.user_id, role="auditor")
+    await api.suspend_user(alice.user_id)
+    alice = await api.user(alice.user_id)
+    equal((alice.role, alice.status), ("auditor", "suspended"))
+    await api.restore_user(alice.user_id)
+    await api.delete_user(alice.user_id)
+
+
+async def settings(api):
+    await api.update_tailnet_settings(devices_key_duration_days=30)
+    equal((await api.tailnet_settings()).devices_key_duration_days, 30)
+    equal(await api.services(), [])
+
+
+async def expect_unsupported(name, call):
+    assert any(part in name for part in UNSUPPORTED), f"{name} has no test"
+    required = [it.name for it in inspect.signature(call).parameters.values() if it.default is it.empty]
+    try:
+        await call(**{it: ARGUMENTS.get(it, "1") for it in required})
+    except TailscaleResponseError as error:
+        assert "does not support" in str(error), f"{name}: {error}"
+    else:
+        raise AssertionError(f"{name} is not refused")
+
+
+async def main():
+    async with ClientSession() as session:
+        api = Recorder(Tailscale(api_key=os.environ["API_KEY"], session=Session(session), request_timeout=30))
+        for group in (policy, dns, settings, keys, webhooks, devices, users):
+            await group(api)
+        calls = dict(inspect.getmembers(api.client, inspect.iscoroutinefunction))
+        others = [it for it in calls if it[0] != "_" and it != "close" and it not in api.called]
+        for name in others:
+            await expect_unsupported(name, calls[name])
+        print(f"{len(api.called)} served, {len(others)} unsupported")
+
+
+asyncio.run(main())

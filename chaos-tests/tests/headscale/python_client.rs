@@ -1,0 +1,47 @@
+//! The Python client of API v2: `tailscale` on PyPI.
+
+use std::time::Duration;
+
+use anyhow::{Result, ensure};
+use hydrascale_chaos_tests::cluster::Options;
+use hydrascale_chaos_tests::program::Program;
+use hydrascale_chaos_tests::tailnet::Tailnet;
+use hydrascale_chaos_tests::{Context, Scenario, scenarios};
+use tokio::process::Command;
+
+const NEEDS: &[Program] = &[
+    Program::Server,
+    Program::Haproxy,
+    Program::Tailscale,
+    Program::Python,
+    Program::PythonClient,
+];
+
+pub(crate) fn scenarios() -> Vec<Scenario> {
+    scenarios! {
+        Duration::from_secs(240), NEEDS;
+        "every call of the Python client is served or refused as unsupported" => every_call,
+    }
+}
+
+async fn every_call(context: Context) -> Result<()> {
+    let options = Options {
+        blocks: "\nwebhooks: {allowed_networks: [127.0.0.0/8]}",
+        ..Options::default()
+    };
+    let mut tailnet = Tailnet::start_with(&context, options).await?;
+    let server = tailnet.join("server", "--advertise-exit-node").await?;
+    let done = Command::new(Program::Python.path())
+        .env_clear()
+        .env("PYTHONPATH", Program::PythonClient.path())
+        .env("API_KEY", tailnet.cluster.create_api_key().await?)
+        .args(["-c", include_str!("python_client.py")])
+        .arg(tailnet.cluster.replica(0)?.client_address().to_string())
+        .kill_on_drop(true)
+        .output()
+        .await?;
+    let errors = String::from_utf8_lossy(&done.stderr);
+    ensure!(done.status.success(), "the Python client failed: {errors}");
+    context.measured("calls", String::from_utf8_lossy(&done.stdout).trim());
+    server.expect_state("NeedsLogin").await
+}
