@@ -121,7 +121,7 @@ async fn list(
 fn find<'a, 'b>(routes: &'a [Route<'b>], args: &RouteArgs) -> anyhow::Result<&'a Route<'b>> {
     let id = &args.route;
     let unknown = || {
-        format!("there is no route {id:?}: see `routes list`; ids differ from those of headscale")
+        format!("there is no route {id:?}: see `routes list`; headscale's ids are not valid here")
     };
     let found = routes.iter().find(|route| route.id == *id);
     found.with_context(unknown)
