@@ -3,7 +3,7 @@
 //! `cluster init`, `cluster join`, `cluster recover` and `backup restore` work on the data folder
 //! of a stopped replica. Commands that only call the API are in [`hydrascale_cli`]. All output goes
 //! through [`Output`]. The exit code is 0 on success, 78 for a replica that stopped and that no
-//! restart helps, and 1 for every other error.
+//! restart helps, 141 if standard output was closed, and 1 for every other error.
 
 mod args;
 mod argv;
@@ -41,6 +41,8 @@ use self::command::{Cli, Command};
 /// Exit code of a replica that must not be restarted before an operator has acted (`EX_CONFIG` of
 /// sysexits). A failed disk has its own code, 74, after which a restart is right.
 const EXIT_NO_RESTART: u8 = 78;
+/// Exit code that a shell reports for other programs whose reader has gone, as in `| head`.
+const EXIT_BROKEN_PIPE: u8 = 141;
 
 /// Functions and data behind the commands that do not call the API of a replica.
 pub struct Hooks {
@@ -107,6 +109,7 @@ fn usage(error: &clap::Error, out: &mut Output<'_>) -> u8 {
 fn finish(result: anyhow::Result<()>, out: &mut Output<'_>) -> u8 {
     match result {
         Ok(()) => 0,
+        Err(_) if out.is_closed() => EXIT_BROKEN_PIPE,
         Err(error) => {
             out.error(&format!("{error:#}"));
             exit_code(&error)

@@ -2,7 +2,7 @@
 //! machine-readable format.
 
 use std::fmt::Display;
-use std::io::{BufRead, Read as _, Write};
+use std::io::{self, BufRead, Read as _, Write};
 
 use anyhow::{Context as _, bail};
 use hydrascale_config::OutputForm;
@@ -17,13 +17,35 @@ use crate::value::Value;
 
 /// Streams that commands print to and read from.
 pub struct Output<'a> {
-    out: &'a mut dyn Write,
+    out: Results<'a>,
     err: &'a mut dyn Write,
     input: &'a mut dyn BufRead,
     color: bool,
     show_progress: bool,
     format: Format,
     form: OutputForm,
+}
+
+/// Stream of results, which remembers that its reader has gone.
+struct Results<'a> {
+    stream: &'a mut dyn Write,
+    is_closed: bool,
+}
+
+impl Results<'_> {
+    fn observe(&mut self, error: &io::Error) {
+        self.is_closed |= error.kind() == io::ErrorKind::BrokenPipe;
+    }
+}
+
+impl Write for Results<'_> {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        self.stream.write(bytes).inspect_err(|it| self.observe(it))
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        self.stream.flush().inspect_err(|it| self.observe(it))
+    }
 }
 
 impl<'a> Output<'a> {
@@ -36,7 +58,10 @@ impl<'a> Output<'a> {
         color: bool,
     ) -> Self {
         Self {
-            out,
+            out: Results {
+                stream: out,
+                is_closed: false,
+            },
             err,
             input,
             color,
@@ -66,6 +91,11 @@ impl<'a> Output<'a> {
         self.color
     }
 
+    /// Returns true if a result could not be written because its reader has closed the pipe.
+    pub const fn is_closed(&self) -> bool {
+        self.out.is_closed
+    }
+
     /// Prints text unchanged.
     pub fn text(&mut self, text: impl Display) -> anyhow::Result<()> {
         write!(self.out, "{text}").context("cannot write to standard output")
@@ -73,7 +103,7 @@ impl<'a> Output<'a> {
 
     /// Returns the result stream, for results that are not buffered, and the progress display.
     pub(super) fn raw(&mut self) -> (&mut dyn Write, Progress<'_>) {
-        let out: &mut dyn Write = self.out;
+        let out: &mut dyn Write = &mut self.out;
         let err: &mut dyn Write = self.err;
         (out, Progress::new(self.show_progress.then_some(err)))
     }
@@ -257,6 +287,19 @@ mod tests {
         );
         assert_eq!(print(Format::JsonLine).1, "{\"error\":\"no user 7\"}\n");
         assert_eq!(print(Format::Yaml).1, "error: no user 7\n");
+    }
+
+    #[test]
+    fn a_closed_pipe_is_told_apart_from_a_full_disk() {
+        let (reader, mut pipe) = io::pipe().unwrap();
+        drop(reader);
+        let (mut full, mut err, mut input): (&mut [u8], _, _) = (&mut [], io::sink(), io::empty());
+        let streams: [(&mut dyn Write, bool); 2] = [(&mut pipe, true), (&mut full, false)];
+        for (stream, is_closed) in streams {
+            let mut output = Output::new(stream, &mut err, &mut input, false);
+            assert!(output.text("a").is_err());
+            assert_eq!(output.is_closed(), is_closed);
+        }
     }
 
     #[test]

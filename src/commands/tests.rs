@@ -234,6 +234,17 @@ fn the_program_answers_to_both_names() {
 }
 
 #[test]
+fn a_closed_pipe_ends_a_command_without_a_message() {
+    let (reader, mut pipe) = std::io::pipe().unwrap();
+    drop(reader);
+    let (mut err, mut input) = (Vec::new(), std::io::empty());
+    let mut output = Output::new(&mut pipe, &mut err, &mut input, false);
+    let argv = ["hydrascale", "version"].map(OsString::from);
+    let code = run(&argv, &environment(&[]), &hooks(), &mut output);
+    assert_eq!((code, err), (141, vec![]));
+}
+
+#[test]
 fn wrong_words_are_errors_in_the_wanted_format() {
     let (code, out, err) = call(&environment(&[]), "hydrascale nodes lost", "");
     assert_eq!((code, out.as_str()), (1, ""));
