@@ -64,8 +64,11 @@ async fn all(context: Context) -> Result<()> {
     context.step("the client of a person whose sessions were ended asks for a login");
     site.realm.sign_out(Some("bob")).await?;
     phone.expect_state("NeedsLogin").await?;
-    site.expect("nodes list", "session at the identity provider has ended")
-        .await?;
+    site.expect(
+        "nodes list --wide",
+        "session at the identity provider has ended",
+    )
+    .await?;
     site.log_in(&phone, "bob", "").await?;
     ensure!(
         site.realm.offline_sessions("bob").await? == 1,
@@ -105,7 +108,7 @@ async fn disabled(site: &Site, phone: &Tailscaled) -> Result<()> {
     site.realm.set_enabled("bob", false).await?;
     phone.expect("status", REASON).await?;
     phone.expect("status --json", "\"Peer\": null").await?;
-    site.expect("nodes list", REASON).await?;
+    site.expect("nodes list --wide", REASON).await?;
     site.expect("audit list --target bob@example.com", "user.suspend")
         .await?;
     site.realm.set_enabled("bob", true).await?;

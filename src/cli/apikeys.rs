@@ -84,9 +84,10 @@ pub async fn run(command: ApikeysCommand, context: &mut Context<'_, '_>) -> anyh
 
 async fn list(context: &mut Context<'_, '_>) -> anyhow::Result<()> {
     let keys = context.api()?.call(LIST_API_KEYS.call([])).await?.api_keys;
-    // Without limited or used keys, the table has only the columns of headscale.
+    // The use of a key must not change the table that scripts for headscale read.
+    let shows_use = !context.is_headscale();
     let has_more = |key: &ApiKeyJson| {
-        !key.scopes.is_empty() || key.user_id.is_some() || key.last_seen.is_some()
+        !key.scopes.is_empty() || shows_use && (key.user_id.is_some() || key.last_seen.is_some())
     };
     let columns = if keys.iter().any(has_more) { 7 } else { 4 };
     let header = [

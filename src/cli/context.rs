@@ -117,6 +117,12 @@ impl<'a, 'b> Context<'a, 'b> {
         }
     }
 
+    /// Returns true if scripts expect headscale's results: the program has that name, or
+    /// `cli.output_form` selects its form. Call [`Self::api`] first.
+    pub(super) fn is_headscale(&self) -> bool {
+        self.form == Some(OutputForm::Protobuf) || self.out.form() == OutputForm::Protobuf
+    }
+
     /// Returns true if `--force` was given.
     pub const fn is_forced(&self) -> bool {
         self.global.force

@@ -86,6 +86,11 @@ impl<'a> Output<'a> {
         self.form = form;
     }
 
+    /// Returns the form of values in machine-readable formats.
+    pub(super) const fn form(&self) -> OutputForm {
+        self.form
+    }
+
     /// Returns true if tables may be coloured.
     pub(super) const fn has_color(&self) -> bool {
         self.color
@@ -166,6 +171,14 @@ impl<'a> Output<'a> {
     pub fn note(&mut self, text: &str) {
         // A failure cannot be reported if this stream is closed too.
         let _ = writeln!(self.err, "{text}");
+    }
+
+    /// Like [`Self::note`], for a fact that the machine-readable formats have in their result.
+    pub(super) fn hint(&mut self, text: &str) {
+        match self.format {
+            Format::Human => self.note(text),
+            Format::Json | Format::JsonLine | Format::Yaml => {}
+        }
     }
 
     /// Prints the error of a command.

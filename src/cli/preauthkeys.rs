@@ -4,11 +4,11 @@ use std::time::Duration;
 
 use anyhow::{Context as _, bail};
 use clap::{Args, Subcommand};
-use hydrascale_api_types::PreAuthKeyJson;
 use hydrascale_api_types::preauthkeys::{
     CREATE_PRE_AUTH_KEY, CreateRequest, DELETE_PRE_AUTH_KEY, EXPIRE_PRE_AUTH_KEY, ExpireRequest,
     LIST_PRE_AUTH_KEYS,
 };
+use hydrascale_api_types::{Empty, PreAuthKeyJson};
 use hydrascale_config::parse_prometheus_duration;
 
 use crate::client::ApiClient;
@@ -80,6 +80,9 @@ pub async fn run(command: PreauthkeysCommand, context: &mut Context<'_, '_>) -> 
         PreauthkeysCommand::List { user } => list(user, context).await,
         PreauthkeysCommand::Expire(which) => {
             let id = find(context.api()?, &which).await?;
+            if is_missing_without_error(id, context).await? {
+                return context.out.result("Key expired", &Empty {});
+            }
             let body = ExpireRequest {
                 id: Some(id.into()),
             };
@@ -91,11 +94,30 @@ pub async fn run(command: PreauthkeysCommand, context: &mut Context<'_, '_>) -> 
         }
         PreauthkeysCommand::Delete(which) => {
             let id = find(context.api()?, &which).await?;
+            if is_missing_without_error(id, context).await? {
+                return context.out.result("Key deleted", &Empty {});
+            }
             let call = DELETE_PRE_AUTH_KEY.call([]).query("id", id);
             let answer = context.api()?.call(call).await?;
             context.out.result("Key deleted", &answer)
         }
     }
+}
+
+/// Returns true, after a warning, if the key does not exist and the caller expects headscale 0.29,
+/// which reports success. Old keys are deleted here, so a script that cleans up meets more of them.
+async fn is_missing_without_error(id: u64, context: &mut Context<'_, '_>) -> anyhow::Result<bool> {
+    // headscale refuses the id 0.
+    if !context.is_headscale() || id == 0 {
+        return Ok(false);
+    }
+    let listed = context.api()?.call(LIST_PRE_AUTH_KEYS.call([])).await?;
+    let is_missing = listed.pre_auth_keys.iter().all(|key| key.id != id);
+    if is_missing {
+        let warning = format!("`preauthkeys list` has no key with id {id}; nothing was changed");
+        context.warn(&[warning]);
+    }
+    Ok(is_missing)
 }
 
 async fn create(mut args: CreateArgs, context: &mut Context<'_, '_>) -> anyhow::Result<()> {
@@ -115,6 +137,16 @@ async fn create(mut args: CreateArgs, context: &mut Context<'_, '_>) -> anyhow::
     };
     let call = CREATE_PRE_AUTH_KEY.call([]);
     let key = context.api()?.send(call, &body).await?.pre_auth_key;
+    context.out.hint(&format!(
+        "The key is valid for {}, until {} UTC, and registers {}.",
+        time::duration(args.expiration),
+        time::shown(key.expiration),
+        if key.reusable {
+            "any number of nodes"
+        } else {
+            "one node"
+        },
+    ));
     context.out.result(&key.key, &key)
 }
 

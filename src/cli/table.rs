@@ -1,12 +1,14 @@
 //! Text tables: a header row, cells joined by ` | `, and one line for each value of a cell.
 
 use comfy_table::presets::NOTHING;
-use comfy_table::{Color, ContentArrangement, ContentLineStyle};
+use comfy_table::{Color, ColumnConstraint, ContentArrangement, ContentLineStyle};
 
 /// A table.
 pub(super) struct Table {
     header: Vec<&'static str>,
     rows: Vec<Vec<Cell>>,
+    /// Maximum width, and the headers of the columns that are wrapped to keep it.
+    limit: Option<(u16, &'static [&'static str])>,
 }
 
 /// Cell, coloured if colours are enabled.
@@ -60,7 +62,13 @@ impl Table {
         Self {
             header: header.to_vec(),
             rows: Vec::new(),
+            limit: None,
         }
+    }
+
+    /// Limits the width of the table by wrapping the cells of the columns with these headers.
+    pub(super) const fn limit_width(&mut self, width: u16, wrapped: &'static [&'static str]) {
+        self.limit = Some((width, wrapped));
     }
 
     pub(super) fn row(&mut self, cells: impl IntoIterator<Item = Cell>) {
@@ -102,6 +110,15 @@ impl Table {
         }
         if let Some(first) = table.column_mut(0) {
             first.set_padding((0, 1));
+        }
+        if let Some((width, wrapped)) = self.limit {
+            table.set_content_arrangement(ContentArrangement::Dynamic);
+            table.set_width(width);
+            for (column, header) in table.column_iter_mut().zip(&self.header) {
+                if !wrapped.contains(header) {
+                    column.set_constraint(ColumnConstraint::ContentWidth);
+                }
+            }
         }
         table.trim_fmt()
     }

@@ -14,6 +14,29 @@ pub(super) fn lifetime_ms(lifetime: Duration) -> u64 {
     u64::try_from(lifetime.as_millis()).unwrap_or(u64::MAX)
 }
 
+/// Formats a duration as `--expiration` takes it, such as `1h30m`.
+pub(super) fn duration(duration: Duration) -> String {
+    const UNITS: [(&str, u128); 5] = [
+        ("d", 86_400_000),
+        ("h", 3_600_000),
+        ("m", 60_000),
+        ("s", 1000),
+        ("ms", 1),
+    ];
+    let (mut text, mut rest) = (String::new(), duration.as_millis());
+    for (unit, ms) in UNITS {
+        if rest >= ms {
+            text += &format!("{}{unit}", rest / ms);
+            rest %= ms;
+        }
+    }
+    if text.is_empty() {
+        "0s".to_owned()
+    } else {
+        text
+    }
+}
+
 /// Formats a time as `2006-01-02 15:04:05` in UTC; empty if it is absent or Go's zero time.
 pub(super) fn shown(at: impl Into<Option<Timestamp>>) -> String {
     let at = at.into().filter(|at| !at.is_go_zero());
@@ -47,4 +70,18 @@ pub(super) fn format(at: Timestamp) -> String {
         time.minute(),
         time.second()
     )
+}
+
+#[cfg(test)]
+mod tests {
+    use hydrascale_config::parse_prometheus_duration;
+
+    use super::*;
+
+    #[test]
+    fn a_lifetime_is_shown_as_it_can_be_given() {
+        for text in ["0s", "1h", "1h30m", "90d", "1d1s500ms"] {
+            assert_eq!(duration(parse_prometheus_duration(text).unwrap()), text);
+        }
+    }
 }

@@ -179,7 +179,15 @@ async fn create(args: CreateArgs, context: &mut Context<'_, '_>) -> anyhow::Resu
         picture_url: Some(args.picture_url),
     };
     let made = context.api()?.send(CREATE_USER.call([]), &body).await?;
-    context.out.result("User created", &made.user)
+    let user = made.user;
+    if context.is_headscale() {
+        context
+            .out
+            .hint(&format!("The user has the id {}.", user.id));
+        return context.out.result("User created", &user);
+    }
+    let sentence = format!("User created with id {}", user.id);
+    context.out.result(&sentence, &user)
 }
 
 async fn list(
@@ -206,7 +214,10 @@ async fn list(
         };
         table.row(texts.iter().copied().map(Into::into));
     }
-    table.optional_column("Groups", &users, |user| user.groups.join("\n"));
+    // Any sign-on can bring groups, so they would change the table of an unchanged installation.
+    if !context.is_headscale() {
+        table.optional_column("Groups", &users, |user| user.groups.join("\n"));
+    }
     table.optional_column("Suspended by", &users, |user| user.suspended_by.join("\n"));
     table.optional_column("Reason", &users, |user| {
         or_empty(user.suspension_reason.as_ref())

@@ -1,4 +1,4 @@
-//! The `nodes list` command, with the tables of today's headscale and of older versions.
+//! The `nodes list` command, with a narrow table, and the tables of headscale's versions.
 
 use clap::Args;
 use hydrascale_api_types::nodes::LIST_NODES;
@@ -7,7 +7,7 @@ use hydrascale_net::clock;
 
 use crate::args::Spelling;
 use crate::context::Context;
-use crate::table::{Cell, Table};
+use crate::table::{Cell, Table, or_empty};
 use crate::{time, users};
 
 /// Arguments of `nodes list`.
@@ -22,6 +22,9 @@ pub struct ListArgs {
     /// Show only nodes that wait for device approval
     #[arg(long)]
     waiting: bool,
+    /// Print headscale's table, which adds host names, keys and IPv6 addresses
+    #[arg(short, long)]
+    wide: bool,
     /// Print the table of headscale 0.22 with its three columns of tags
     #[arg(short, long, hide = true)]
     tags: bool,
@@ -42,11 +45,28 @@ const EPHEMERAL: Column = ("Ephemeral", |node| {
 const LAST_SEEN: Column = ("Last seen", |node| time::shown(node.last_seen).into());
 const EXPIRATION: Column = ("Expiration", |node| time::expiry(node.expiry, "N/A"));
 const EXPIRED: Column = ("Expired", |node| {
-    let expired = node
-        .expiry
-        .is_some_and(|at| !at.is_go_zero() && at <= clock::now());
+    let expired = is_expired(node);
     Cell::status(if expired { "yes" } else { "no" }, !expired)
 });
+
+/// Width of the narrow table, which fits a common terminal window.
+const NARROW_WIDTH: u16 = 120;
+
+const NARROW: &[Column] = &[
+    ID,
+    NAME,
+    ("Owner", |node| match node.tags.as_slice() {
+        [] => user_name(node.user.as_ref()),
+        tags => tags.join("\n").into(),
+    }),
+    ("Address", |node| or_empty(node.ip_addresses.first()).into()),
+    ("Status", status),
+    LAST_SEEN,
+    ("Expiration", |node| {
+        let time = time::shown(node.expiry);
+        time.split_once(' ').map_or("never", |(day, _)| day).into()
+    }),
+];
 
 const TODAY: &[Column] = &[
     ID,
@@ -119,14 +139,27 @@ pub(super) async fn run(
         }
         (user, _) => fetch(user, args.waiting, context).await?,
     };
-    let tags = if args.tags { OLD_TAGS } else { &[] };
-    let columns = [old_columns.unwrap_or(TODAY), tags].concat();
-    let mut table = Table::new(&Vec::from_iter(columns.iter().map(|(header, _)| *header)));
-    for node in &nodes {
-        table.row(columns.iter().map(|(_, cell)| cell(node)));
+    if old_columns.is_none() && !args.wide && !context.is_headscale() {
+        return context.out.list(&narrow_table(&nodes), &nodes);
     }
+    let tags = if args.tags { OLD_TAGS } else { &[] };
+    let mut table = table(&[old_columns.unwrap_or(TODAY), tags].concat(), &nodes);
     table.optional_column("No access", &nodes, no_access_reason);
     context.out.list(&table, &nodes)
+}
+
+fn table(columns: &[Column], nodes: &[NodeJson]) -> Table {
+    let mut table = Table::new(&Vec::from_iter(columns.iter().map(|(header, _)| *header)));
+    for node in nodes {
+        table.row(columns.iter().map(|(_, cell)| cell(node)));
+    }
+    table
+}
+
+fn narrow_table(nodes: &[NodeJson]) -> Table {
+    let mut table = table(NARROW, nodes);
+    table.limit_width(NARROW_WIDTH, &["Name", "Owner", "Status"]);
+    table
 }
 
 async fn fetch(
@@ -167,6 +200,20 @@ fn online(node: &NodeJson) -> Cell {
     Cell::status(if online { "online" } else { "offline" }, online)
 }
 
+fn is_expired(node: &NodeJson) -> bool {
+    node.expiry
+        .is_some_and(|at| !at.is_go_zero() && at <= clock::now())
+}
+
+/// Returns whether the node is connected, followed by the reasons for which it has no access.
+fn status(node: &NodeJson) -> Cell {
+    let reason = no_access_reason(node);
+    let mut lines = vec![if node.online { "online" } else { "offline" }];
+    lines.extend(is_expired(node).then_some("expired"));
+    lines.extend((!reason.is_empty()).then_some(reason.as_str()));
+    Cell::status(lines.join("\n"), lines == ["online"])
+}
+
 fn no_access_reason(node: &NodeJson) -> String {
     let user = node.user.as_ref();
     if let Some(reason) = user.and_then(|user| user.suspension_reason.as_ref()) {
@@ -175,5 +222,45 @@ fn no_access_reason(node: &NodeJson) -> String {
         "waits for approval".to_owned()
     } else {
         String::new()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    fn node(name: &str, tag: &str, address: &str) -> NodeJson {
+        let key = |kind: &str| format!("{kind}:{}", "1".repeat(64));
+        let time = "2020-01-31T12:00:00Z";
+        let node = json!({
+            "id": "100000", "name": name, "givenName": name, "tags": [tag],
+            "machineKey": key("mkey"), "nodeKey": key("nodekey"), "discoKey": key("discokey"),
+            "ipAddresses": [address], "lastSeen": time, "expiry": time, "createdAt": time,
+            "registerMethod": "REGISTER_METHOD_CLI", "online": false,
+            "approvedRoutes": [], "availableRoutes": [], "subnetRoutes": [],
+        });
+        serde_json::from_value(node).unwrap()
+    }
+
+    #[test]
+    fn the_narrow_table_fits_120_columns_and_wraps_only_long_names() {
+        let usual = node(
+            "ip-10-120-130-140-eu-central",
+            "tag:production",
+            "100.100.200.200",
+        );
+        assert_eq!(
+            narrow_table(&[usual]).render(false).lines().nth(1).unwrap(),
+            "100000 | ip-10-120-130-140-eu-central | tag:production | 100.100.200.200 | offline | \
+             2020-01-31 12:00:00 | 2020-01-31"
+        );
+        let address = "fd7a:115c:a1e0:1111:2222:3333:4444:5555";
+        let mut long = node(&"n".repeat(63), &"t".repeat(100), address);
+        long.awaits_approval = true;
+        let text = narrow_table(&[long]).render(false);
+        assert!(text.lines().all(|line| line.len() <= 120), "{text}");
+        assert!(text.contains(address), "{text}");
     }
 }
