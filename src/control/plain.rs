@@ -39,7 +39,7 @@ pub fn router(control: Control) -> Router {
                 .layer(DefaultBodyLimit::max(VERIFY_BODY_BYTES_MAX))
                 .layer(from_fn_with_state(control.clone(), limit_time)),
         )
-        .route("/", get(pages::blank))
+        .route("/", get(pages::start))
         .route("/robots.txt", get(pages::robots))
         .route("/register/{auth_id}", get(pages::register))
         .route("/auth/{auth_id}", get(pages::ssh_check))

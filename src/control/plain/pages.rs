@@ -3,7 +3,7 @@
 use askama::filters;
 use axum::extract::{Path, State};
 use axum::http::{StatusCode, header};
-use axum::response::{Html, IntoResponse, Response};
+use axum::response::{IntoResponse, Response};
 use hydrascale_core::state::secret::AuthId;
 use hydrascale_net::page::Page;
 use uuid::Uuid;
@@ -11,8 +11,26 @@ use uuid::Uuid;
 use super::response::text;
 use crate::context::Control;
 
-pub(super) async fn blank() -> Html<&'static str> {
-    Html("<!DOCTYPE html><html lang=\"en\"><head><title></title></head><body></body></html>")
+/// Serves the page at `server_url`, which says how to connect a device.
+pub(super) async fn start(State(control): State<Control>) -> Page {
+    let url = &control.options().server_url;
+    Page::new("Connect a device")
+        .text("Devices join this network with the Tailscale app. Install it first.")
+        .link("Download Tailscale", "https://tailscale.com/download")
+        .heading("Linux, Windows and macOS")
+        .text("Run in a terminal, on Linux with sudo, and open the link that it prints:")
+        .command(format!("tailscale up --login-server {url}"))
+        .text("If an administrator has given you a key, run instead:")
+        .command(format!("tailscale up --login-server {url} --auth-key KEY"))
+        .heading("Android and iOS")
+        .text(
+            "Open the settings of the app, choose Accounts, then the menu entry for an alternate \
+             or custom server, and enter:",
+        )
+        .command(url)
+        .heading("More instructions")
+        .link("Apple devices", "/apple")
+        .link("Windows", "/windows")
 }
 
 pub(super) async fn robots() -> &'static str {

@@ -54,6 +54,15 @@ async fn headplane_does_not_take_this_server_for_an_old_headscale() {
 }
 
 #[tokio::test]
+async fn the_start_page_says_how_to_connect_a_device() {
+    let server = TestServer::start().await;
+    let (status, _, body) = server.get("/").await;
+    let page = String::from_utf8_lossy(&body);
+    assert_eq!(status, StatusCode::OK);
+    assert!(page.contains("tailscale up --login-server http"), "{page}");
+}
+
+#[tokio::test]
 async fn every_answer_carries_the_security_headers() {
     let server = TestServer::start().await;
     for path in [
