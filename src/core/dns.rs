@@ -42,6 +42,11 @@ pub fn node_by_name<'a>(state: &'a State, name: &str, base_domain: &str) -> Opti
     (domain == base_domain).then_some(&**node)
 }
 
+/// Returns a domain of the settings in the form that clients get. The API stores it as written.
+pub fn normal_domain(domain: &str) -> String {
+    domain.trim_matches('.').to_ascii_lowercase()
+}
+
 /// Returns the name of the TXT records with which a node proves its name, without a trailing dot.
 pub fn challenge_name(node: &Node, base_domain: &str) -> String {
     format!("{CHALLENGE_PREFIX}{}.{base_domain}", node.given_name)
@@ -68,6 +73,7 @@ pub fn dns_config(
     };
     let magic = dns.magic_dns && !config.base_domain.is_empty();
     let base = magic.then(|| config.base_domain.clone());
+    let search = dns.search_domains.iter().map(|it| normal_domain(it));
     let own_name = || format!("{}.{}", viewer.given_name, config.base_domain);
     // Clients derive the type from the value. Their proxies and `tailscale nc` ignore a record that
     // names its type.
@@ -77,7 +83,7 @@ pub fn dns_config(
         resolvers,
         routes: Some(routes(&dns, state.settings(), &nextdns)),
         fallback_resolvers,
-        domains: base.into_iter().chain(dns.search_domains).collect(),
+        domains: base.into_iter().chain(search).collect(),
         proxied: dns.magic_dns,
         cert_domains: config.certificates.then(own_name).into_iter().collect(),
         extra_records: records,
@@ -121,7 +127,7 @@ fn routes(
 ) -> BTreeMap<String, Vec<Resolver>> {
     let split = config.split.iter();
     let mut routes: BTreeMap<_, Vec<_>> = split
-        .map(|it| (it.domain.clone(), nextdns.resolvers(&it.servers)))
+        .map(|it| (normal_domain(&it.domain), nextdns.resolvers(&it.servers)))
         .collect();
     if let Some(settings) = settings.filter(|_| config.magic_dns) {
         let v4 = settings

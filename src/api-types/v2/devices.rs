@@ -120,7 +120,7 @@ pub struct DeviceJson {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub distro: Option<Distro>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub enabled_routes: Option<Vec<IpNet>>,
+    pub enabled_routes: Option<Vec<String>>,
     /// Go's zero time if the key never expires.
     pub expires: String,
     pub hostname: String,
@@ -189,5 +189,6 @@ pub struct Distro {
 #[serde(rename_all = "camelCase")]
 pub struct RoutesResponse {
     pub advertised_routes: Vec<IpNet>,
-    pub enabled_routes: Vec<IpNet>,
+    /// Routes as they were written; one exit route stands for both.
+    pub enabled_routes: Vec<String>,
 }

@@ -187,6 +187,13 @@ fn add_routes_and_ssh(device: &mut DeviceJson, node: &Node) {
 pub(super) fn routes_of(node: &Node) -> RoutesResponse {
     RoutesResponse {
         advertised_routes: node.hostinfo.routable_ips.clone(),
-        enabled_routes: node.approved_routes.clone(),
+        enabled_routes: match node.routes_as_written.as_slice() {
+            [] => node
+                .approved_routes
+                .iter()
+                .map(ToString::to_string)
+                .collect(),
+            written => written.to_vec(),
+        },
     }
 }

@@ -1,7 +1,7 @@
 //! Routes under `/dns`. Reads return the settings in effect; each write overrides the keys of the
 //! configuration file that it covers.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::future::{Ready, ready};
 
 use axum::Json;
@@ -12,7 +12,7 @@ use hydrascale_api_types::v2::dns::{
 };
 use hydrascale_cluster::AuditEvent;
 use hydrascale_config::{parse_ascii_domain, parse_nameserver};
-use hydrascale_core::dns::DnsSettings;
+use hydrascale_core::dns::{DnsSettings, normal_domain};
 use hydrascale_core::state::State;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{
@@ -264,7 +264,12 @@ fn parse_split<T: Into<Resolver>>(
     split: BTreeMap<String, List<T>>,
     location: &str,
 ) -> Result<Vec<SplitDomain>, ApiError> {
+    let mut seen = BTreeSet::new();
     let parse = |(domain, servers): (String, List<T>)| {
+        if !seen.insert(normal_domain(&domain)) {
+            let problem = "is listed twice, with another case or other dots; remove one";
+            return Err(invalid(&domain, problem, location));
+        }
         Ok(SplitDomain {
             domain: parse_domain(&domain, location)?,
             servers: parse_servers(servers, location)?,
@@ -280,8 +285,10 @@ fn parse_search(list: List<String>) -> Result<SearchDomains, ApiError> {
     Ok(SearchDomains { domains })
 }
 
+/// Returns a valid domain as it is written: Terraform compares the texts.
 fn parse_domain(text: &str, location: &str) -> Result<String, ApiError> {
-    parse_ascii_domain(text).map_err(|problem| invalid(text, problem, location))
+    parse_ascii_domain(text).map_err(|problem| invalid(text, problem, location))?;
+    Ok(text.to_owned())
 }
 
 fn invalid(text: &str, problem: impl std::fmt::Display, location: &str) -> ApiError {

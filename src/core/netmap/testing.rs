@@ -78,6 +78,7 @@ pub fn node(number: u8) -> Node {
         capver: 130,
         tags: vec![],
         approved_routes: vec![],
+        routes_as_written: Vec::new(),
         routes_set_under: 0,
         awaits_approval: false,
         owner_suspended: false,

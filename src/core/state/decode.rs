@@ -82,6 +82,7 @@ pub(super) fn node(row: v1::NodeRow) -> Result<Node, RowError> {
         approved_routes: routes
             .collect::<Result<_, _>>()
             .map_err(|_| RowError::Field("routes"))?,
+        routes_as_written: row.routes_as_written,
         routes_set_under: row.routes_set_under,
         attributes: NodeAttributes(row.attributes.into()),
         awaits_approval: row.awaits_approval,

@@ -85,6 +85,9 @@ pub struct Node {
     pub tags: Vec<String>,
     /// Routes approved by an administrator or by the policy, sorted and unique.
     pub approved_routes: Vec<IpNet>,
+    /// [`Self::approved_routes`] as an administrator wrote them, only to show them again. Empty if
+    /// the two lists are equal, or if the routes have changed in another way since.
+    pub routes_as_written: Vec<String>,
     /// Version of the policy under which an administrator set [`Self::approved_routes`]; that
     /// version then approves no routes automatically. 0 if no administrator set the routes since
     /// the owner or the advertised routes last changed.

@@ -149,6 +149,7 @@ pub(super) fn node(node: &Node) -> Row {
         logged_out: node.logged_out,
         created_at_ms: node.created_at.unix_ms(),
         last_seen_ms: node.last_seen.map(|at| at.unix_ms()),
+        routes_as_written: node.routes_as_written.clone(),
         routes_set_under: node.routes_set_under,
         attributes: node.attributes.0.to_vec(),
         awaits_approval: node.awaits_approval,

@@ -52,6 +52,7 @@ pub(super) fn node() -> Node {
         capver: 130,
         tags: vec!["tag:a".into()],
         approved_routes: vec![],
+        routes_as_written: Vec::new(),
         routes_set_under: 0,
         awaits_approval: false,
         owner_suspended: false,

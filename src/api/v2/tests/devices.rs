@@ -65,6 +65,24 @@ async fn setting_an_attribute_returns_all_attributes() {
 }
 
 #[tokio::test]
+async fn routes_are_read_back_as_written_and_one_exit_route_approves_both() {
+    let api = Api::new().await;
+    for routes in [
+        json!(["192.168.0.0/24", "10.0.0.1/8", "FD00:0::/64", "10.0.0.1/8"]),
+        json!([]),
+        json!(["0.0.0.0/0", "::/0"]),
+        json!(["0.0.0.0/0"]),
+    ] {
+        let set = format!("POST /device/1/routes {}", json!({ "routes": routes }));
+        for line in [&set, "GET /device/1/routes", "GET /device/1?fields=all"] {
+            assert_eq!(api.ok(line).await["enabledRoutes"], routes, "{line}");
+        }
+    }
+    let node = api.0.ok("GET", "/node/1", json!({})).await;
+    assert_eq!(node["node"]["approvedRoutes"], json!(["0.0.0.0/0", "::/0"]));
+}
+
+#[tokio::test]
 async fn a_caller_cannot_grant_or_take_a_stronger_role() {
     let api = Api::new().await;
     api.ok(r#"POST /users/2/role {"role":"admin"}"#).await;

@@ -24,6 +24,7 @@ const REFUSED: &str = r#"400 GET devices?tag=tag:a
 400 POST dns/preferences {"magicDNS":true}
 400 POST dns/configuration {"splitDns":{}}
 400 PUT dns/split-dns {".":["::1"]}
+400 PUT dns/split-dns {"a.test":["::1"],"A.test.":["::2"]}
 400 PATCH settings {"devicesKeyDurationDays":-1}
 400 PATCH settings {"unknown":true}
 501 PATCH settings {"devicesApprovalOn":true,"httpsEnabled":true}

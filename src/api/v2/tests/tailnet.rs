@@ -78,8 +78,29 @@ async fn concurrent_patches_of_split_dns_are_merged_and_bounded() {
     let many: Value = (0..5000).map(|n| (format!("{n}.test"), ["::1"])).collect();
     let line = format!("PATCH dns/split-dns {many}");
     assert_eq!(api.send(&line, &[]).await.0, 400);
-    let expected = json!({"a.test": ["::1"], "b.test": ["::1"]});
+    let expected = json!({"a.test": ["::1"], "B.test.": ["::1"]});
     assert_eq!(api.ok("GET dns/split-dns").await, expected);
+}
+
+#[tokio::test]
+async fn dns_settings_are_read_back_as_written() {
+    let api = Api::new().await;
+    let servers = ["2001:DB8:0::1", "192.0.2.1", "192.0.2.1"];
+    for (method, path, body) in [
+        ("POST", "nameservers", json!({ "dns": servers })),
+        (
+            "POST",
+            "searchpaths",
+            json!({"searchPaths": ["Z.test.", "a.test", "a.test"]}),
+        ),
+        ("PUT", "split-dns", json!({ "Corp.Test.": servers })),
+        ("PATCH", "split-dns", json!({ ".corp.TEST": servers })),
+    ] {
+        api.ok(&format!("{method} dns/{path} {body}")).await;
+        assert_eq!(api.ok(&format!("GET dns/{path}")).await, body);
+    }
+    let deleted = api.ok(r#"PATCH dns/split-dns {"corp.test": null}"#).await;
+    assert_eq!(deleted, json!({}));
 }
 
 #[tokio::test]

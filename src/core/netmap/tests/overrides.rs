@@ -12,7 +12,7 @@ fn dns_overrides_replace_only_their_keys_until_they_are_deleted() {
     world.config.dns.global = vec!["192.0.2.1".to_owned()];
     let id = world.register(1, 11, "alice").unwrap();
     world.take_delta();
-    let domains = vec!["api.test".to_owned()];
+    let domains = vec!["API.test.".to_owned()];
     let set = pb::DnsOverrides {
         search: Some(pb::SearchDomains { domains }),
         ..Default::default()
@@ -26,5 +26,32 @@ fn dns_overrides_replace_only_their_keys_until_they_are_deleted() {
         let dns = message.unwrap().dns_config.unwrap();
         assert_eq!(dns.domains, ["net.example.com", expected]);
         assert_eq!(dns.fallback_resolvers[0].addr, "192.0.2.1");
+    }
+}
+
+#[test]
+fn all_spellings_of_a_split_domain_are_one_route() {
+    let mut world = World::new();
+    let id = world.register(1, 11, "alice").unwrap();
+    for (domain, address) in [("a.test", "192.0.2.1"), ("A.Test.", "192.0.2.2")] {
+        let server = pb::Nameserver {
+            address: address.to_owned(),
+            use_with_exit_node: false,
+        };
+        let updates = vec![pb::SplitDomain {
+            domain: domain.to_owned(),
+            servers: vec![server],
+        }];
+        let configured = Vec::new();
+        world.take_delta();
+        world.run(Op::PatchSplitDns(pb::PatchSplitDns {
+            updates,
+            configured,
+        }));
+        let delta = world.take_delta();
+        let viewer = world.state.node(id).unwrap();
+        let message = delta.message(&world.config, viewer, &delta.outline(id));
+        let routes = message.unwrap().dns_config.unwrap().routes.unwrap();
+        assert_eq!((routes.len(), &*routes["a.test"][0].addr), (1, address));
     }
 }

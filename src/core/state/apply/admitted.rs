@@ -182,6 +182,7 @@ impl Txn<'_> {
             capver: registration.capver,
             tags: admission.tags.clone(),
             approved_routes: Vec::new(),
+            routes_as_written: Vec::new(),
             routes_set_under: 0,
             awaits_approval: self.state.requires_device_approval() && !credential.is_preapproved(),
             approval_revoked: false,

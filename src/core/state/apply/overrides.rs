@@ -11,6 +11,7 @@ use prost::Message;
 
 use super::result::{OpResult, done, invalid};
 use super::txn::Txn;
+use crate::dns::normal_domain;
 use crate::reason;
 use crate::state::rows::{self, Table};
 
@@ -32,12 +33,13 @@ impl Txn<'_> {
     pub(super) fn patch_split_dns(&mut self, op: &PatchSplitDns) -> OpResult {
         let mut dns = self.state.dns_overrides().cloned().unwrap_or_default();
         let old = dns.split.as_ref().map_or(&op.configured, |it| &it.domains);
-        let mut domains: BTreeMap<_, _> = old.iter().map(|it| (&it.domain, it)).collect();
+        let old = old.iter().map(|it| (normal_domain(&it.domain), it));
+        let mut domains: BTreeMap<_, _> = old.collect();
         for update in &op.updates {
             if update.servers.is_empty() {
-                domains.remove(&update.domain);
+                domains.remove(&normal_domain(&update.domain));
             } else {
-                domains.insert(&update.domain, update);
+                domains.insert(normal_domain(&update.domain), update);
             }
         }
         let domains = domains.into_values().cloned().collect();

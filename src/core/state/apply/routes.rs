@@ -20,8 +20,16 @@ impl Txn<'_> {
         if routes.iter().any(|route| exits.contains(route)) {
             routes.extend(exits);
         }
+        let approved_routes = normalize(routes)?;
+        let texts = approved_routes.iter().map(ToString::to_string);
+        let is_normal = texts.eq(op.routes.iter().map(String::as_str));
         self.put_node(Node {
-            approved_routes: normalize(routes)?,
+            approved_routes,
+            routes_as_written: if is_normal {
+                Vec::new()
+            } else {
+                op.routes.clone()
+            },
             routes_set_under: self.state.current_policy_version(),
             ..node
         });
@@ -157,12 +165,30 @@ mod tests {
         );
         assert!(first.change.nodes[&id].routes);
         let again = set(&mut world, id, &["10.1.0.0/16", "10.0.0.0/8"]);
-        assert!(again.writes.is_empty());
+        assert!(again.change.nodes.get(&id).is_none_or(|it| !it.routes));
         set(&mut world, id, &["::/0", "10.0.0.0/8"]);
         let (code, message) = refusal(&set(&mut world, id, &["10.0.0.0/33"]));
         assert_eq!(code, RefusalCode::Invalid);
         assert!(message.contains("10.0.0.0/33"), "{message}");
         assert_eq!(approved(&world, id), ["0.0.0.0/0", "10.0.0.0/8", "::/0"]);
+    }
+
+    #[test]
+    fn routes_are_remembered_as_written_until_they_change_in_another_way() {
+        let (mut world, id) = router();
+        let written = |world: &World| world.state.node(id).unwrap().routes_as_written.clone();
+        for routes in [
+            &["0.0.0.0/0"][..],
+            &["::/0"],
+            &["FD00::1/64", "10.9.0.0/16"],
+        ] {
+            set(&mut world, id, routes);
+            assert_eq!(written(&world), routes);
+        }
+        set_policy(&mut world, "{ }");
+        let op = by_policy(&world, id, &["10.0.0.0/8"]);
+        world.ok(op);
+        assert!(written(&world).is_empty());
     }
 
     #[test]

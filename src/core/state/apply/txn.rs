@@ -174,6 +174,11 @@ impl<'a> Txn<'a> {
             if is_owned_otherwise || old.hostinfo.routable_ips != node.hostinfo.routable_ips {
                 node.routes_set_under = 0;
             }
+            if old.approved_routes != node.approved_routes
+                && old.routes_as_written == node.routes_as_written
+            {
+                node.routes_as_written.clear();
+            }
             // The node may now be used by another person than the one who was checked.
             if is_owned_otherwise || old.node_key != node.node_key || node.owner_suspended {
                 self.delete_ssh_logins_from(node.id);
