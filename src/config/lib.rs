@@ -263,6 +263,7 @@ impl Config {
     /// Returns the part that netmaps are made from.
     pub fn netmap(&self) -> NetmapConfig {
         NetmapConfig {
+            tailnet_name: self.server_url.host().to_owned(),
             dns: self.dns.clone(),
             features: self.features.clone(),
             replicas_serve_server_url: self.replicas_serve_server_url(),

@@ -55,6 +55,12 @@ fn notices(config: &Config) -> String {
 }
 
 #[test]
+fn the_tailnet_is_named_after_the_host_of_the_server_url() {
+    let config = check(&MINIMAL.replace("example.org", "example.org:8443")).unwrap();
+    assert_eq!(config.netmap().tailnet_name, "hs.example.org");
+}
+
+#[test]
 fn the_example_is_valid_and_needs_no_notice() {
     let config = check(EXAMPLE).unwrap();
     assert_eq!(notices(&config), "");

@@ -58,6 +58,9 @@ pub struct FeatureConfig {
 /// Configuration of netmaps; equal on all replicas.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct NetmapConfig {
+    /// Name of the tailnet that clients show (`tailcfg.MapResponse.Domain`): the host of
+    /// `server_url`, as in headscale since 0.24.
+    pub tailnet_name: String,
     /// DNS configuration, including the base domain of the node names.
     pub dns: DnsConfig,
     /// Features that are announced to clients.
@@ -68,12 +71,4 @@ pub struct NetmapConfig {
     pub replicas_serve_server_url: bool,
     /// True if the replicas serve `server_url` only while they have a certificate by ACME.
     pub needs_acme: bool,
-}
-
-impl NetmapConfig {
-    /// Returns the name of the tailnet (`tailcfg.MapResponse.Domain`); clients use it as the key of
-    /// their login profiles.
-    fn domain(&self) -> &str {
-        &self.dns.base_domain
-    }
 }

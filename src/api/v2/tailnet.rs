@@ -11,7 +11,8 @@ use crate::state::ApiState;
 /// Id of the only tailnet, as in headscale.
 pub(super) const TAILNET_ID: &str = "1";
 
-/// Refuses a request for another tailnet. Ours is `-`, its id, or the name that clients show.
+/// Refuses a request for another tailnet. Ours is `-`, its id, its base domain, or the name that
+/// clients show.
 pub(super) async fn check(
     AxumState(api): AxumState<ApiState>,
     mut request: Request,
@@ -20,11 +21,15 @@ pub(super) async fn check(
     let parameters = request.extract_parts::<RawPathParams>().await;
     let parameters =
         parameters.map_err(|_| ApiError::bad_request("the path is not UTF-8").at("path"))?;
+    let config = api.streams.config();
+    let own = [
+        "-",
+        TAILNET_ID,
+        &config.dns.base_domain,
+        &config.tailnet_name,
+    ];
     for (name, value) in &parameters {
-        if name == "tailnet"
-            && !matches!(value, "-" | TAILNET_ID)
-            && !value.eq_ignore_ascii_case(&api.streams.config().dns.base_domain)
-        {
+        if name == "tailnet" && !own.iter().any(|it| it.eq_ignore_ascii_case(value)) {
             return Err(ApiError::not_found("tailnet not found; use \"-\""));
         }
     }

@@ -183,7 +183,7 @@ fn viewer_fields(
         node: Some(context.own(viewer)),
         derp_map: Some(basis.derp_map()),
         dns_config: Some(basis.dns_config(&config.dns, asking, now)),
-        domain: config.domain().to_owned(),
+        domain: config.tailnet_name.clone(),
         collect_services: Some(false),
         packet_filters: [(BASE_FILTER.to_owned(), Some(basis.filter(viewer.id)))].into(),
         user_profiles: owners

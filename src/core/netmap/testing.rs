@@ -116,6 +116,7 @@ pub fn settings() -> Settings {
 /// Returns the configuration of the tailnet `net.example.com`.
 pub fn config() -> NetmapConfig {
     NetmapConfig {
+        tailnet_name: "net.example.com".to_owned(),
         dns: DnsConfig {
             magic_dns: true,
             base_domain: "net.example.com".to_owned(),

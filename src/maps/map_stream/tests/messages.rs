@@ -159,9 +159,10 @@ async fn a_new_configuration_reaches_open_streams_although_the_state_is_unchange
     settled(&mut frames).await;
     let mut new = NetmapConfig::default();
     new.dns.base_domain = "new.test".to_owned();
+    new.tailnet_name = "control.test".to_owned();
     config.set(new);
     let map = next(&mut frames).await;
-    assert_eq!(map.domain, "new.test");
+    assert_eq!(map.domain, "control.test");
     assert_eq!(map.peers[0].name, "host2.new.test.");
 }
 
