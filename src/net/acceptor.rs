@@ -11,6 +11,7 @@ use tokio::net::TcpStream;
 
 use crate::proxy_protocol::{ProxyError, ProxySenders};
 use crate::reloadable::Reloadable;
+use crate::socket::SocketHandle;
 
 /// Budget and load balancers of a listener. Cloning is cheap.
 #[derive(Clone, Default)]
@@ -32,6 +33,8 @@ pub struct Connection {
     pub is_of_balancer: bool,
     /// Share in the listener's budget.
     pub permit: Arc<Permit>,
+    /// Socket below TLS, on the client port.
+    pub socket: SocketHandle,
 }
 
 /// Reason why a connection of a balancer is closed; it is already logged.
@@ -57,6 +60,7 @@ impl Acceptor {
             remote,
             is_of_balancer: false,
             permit,
+            socket: SocketHandle::default(),
         })
     }
 
@@ -118,6 +122,15 @@ impl Connection {
     /// Returns true if `address` belongs to a balancer that has named no client.
     pub fn is_balancer(&self, address: IpAddr) -> bool {
         self.is_of_balancer && address == self.remote.ip()
+    }
+
+    /// Moves the connection to another budget.
+    ///
+    /// # Errors
+    /// The connection must be closed.
+    pub fn transfer(self, to: &Budget) -> Result<Self, Refusal> {
+        let permit = Arc::new(self.permit.transfer(to)?);
+        Ok(Self { permit, ..self })
     }
 
     /// Logs a refusal of the client, at info level once per minute and source.

@@ -12,6 +12,7 @@ pub mod page;
 pub mod proxy_protocol;
 pub mod reloadable;
 pub mod retry_after;
+pub mod socket;
 pub mod tasks;
 pub mod timers;
 pub mod unverified_tls;

@@ -88,6 +88,7 @@ impl Budget {
             id: 0,
             evicted: CancellationToken::new(),
             is_authenticated: AtomicBool::new(false),
+            is_transferred: AtomicBool::new(false),
             prepaid: AtomicU8::new(PREPAID_REQUESTS),
         };
         self.change(source, |tables, now| {
@@ -177,6 +178,7 @@ pub struct Permit {
     id: Id,
     evicted: CancellationToken,
     is_authenticated: AtomicBool,
+    is_transferred: AtomicBool,
     prepaid: AtomicU8,
 }
 
@@ -300,6 +302,26 @@ impl Permit {
     /// Returns true if the connection is authenticated, and is therefore never evicted.
     pub fn is_authenticated(&self) -> bool {
         self.is_authenticated.load(Ordering::Relaxed)
+    }
+
+    /// Moves the connection to the budget `to`, as an anonymous one of the same source. This permit
+    /// no longer counts afterwards, even if `to` refuses the connection.
+    ///
+    /// # Errors
+    /// The connection must be closed: it was evicted, or `to` has no room.
+    pub fn transfer(&self, to: &Budget) -> Result<Self, Refusal> {
+        let mut tables = self.budget.0.tables.lock();
+        let source = tables.ledger.source(self.id).ok_or(Refusal::Connections)?;
+        tables.ledger.remove(self.id);
+        drop(tables);
+        self.is_transferred.store(true, Ordering::Relaxed);
+        to.admit(source)
+    }
+
+    /// Returns true if reads must wait for their turn.
+    pub(crate) fn is_paced(&self) -> bool {
+        let is_transferred = self.is_transferred.load(Ordering::Relaxed);
+        !(is_transferred || self.is_authenticated() || self.is_preferred())
     }
 
     fn prefer_source(&self, tables: &mut Tables) {

@@ -38,7 +38,7 @@ pub fn paced<S>(io: S, permit: Arc<Permit>) -> Intercepted<S, Pacing> {
 impl Pacing {
     fn poll_turns(&mut self, cx: &mut Context<'_>) -> Poll<()> {
         while self.read >= BYTES_PER_TURN {
-            if self.permit.is_authenticated() || self.permit.is_preferred() {
+            if !self.permit.is_paced() {
                 self.read = 0;
             } else {
                 let budget = self.permit.budget();

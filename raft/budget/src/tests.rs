@@ -274,3 +274,22 @@ fn evicted(permits: &[Permit]) -> Vec<usize> {
         .filter(|at| is_evicted(&permits[*at]))
         .collect()
 }
+
+#[tokio::test]
+async fn a_transferred_connection_counts_only_in_its_new_budget_and_is_not_paced() {
+    let limits = Limits {
+        connections: 4,
+        anonymous: 4,
+    };
+    let [from, to] = ["from", "to"].map(|name| Budget::new(name, limits));
+    let source = Source::from(IpAddr::from([192, 0, 2, 1]));
+    let old = from.admit(source).unwrap();
+    assert!(old.is_paced());
+    let new = old.transfer(&to).unwrap();
+    assert!(from.is_empty() && !old.is_paced());
+    assert_eq!(to.usage().anonymous, 1);
+    let refused = from.admit(source).unwrap().transfer(&to).unwrap_err();
+    assert_eq!(refused, Refusal::SourceConnections);
+    drop((old, new));
+    assert!(from.is_empty() && to.is_empty());
+}
