@@ -17,6 +17,7 @@ mod man;
 mod migration;
 mod mockoidc;
 mod sealing;
+mod stun;
 
 #[cfg(test)]
 mod tests;
@@ -160,6 +161,7 @@ fn execute(
         | Command::Machines(_)
         | Command::Routes(_)
         | Command::Mockoidc
+        | Command::Stun { .. }
         | Command::Auth(_)
         | Command::Policy(_)
         | Command::Apikeys(_)
@@ -222,6 +224,7 @@ async fn run_async(command: Command, context: &mut Context<'_, '_>) -> anyhow::R
         Command::Machines(command) => nodes::run(command, Spelling::Old, context).await,
         Command::Routes(command) => routes::run(command, context).await,
         Command::Mockoidc => mockoidc::run(context).await,
+        Command::Stun { listen } => stun::run(listen, context).await,
         Command::Auth(command) => auth::run(command, context).await,
         Command::Policy(command) => policy::run(command, context).await,
         Command::Apikeys(command) => apikeys::run(command, context).await,

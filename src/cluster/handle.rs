@@ -52,6 +52,7 @@ pub(super) struct Inner {
     incarnation: u64,
     pub(super) has_acme_settings: AtomicBool,
     own_config: Reloadable<pb::ConfigSummary>,
+    relay_warnings: Reloadable<Vec<String>>,
     /// Background tasks; they end with the last handle.
     tasks: Tasks,
 }
@@ -98,6 +99,7 @@ impl Cluster {
             incarnation,
             has_acme_settings: AtomicBool::new(false),
             own_config: Reloadable::default(),
+            relay_warnings: Reloadable::default(),
             tasks: Tasks::new("the cluster", tasks),
         };
         Self {
@@ -303,6 +305,11 @@ impl Cluster {
     /// cluster cannot store it.
     pub fn own_config(&self) -> &Reloadable<pb::ConfigSummary> {
         &self.inner.own_config
+    }
+
+    /// Returns this replica's warnings about the announced relay and STUN addresses, for the report.
+    pub fn relay_warnings(&self) -> &Reloadable<Vec<String>> {
+        &self.inner.relay_warnings
     }
 
     /// Returns the counters of this handle.

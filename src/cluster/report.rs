@@ -32,6 +32,9 @@ impl Cluster {
         let mut report = report(status, &state);
         report.warnings.extend(self.acme_warnings(&state));
         report.warnings.extend(configs.warnings());
+        report
+            .warnings
+            .extend_from_slice(&self.relay_warnings().get());
         report.notices = configs.notices();
         report
     }
@@ -207,7 +210,8 @@ fn nodes_without_relays(state: &State) -> Option<String> {
     let node = online.find(|node| node.capver < PINNED_RELAY_CAPVER)?;
     Some(format!(
         "clients before Tailscale 1.82, such as node {} ({}), cannot use relays with a self-signed \
-         certificate: upgrade them, or set cluster.derp.cert_file on all replicas",
+         certificate: upgrade them, use https in server_url without a separate relay port, or set \
+         cluster.derp.cert_file on all replicas",
         node.id, node.given_name
     ))
 }

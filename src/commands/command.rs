@@ -1,5 +1,7 @@
 //! Commands of the command line, named as in headscale.
 
+use std::net::SocketAddr;
+
 use clap::{Parser, Subcommand};
 use clap_complete::Shell;
 use hydrascale_cli::GlobalArgs;
@@ -43,6 +45,12 @@ pub(super) enum Command {
     Serve(NewTailnetArgs),
     /// Run a small demonstration cluster on this host
     Demo(DemoArgs),
+    /// Answer only the STUN requests of clients, on the host of a load balancer
+    Stun {
+        /// UDP address to listen on
+        #[arg(long, default_value = "0.0.0.0:3478")]
+        listen: SocketAddr,
+    },
     /// Check the configuration and the files that it names, and list their errors
     Configtest(NewTailnetArgs),
     /// Manage the configuration file

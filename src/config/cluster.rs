@@ -1,6 +1,6 @@
 //! The `cluster:` block: data folder, name, peer address and Raft settings of this replica.
 
-use std::net::{IpAddr, Ipv6Addr, SocketAddr};
+use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 
 use hydrascale_machine::FEATURE_LEVELS;
@@ -39,7 +39,8 @@ pub struct ClusterConfig {
     /// Name shown to operators, and default of the region's code and name (`replica_name`);
     /// default: the hostname.
     pub replica_name: String,
-    /// Listen address for other replicas (`peer_listen_addr`), default `:7443`.
+    /// Listen address for other replicas (`peer_listen_addr`), default `:7443`, or
+    /// 127.0.0.1:7443 for a standalone replica.
     pub peer_listen: SocketAddr,
     /// Address at which other replicas connect to this one (`peer_advertise_addr`); default:
     /// `peer_listen` if it has a specific IP address, else the hostname with the same port.
@@ -89,12 +90,13 @@ impl ClusterConfig {
             .host_name()
             .unwrap_or(REPLICA_NAME)
             .to_owned();
+        let explicit = reader.lookup("cluster").is_some();
+        let standalone = !explicit && PEER_KEYS.iter().all(|key| reader.lookup(key).is_none());
         let peer_listen = reader
             .parse("cluster.peer_listen_addr", parse_listen_addr)
-            .unwrap_or_else(|| SocketAddr::new(IpAddr::V6(Ipv6Addr::UNSPECIFIED), PEER_PORT));
+            .unwrap_or_else(|| default_listen(standalone));
         let replica_name = reader.parse("cluster.replica_name", parse_name);
         let zone = reader.parse("cluster.zone", parse_name).unwrap_or_default();
-        let explicit = reader.lookup("cluster").is_some();
         Self {
             data_dir: data_folder::read(reader, headscale_file, explicit),
             replica_name: replica_name.unwrap_or_else(|| host_name.clone()),
@@ -116,7 +118,7 @@ impl ClusterConfig {
             auto_upgrade: reader.bool("cluster.auto_upgrade").unwrap_or(true),
             zone,
             explicit,
-            standalone: !explicit && PEER_KEYS.iter().all(|key| reader.lookup(key).is_none()),
+            standalone,
             sync_append: reader.bool("cluster.raft.sync_append").unwrap_or(false),
             timing_multiplier: reader
                 .integer("cluster.raft.timing_multiplier", 1, TIMING_MULTIPLIER_MAX)
@@ -128,6 +130,14 @@ impl ClusterConfig {
                 .integer("cluster.raft.log_kept", 0, LOG_ENTRIES_MAX)
                 .unwrap_or(LOG_ENTRIES),
         }
+    }
+}
+
+/// A standalone replica has no peers, and opens no public port that headscale did not open.
+fn default_listen(standalone: bool) -> SocketAddr {
+    match standalone {
+        true => (Ipv4Addr::LOCALHOST, PEER_PORT).into(),
+        false => (Ipv6Addr::UNSPECIFIED, PEER_PORT).into(),
     }
 }
 

@@ -1,10 +1,12 @@
 //! Relay and STUN server of this replica: headscale's `derp.server` and Hydrascale's
 //! `cluster.derp`.
 
+use std::fmt;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 
 use super::address::{ServerUrl, parse_listen_addr};
+use super::cluster::ClusterConfig;
 use super::listeners::check_readable;
 use super::reader::Reader;
 
@@ -17,24 +19,27 @@ const EXAMPLE_ADDRESSES: [&str; 3] = ["1.2.3.4", "198.51.100.1", "2001:db8::1"];
 /// Settings of this replica's relay, and its public addresses.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DerpConfig {
-    /// Listen address of the relay, with TLS (`cluster.derp.listen_addr`), default `:8443`.
-    pub listen: SocketAddr,
+    /// Listen address of a separate port of the relay, with TLS (`cluster.derp.listen_addr`);
+    /// absent = the relay is announced on the client port.
+    pub listen: Option<SocketAddr>,
+    /// Kind of the announced port.
+    pub port_kind: RelayPortKind,
     /// UDP listen address of the STUN server (`derp.server.stun_listen_addr`), default
     /// 0.0.0.0:3478.
     pub stun_listen: SocketAddr,
-    /// Name or address that clients connect to (`cluster.derp.public_host`); absent = a public
-    /// address, else the host of `cluster.peer_advertise_addr` or, for a standalone replica, of
-    /// `server_url`.
-    pub public_host: Option<String>,
+    /// Name or address that clients connect to (`cluster.derp.public_host`); default: the host of
+    /// `server_url`. With a separate port it is a public address, else, in a cluster, the host of
+    /// `cluster.peer_advertise_addr`.
+    pub public_host: String,
     /// IPv4 address sent to clients in addition to the host.
-    pub public_ipv4: Option<Ipv4Addr>,
+    pub public_ipv4: PublicAddress,
     /// IPv6 address sent to clients in addition to the host.
-    pub public_ipv6: Option<Ipv6Addr>,
-    /// TCP port that clients connect to; default: the port of `listen`.
+    pub public_ipv6: PublicAddress,
+    /// TCP port that clients connect to; default: the port of `listen`, else of `server_url`.
     pub public_port: u16,
     /// UDP port to which clients send STUN requests; default: the port of `stun_listen`.
     pub stun_port: u16,
-    /// Certificate of the relay.
+    /// Certificate of the separate port.
     pub certificate: RelayCertificate,
     /// True if only nodes of the tailnet may use the relay (`derp.server.verify_clients`).
     pub verify_clients: bool,
@@ -49,6 +54,86 @@ pub struct DerpConfig {
     pub private_key_path: Option<PathBuf>,
     /// True if clients do not verify the relay's certificate: for `demo` and tests only.
     pub insecure_for_tests: bool,
+    /// True if this replica probes the addresses that replicas announce (`derp.check_addresses`).
+    pub check_addresses: bool,
+}
+
+/// Port at which clients reach the relay. They always use TLS.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum RelayPortKind {
+    /// The client port, with the certificate of `server_url`, which a proxy may present.
+    ClientTls,
+    /// The client port of an `http://` address, with a self-signed certificate of all replicas.
+    ClientPlain,
+    /// A separate port, with [`DerpConfig::certificate`].
+    Separate,
+}
+
+/// Address of the relay in one family. It is displayed as in the DERP map.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum PublicAddress {
+    /// Clients resolve the host.
+    Resolved,
+    /// Clients do not use the family.
+    Disabled,
+    /// Clients use this address.
+    Literal(IpAddr),
+}
+
+impl PublicAddress {
+    const fn literal(self) -> Option<IpAddr> {
+        match self {
+            Self::Literal(ip) => Some(ip),
+            Self::Resolved | Self::Disabled => None,
+        }
+    }
+}
+
+impl fmt::Display for PublicAddress {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Resolved => Ok(()),
+            Self::Disabled => f.write_str("none"),
+            Self::Literal(ip) => ip.fmt(f),
+        }
+    }
+}
+
+/// Settings of other sections that the relay's defaults depend on.
+pub(super) struct Surroundings<'a> {
+    pub(super) server_url: &'a ServerUrl,
+    pub(super) client_port: SocketAddr,
+    /// True if the client port has a certificate.
+    pub(super) has_tls: bool,
+    pub(super) cluster: &'a ClusterConfig,
+    pub(super) noise_key: Option<&'a Path>,
+}
+
+impl Surroundings<'_> {
+    /// Returns true if this replica offers the scheme and the port of `server_url` without a proxy.
+    fn serves_server_url(&self) -> bool {
+        self.has_tls == self.server_url.is_https()
+            && self.client_port.port() == self.server_url.port()
+            && !self.client_port.ip().is_loopback()
+    }
+
+    fn port_kind(&self, listen: Option<SocketAddr>) -> RelayPortKind {
+        match (listen, self.server_url.is_https() || self.has_tls) {
+            (Some(_), _) => RelayPortKind::Separate,
+            (None, true) => RelayPortKind::ClientTls,
+            (None, false) => RelayPortKind::ClientPlain,
+        }
+    }
+
+    /// Returns the default host of a separate port. The hostname of a container is random, so a
+    /// standalone replica uses the host of `server_url`.
+    fn own_host(&self, addresses: [PublicAddress; 2]) -> String {
+        match addresses.into_iter().find_map(PublicAddress::literal) {
+            Some(ip) => ip.to_string(),
+            None if self.cluster.standalone => self.server_url.host().to_owned(),
+            None => self.cluster.peer_advertise.host.clone(),
+        }
+    }
 }
 
 /// Source of the relay's certificate.
@@ -66,41 +151,48 @@ pub enum RelayCertificate {
 }
 
 impl DerpConfig {
-    pub(super) fn read(
-        reader: &mut Reader<'_>,
-        server_url: &ServerUrl,
-        noise_key: Option<&Path>,
-    ) -> Self {
-        let any = |port| SocketAddr::new(IpAddr::V6(Ipv6Addr::UNSPECIFIED), port);
-        let any_v4 = |port| SocketAddr::new(IpAddr::V4(Ipv4Addr::UNSPECIFIED), port);
+    pub(super) fn read(reader: &mut Reader<'_>, around: &Surroundings<'_>) -> Self {
+        let server_url = around.server_url;
+        let certificate = read_certificate(reader);
+        let host = reader.parse("cluster.derp.public_host", parse_host);
+        let port = reader.integer("cluster.derp.public_port", 1, u16::MAX);
+        let is_other_host = |host: &String| !host.eq_ignore_ascii_case(server_url.host());
+        let has_own_host = host.as_ref().is_some_and(is_other_host);
+        let needs_port = certificate != RelayCertificate::SelfSigned
+            || (has_own_host && port.is_none() && !around.serves_server_url());
         let listen = reader
             .parse("cluster.derp.listen_addr", parse_listen_addr)
-            .unwrap_or_else(|| any(RELAY_PORT));
+            .or_else(|| needs_port.then_some((Ipv6Addr::UNSPECIFIED, RELAY_PORT).into()));
         let stun_listen = reader
             .parse("derp.server.stun_listen_addr", parse_listen_addr)
-            .unwrap_or_else(|| any_v4(STUN_PORT));
+            .unwrap_or_else(|| (Ipv4Addr::UNSPECIFIED, STUN_PORT).into());
         check_switches(reader);
+        let addresses = read_addresses(reader, has_own_host || listen.is_some());
         Self {
             listen,
+            port_kind: around.port_kind(listen),
             stun_listen,
-            public_host: reader.parse("cluster.derp.public_host", parse_host),
-            public_ipv4: read_ip(reader, "cluster.derp.public_ipv4", "derp.server.ipv4"),
-            public_ipv6: read_ip(reader, "cluster.derp.public_ipv6", "derp.server.ipv6"),
-            public_port: reader
-                .integer("cluster.derp.public_port", 1, u16::MAX)
-                .unwrap_or_else(|| listen.port()),
+            public_host: host.unwrap_or_else(|| match listen {
+                Some(_) => around.own_host(addresses),
+                None => server_url.host().to_owned(),
+            }),
+            public_ipv4: addresses[0],
+            public_ipv6: addresses[1],
+            public_port: port
+                .unwrap_or_else(|| listen.map_or_else(|| server_url.port(), |it| it.port())),
             stun_port: reader
                 .integer("cluster.derp.stun_port", 1, u16::MAX)
                 .unwrap_or_else(|| stun_listen.port()),
-            certificate: read_certificate(reader),
+            certificate,
             verify_clients: reader.bool("derp.server.verify_clients").unwrap_or(true),
             region_id: reader
                 .integer("derp.server.region_id", 0, u16::MAX)
                 .filter(|region| *region != 0),
             region_code: reader.string("derp.server.region_code").unwrap_or_default(),
             region_name: reader.string("derp.server.region_name").unwrap_or_default(),
-            private_key_path: read_key_path(reader, noise_key),
+            private_key_path: read_key_path(reader, around.noise_key),
             insecure_for_tests: read_insecure(reader, server_url),
+            check_addresses: reader.bool("derp.check_addresses").unwrap_or(true),
         }
     }
 }
@@ -114,24 +206,54 @@ fn parse_host(text: &str) -> Result<String, &'static str> {
     }
 }
 
-fn read_ip<T: std::str::FromStr>(reader: &mut Reader<'_>, key: &str, older: &str) -> Option<T> {
-    let parse = |text: &str| {
-        text.parse::<T>()
-            .map_err(|_| "must be an IP address of the key's family")
+/// Reads the IPv4 and the IPv6 address. With `is_exclusive`, an address of one family disables the
+/// other family, in which the name may lead to another host. headscale does not do that.
+fn read_addresses(reader: &mut Reader<'_>, is_exclusive: bool) -> [PublicAddress; 2] {
+    let both = [
+        read_ip::<Ipv4Addr>(reader, "cluster.derp.public_ipv4", "derp.server.ipv4"),
+        read_ip::<Ipv6Addr>(reader, "cluster.derp.public_ipv6", "derp.server.ipv6"),
+    ];
+    if both == [PublicAddress::Disabled; 2] {
+        reader.notice(
+            "derp.server.ipv4, derp.server.ipv6: ignored, because no client could reach the relay \
+             with none for both; remove one of them",
+        );
+        return [PublicAddress::Resolved; 2];
+    }
+    let disables = is_exclusive && both.iter().any(|it| it.literal().is_some());
+    both.map(
+        |address| match disables && address == PublicAddress::Resolved {
+            true => PublicAddress::Disabled,
+            false => address,
+        },
+    )
+}
+
+/// Reads `key`, else headscale's key `older`, with which headscale starts whatever its value is.
+fn read_ip<T>(reader: &mut Reader<'_>, key: &str, older: &str) -> PublicAddress
+where
+    T: std::str::FromStr + Into<IpAddr>,
+{
+    let parse = |text: &str| match text.parse::<T>() {
+        Ok(ip) => Ok(PublicAddress::Literal(ip.into())),
+        Err(_) if text.eq_ignore_ascii_case("none") => Ok(PublicAddress::Disabled),
+        Err(_) => Err("must be an IP address of the key's family, or none"),
     };
-    let example = reader.setting(older).and_then(|setting| {
-        EXAMPLE_ADDRESSES
-            .into_iter()
-            .find(|example| setting.text() == Some(example))
-    });
-    if let Some(address) = example {
+    let text = reader.string(older).filter(|text| !text.is_empty());
+    let fallback = text.and_then(|text| {
+        let problem = match parse(&text) {
+            _ if EXAMPLE_ADDRESSES.contains(&text.as_str()) => "an example",
+            Ok(address) => return Some(address),
+            Err(_) => "not an address of this family",
+        };
         reader.notice(format!(
-            "{older}: ignored, because {address} is an example; write the public address of this \
+            "{older}: ignored, because {text} is {problem}; write the public address of this \
              host, or remove the key"
         ));
-    }
-    let fallback = reader.parse(older, parse).filter(|_| example.is_none());
-    reader.parse(key, parse).or(fallback)
+        None
+    });
+    let address = reader.parse(key, parse).or(fallback);
+    address.unwrap_or(PublicAddress::Resolved)
 }
 
 fn read_certificate(reader: &mut Reader<'_>) -> RelayCertificate {
@@ -179,7 +301,10 @@ fn read_key_path(reader: &mut Reader<'_>, noise_key: Option<&Path>) -> Option<Pa
 fn check_switches(reader: &mut Reader<'_>) {
     let enabled = reader.bool("derp.server.enabled");
     if enabled == Some(false) {
-        reader.notice("derp.server.enabled: every replica runs a relay; false has no effect");
+        reader.notice(
+            "derp.server.enabled: every replica runs a relay; false has no effect: let a proxy in \
+             front of it forward upgrades on /derp, as it does on /ts2021",
+        );
     }
     let add = reader.bool("derp.server.automatically_add_embedded_derp_region");
     if add == Some(false) {

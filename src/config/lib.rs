@@ -31,6 +31,7 @@ mod listeners;
 mod migrate;
 mod oidc;
 mod policy;
+mod ports;
 mod probes;
 mod proxy_protocol;
 mod reader;
@@ -65,7 +66,7 @@ pub use self::bootstrap::BootstrapConfig;
 pub use self::client::{ApiSecret, ClientConfig, OutputForm};
 pub use self::cluster::ClusterConfig;
 pub use self::debug_access::DebugAccess;
-pub use self::derp::{DerpConfig, RelayCertificate};
+pub use self::derp::{DerpConfig, PublicAddress, RelayCertificate, RelayPortKind};
 pub use self::derp_sources::{DerpLocation, DerpSource, DerpSourcesConfig};
 pub use self::dns::parse_nameserver;
 pub use self::dns_provider::{BuiltinDnsConfig, DnsProviderConfig, Rfc2136Config};
@@ -78,6 +79,7 @@ pub use self::listeners::{Listeners, TlsFiles};
 pub use self::migrate::{Migration, MigrationError, migrate};
 pub use self::oidc::{ClientSecret, OidcConfig, PkceMethod, ProviderConfig};
 pub use self::policy::{PolicyConfig, PolicyMode};
+pub use self::ports::OpenPort;
 pub use self::probes::ProbeConfig;
 pub use self::proxy_protocol::ProxyProtocolConfig;
 use self::reader::Reader;
@@ -199,7 +201,14 @@ impl Config {
             .and_then(HeadscaleDatabase::path)
             .or(noise_key_import.as_deref());
         let cluster = ClusterConfig::read(&mut reader, headscale_file);
-        let derp = DerpConfig::read(&mut reader, &server_url, noise_key_import.as_deref());
+        let around = derp::Surroundings {
+            server_url: &server_url,
+            client_port: listeners.client,
+            has_tls: tls.is_some() || acme.is_some(),
+            cluster: &cluster,
+            noise_key: noise_key_import.as_deref(),
+        };
+        let derp = DerpConfig::read(&mut reader, &around);
         let derp_sources = DerpSourcesConfig::read(&mut reader, &server_url);
         let backup = BackupConfig::read(&mut reader);
         let oidc = OidcConfig::read(&mut reader);

@@ -5,6 +5,7 @@ mod dns_provider;
 mod headscale;
 mod migrate;
 mod oidc;
+mod relay;
 mod reload;
 
 use std::path::{Path, PathBuf};
@@ -90,12 +91,12 @@ fn defaults_are_those_of_headscale_and_of_the_design() {
     assert_eq!(config.tailnet.node_expiry, None);
     assert!(config.dns.magic_dns && config.dns.override_local_dns);
     assert!(config.features.taildrop && !config.features.logtail);
-    assert_eq!(config.cluster.peer_listen.to_string(), "[::]:7443");
-    assert_eq!(config.cluster.peer_advertise.to_string(), "host-1:7443");
+    assert_eq!(config.cluster.peer_listen.to_string(), "127.0.0.1:7443");
+    assert_eq!(config.cluster.peer_advertise.to_string(), "127.0.0.1:7443");
     assert_eq!(config.cluster.replica_name, "host-1");
     assert_eq!(
         (config.derp.public_port, config.derp.stun_port),
-        (8443, 3478)
+        (443, 3478)
     );
     assert_eq!(config.derp.certificate, RelayCertificate::SelfSigned);
     assert_eq!(config.client.timeout, Duration::from_secs(5));

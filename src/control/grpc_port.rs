@@ -75,7 +75,7 @@ async fn handshake(
     transport: Transport,
 ) -> io::Result<(impl AsyncRead + AsyncWrite + Unpin, bool)> {
     let config = match transport {
-        Transport::Plain => None,
+        Transport::Plain | Transport::PlainOr(_) => None,
         Transport::Tls(acceptor) => Some(Arc::clone(acceptor.config())),
         Transport::Acme { responder, .. } => Some(responder.tls_config()?),
     };

@@ -13,6 +13,7 @@ use axum::extract::Request;
 use hydrascale_acme::Responder;
 use hydrascale_budget::paced;
 use hydrascale_net::acceptor::{Acceptor, Connection, Rejection};
+use hydrascale_net::socket::Socket;
 use hyper::server::conn::http1;
 use hyper_util::rt::{TokioIo, TokioTimer};
 use tokio::io::{AsyncRead, AsyncWrite};
@@ -39,6 +40,8 @@ const TLS_HANDSHAKE: u8 = 0x16;
 pub enum Transport {
     /// TCP alone.
     Plain,
+    /// TCP alone; connections that start with TLS are given to the function.
+    PlainOr(Arc<dyn Fn(TcpStream, Connection) + Send + Sync>),
     /// TLS with a certificate from files.
     Tls(TlsAcceptor),
     /// TLS with the cluster's certificate, or TCP alone, by the first byte of a connection.
@@ -137,29 +140,40 @@ async fn serve_tcp(
     control: Control,
     tcp: TcpStream,
     transport: Transport,
-    connection: Connection,
+    mut connection: Connection,
     router: Router,
 ) {
+    let wait = match transport {
+        Transport::Plain => None,
+        Transport::Tls(_) => Some(HANDSHAKE_TIMEOUT),
+        Transport::PlainOr(_) | Transport::Acme { .. } => Some(HEAD_TIMEOUT),
+    };
+    let is_tls = match wait {
+        None => false,
+        Some(limit) => match first_byte(&control, &tcp, limit).await {
+            None => return,
+            Some(byte) => byte == TLS_HANDSHAKE,
+        },
+    };
+    if is_tls && let Transport::PlainOr(take) = &transport {
+        return take(tcp, connection);
+    }
+    let socket;
+    (socket, connection.socket) = Socket::new(tcp);
     match transport {
-        Transport::Plain => serve_connection(&control, tcp, connection, router).await,
-        Transport::Tls(tls) => {
-            if first_byte(&control, &tcp, HANDSHAKE_TIMEOUT)
-                .await
-                .is_some()
-            {
-                let handshake = Box::pin(async move { tls.accept(tcp).await.map(Some) });
-                serve_tls(&control, handshake, connection, router).await;
-            }
+        Transport::Plain | Transport::PlainOr(_) => {
+            serve_connection(&control, socket, connection, router).await;
         }
-        Transport::Acme { responder, plain } => {
-            match first_byte(&control, &tcp, HEAD_TIMEOUT).await {
-                None => {}
-                Some(TLS_HANDSHAKE) => {
-                    let handshake = Box::pin(responder.accept(tcp));
-                    serve_tls(&control, handshake, connection, router).await;
-                }
-                Some(_) => serve_connection(&control, tcp, connection, plain).await,
-            }
+        Transport::Tls(tls) => {
+            let handshake = Box::pin(async move { tls.accept(socket).await.map(Some) });
+            serve_tls(&control, handshake, connection, router).await;
+        }
+        Transport::Acme { responder, .. } if is_tls => {
+            let handshake = Box::pin(responder.accept(socket));
+            serve_tls(&control, handshake, connection, router).await;
+        }
+        Transport::Acme { plain, .. } => {
+            serve_connection(&control, socket, connection, plain).await;
         }
     }
 }
@@ -183,7 +197,7 @@ async fn first_byte(control: &Control, tcp: &TcpStream, limit: Duration) -> Opti
 /// Serves the stream that results from `handshake`, if there is one.
 async fn serve_tls(
     control: &Control,
-    handshake: impl Future<Output = io::Result<Option<TlsStream<TcpStream>>>>,
+    handshake: impl Future<Output = io::Result<Option<TlsStream<Socket>>>>,
     connection: Connection,
     router: Router,
 ) {

@@ -48,8 +48,6 @@ pub fn router(control: Control) -> Router {
         .route("/windows", get(pages::windows))
         .route("/windows/tailscale.reg", get(pages::windows_registry))
         .route("/favicon.ico", get(pages::favicon))
-        .route("/derp", get(pages::no_relay))
-        .route("/derp/{probe}", get(pages::no_relay))
         .route(issuer::DISCOVERY_PATH, get(issuer::discovery))
         .route(issuer::KEYS_PATH, get(issuer::keys))
         .layer(DefaultBodyLimit::max(BODY_BYTES_MAX))

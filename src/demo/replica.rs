@@ -175,7 +175,7 @@ impl Addresses {
             client: config.listeners.client,
             metrics: config.listeners.metrics?,
             peer: config.cluster.peer_listen,
-            relay: config.derp.listen,
+            relay: config.derp.listen?,
             stun: config.derp.stun_listen,
         })
     }

@@ -6,7 +6,8 @@
 //! connections (`clients`), or forwards them to the relay that the keys are connected to (`mesh`).
 //! Packets are encrypted between the nodes; the relay cannot read them.
 //!
-//! Every replica runs one relay, with its own key, certificate and DERP region. Other modules
+//! Every replica runs one relay, with its own key and DERP region, on the client port
+//! (`client_port`) and optionally on a separate port. Other modules
 //! implement the transport between relays, the DERP map and STUN ([`crate::stun`]).
 
 mod admission;
@@ -14,6 +15,7 @@ mod batch;
 mod bootstrap;
 mod client;
 mod client_io;
+mod client_port;
 mod clients;
 mod close_reason;
 mod connection;
@@ -53,6 +55,7 @@ pub use self::admission::{Admission, DenyReason, OpenAdmission, Verdict};
 pub use self::bootstrap::{BootstrapDns, NameSource, Names, ResolvedNames, StaticNames};
 pub use self::handle::{RelayHandle, RelayStats};
 pub use self::health::RelayHealth;
+pub(crate) use self::http::PROBE_HEADER;
 pub use self::key::{RelayKeyError, RelayPrivateKey};
 pub use self::listener::RelayListener;
 pub use self::mesh_receiver::MeshReceiver;
@@ -60,4 +63,5 @@ pub(crate) use self::metrics::CounterSet;
 pub use self::metrics::{RelayMetrics, Traffic};
 pub use self::relay::RelayConfig;
 pub use self::server::RelayServer;
+pub(crate) use self::tls::pin_of;
 pub use self::tls::{CertificateSource, RelayTls, TlsError};

@@ -9,6 +9,7 @@ mod message;
 mod metrics;
 mod server;
 
+pub(crate) use self::message::{parse_probe_response, probe_request};
 pub use self::metrics::StunMetrics;
 pub use self::server::{StunServer, StunSockets};
 

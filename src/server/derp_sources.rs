@@ -245,15 +245,15 @@ impl Followed {
         }
     }
 
-    /// Omits regions that describe headscale's relay at `server_url`. A replica answers their STUN
-    /// requests, so clients would choose a home region without a relay.
+    /// Omits regions that describe headscale's relay at a `server_url` without TLS. A replica answers
+    /// their STUN requests, so clients would choose a home whose certificate they cannot verify.
     fn omit_client_port(&self, regions: &mut SourceRegions, server_url: &ServerUrl) {
         let is_client_port = |relay: &DerpNode| {
             let port = match relay.derp_port {
                 0 => DEFAULT_DERP_PORT,
                 port => port,
             };
-            !relay.stun_only
+            !(server_url.is_https() || relay.stun_only || relay.insecure_for_tests)
                 && port == server_url.port()
                 && relay.host_name.eq_ignore_ascii_case(server_url.host())
         };
@@ -263,7 +263,7 @@ impl Followed {
                 tracing::warn!(
                     source = self.source.name,
                     region = id.0,
-                    "DERP region ignored: server_url has no relay; remove the region from its source"
+                    "DERP region ignored: server_url has no certificate; remove the region from its source"
                 );
             }
         }

@@ -18,7 +18,7 @@ use super::local_socket;
 pub(super) struct Listeners {
     pub(super) clients: ClientListeners,
     pub(super) metrics: Option<TcpListener>,
-    pub(super) relay: RelayListener,
+    pub(super) relay: Option<RelayListener>,
     pub(super) stun: StunSockets,
 }
 
@@ -43,9 +43,9 @@ impl Listeners {
         };
         let port = ClientPort::bind(listeners.client)
             .map_err(|source| cannot_listen("clients", listeners.client, source))?;
-        let relay_addr = config.derp.listen;
-        let relay = RelayListener::bind(relay_addr)
-            .map_err(|source| cannot_listen("the relay", relay_addr, source))?;
+        let bind =
+            |addr| RelayListener::bind(addr).map_err(|it| cannot_listen("the relay", addr, it));
+        let relay = config.derp.listen.map(bind).transpose()?;
         let stun_addr = config.derp.stun_listen;
         let stun = StunSockets::bind(stun_addr)
             .map_err(|source| cannot_listen("STUN", stun_addr, source))?;

@@ -5,13 +5,12 @@ use std::net::IpAddr;
 
 use hydrascale_config::{Config, Notice, ServerUrl};
 
-use super::relay::public_host;
-
 /// Returns notices about hosts and ports that clients may not reach.
 pub(crate) fn check_reachability(config: &Config) -> Vec<Notice> {
     let texts = notices(&config.server_url, config.replicas_serve_server_url());
-    let is_default = config.derp.public_host.is_none();
-    let relay = relay_notice(&public_host(config)).filter(|_| is_default);
+    let host = &config.derp.public_host;
+    let is_default = config.derp.listen.is_some() && *host == config.cluster.peer_advertise.host;
+    let relay = relay_notice(host).filter(|_| is_default);
     texts.into_iter().chain(relay).map(Notice).collect()
 }
 

@@ -9,23 +9,27 @@ use std::time::Duration;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use hydrascale_cluster::{AppliedChange, Cluster};
-use hydrascale_config::{Config, DerpConfig, RelayCertificate};
+use hydrascale_config::{Config, RelayCertificate, RelayPortKind};
+use hydrascale_control::Transport;
 use hydrascale_core::state::State;
 use hydrascale_core::types::{NodeKey, Timestamp};
 use hydrascale_net::acceptor::Acceptor;
 use hydrascale_net::certificate::CertificateFiles;
 use hydrascale_net::clock::now;
 use hydrascale_proto::state::v1 as pb;
+use hydrascale_raft::Keyring;
+use hydrascale_relay::check;
 use hydrascale_relay::derp::{
     Admission, BootstrapDns, CertificateSource, DenyReason, OpenAdmission, RelayConfig,
     RelayHandle, RelayListener, RelayPrivateKey, RelayServer, RelayTls, Verdict,
 };
 use tokio::sync::broadcast::error::RecvError;
+use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, MissedTickBehavior, interval, timeout};
 
 use super::error::ServeError;
-use super::noise_key;
+use super::{noise_key, sealing};
 
 /// Time limit for reading the latest state from the leader, because the node may have registered
 /// with another replica just before. A client waits 10 s for its whole handshake.
@@ -44,13 +48,17 @@ const CLOSE_DURATION: Duration = Duration::from_secs(5);
 /// Interval at which a relay checks if its replica is drained.
 const DRAIN_CHECK_INTERVAL: Duration = Duration::from_millis(500);
 
-/// Starts the relay on `listener`.
+/// Interval at which the Noise key is compared with the one of the shared certificate: an import
+/// can replace it.
+const KEY_CHECK_INTERVAL: Duration = Duration::from_millis(500);
+
+/// Starts the relay, which also serves `listener` if it has a separate port.
 ///
 /// # Errors
 /// The relay's key or certificate cannot be used.
 pub(super) fn start(
     config: &Config,
-    (listener, acceptor): (RelayListener, Acceptor),
+    (listener, acceptor): (Option<RelayListener>, Acceptor),
     cluster: &Cluster,
     bootstrap: Arc<dyn BootstrapDns>,
 ) -> Result<RelayServer, ServeError> {
@@ -64,13 +72,15 @@ pub(super) fn start(
     } else {
         Arc::new(OpenAdmission)
     };
+    let addr = derp.listen.unwrap_or(config.listeners.client);
     let config = RelayConfig {
         acceptor,
+        replica: cluster.replica_id(),
         ..RelayConfig::new(key, tls, admission, bootstrap)
     };
     RelayServer::start(listener, config).map_err(|source| ServeError::Listen {
         what: "the relay",
-        addr: derp.listen,
+        addr,
         source,
     })
 }
@@ -104,24 +114,9 @@ fn certificate_source(config: &Config) -> CertificateSource {
         }
         RelayCertificate::SelfSigned => CertificateSource::SelfSigned {
             path: config.cluster.data_dir.join("derp_certificate.pem"),
-            names: vec![public_host(config)],
+            names: vec![config.derp.public_host.clone()],
         },
     }
-}
-
-/// Returns the host that clients connect to: the configured name, else a public address, else the
-/// host for replica connections. For a standalone replica it is the host of `server_url`, as in
-/// headscale: the hostname of a container is random, and no client can resolve it.
-pub(super) fn public_host(config: &Config) -> String {
-    let derp = &config.derp;
-    derp.public_host
-        .clone()
-        .or_else(|| derp.public_ipv4.map(|ip| ip.to_string()))
-        .or_else(|| derp.public_ipv6.map(|ip| ip.to_string()))
-        .unwrap_or_else(|| match config.cluster.standalone {
-            true => config.server_url.host().to_owned(),
-            false => config.cluster.peer_advertise.host.clone(),
-        })
 }
 
 /// Returns the relay's entry in the replica's announcement to the cluster.
@@ -131,32 +126,85 @@ pub(super) fn announcement(config: &Config, relay: &RelayHandle) -> pb::Relay {
         wanted_region_id: derp.region_id.map_or(0, u32::from),
         region_code: derp.region_code.clone(),
         region_name: derp.region_name.clone(),
-        hostname: public_host(config),
-        ipv4: literal(derp, IpAddr::is_ipv4),
-        ipv6: literal(derp, IpAddr::is_ipv6),
+        hostname: derp.public_host.clone(),
+        ipv4: derp.public_ipv4.to_string(),
+        ipv6: derp.public_ipv6.to_string(),
         derp_port: u32::from(derp.public_port),
         stun_port: i32::from(derp.stun_port),
-        cert_name: relay.cert_name().borrow().clone().unwrap_or_default(),
+        cert_name: cert_name(config, relay)
+            .borrow()
+            .clone()
+            .unwrap_or_default(),
         insecure_for_tests: derp.insecure_for_tests,
         can_port_80: false,
         public_key: relay.public_key().to_vec().into(),
     }
 }
 
-/// Returns the literal address of one family. If only the other family is configured, this one is
-/// disabled with "none": a DNS name may resolve to another host.
-fn literal(derp: &DerpConfig, of_family: fn(&IpAddr) -> bool) -> String {
-    let given = [
-        derp.public_ipv4.map(IpAddr::V4),
-        derp.public_ipv6.map(IpAddr::V6),
-    ];
-    let mut given = given.into_iter().flatten().peekable();
-    if given.peek().is_none() {
-        return String::new();
+/// Returns the value of `DERPNode.CertName` and its later changes.
+pub(super) fn cert_name(config: &Config, relay: &RelayHandle) -> watch::Receiver<Option<String>> {
+    if config.derp.port_kind != RelayPortKind::ClientTls {
+        return relay.cert_name();
     }
-    given
-        .find(of_family)
-        .map_or_else(|| "none".to_owned(), |ip| ip.to_string())
+    let name = Some(config.server_url.host()).filter(|host| *host != config.derp.public_host);
+    watch::channel(name.map(str::to_owned)).1
+}
+
+/// Returns the transport of the client port. Clients use TLS with a relay even if `server_url` does
+/// not, so such a port passes their connections to the relay.
+pub(super) fn share_port(config: &Config, relay: RelayHandle, transport: Transport) -> Transport {
+    if config.derp.port_kind != RelayPortKind::ClientPlain {
+        return transport;
+    }
+    Transport::PlainOr(Arc::new(move |tcp, from| relay.take_tls(tcp, from)))
+}
+
+/// Makes the relay of a plain client port present the certificate that all replicas derive from the
+/// Noise key. Call it before the relay is announced, so that a restart does not change the DERP map.
+pub(super) fn spawn_shared_certificate(
+    config: &Config,
+    (cluster, keyring): (Cluster, Keyring),
+    relay: RelayHandle,
+    tasks: &mut JoinSet<()>,
+) {
+    if config.derp.port_kind != RelayPortKind::ClientPlain {
+        return;
+    }
+    let (noise_key, host) = (
+        sealing::noise_key_source(keyring),
+        config.derp.public_host.clone(),
+    );
+    let mut known = None;
+    let mut present = move || {
+        if let Ok(key) = noise_key(&cluster.state())
+            && known.replace(key.clone()).as_ref() != Some(&key)
+            && let Err(error) = relay.present_shared(key.expose_bytes(), &host)
+        {
+            tracing::error!(%error, "cannot create the shared relay certificate");
+        }
+    };
+    present();
+    tasks.spawn(async move {
+        loop {
+            tokio::time::sleep(KEY_CHECK_INTERVAL).await;
+            present();
+        }
+    });
+}
+
+/// Starts the task that checks the addresses that replicas announce, for `cluster status`.
+pub(super) fn spawn_check(config: &Config, cluster: Cluster, tasks: &mut JoinSet<()>) {
+    let (url, should_probe) = (config.server_url.clone(), config.derp.check_addresses);
+    tasks.spawn(async move {
+        let publish = |warnings| cluster.relay_warnings().set(warnings);
+        check::run(
+            || cluster.state(),
+            (url.host(), url.port()),
+            should_probe,
+            publish,
+        )
+        .await;
+    });
 }
 
 /// Admission of the nodes of the tailnet.
@@ -310,24 +358,6 @@ mod tests {
     use hydrascale_api::testing::TestTailnet;
     use hydrascale_config::Environment;
     use hydrascale_relay::derp::testing::TestRelay;
-
-    #[test]
-    fn clients_find_the_relay_of_a_container_although_its_hostname_is_random() {
-        let host = |cluster: &str| {
-            let text = format!(
-                "server_url: https://hs.example.org\nprefixes: {{v4: 100.64.0.0/10}}\n\
-                 dns: {{magic_dns: false, override_local_dns: false}}\n{cluster}"
-            );
-            let environment = Environment::new([], Some("3f2a1b9c0d7e".to_owned()));
-            let config = Config::from_text(&environment, "config.yaml".as_ref(), &text);
-            public_host(&config.unwrap())
-        };
-        assert_eq!(host(""), "hs.example.org");
-        let example = "derp: {server: {enabled: false, ipv4: 1.2.3.4, ipv6: '2001:db8::1'}}";
-        assert_eq!(host(example), "hs.example.org");
-        let replica = "cluster: {data_dir: data, peer_advertise_addr: 'r1.example.org:7443'}";
-        assert_eq!(host(replica), "r1.example.org");
-    }
 
     #[test]
     fn a_copy_of_the_noise_key_is_reported_and_does_not_stop_the_replica() {

@@ -119,8 +119,10 @@ impl RunningReplica {
         let acceptors = Acceptors::new(&mut reloader, capacity::connection_limits());
         let relay_listener = (listeners.relay, acceptors.relay.clone());
         let relay = relay::start(config, relay_listener, &cluster, names.clone())?;
-        let stun = StunServer::start(listeners.stun, &relay.handle().health());
-        let keyring = replica.keyring().clone();
+        let (handle, keyring) = (relay.handle(), replica.keyring().clone());
+        let stun = StunServer::start(listeners.stun, &handle.health(), handle.identity());
+        let secrets = (cluster.clone(), keyring.clone());
+        relay::spawn_shared_certificate(config, secrets, handle, &mut tasks);
         let keys = keyring.keys();
         let acme = Acme::spawn(config, &cluster, &keyring, relay.handle(), &mut tasks);
         let announcement_refused =
@@ -133,7 +135,7 @@ impl RunningReplica {
         let clients = serve_clients(
             &mut reloader,
             (listeners.clients, &acceptors),
-            (tls, &acme),
+            (tls, &acme, relay.handle()),
             &cluster,
             sources,
             &mut tasks,
@@ -272,7 +274,7 @@ struct ClientServices {
 fn serve_clients(
     reloader: &mut Reloader,
     (listeners, acceptors): (ClientListeners, &Acceptors),
-    (tls, acme): (Option<TlsAcceptor>, &Acme),
+    (tls, acme, relay): (Option<TlsAcceptor>, &Acme, RelayHandle),
     cluster: &Cluster,
     (names, keyring): (Arc<ResolvedNames>, Keyring),
     tasks: &mut JoinSet<()>,
@@ -313,6 +315,7 @@ fn serve_clients(
     let router = sso
         .extend(hydrascale_control::router(control.clone()))
         .merge(remote.clone())
+        .merge(relay.routes())
         .merge(console(reloader, &sso));
     let scim_metrics = ScimMetrics::default();
     let providers = reloader.select(|config| scim::Providers::new(&config.oidc));
@@ -341,7 +344,7 @@ fn serve_clients(
     tasks.spawn(hydrascale_control::serve(
         control.clone(),
         (client_port, acceptors.client.clone()),
-        transport,
+        relay::share_port(config, relay, transport),
         router,
     ));
     let local = hydrascale_control::router(control.clone())
@@ -470,8 +473,8 @@ fn spawn_cluster_tasks(
             ..up.clone()
         },
     });
-    let announcement_refused =
-        spawn_announcer(cluster.clone(), announcement, relay.cert_name(), tasks);
+    let cert_name = relay::cert_name(config, relay);
+    let announcement_refused = spawn_announcer(cluster.clone(), announcement, cert_name, tasks);
     spawn_presence(cluster.clone(), config.cluster.timing_multiplier, tasks);
     spawn_route_approval(cluster.clone(), tasks);
     let retention = reloader.select(|config| config.tailnet.clone());
@@ -480,6 +483,7 @@ fn spawn_cluster_tasks(
     let dns = reloader.select(|config| config.dns.clone());
     reserved_labels::spawn(dns, cluster.clone(), tasks);
     spawn_membership_task(cluster.clone(), tasks);
+    relay::spawn_check(config, cluster.clone(), tasks);
     relay::spawn_drainer(cluster.clone(), relay.clone(), tasks);
     // A relay that admits every client has no connections to close.
     if config.derp.verify_clients {

@@ -102,5 +102,5 @@ fn start(certificate: &Path) -> Result<RelayServer> {
     let names = Arc::new(StaticNames::default());
     let config = RelayConfig::new(key, tls, Arc::new(OpenAdmission), names);
     let listener = RelayListener::bind(([127, 0, 0, 1], 0).into())?;
-    Ok(RelayServer::start(listener, config)?)
+    Ok(RelayServer::start(Some(listener), config)?)
 }

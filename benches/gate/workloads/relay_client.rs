@@ -4,7 +4,7 @@ use std::io::{self, Read, Write};
 use std::path::Path;
 use std::sync::Arc;
 
-use anyhow::{Result, ensure};
+use anyhow::{Context as _, Result, ensure};
 use crypto_box::aead::Aead;
 use crypto_box::{SalsaBox, SecretKey};
 use hydrascale_relay::derp::RelayServer;
@@ -97,7 +97,7 @@ async fn dial(relay: &RelayServer, certificate: &Path) -> Result<TlsStream<TcpSt
     let config = ClientConfig::builder()
         .with_root_certificates(roots)
         .with_no_client_auth();
-    let address = relay.local_addr();
+    let address = relay.local_addr().context("the relay has no port")?;
     let tcp = TcpStream::connect(address).await?;
     tcp.set_nodelay(true)?;
     let connector = TlsConnector::from(Arc::new(config));

@@ -84,17 +84,6 @@ fn derp_maps_are_read_and_updated_only_if_configured() {
 }
 
 #[test]
-fn clients_are_not_sent_to_the_relay_addresses_of_headscales_example() {
-    let relay = "derp: {server: {ipv4: 198.51.100.1, ipv6: '2001:db8::1'}}";
-    let config = check(&format!("{MINIMAL}{relay}")).unwrap();
-    assert_eq!(
-        (config.derp.public_ipv4, config.derp.public_ipv6),
-        (None, None)
-    );
-    assert!(notices(&config).contains("198.51.100.1 is an example"));
-}
-
-#[test]
 fn a_cluster_that_is_configured_by_variables_is_not_taken_for_a_single_server() {
     assert!(check(MINIMAL).unwrap().cluster.standalone);
     let address = [("HYDRASCALE_CLUSTER_PEER_ADVERTISE_ADDR", "r1.example:7443")];

@@ -44,12 +44,6 @@ pub(super) async fn favicon() -> impl IntoResponse {
     )
 }
 
-/// Answers the paths of headscale's embedded relay.
-pub(super) async fn no_relay() -> Response {
-    let reason = "the relay has its own port: see cluster.derp.listen_addr";
-    text(StatusCode::NOT_FOUND, reason)
-}
-
 /// Serves the page that a client opens for an interactive login: the command for an administrator.
 pub(super) async fn register(Path(auth_id): Path<String>) -> Page {
     let Ok(auth_id) = auth_id.parse::<AuthId>() else {

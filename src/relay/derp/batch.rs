@@ -8,7 +8,7 @@ use smallvec::SmallVec;
 
 use super::close_reason::CloseReason;
 use super::frame::{
-    KEEP_ALIVE, PING_DATA_BYTES, PacketKind, PeerGone, Pong, RecvPacket, Restarting,
+    KEEP_ALIVE, PING, PING_DATA_BYTES, PacketKind, PeerGone, Pong, RecvPacket, Restarting,
 };
 use super::limits::{FRAMES_PER_TURN, SLICES_PER_WRITE};
 use super::metrics::{DropReason, RelayMetrics};
@@ -60,6 +60,11 @@ impl Batch {
     pub(crate) fn push_pong(&mut self, data: [u8; PING_DATA_BYTES]) {
         self.counts.pongs += 1;
         self.frames.push(Pong(data).encode());
+    }
+
+    /// Adds a ping.
+    pub(crate) fn push_ping(&mut self) {
+        self.frames.push(Bytes::from_static(PING));
     }
 
     /// Adds a keep-alive.

@@ -20,6 +20,8 @@ pub(crate) struct Client {
     pub(crate) key: NodeKey,
     /// Time of admission.
     pub(crate) since: Instant,
+    /// True if the client has announced that it answers pings.
+    pub(crate) can_ack_pings: bool,
     /// Frames waiting to be written to the client.
     pub(crate) queue: SendQueue,
     /// True if this connection receives the packets for its key. Of several connections of a key,
@@ -38,6 +40,7 @@ impl Client {
             id,
             key,
             since: now,
+            can_ack_pings: false,
             queue: SendQueue::new(),
             active: AtomicBool::new(false),
             duplicate: AtomicBool::new(false),

@@ -14,6 +14,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use bytes::Bytes;
 use hydrascale_core::types::NodeKey;
 use parking_lot::Mutex;
+use tokio::time::Instant;
 
 use super::client::Client;
 use super::close_reason::CloseReason;
@@ -67,6 +68,7 @@ impl Clients {
             // the kernel closes it.
             superseded.queue.push_keep_alive();
         }
+        peer.ping();
         peer.connections.push(Arc::clone(client));
         let evicted = (before >= CONNECTIONS_PER_KEY_MAX).then(|| peer.connections.remove(0));
         peer.update_flags();
@@ -128,6 +130,14 @@ impl Clients {
         }
         drop(shard);
         self.send_peer_gone(key, watchers);
+    }
+
+    /// Checks that the connections of a key still work, because the key has appeared at another
+    /// relay. A load balancer keeps acknowledging the bytes for a client that has changed networks.
+    pub(crate) fn ping(&self, key: &NodeKey) {
+        if let Some(peer) = self.shard(key).lock().get(key) {
+            peer.ping();
+        }
     }
 
     /// Returns `None` if the key is not connected, else true if this relay is its home relay.
@@ -279,6 +289,12 @@ impl Clients {
 }
 
 impl Peer {
+    fn ping(&self) {
+        for client in self.connections.iter().filter(|it| it.can_ack_pings) {
+            client.queue.push_ping(Instant::now());
+        }
+    }
+
     fn update_flags(&self) {
         let duplicate = self.connections.len() > 1;
         let active = self.connections.last().map(|client| client.id);

@@ -20,6 +20,8 @@ pub(crate) enum CloseReason {
     Removed,
     /// The relay is shutting down.
     ShuttingDown,
+    /// The client did not answer a ping.
+    Silent,
     /// The client did not read for too long, so that writing stalled.
     WriteStalled,
 }
@@ -35,6 +37,7 @@ impl CloseReason {
             Self::PeerClosed => "peer_closed",
             Self::Removed => "removed",
             Self::ShuttingDown => "shutting_down",
+            Self::Silent => "silent",
             Self::WriteStalled => "write_stalled",
         }
     }
@@ -54,6 +57,7 @@ impl CloseReason {
             | Self::Frame(_)
             | Self::PeerClosed
             | Self::Removed
+            | Self::Silent
             | Self::ShuttingDown => DropReason::GoneDisconnected,
         }
     }

@@ -28,7 +28,7 @@ use super::limits::{
 };
 use super::metrics::DropReason;
 use super::relay::Relay;
-use super::websocket;
+use super::{listener, websocket};
 
 /// Free space for a read: a `ClientInfo` frame of usual size.
 const READ_BYTES: usize = 1024;
@@ -59,19 +59,62 @@ pub(crate) async fn serve(relay: Arc<Relay>, mut stream: TcpStream, connection: 
         relay.metrics.connections_refused.inc();
         return;
     };
+    serve_tls(relay, stream, connection).await;
+}
+
+/// Like [`serve`], for a connection whose client is known.
+pub(crate) async fn serve_tls(relay: Arc<Relay>, stream: TcpStream, connection: Connection) {
     let id = relay.next_connection_id();
+    // Boxed, so that a connection that is refused before does not cost this memory.
+    let connecting = Box::pin(connect(&relay, id, stream, &connection));
+    supervise(&relay, id, &connection, connecting).await;
+}
+
+/// Like [`serve`], for a connection that the client port has upgraded. `io` is the DERP stream.
+pub(crate) async fn serve_upgraded<S>(relay: &Arc<Relay>, mut io: S, connection: Connection)
+where
+    S: AsyncRead + AsyncWrite + Send + Unpin + 'static,
+{
+    let (id, progress) = (relay.next_connection_id(), WriteProgress::default());
+    let upgraded = UpgradedConnection {
+        relay,
+        id,
+        connection: &connection,
+        progress: progress.clone(),
+    };
+    let wrap = |tcp| {
+        let counted = Intercepted::new(listener::adopt(tcp, &relay.forwarding)?, progress);
+        let mut buffered = Intercepted::new(counted, ReadBuffer::default());
+        buffered.interceptor().enable();
+        Ok(buffered)
+    };
+    let socket = &connection.socket;
+    let connecting = Box::pin(async move {
+        let admitted = upgraded.handshake(&mut io, BytesMut::new()).await?;
+        socket.wrap(wrap).map_err(ConnectError::HandshakeIo)?;
+        admitted.spawn(io);
+        Ok(())
+    });
+    supervise(relay, id, &connection, connecting).await;
+}
+
+/// Runs the steps up to the admission unless the connection is evicted, and reports their failure.
+async fn supervise(
+    relay: &Relay,
+    id: ConnectionId,
+    connection: &Connection,
+    connecting: impl Future<Output = Result<(), ConnectError>>,
+) {
     let span = tracing::debug_span!(
         "derp_client",
         connection = id.0,
         remote.addr = %connection.remote,
         node.key = Empty,
     );
-    // Boxed, so that a connection that is refused above does not cost this memory.
-    let connecting = Box::pin(connect(&relay, id, stream, &connection));
     let connected = connection.permit.run(connecting).instrument(span.clone());
     if let Some(Err(error)) = connected.await {
         let _entered = span.enter();
-        report_failure(&relay, &connection, &error);
+        report_failure(relay, connection, &error);
     }
 }
 
@@ -246,7 +289,10 @@ fn register(
     id: ConnectionId,
     authenticated: &AuthenticatedClient,
 ) -> Registered {
-    let client = Arc::new(Client::new(id, authenticated.key(), Instant::now()));
+    let client = Arc::new(Client {
+        can_ack_pings: authenticated.info().can_ack_pings,
+        ..Client::new(id, authenticated.key(), Instant::now())
+    });
     relay.clients.insert(&client);
     let registered = Registered {
         relay: Arc::clone(relay),

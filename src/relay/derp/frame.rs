@@ -13,8 +13,8 @@
 //! | 0x06 | `KeepAlive` | out | empty |
 //! | 0x07 | `NotePreferred` | in | 1 = this relay is the client's home, 0 = it is not |
 //! | 0x08 | `PeerGone` | out | key (32), reason (1) |
-//! | 0x12 | `Ping` | in | 8 bytes to echo; longer payloads are allowed |
-//! | 0x13 | `Pong` | out | the 8 bytes |
+//! | 0x12 | `Ping` | both | 8 bytes to echo; longer payloads are allowed |
+//! | 0x13 | `Pong` | both | the 8 bytes |
 //! | 0x15 | `Restarting` | out | reconnect in, try for (u32 ms each, big endian) |
 //!
 //! The receiver skips frames of unknown types by their length. Pure code without IO.
@@ -40,7 +40,7 @@ pub(crate) use self::header::{HEADER_BYTES, Header};
 pub(crate) use self::keep_alive::KEEP_ALIVE;
 pub(crate) use self::packet::{PacketKind, RecvPacket, SendPacket};
 pub(crate) use self::peer_gone::{PeerGone, PeerGoneReason};
-pub(crate) use self::ping::{PING_DATA_BYTES, Pong};
+pub(crate) use self::ping::{PING, PING_DATA_BYTES, Pong};
 pub(crate) use self::restarting::Restarting;
 pub(crate) use self::server_info::server_info;
 pub(crate) use self::server_key::server_key;

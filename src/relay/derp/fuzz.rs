@@ -13,6 +13,7 @@ use super::{RelayMetrics, RelayPrivateKey, StaticNames};
 /// Passes the input as HTTP requests, as the first frame, and as later frames.
 pub fn connection(input: &[u8]) {
     let context = RouteContext {
+        identity: crate::Identity::default(),
         public_key_hex: "00",
         bootstrap: &StaticNames::default(),
         metrics: &RelayMetrics::default(),

@@ -4,18 +4,23 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
+use axum::Router;
 use bytes::Bytes;
 use futures::Stream;
 use hydrascale_core::types::{NodeKey, ReplicaId};
+use hydrascale_net::acceptor::Connection;
 use hydrascale_net::certificate::IssuedCertificate;
+use tokio::net::TcpStream;
 use tokio::sync::{Notify, watch};
 
 use super::close_reason::CloseReason;
 use super::health::RelayHealth;
 use super::mesh_receiver::MeshReceiver;
-use super::mesh_sender;
 use super::metrics::RelayMetrics;
 use super::relay::Relay;
+use super::tls::TlsError;
+use super::{client_port, mesh_sender};
+use crate::Identity;
 
 /// Handle of a relay. Cheap to clone; does not keep the relay running.
 #[derive(Clone)]
@@ -46,6 +51,22 @@ impl RelayHandle {
     /// Returns the relay's public key.
     pub fn public_key(&self) -> [u8; 32] {
         self.0.key.public()
+    }
+
+    /// Returns the identity with which the relay and its STUN server answer probes.
+    pub fn identity(&self) -> Identity {
+        self.0.identity
+    }
+
+    /// Returns the relay's routes for the client port. Their requests must have the extension
+    /// [`Connection`], with its socket.
+    pub fn routes(&self) -> Router {
+        client_port::routes(Arc::clone(&self.0))
+    }
+
+    /// Takes over a connection of a plain client port that starts with TLS.
+    pub fn take_tls(&self, stream: TcpStream, connection: Connection) {
+        client_port::take_tls(&self.0, stream, connection);
     }
 
     /// Closes all connections of the nodes that `is_selected` selects, and makes the relay check
@@ -116,6 +137,17 @@ impl RelayHandle {
     pub fn present(&self, issued: Option<IssuedCertificate>) {
         self.0.tls.present(issued);
         self.0.publish_cert_name();
+    }
+
+    /// Presents the self-signed certificate for `host` that every replica derives from `secret`, so
+    /// that its pin holds whichever replica a load balancer chooses.
+    ///
+    /// # Errors
+    /// The certificate cannot be generated; the previous one stays.
+    pub fn present_shared(&self, secret: &[u8], host: &str) -> Result<(), TlsError> {
+        self.0.tls.present_shared(secret, host)?;
+        self.0.publish_cert_name();
+        Ok(())
     }
 
     /// Returns the value of `DERPNode.CertName` and its later changes, for the DERP map.

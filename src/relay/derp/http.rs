@@ -1,4 +1,4 @@
-//! HTTP/1.1 server of the relay, for the DERP upgrade and a few plain routes.
+//! HTTP/1.1 server of the relay's separate port, for the DERP upgrade and a few plain routes.
 //!
 //! It uses its own parser instead of hyper: the bytes after an upgrade request belong to DERP and
 //! must not get lost, the few routes have no bodies, and a fast start is an upgrade without any
@@ -16,10 +16,9 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::time::timeout;
 
 pub(crate) use self::head::HeadError;
-use self::head::RequestHead;
+pub(crate) use self::head::{PROBE_HEADER, RequestHead};
 use self::response::Response;
-pub(crate) use self::routes::RouteContext;
-use self::routes::Routed;
+pub(crate) use self::routes::{RouteContext, Routed, route};
 use super::limits::{
     HTTP_HEAD_BYTES_MAX, HTTP_HEAD_TIMEOUT, HTTP_IDLE_TIMEOUT, HTTP_REQUESTS_MAX,
     HTTP_WRITE_TIMEOUT,
@@ -77,7 +76,7 @@ where
             Err(error) => return Err(error),
         };
         context.metrics.http_requests.inc();
-        let (response, keep_alive) = match routes::route(&head, context) {
+        let (response, keep_alive) = match route(&head, context) {
             Routed::Upgrade(response) => {
                 respond(io, &response, true).await?;
                 return Ok(Outcome::Upgraded(buf));
@@ -90,6 +89,10 @@ where
                 context.metrics.websocket_accepts.inc();
                 respond(io, &response, true).await?;
                 return Ok(Outcome::WebSocket(buf));
+            }
+            Routed::Probe(response) => {
+                respond(io, &response, true).await?;
+                break;
             }
             Routed::Answer(response) if head.keep_alive => (response, true),
             Routed::Answer(response) => (response.closing(), false),
@@ -188,6 +191,7 @@ mod tests {
         let names = StaticNames::default();
         let context = RouteContext {
             public_key_hex: "5e5e",
+            identity: crate::Identity::default(),
             bootstrap: &names,
             metrics: &metrics,
         };

@@ -93,6 +93,9 @@ pub(crate) const NOT_HERE_BURST: u32 = 3;
 /// Interval between `PeerGone` frames after [`NOT_HERE_BURST`].
 pub(crate) const NOT_HERE_INTERVAL: Duration = Duration::from_secs(1);
 
+/// Time in which a client must send something after a ping; clients allow 3 s for their own pings.
+pub(crate) const PING_TIMEOUT: Duration = Duration::from_secs(5);
+
 /// Time without write progress after which a connection is closed (derper).
 pub(crate) const WRITE_STALL_TIMEOUT: Duration = Duration::from_secs(2);
 

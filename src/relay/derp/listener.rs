@@ -45,13 +45,18 @@ impl RelayListener {
     /// its socket. Cancel-safe.
     pub async fn accept(&self, poller: &Handle) -> io::Result<(TcpStream, SocketAddr)> {
         let (stream, remote) = self.0.accept().await?;
-        if let Err(error) = tune(&stream) {
-            tracing::debug!(%error, "cannot set socket options");
-        }
         let remote = SocketAddr::new(remote.ip().to_canonical(), remote.port());
-        let _entered = poller.enter();
-        Ok((TcpStream::from_std(stream.into_std()?)?, remote))
+        Ok((adopt(stream, poller)?, remote))
     }
+}
+
+/// Sets the socket options of a relay connection, and makes the threads of `poller` wait for it.
+pub(super) fn adopt(stream: TcpStream, poller: &Handle) -> io::Result<TcpStream> {
+    if let Err(error) = tune(&stream) {
+        tracing::debug!(%error, "cannot set socket options");
+    }
+    let _entered = poller.enter();
+    TcpStream::from_std(stream.into_std()?)
 }
 
 fn tune(stream: &TcpStream) -> io::Result<()> {

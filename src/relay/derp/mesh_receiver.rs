@@ -81,6 +81,7 @@ impl MeshReceiver {
         if !presence.here {
             return self.remove(&key);
         }
+        self.clients.ping(&key);
         let remote_clients = &self.clients.mesh.remote_clients;
         let has_capacity = self.keys < MESH_CLIENTS_MAX;
         match remote_clients.record(&key, self.stream, presence.home, has_capacity) {

@@ -2,9 +2,10 @@
 //!
 //! Two bounded packet queues, for disco and data, drop their oldest packets when full, so that a
 //! slow client gets fresh packets and never delays a sender. The queue also contains the few small
-//! frames that the relay itself sends: a pong, a keep-alive, `PeerGone` frames.
+//! frames that the relay itself sends: a ping, a pong, a keep-alive, `PeerGone` frames.
 
 use std::collections::VecDeque;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use parking_lot::Mutex;
 use tokio::sync::Notify;
@@ -14,8 +15,8 @@ use super::batch::Batch;
 use super::close_reason::CloseReason;
 use super::frame::{PING_DATA_BYTES, PacketKind, PeerGone, RecvPacket};
 use super::limits::{
-    DATA_QUEUE_BYTES_MAX, DISCO_QUEUE_BYTES_MAX, PEER_GONE_QUEUE_MAX, PINNED_SLABS_MAX,
-    QUEUE_PACKETS_MAX,
+    DATA_QUEUE_BYTES_MAX, DISCO_QUEUE_BYTES_MAX, PEER_GONE_QUEUE_MAX, PING_TIMEOUT,
+    PINNED_SLABS_MAX, QUEUE_PACKETS_MAX,
 };
 use super::metrics::{DropReason, RelayMetrics};
 
@@ -25,6 +26,8 @@ pub(crate) struct SendQueue {
     inner: Mutex<Inner>,
     wake: Notify,
     abort: Notify,
+    /// True if the client has sent nothing since the last ping.
+    awaits_answer: AtomicBool,
 }
 
 /// Packet to queue.
@@ -42,6 +45,9 @@ struct Inner {
     disco: PacketQueue,
     data: PacketQueue,
     pong: Option<[u8; PING_DATA_BYTES]>,
+    ping: bool,
+    /// Time at which the last ping must be answered.
+    answer_due: Option<Instant>,
     keep_alive: bool,
     gone: Vec<PeerGone>,
     closing: Option<CloseReason>,
@@ -54,6 +60,8 @@ impl SendQueue {
             disco: PacketQueue::new(DISCO_QUEUE_BYTES_MAX),
             data: PacketQueue::new(DATA_QUEUE_BYTES_MAX),
             pong: None,
+            ping: false,
+            answer_due: None,
             keep_alive: false,
             gone: Vec::new(),
             closing: None,
@@ -62,6 +70,7 @@ impl SendQueue {
             inner: Mutex::new(inner),
             wake: Notify::new(),
             abort: Notify::new(),
+            awaits_answer: AtomicBool::new(false),
         }
     }
 
@@ -87,6 +96,21 @@ impl SendQueue {
         self.add(|inner| {
             inner.pong.get_or_insert(data);
         });
+    }
+
+    /// Queues a ping, unless one is unanswered. Without [`Self::note_answer`], the connection ends
+    /// with the first frame for it after [`PING_TIMEOUT`].
+    pub(crate) fn push_ping(&self, now: Instant) {
+        self.add(|inner| {
+            if !self.awaits_answer.swap(true, Ordering::Relaxed) {
+                (inner.ping, inner.answer_due) = (true, Some(now + PING_TIMEOUT));
+            }
+        });
+    }
+
+    /// Records that the client has sent something.
+    pub(crate) fn note_answer(&self) {
+        self.awaits_answer.store(false, Ordering::Relaxed);
     }
 
     /// Queues a keep-alive immediately, independent of the writer's timer.
@@ -146,13 +170,20 @@ impl SendQueue {
         self.inner.lock().closing.is_some()
     }
 
-    /// Moves all queued frames into `batch`, in the order in which they are sent: pong, disco,
+    /// Moves all queued frames into `batch`, in the order in which they are sent: pong, ping, disco,
     /// keep-alive, data, `PeerGone`. `PeerGone` comes last because packets of the disconnected peer
     /// may be queued, and a client that received them after it would add the return route again.
     pub(crate) fn take(&self, batch: &mut Batch, now: Instant) {
         let mut inner = self.inner.lock();
         if let Some(data) = inner.pong.take() {
             batch.push_pong(data);
+        }
+        if std::mem::take(&mut inner.ping) {
+            batch.push_ping();
+        }
+        let is_due = inner.answer_due.take_if(|due| now >= *due).is_some();
+        if is_due && self.awaits_answer.load(Ordering::Relaxed) {
+            inner.closing.get_or_insert(CloseReason::Silent);
         }
         inner.disco.take(batch, now);
         if std::mem::take(&mut inner.keep_alive) {
@@ -193,6 +224,7 @@ impl SendQueue {
 impl Inner {
     fn is_empty(&self) -> bool {
         self.pong.is_none()
+            && !self.ping
             && !self.keep_alive
             && self.disco.frames.is_empty()
             && self.data.frames.is_empty()

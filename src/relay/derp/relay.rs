@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
+use hydrascale_core::types::ReplicaId;
 use hydrascale_net::acceptor::Acceptor;
 use tokio::runtime::Handle;
 use tokio::sync::{Notify, watch};
@@ -23,6 +24,7 @@ use super::http::RouteContext;
 use super::key::RelayPrivateKey;
 use super::metrics::RelayMetrics;
 use super::tls::RelayTls;
+use crate::Identity;
 
 /// Configuration of a relay.
 pub struct RelayConfig {
@@ -36,6 +38,8 @@ pub struct RelayConfig {
     pub bootstrap: Arc<dyn BootstrapDns>,
     /// Limits and load balancers of the connections.
     pub acceptor: Acceptor,
+    /// Replica that runs the relay.
+    pub replica: ReplicaId,
 }
 
 impl RelayConfig {
@@ -52,6 +56,7 @@ impl RelayConfig {
             admission,
             bootstrap,
             acceptor: Acceptor::default(),
+            replica: ReplicaId(0),
         }
     }
 }
@@ -60,6 +65,7 @@ impl RelayConfig {
 pub(crate) struct Relay {
     pub(crate) key: RelayPrivateKey,
     public_key_hex: String,
+    pub(crate) identity: Identity,
     pub(crate) admission: Arc<dyn Admission>,
     bootstrap: Arc<dyn BootstrapDns>,
     pub(crate) clients: Arc<Clients>,
@@ -88,6 +94,7 @@ impl Relay {
         let health = RelayHealth::new(config.acceptor.budget.clone());
         Self {
             public_key_hex: config.key.public_hex(),
+            identity: Identity::of(config.replica, &config.key.public()),
             key: config.key,
             admission: config.admission,
             bootstrap: config.bootstrap,
@@ -127,6 +134,7 @@ impl Relay {
     pub(crate) fn route_context(&self) -> RouteContext<'_> {
         RouteContext {
             public_key_hex: &self.public_key_hex,
+            identity: self.identity,
             bootstrap: &*self.bootstrap,
             metrics: &self.metrics,
         }

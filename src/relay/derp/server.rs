@@ -21,28 +21,34 @@ use super::relay::{Relay, RelayConfig};
 /// Running relay, which owns all of its tasks and threads. Dropping it aborts them.
 pub struct RelayServer {
     relay: Arc<Relay>,
-    local_addr: SocketAddr,
+    local_addr: Option<SocketAddr>,
     /// Tasks that run as long as the relay accepts connections.
     tasks: Tasks,
     _threads: ForwardingThreads,
 }
 
 impl RelayServer {
-    /// Starts to serve the connections of `listener`.
+    /// Starts the relay, and serves the connections of `listener` if it has a separate port.
     ///
     /// # Errors
     /// The listener has no address, or the process has no file descriptors left.
     ///
     /// # Panics
     /// Outside a tokio runtime.
-    pub fn start(listener: RelayListener, config: RelayConfig) -> std::io::Result<Self> {
-        let local_addr = listener.local_addr()?;
+    pub fn start(listener: Option<RelayListener>, config: RelayConfig) -> std::io::Result<Self> {
+        let local_addr = listener
+            .as_ref()
+            .map(RelayListener::local_addr)
+            .transpose()?;
         let (threads, forwarding) = ForwardingThreads::start()?;
         let relay = Arc::new(Relay::new(config, forwarding));
         let mut tasks = JoinSet::new();
         tasks.spawn(relay.track(accept_connections(Arc::clone(&relay), listener)));
         tasks.spawn(relay.track(refresh_certificate(Arc::clone(&relay))));
-        tracing::info!(addr = %local_addr, "relay started");
+        tracing::info!(
+            addr = local_addr.map(tracing::field::display),
+            "relay started"
+        );
         Ok(Self {
             relay,
             local_addr,
@@ -51,8 +57,8 @@ impl RelayServer {
         })
     }
 
-    /// Returns the address of the listener.
-    pub fn local_addr(&self) -> SocketAddr {
+    /// Returns the address of the separate port.
+    pub fn local_addr(&self) -> Option<SocketAddr> {
         self.local_addr
     }
 
@@ -113,8 +119,12 @@ impl Drop for Accepting {
     }
 }
 
-async fn accept_connections(relay: Arc<Relay>, listener: RelayListener) {
+async fn accept_connections(relay: Arc<Relay>, listener: Option<RelayListener>) {
     let accepting = Accepting(relay.health.clone());
+    let Some(listener) = listener else {
+        accepting.0.set_accepting(true);
+        return relay.stop_accepting.cancelled().await;
+    };
     loop {
         accepting.0.set_accepting(true);
         let accepted = tokio::select! {

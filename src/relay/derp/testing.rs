@@ -26,7 +26,7 @@ pub struct TestRelay {
     /// Handle of the relay.
     pub handle: RelayHandle,
     pub(super) public_key: [u8; 32],
-    pub(super) cert_name: String,
+    pub(crate) cert_name: String,
     _folder: TempDir,
 }
 
@@ -55,7 +55,7 @@ impl TestRelay {
         );
         adjust(&mut config);
         let listener = RelayListener::bind("127.0.0.1:0".parse().unwrap()).unwrap();
-        let server = RelayServer::start(listener, config).unwrap();
+        let server = RelayServer::start(Some(listener), config).unwrap();
         let handle = server.handle();
         let cert_name = handle.cert_name().borrow().clone().unwrap();
         Self {
@@ -80,8 +80,8 @@ impl TestRelay {
         (client.key, async move { client.expect_end().await })
     }
 
-    pub(super) fn addr(&self) -> SocketAddr {
-        self.server.local_addr()
+    pub(crate) fn addr(&self) -> SocketAddr {
+        self.server.local_addr().unwrap()
     }
 
     /// Waits until `is_so` returns true; `what` describes the condition.

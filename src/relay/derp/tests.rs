@@ -1,5 +1,6 @@
 //! Tests of complete relays over loopback connections, with a separate client implementation.
 
+mod client_port;
 mod mesh;
 mod relay;
 

@@ -12,6 +12,7 @@
 mod error;
 mod meta;
 mod self_signed;
+mod shared;
 
 use std::fmt;
 use std::path::{Path, PathBuf};
@@ -143,6 +144,13 @@ impl RelayTls {
         self.resolver.issued.store(issued.map(Arc::new));
     }
 
+    /// Presents the certificate for `host` that is derived from `secret`.
+    pub(crate) fn present_shared(&self, secret: &[u8], host: &str) -> Result<(), TlsError> {
+        let shared = shared::certificate(secret, host, self.server_config.crypto_provider())?;
+        self.resolver.issued.store(Some(Arc::new(shared)));
+        Ok(())
+    }
+
     /// Returns the interval at which [`Self::refresh`] must be called.
     pub(crate) const fn check_interval(&self) -> Duration {
         if self.is_pinned {
@@ -162,17 +170,18 @@ impl RelayTls {
             return Some(issued.name.clone());
         }
         let certificate = self.resolver.own.get();
-        let leaf = certificate.cert.first()?;
-        Some(format!(
-            "sha256-raw:{}",
-            HEXLOWER.encode(&Sha256::digest(leaf))
-        ))
+        certificate.cert.first().map(|leaf| pin_of(leaf))
     }
 
     /// Returns the settings for accepting connections.
     pub fn server_config(&self) -> Arc<ServerConfig> {
         Arc::clone(&self.server_config)
     }
+}
+
+/// Returns the value of `DERPNode.CertName` that pins a certificate.
+pub(crate) fn pin_of(der: &[u8]) -> String {
+    format!("sha256-raw:{}", HEXLOWER.encode(&Sha256::digest(der)))
 }
 
 impl fmt::Debug for RelayTls {

@@ -7,8 +7,10 @@
 
 use std::net::{IpAddr, SocketAddr};
 
-/// Length of the response to an IPv6 client, the longer one, in bytes.
-pub(super) const RESPONSE_BYTES_MAX: usize = HEADER_BYTES + 4 + 20;
+use crate::Identity;
+
+/// Length of the longest response, to a probe over IPv6, in bytes.
+pub(super) const RESPONSE_BYTES_MAX: usize = HEADER_BYTES + 4 + 20 + 4 + 8;
 
 /// Length of a request, in bytes; clients send no other length.
 pub(super) const REQUEST_BYTES: usize = 40;
@@ -19,6 +21,11 @@ const BINDING_SUCCESS: [u8; 2] = [0x01, 0x01];
 const COOKIE: [u8; 4] = [0x21, 0x12, 0xa4, 0x42];
 const SOFTWARE: u16 = 0x8022;
 const FINGERPRINT: u16 = 0x8028;
+/// Attribute of probes, from the range that other servers ignore. In a response it contains the
+/// relay's identity.
+const IDENTITY: u16 = 0xc1d5;
+/// Value of [`IDENTITY`] in a request, which makes the request longer than its response.
+const IDENTITY_REQUEST: [u8; 16] = [0; 16];
 const XOR_MAPPED_ADDRESS: [u8; 2] = [0x00, 0x20];
 const TAILNODE: &[u8] = b"tailnode";
 /// "STUN" in ASCII, XORed into the checksum (RFC 8489 §14.7).
@@ -101,6 +108,58 @@ fn split_attribute(bytes: &[u8]) -> Result<(u16, &[u8], &[u8]), MessageError> {
     Ok((u16::from_be_bytes([k0, k1]), value, after))
 }
 
+/// Returns the value of the first attribute of this kind in a message.
+fn find_attribute(datagram: &[u8], wanted: u16) -> Option<&[u8]> {
+    let mut rest = datagram.get(HEADER_BYTES..)?;
+    loop {
+        let (kind, value, after) = split_attribute(rest).ok()?;
+        if kind == wanted {
+            return Some(value);
+        }
+        rest = after;
+    }
+}
+
+/// Returns true if a request asks for the relay's identity.
+pub(super) fn is_probe(request: &[u8]) -> bool {
+    find_attribute(request, IDENTITY) == Some(&IDENTITY_REQUEST[..])
+}
+
+/// Encodes the request of a client that also asks for the relay's identity.
+pub(crate) fn probe_request(transaction: &[u8; 12]) -> Vec<u8> {
+    // The lengths are those of all attributes, and of each value.
+    let mut bytes = [
+        &BINDING_REQUEST[..],
+        &[0, 40],
+        &COOKIE,
+        transaction,
+        &SOFTWARE.to_be_bytes(),
+        &[0, 8],
+        TAILNODE,
+        &IDENTITY.to_be_bytes(),
+        &[0, 16],
+        &IDENTITY_REQUEST,
+    ]
+    .concat();
+    let fingerprint = crc32(&bytes) ^ FINGERPRINT_XOR;
+    bytes.extend(FINGERPRINT.to_be_bytes());
+    bytes.extend([0, 4]);
+    bytes.extend(fingerprint.to_be_bytes());
+    bytes
+}
+
+/// Decodes the response to [`probe_request`]; `None` if the datagram is something else. Other
+/// servers respond without an identity.
+pub(crate) fn parse_probe_response(
+    datagram: &[u8],
+    transaction: &[u8; 12],
+) -> Option<Option<Identity>> {
+    let is_response = datagram.starts_with(&BINDING_SUCCESS)
+        && datagram.get(8..HEADER_BYTES) == Some(&transaction[..]);
+    let identity = find_attribute(datagram, IDENTITY).and_then(|it| it.try_into().ok());
+    is_response.then_some(identity.map(Identity))
+}
+
 /// Response of up to [`RESPONSE_BYTES_MAX`] bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Response {
@@ -132,6 +191,15 @@ impl Response {
             }
         }
         response
+    }
+
+    /// Adds the relay's identity, for a probe.
+    pub(super) fn with_identity(mut self, identity: Identity) -> Self {
+        self.push(&IDENTITY.to_be_bytes());
+        self.push(&[0, 8]);
+        self.push(&identity.0);
+        self.bytes[3] += 12;
+        self
     }
 
     /// Returns the encoded datagram.
@@ -225,6 +293,21 @@ pub(super) mod tests {
     fn a_clients_request_is_understood() {
         assert_eq!(request().len(), REQUEST_BYTES);
         assert_eq!(parse_request(&request()), Ok(TRANSACTION));
+    }
+
+    #[test]
+    fn only_a_probe_gets_the_identity_and_its_response_is_shorter_than_itself() {
+        let (probe, identity) = (probe_request(&TRANSACTION), Identity([7; 8]));
+        assert_eq!(parse_request(&probe), Ok(TRANSACTION));
+        assert!(is_probe(&probe) && !is_probe(&request()));
+        assert!(!is_probe(&request_with(&[0xc1, 0xd5, 0, 0])));
+        let plain = Response::new(&TRANSACTION, "[2001:db8::1]:1".parse().unwrap());
+        let named = plain.with_identity(identity);
+        assert!(named.as_bytes().len() < probe.len());
+        let parse = |response: Response, id| parse_probe_response(response.as_bytes(), id);
+        assert_eq!(parse(named, &TRANSACTION), Some(Some(identity)));
+        assert_eq!(parse(plain, &TRANSACTION), Some(None));
+        assert_eq!(parse(named, &[0; 12]), None);
     }
 
     #[test]

@@ -12,6 +12,7 @@ use tokio::time::sleep;
 
 use super::message::{self, REQUEST_BYTES, Response};
 use super::metrics::StunMetrics;
+use crate::Identity;
 use crate::derp::RelayHealth;
 
 /// Size of the receive buffer of a datagram. Longer datagrams are truncated and then refused,
@@ -90,11 +91,30 @@ impl StunServer {
     ///
     /// # Panics
     /// Outside a tokio runtime.
-    pub fn start(sockets: StunSockets, health: &RelayHealth) -> Self {
+    pub fn start(sockets: StunSockets, health: &RelayHealth, identity: Identity) -> Self {
+        Self::start_as(sockets, health, Some(identity))
+    }
+
+    /// Starts to answer requests without a relay, for the host of a load balancer.
+    ///
+    /// # Panics
+    /// Outside a tokio runtime.
+    pub fn start_alone(sockets: StunSockets) -> Self {
+        let health = RelayHealth::default();
+        health.set_accepting(true);
+        Self::start_as(sockets, &health, None)
+    }
+
+    fn start_as(sockets: StunSockets, health: &RelayHealth, identity: Option<Identity>) -> Self {
         let metrics = Arc::new(StunMetrics::default());
         let mut tasks = JoinSet::new();
         for socket in sockets.0 {
-            tasks.spawn(serve(socket, health.clone(), Arc::clone(&metrics)));
+            tasks.spawn(serve(
+                socket,
+                health.clone(),
+                identity,
+                Arc::clone(&metrics),
+            ));
         }
         Self { tasks, metrics }
     }
@@ -115,7 +135,12 @@ impl StunServer {
     }
 }
 
-async fn serve(socket: UdpSocket, health: RelayHealth, metrics: Arc<StunMetrics>) {
+async fn serve(
+    socket: UdpSocket,
+    health: RelayHealth,
+    identity: Option<Identity>,
+    metrics: Arc<StunMetrics>,
+) {
     let mut buf = [0; DATAGRAM_BYTES_MAX];
     let mut turn = 0;
     loop {
@@ -128,12 +153,11 @@ async fn serve(socket: UdpSocket, health: RelayHealth, metrics: Arc<StunMetrics>
                 continue;
             }
         };
-        if let Some(response) = answer(
-            buf.get(..len).unwrap_or_default(),
-            source,
-            &health,
-            &metrics,
-        ) {
+        let request = buf.get(..len).unwrap_or_default();
+        if let Some(mut response) = answer(request, source, &health, &metrics) {
+            if let Some(identity) = identity.filter(|_| message::is_probe(request)) {
+                response = response.with_identity(identity);
+            }
             send(&socket, &response, source, &metrics).await;
         }
         turn = (turn + 1) % DATAGRAMS_PER_TURN;
@@ -195,7 +219,10 @@ mod tests {
         };
         let client = UdpSocket::bind("127.0.0.1:0").await.unwrap();
         client.connect(addr).await.unwrap();
-        (StunServer::start(sockets, health), client)
+        (
+            StunServer::start(sockets, health, Identity::default()),
+            client,
+        )
     }
 
     fn healthy() -> RelayHealth {
@@ -261,7 +288,7 @@ mod tests {
             return; // the host has no IPv6
         };
         let port = sockets.local_addrs().unwrap()[0].port();
-        let server = StunServer::start(sockets, &healthy());
+        let server = StunServer::start_alone(sockets);
         let client = UdpSocket::bind("127.0.0.1:0").await.unwrap();
         client.connect(("127.0.0.1", port)).await.unwrap();
         client.send(&request()).await.unwrap();

@@ -42,11 +42,15 @@ async fn a_failing_source_keeps_its_regions_under_a_new_leader_while_others_chan
 }
 
 #[tokio::test]
-async fn clients_get_no_region_for_the_former_relay_of_headscale() {
+async fn a_region_at_server_url_is_omitted_only_if_it_has_no_certificate() {
     let mut site = Site::new().await;
     let other_port = json!({"HostName": "hs.example.org", "DERPPort": 444});
     site.answer.lock().1 = json!({"Regions": {"1": {"Nodes": [other_port]}}}).to_string();
     site.write("HS.example.org");
+    assert_eq!(site.step(HOUR).await, ["hs.example.org", "HS.example.org"]);
+    let plain = ServerUrl::parse("http://hs.example.org:443");
+    site.config.derp_sources.server_url = plain.unwrap();
+    site.elect();
     assert_eq!(site.step(HOUR).await, ["hs.example.org"]);
 }
 

@@ -19,7 +19,7 @@ use crate::derp::client::Client;
 use crate::derp::clients::Clients;
 use crate::derp::close_reason::CloseReason;
 use crate::derp::frame::{
-    ClientFrame, Decoder, PacketKind, PeerGone, PeerGoneReason, RecvPacket, SendPacket,
+    ClientFrame, Decoder, FrameType, PacketKind, PeerGone, PeerGoneReason, RecvPacket, SendPacket,
 };
 use crate::derp::limits::{
     COPY_BELOW_BYTES, FRAMES_PER_TURN, HOME_MOVE_AFTER, NOT_HERE_BURST, NOT_HERE_INTERVAL,
@@ -69,7 +69,7 @@ impl<'a, R: AsyncRead + Unpin> Reader<'a, R> {
             }
             match self.fill_slab().await {
                 Ok(0) => return CloseReason::PeerClosed,
-                Ok(_) => {}
+                Ok(_) => self.client.queue.note_answer(),
                 Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => {
                     return CloseReason::PeerClosed; // FIN without close_notify
                 }
@@ -127,6 +127,7 @@ impl<'a, R: AsyncRead + Unpin> Reader<'a, R> {
             self.clients.make_active(self.client);
         }
         match frame {
+            ClientFrame::Ignored(kind) if kind == FrameType::Pong as u8 => {}
             ClientFrame::Ignored(_) => {
                 self.metrics().unknown_frames.inc();
             }

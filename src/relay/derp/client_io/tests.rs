@@ -2,14 +2,18 @@
 
 use std::time::Duration;
 
-use hydrascale_core::types::NodeKey;
+use hydrascale_core::types::{NodeKey, ReplicaId};
 use hydrascale_net::write_progress::counting;
+use hydrascale_proto::relay::v1::{MeshBatch, Presence};
+use prost::Message;
 use tokio::io::{AsyncReadExt, DuplexStream, duplex};
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep};
 
 use super::*;
+use crate::derp::MeshReceiver;
 use crate::derp::client::ConnectionId;
+use crate::derp::limits::PING_TIMEOUT;
 use crate::derp::metrics::RelayMetrics;
 
 /// Registry with its metrics.
@@ -17,6 +21,7 @@ struct World {
     clients: Arc<Clients>,
     metrics: Arc<RelayMetrics>,
     next: u64,
+    can_ack_pings: bool,
 }
 
 /// Client side of a connection.
@@ -34,6 +39,7 @@ impl World {
             clients: Arc::new(Clients::new(Arc::clone(&metrics))),
             metrics,
             next: 0,
+            can_ack_pings: false,
         }
     }
 
@@ -43,7 +49,10 @@ impl World {
         let (counted, progress) = counting(theirs);
         self.next += 1;
         let key = NodeKey::from_bytes([key; 32]);
-        let client = Arc::new(Client::new(ConnectionId(self.next), key, Instant::now()));
+        let client = Arc::new(Client {
+            can_ack_pings: self.can_ack_pings,
+            ..Client::new(ConnectionId(self.next), key, Instant::now())
+        });
         self.clients.insert(&client);
         let clients = Arc::clone(&self.clients);
         let served = Arc::clone(&client);
@@ -88,6 +97,34 @@ async fn an_idle_client_gets_keep_alives_below_the_limit_of_65_seconds() {
         assert!((60..=65).contains(&waited.as_secs()), "{waited:?}");
     }
     assert_eq!(world.metrics.keep_alives.get(), 5);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_connection_that_a_balancer_keeps_open_ends_when_its_client_appears_at_another_relay() {
+    let mut world = World::new();
+    world.can_ack_pings = true;
+    let [mut a, mut moved, mut stays] = [1, 2, 3].map(|key| world.connect(key, 4096));
+    let presence = |peer: &Peer| Presence {
+        key: peer.key.as_bytes().to_vec().into(),
+        here: true,
+        home: true,
+    };
+    let batch = MeshBatch {
+        presences: vec![presence(&moved), presence(&stays)],
+        packets: Vec::new(),
+    };
+    let mut other_relay = MeshReceiver::new(Arc::clone(&world.clients), ReplicaId(2));
+    other_relay.receive(batch.encode_to_vec().into());
+    assert_eq!(moved.frame().await.0, 0x12);
+    let (_, echo) = stays.frame().await;
+    let pong = [b"\x13\0\0\0\x08", &echo[..]].concat();
+    stays.io.write_all(&pong).await.unwrap();
+    sleep(PING_TIMEOUT).await;
+    a.send(&moved, b"x").await;
+    a.send(&stays, b"x").await;
+    assert_eq!(stays.frame().await.0, 0x05);
+    assert_eq!(moved.task.await.unwrap(), CloseReason::Silent);
+    assert_eq!(world.metrics.unknown_frames.get(), 0);
 }
 
 #[tokio::test(start_paused = true)]

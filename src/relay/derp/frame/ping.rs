@@ -7,6 +7,9 @@ use super::{FrameType, Header};
 /// Number of bytes that a pong echoes.
 pub(crate) const PING_DATA_BYTES: usize = 8;
 
+/// Ping of the relay. Any frame counts as its answer, so the bytes to echo are constant.
+pub(crate) const PING: &[u8] = b"\x12\0\0\0\x08still up";
+
 /// Decodes a ping's payload: the first eight bytes; the rest is reserved for later protocol
 /// versions.
 pub(super) fn ping(payload: &[u8]) -> Option<[u8; PING_DATA_BYTES]> {

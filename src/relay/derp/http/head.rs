@@ -5,6 +5,9 @@ use crate::derp::limits::{HTTP_HEAD_BYTES_MAX, HTTP_HEADERS_MAX};
 /// Supported WebSocket version (RFC 6455 §4.1).
 const WEBSOCKET_VERSION: &str = "13";
 
+/// Header of a probe's request, and of its response, where it contains the relay's identity.
+pub(crate) const PROBE_HEADER: &str = "hydrascale-probe";
+
 /// Errors of the request parser.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum HeadError {
@@ -18,7 +21,7 @@ pub(crate) enum HeadError {
 
 /// Parsed request head.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(super) struct RequestHead {
+pub(crate) struct RequestHead {
     /// Method as sent; methods are case-sensitive.
     pub(super) method: String,
     /// Path without scheme, authority and query.
@@ -34,6 +37,8 @@ pub(super) struct RequestHead {
     /// True for `Derp-Fast-Start: 1`: the client knows the relay's key and does not wait for a
     /// response.
     pub(super) fast_start: bool,
+    /// True if the request only checks that an upgrade works.
+    pub(super) is_probe: bool,
     /// `X-Tailscale-Challenge`.
     pub(super) challenge: String,
     /// True if the connection can be used for another request.
@@ -63,21 +68,39 @@ impl RequestHead {
             keep_alive: request.version == Some(1),
             ..Self::default()
         };
+        head.take_headers(request.headers.iter().map(|it| (it.name, it.value)));
+        Ok(Some((head, len)))
+    }
+
+    /// Returns the head of a request that hyper has parsed. hyper always sends a response, so a fast
+    /// start is an ordinary upgrade; clients request none without the relay's meta certificate.
+    pub(crate) fn of<B>(request: &hyper::Request<B>) -> Self {
+        let mut head = Self {
+            method: request.method().to_string(),
+            path: request.uri().path().to_owned(),
+            ..Self::default()
+        };
+        let headers = request.headers().iter();
+        head.take_headers(headers.map(|(name, value)| (name.as_str(), value.as_bytes())));
+        head.fast_start = false;
+        head
+    }
+
+    fn take_headers<'a>(&mut self, headers: impl Iterator<Item = (&'a str, &'a [u8])>) {
         let mut has_body = false;
         let mut websocket_version = String::new();
-        for header in request.headers.iter() {
-            let value = String::from_utf8_lossy(header.value);
-            has_body |= head.take_header(header.name, value.trim());
-            if header.name.eq_ignore_ascii_case("sec-websocket-version") {
+        for (name, value) in headers {
+            let value = String::from_utf8_lossy(value);
+            has_body |= self.take_header(name, value.trim());
+            if name.eq_ignore_ascii_case("sec-websocket-version") {
                 value.trim().clone_into(&mut websocket_version);
             }
         }
         if websocket_version != WEBSOCKET_VERSION {
-            head.websocket_key = None;
+            self.websocket_key = None;
         }
         // bodies are not read, so no request can follow one
-        head.keep_alive &= !has_body;
-        Ok(Some((head, len)))
+        self.keep_alive &= !has_body;
     }
 
     /// Returns true if the response must have no body.
@@ -97,6 +120,7 @@ impl RequestHead {
             "sec-websocket-protocol" => self.websocket_protocols = value.to_ascii_lowercase(),
             "sec-websocket-key" => self.websocket_key = Some(value.to_owned()),
             "derp-fast-start" => self.fast_start = value == "1",
+            PROBE_HEADER => self.is_probe = true,
             "x-tailscale-challenge" => self.challenge = value.to_owned(),
             "connection" => {
                 let has = |option| {

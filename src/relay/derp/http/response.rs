@@ -3,11 +3,14 @@
 use std::borrow::Cow;
 use std::fmt::Write;
 
+use axum::http::StatusCode;
+use axum::response::{AppendHeaders, IntoResponse};
+
 use super::head::HeadError;
 
 /// HTTP response.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Response {
+pub(crate) struct Response {
     status: &'static str,
     headers: Vec<(&'static str, Cow<'static, str>)>,
     /// Body; `None` for statuses without a body, which also omit `Content-Length`.
@@ -84,6 +87,17 @@ impl Response {
             wire.push_str(body);
         }
         wire.into_bytes()
+    }
+}
+
+impl IntoResponse for Response {
+    fn into_response(self) -> axum::response::Response {
+        let code = self.status.split(' ').next().unwrap_or_default();
+        let status = code.parse().unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
+        let headers = self.headers.into_iter();
+        let headers = AppendHeaders(headers.map(|(name, value)| (name, value.into_owned())));
+        let body = axum::body::Body::from(self.body.unwrap_or_default());
+        (status, headers, body).into_response()
     }
 }
 

@@ -7,8 +7,9 @@ use aws_lc_rs::digest;
 use data_encoding::BASE64;
 
 use super::challenge;
-use super::head::RequestHead;
+use super::head::{PROBE_HEADER, RequestHead};
 use super::response::Response;
+use crate::Identity;
 use crate::derp::bootstrap::BootstrapDns;
 use crate::derp::metrics::RelayMetrics;
 
@@ -16,6 +17,8 @@ use crate::derp::metrics::RelayMetrics;
 pub(crate) struct RouteContext<'a> {
     /// The relay's public key, 64 hex digits.
     pub(crate) public_key_hex: &'a str,
+    /// Identity for probes.
+    pub(crate) identity: Identity,
     /// Source of the `/bootstrap-dns` response.
     pub(crate) bootstrap: &'a dyn BootstrapDns,
     /// Metrics of the relay.
@@ -24,7 +27,7 @@ pub(crate) struct RouteContext<'a> {
 
 /// Decision about a request.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum Routed {
+pub(crate) enum Routed {
     /// Send the response.
     Answer(Response),
     /// Send the response, then switch to DERP.
@@ -33,10 +36,12 @@ pub(super) enum Routed {
     FastStart,
     /// Send the response, then switch to DERP inside binary WebSocket messages.
     WebSocket(Response),
+    /// Send the response to the upgrade, then close the connection.
+    Probe(Response),
 }
 
 /// Decides how a request is handled.
-pub(super) fn route(head: &RequestHead, context: &RouteContext<'_>) -> Routed {
+pub(crate) fn route(head: &RequestHead, context: &RouteContext<'_>) -> Routed {
     let reads_only = |answer: fn(&RequestHead, &RouteContext<'_>) -> Response| {
         Routed::Answer(if head.is_read() {
             answer(head, context)
@@ -71,18 +76,23 @@ fn upgrade(head: &RequestHead, context: &RouteContext<'_>) -> Routed {
     match head.upgrade.as_str() {
         "websocket" if means_websocket => websocket(head),
         "derp" | "websocket" if head.fast_start => Routed::FastStart,
-        "derp" | "websocket" => Routed::Upgrade(
-            Response::bodiless("101 Switching Protocols")
-                .with("Upgrade", "DERP")
-                .with("Connection", "Upgrade")
-                .with("Derp-Version", "2")
-                .with("Derp-Public-Key", context.public_key_hex.to_owned()),
-        ),
+        "derp" if head.is_probe => {
+            Routed::Probe(switching(context).with(PROBE_HEADER, context.identity.to_hex()))
+        }
+        "derp" | "websocket" => Routed::Upgrade(switching(context)),
         _ => Routed::Answer(Response::text(
             "426 Upgrade Required",
             "DERP requires connection upgrade\n",
         )),
     }
+}
+
+fn switching(context: &RouteContext<'_>) -> Response {
+    Response::bodiless("101 Switching Protocols")
+        .with("Upgrade", "DERP")
+        .with("Connection", "Upgrade")
+        .with("Derp-Version", "2")
+        .with("Derp-Public-Key", context.public_key_hex.to_owned())
 }
 
 /// Handles the upgrade to a WebSocket (RFC 6455 §4.2.2). Accepts any origin, because the client
@@ -178,6 +188,7 @@ mod tests {
         let metrics = RelayMetrics::default();
         let context = RouteContext {
             public_key_hex: "5e",
+            identity: Identity::default(),
             bootstrap: &names,
             metrics: &metrics,
         };
@@ -187,6 +198,7 @@ mod tests {
             Routed::Answer(response) => ("", response),
             Routed::Upgrade(response) => ("UPGRADE ", response),
             Routed::WebSocket(response) => ("WEBSOCKET ", response),
+            Routed::Probe(response) => ("PROBE ", response),
             Routed::FastStart => return "FAST START".to_owned(),
         };
         mark.to_owned() + std::str::from_utf8(&response.encode(!head.is_head())).unwrap()

@@ -77,7 +77,15 @@ pub(crate) async fn dial(relay: &TestRelay, alpn: &[&str]) -> io::Result<TlsStre
 impl TestClient {
     /// Upgrades to DERP and reads the relay's key.
     pub(crate) async fn upgrade(relay: &TestRelay, seed: u8) -> Self {
-        let mut io = dial(relay, &[]).await.unwrap();
+        Self::upgrade_over(relay, seed, dial(relay, &[]).await.unwrap()).await
+    }
+
+    /// Like [`Self::upgrade`], on an open connection.
+    pub(crate) async fn upgrade_over(
+        relay: &TestRelay,
+        seed: u8,
+        mut io: impl Transport + 'static,
+    ) -> Self {
         let request =
             b"GET /derp HTTP/1.1\r\nHost: r\r\nUpgrade: DERP\r\nConnection: Upgrade\r\n\r\n";
         io.write_all(request).await.unwrap();
@@ -93,7 +101,16 @@ impl TestClient {
 
     /// Upgrades to DERP inside a WebSocket and reads the relay's key.
     pub(crate) async fn websocket(relay: &TestRelay, seed: u8) -> Self {
-        let io = Self::open_websocket(relay).await;
+        Self::websocket_over(relay, seed, dial(relay, &[]).await.unwrap()).await
+    }
+
+    /// Like [`Self::websocket`], on an open connection.
+    pub(crate) async fn websocket_over(
+        relay: &TestRelay,
+        seed: u8,
+        io: impl Transport + 'static,
+    ) -> Self {
+        let io = Self::open_websocket_over(io).await;
         let mut client = Self::over(relay, seed, io);
         client.expect_server_key(relay).await;
         client
@@ -101,7 +118,10 @@ impl TestClient {
 
     /// Upgrades to DERP inside a WebSocket.
     pub(crate) async fn open_websocket(relay: &TestRelay) -> Box<dyn Transport> {
-        let mut io = dial(relay, &[]).await.unwrap();
+        Self::open_websocket_over(dial(relay, &[]).await.unwrap()).await
+    }
+
+    async fn open_websocket_over(mut io: impl Transport + 'static) -> Box<dyn Transport> {
         let request = b"GET /derp HTTP/1.1\r\nHost: r\r\nUpgrade: websocket\r\n\
             Connection: Upgrade\r\nSec-WebSocket-Version: 13\r\n\
             Sec-WebSocket-Key: dGhlIHNhbXBsZSBub25jZQ==\r\nSec-WebSocket-Protocol: derp\r\n\r\n";
@@ -160,9 +180,7 @@ impl TestClient {
     /// Upgrades to DERP and sends `ClientInfo`.
     pub(crate) async fn connect(relay: &TestRelay, seed: u8) -> Self {
         let mut client = Self::upgrade(relay, seed).await;
-        client
-            .send_client_info(br#"{"version":2,"CanAckPings":true}"#)
-            .await;
+        client.send_client_info(br#"{"version":2}"#).await;
         client
     }
 

@@ -35,6 +35,9 @@ pub enum TlsError {
         #[source]
         source: io::Error,
     },
+    /// The key of the certificate that all replicas share cannot be loaded.
+    #[error("cannot load the key of the relay's shared certificate")]
+    SharedKey(#[source] rustls::Error),
     /// The meta certificate with the relay's key cannot be generated.
     #[error("cannot generate the meta certificate with the relay's key")]
     Meta(#[source] rcgen::Error),
