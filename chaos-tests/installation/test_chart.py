@@ -20,6 +20,10 @@ class Chart(Test):
         manifests = self.folder / "manifests.yaml"
         manifests.write_text(run("helm", "template", "hs", CHART, *VALUES, "--set=replicas=5,secrets={oidc}"))
         run("kubernetes-validate", "--strict", manifests)
+        self.assertIn("hs-relay-4", manifests.read_text())
+        manifests.write_text(run("helm", "template", "hs", CHART, VALUES[0]))
+        run("kubernetes-validate", "--strict", manifests)
+        self.assertNotIn("hs-relay-", manifests.read_text())
         self.assertIsNone(run("helm", "template", "hs", CHART, *VALUES, "--set=replicas=4", check=False))
 
     def test_a_release_scales_up_and_down_and_restarts_with_its_tailnet(self):

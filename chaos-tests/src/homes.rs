@@ -75,3 +75,13 @@ pub fn forbid_direct_paths(user: u32) -> Result<()> {
     ip(&format!("rule add {}", stun_allowed(user)))?;
     ip(&format!("rule add {}", udp_forbidden(user)))
 }
+
+/// Blocks all traffic of the client of `user` except TCP to `port`.
+///
+/// # Errors
+/// Returns an error if the kernel rejects a rule.
+pub fn allow_only_port(user: u32, port: u16) -> Result<()> {
+    let rule = |rest: &str| ip(&format!("rule add uidrange {user}-{user} {rest}"));
+    rule(&format!("pref 20 ipproto tcp dport {port} lookup local"))?;
+    rule("pref 30 unreachable")
+}

@@ -161,6 +161,17 @@ pub fn add_account(name: &str, user: u32, home: &Path) -> Result<()> {
     bind(&file, Path::new(PASSWD))
 }
 
+/// Makes `name` resolve to `address` inside the namespace, and no longer to `old`.
+///
+/// # Errors
+/// As [`add_host`].
+pub fn move_host(name: &str, old: &str, address: &str) -> Result<()> {
+    ensure!(is_inside(), "this process is outside the namespace");
+    let known = fs::read_to_string(HOSTS)?;
+    let lines = [old, address].map(|address| format!("\n{address} {name}\n"));
+    Ok(fs::write(HOSTS, known.replace(&lines[0], &lines[1]))?)
+}
+
 /// Makes `name` resolve to `address` inside the namespace.
 ///
 /// # Errors

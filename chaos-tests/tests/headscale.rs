@@ -25,6 +25,7 @@ pub(crate) fn group() -> Group {
         .parallel(python_client::scenarios())
         .parallel(grpc::scenarios())
         .parallel(monitoring::scenarios())
+        .parallel(import::one_port::scenarios())
         .alone(import::scenarios())
         .alone(schemathesis::scenarios())
         .ignored(import::ignored_scenarios())

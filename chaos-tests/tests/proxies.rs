@@ -1,14 +1,15 @@
-//! The configurations for nginx, Caddy and Traefik in `deploy/` work with official clients: while a
-//! replica is dead, without a quorum, and with the client's own address in the audit log.
+//! The configurations for nginx, Caddy and Traefik in `deploy/` work with official clients: for relayed
+//! traffic, while a replica is dead, without a quorum, and with the client's own address in the audit log.
 
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
+use hydrascale_chaos_tests::address::CLIENT_PORT;
 use hydrascale_chaos_tests::clients::{ClientOptions, Tailscaled};
 use hydrascale_chaos_tests::cluster::{Cluster, Options, Tls};
 use hydrascale_chaos_tests::program::Program;
 use hydrascale_chaos_tests::reverse_proxy::ReverseProxy;
-use hydrascale_chaos_tests::{Context, Group, scenarios, wait};
+use hydrascale_chaos_tests::{Context, Group, homes, scenarios, wait};
 use tokio::process::Command;
 
 const LIMIT: Duration = Duration::from_secs(180);
@@ -55,6 +56,7 @@ async fn through_traefik(context: Context) -> Result<()> {
 async fn check(context: &Context, proxy: ReverseProxy, user: u32) -> Result<()> {
     let options = Options {
         tls: Tls::Balancer,
+        balanced_relays: true,
         blocks: "trusted_proxies: [10.99.0.0/24]",
         ..Options::default()
     };
@@ -69,6 +71,7 @@ async fn check(context: &Context, proxy: ReverseProxy, user: u32) -> Result<()> 
             user,
             scratch: context.scratch().to_owned(),
         };
+        homes::allow_only_port(user, CLIENT_PORT)?;
         let client = Tailscaled::start(Program::Tailscale, &options).await?;
         client.up(&format!("--auth-key={auth_key}")).await?;
         anyhow::Ok(client)
@@ -87,6 +90,7 @@ async fn check(context: &Context, proxy: ReverseProxy, user: u32) -> Result<()> 
     cluster.kill(leader).await?;
     let _second = join("second", user + 1).await?;
     first.expect("status", "second").await?;
+    first.reach("second").await?;
 
     cluster.kill((leader + 1) % 3).await?;
     let last = cluster.replica((leader + 2) % 3)?;

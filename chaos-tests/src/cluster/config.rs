@@ -83,6 +83,8 @@ pub struct Options {
     pub global_nameserver: bool,
     /// True if the relays have a certificate that clients trust, instead of a pinned one.
     pub trusted_relays: bool,
+    /// True if the relays are announced at the balancer, as by default, instead of on their own ports.
+    pub balanced_relays: bool,
     /// True if the relays also have an IPv6 address. Each then has another port.
     pub dual_stack_relays: bool,
     /// True if replicas connect to each other by name. Each replica resolves these names to its own
@@ -109,6 +111,7 @@ impl Options {
         blocks: "",
         global_nameserver: false,
         trusted_relays: false,
+        balanced_relays: false,
         dual_stack_relays: false,
         proxied: false,
         own_clock: false,
@@ -137,13 +140,7 @@ pub(super) fn text(index: usize, name: &str, folder: &Path, options: &Options) -
     };
     let url = options.tls.url();
     let (certificate, relay_certificate) = certificate_lines(folder, options);
-    let relay = match options.dual_stack_relays {
-        true => format!(
-            "\"[::]:{}\"\n    public_ipv6: \"::1\"",
-            usize::from(RELAY_PORT) + index
-        ),
-        false => format!("{address}:{RELAY_PORT}"),
-    };
+    let relay = relay_lines(index, &relay_certificate, options);
     let grpc = match options.tls {
         Tls::Replicas | Tls::Acme => format!("\ngrpc_listen_addr: {address}:{GRPC_PORT}"),
         Tls::Off | Tls::Balancer => String::new(),
@@ -204,15 +201,33 @@ cluster:
   peer_listen_addr: {address}:{PEER_PORT}
   peer_advertise_addr: {advertised}:{PEER_PORT}{place}{cluster_lines}
   raft:
-    timing_multiplier: {timing_multiplier}{snapshots}
-  derp:
-    listen_addr: {relay}
-    public_host: {address}
-    public_ipv4: {address}
-    insecure_for_tests: true{relay_certificate}
+    timing_multiplier: {timing_multiplier}{snapshots}{relay}
 {blocks}"
     )
     .replace("$ADDRESS", &address.to_string())
+}
+
+/// Returns the block `cluster.derp`.
+fn relay_lines(index: usize, certificate: &str, options: &Options) -> String {
+    if options.balanced_relays {
+        return String::new();
+    }
+    let address = replica_ip(index);
+    let listen = match options.dual_stack_relays {
+        true => format!(
+            "\"[::]:{}\"\n    public_ipv6: \"::1\"",
+            usize::from(RELAY_PORT) + index
+        ),
+        false => format!("{address}:{RELAY_PORT}"),
+    };
+    format!(
+        "
+  derp:
+    listen_addr: {listen}
+    public_host: {address}
+    public_ipv4: {address}
+    insecure_for_tests: true{certificate}"
+    )
 }
 
 /// Returns the configuration lines for the replica's certificate, for clients and for the relay.

@@ -1,5 +1,6 @@
 //! Import of headscale's database: at the first start, and by command into a running cluster.
 
+pub(super) mod one_port;
 mod postgres;
 mod server;
 
