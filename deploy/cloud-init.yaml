@@ -37,7 +37,8 @@ write_files:
         bootstrap_expect: {{ replicas | length }}
         peers: [{% for peer, _ in replicas.values() %}"{{ peer }}:7443", {% endfor %}]
         bootstrap_secret_file: bootstrap.key
-        derp: {public_host: {{ public_name }}}
+        # A relay port at each machine. Without this line, relays are behind the balancer (RELAYS.md).
+        derp: {listen_addr: ":8443", public_host: {{ public_name }}}
 
 package_update: true
 packages: [curl]

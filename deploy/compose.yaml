@@ -34,9 +34,6 @@ services:
     hostname: a
     environment:
       HYDRASCALE_CLUSTER_PEER_ADVERTISE_ADDR: 172.30.0.11:7443
-      HYDRASCALE_CLUSTER_DERP_PUBLIC_PORT: 8441
-      HYDRASCALE_CLUSTER_DERP_STUN_PORT: 3471
-    ports: ["8441:8443", "3471:3478/udp"]
     volumes: ["data-a:/var/lib/hydrascale", "secret:/run/secret:ro"]
     networks: {default: {ipv4_address: 172.30.0.11}}
 
@@ -45,9 +42,6 @@ services:
     hostname: b
     environment:
       HYDRASCALE_CLUSTER_PEER_ADVERTISE_ADDR: 172.30.0.12:7443
-      HYDRASCALE_CLUSTER_DERP_PUBLIC_PORT: 8442
-      HYDRASCALE_CLUSTER_DERP_STUN_PORT: 3472
-    ports: ["8442:8443", "3472:3478/udp"]
     volumes: ["data-b:/var/lib/hydrascale", "secret:/run/secret:ro"]
     networks: {default: {ipv4_address: 172.30.0.12}}
 
@@ -56,11 +50,22 @@ services:
     hostname: c
     environment:
       HYDRASCALE_CLUSTER_PEER_ADVERTISE_ADDR: 172.30.0.13:7443
-      HYDRASCALE_CLUSTER_DERP_PUBLIC_PORT: 8443
-      HYDRASCALE_CLUSTER_DERP_STUN_PORT: 3473
-    ports: ["8443:8443", "3473:3478/udp"]
     volumes: ["data-c:/var/lib/hydrascale", "secret:/run/secret:ro"]
     networks: {default: {ipv4_address: 172.30.0.13}}
+
+  # HAProxy carries the relays, but not STUN.
+  stun:
+    image: hydrascale
+    pull_policy: never
+    user: hydrascale
+    cap_drop: [ALL]
+    command: [stun]
+    ports: ["${HOST}:3478:3478/udp"]
+    depends_on: {secret: {condition: service_completed_successfully}}
+    networks: {default: {ipv4_address: 172.30.0.14}}
+    # The responder has no handler for SIGTERM, which process 1 would ignore.
+    init: true
+    restart: unless-stopped
 
   haproxy:
     image: haproxy:2.6
@@ -89,7 +94,6 @@ configs:
         bootstrap_expect: 3
         peers: [172.30.0.11:7443, 172.30.0.12:7443, 172.30.0.13:7443]
         bootstrap_secret_file: /run/secret/bootstrap.key
-        derp: {public_host: ${HOST}, public_ipv4: ${HOST}}
 
 networks:
   default:

@@ -1,6 +1,5 @@
 # Configuration of one Hydrascale replica. Copy it to /etc/hydrascale/config.yaml on each host and
-# change the settings that differ: at least cluster.peer_advertise_addr and
-# cluster.derp.public_host.
+# change the settings that differ: at least cluster.peer_advertise_addr.
 #
 # Keys that also exist in headscale have the same meaning here; `cluster:` is specific to Hydrascale.
 # Every key can also be set by an environment variable: HYDRASCALE_ (or HEADSCALE_), then the key in
@@ -37,7 +36,7 @@ tls_key_path: ""
 proxy_protocol:
   client: [192.0.2.10] # listen_addr, including the REST API
   # grpc: []
-  # relay: []
+  # relay: [] # cluster.derp.listen_addr
   # optional: true # only while you switch the balancer: without its header, a client can forge one
 
 # HTTP proxies, whose X-Forwarded-For header is trusted, and other public hosts that the limits per
@@ -152,8 +151,11 @@ taildrop:
 auto_update:
   enabled: false
 
-# Relay (DERP) and STUN server of this replica. Its public addresses are set in cluster.derp.
+# Relay (DERP) and STUN server of this replica. Clients reach both at the host of server_url, unless
+# cluster.derp names another address (RELAYS.md).
 derp:
+  # true: `cluster status` warns if a replica's relay or STUN address does not answer as that replica.
+  check_addresses: true
   server:
     # true: only nodes of the tailnet can use the relay.
     verify_clients: true
@@ -290,17 +292,18 @@ cluster:
   # it.
   # auto_upgrade: true
 
-  derp:
-    # Listen address of the relay (TLS). Clients must reach it directly, not through an HTTP proxy.
-    listen_addr: ":8443"
-    # Host and addresses at which clients reach the relay [default: the host of
-    # peer_advertise_addr].
+  # Only if clients should reach each replica's relay directly instead of at server_url (RELAYS.md).
+  # derp:
+    # Host, addresses and ports at which clients reach this replica [default: those of server_url].
     # public_host: replica-1.example.com
     # public_ipv4: 203.0.113.1
     # public_ipv6: 2001:db8::1
-    # public_port: 8443
+    # public_port: 443
     # stun_port: 3478
-    # Certificate (PEM) for public_host. Without one, the replica creates a self-signed certificate,
+    # Separate port of the relay, with its own TLS, for a replica that does not serve server_url
+    # itself. The default of public_host is then the host of peer_advertise_addr.
+    # listen_addr: ":8443"
+    # Certificate (PEM) of that port. Without one, the replica creates a self-signed certificate,
     # which the DERP map pins (clients from 1.82).
     # cert_file: /etc/hydrascale/derp.crt
     # key_file: /etc/hydrascale/derp.key

@@ -5,7 +5,9 @@
 #   traefik --providers.file.filename=/etc/traefik/dynamic/hydrascale.yaml --entryPoints.websecure.address=:443 \
 #     --entryPoints.web.address=:80 --entryPoints.web.http.redirections.entryPoint.to=websecure
 #
-# Clients connect to the relays directly. Traefik does not close the connections of a replica that is frozen or
+# Traefik also carries the relays, but not STUN: run `hydrascale stun` on this host (RELAYS.md).
+#
+# Traefik does not close the connections of a replica that is frozen or
 # unreachable, and their clients get no revocations meanwhile (OPERATIONS.md); haproxy.cfg avoids that. For an
 # unreachable one, `sysctl net.ipv4.tcp_retries2=6` shortens the wait; it applies to all connections of the host.
 

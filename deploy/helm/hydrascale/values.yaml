@@ -17,9 +17,10 @@ service:
   type: LoadBalancer
   annotations: {}
 
-# Each replica is a relay with a Service of its own. {index} is the number of its pod, in `host` and in annotations.
+# By default the relays are at serverUrl, and its Service also has the port 3478/udp for STUN. With `host`, each relay
+# has a Service of its own instead (RELAYS.md). {index} is the number of its pod, in `host` and in annotations.
 relay:
-  # Name that resolves to that Service, such as relay-{index}.example.com. Required.
+  # Name that resolves to that Service, such as relay-{index}.example.com.
   host: ""
   serviceType: LoadBalancer
   annotations: {}

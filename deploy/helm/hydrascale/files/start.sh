@@ -8,7 +8,10 @@ if [ "$(cat /etc/hydrascale/maintenance)" = true ]; then
   exit 1
 fi
 
-export HYDRASCALE_CLUSTER_DERP_PUBLIC_HOST="$(echo "$RELAY_HOST" | sed "s/{index}/${POD##*-}/")"
+if [ -n "${RELAY_HOST:-}" ]; then
+  export HYDRASCALE_CLUSTER_DERP_LISTEN_ADDR=:8443
+  export HYDRASCALE_CLUSTER_DERP_PUBLIC_HOST="$(echo "$RELAY_HOST" | sed "s/{index}/${POD##*-}/")"
+fi
 
 if [ -s "/join-tokens/$POD" ]; then
   export HYDRASCALE_CLUSTER_JOIN_TOKEN_FILE="/join-tokens/$POD"

@@ -17,6 +17,9 @@ spec:
     {{- if .Values.tlsSecret }}
     - {name: https, port: 443, targetPort: client}
     {{- end }}
+    {{- if not .Values.relay.host }}
+    - {name: stun, port: 3478, protocol: UDP}
+    {{- end }}
 ---
 apiVersion: v1
 kind: Service
@@ -31,7 +34,7 @@ spec:
   ports:
     - {name: peer, port: 7443}
     - {name: metrics, port: 9090}
-{{- range $index := until (int .Values.replicas) }}
+{{- range $index := until (ternary (int .Values.replicas) 0 (ne .Values.relay.host "")) }}
 ---
 apiVersion: v1
 kind: Service

@@ -47,12 +47,16 @@ spec:
             # The commands of `kubectl exec` need these two, too.
             - {name: HYDRASCALE_CLUSTER_REPLICA_NAME, value: $(POD)}
             - {name: HYDRASCALE_CLUSTER_PEER_ADVERTISE_ADDR, value: "$(POD).$(PEER_DOMAIN):7443"}
+            {{- with .Values.relay.host }}
             - name: RELAY_HOST
-              value: {{ required "set relay.host, such as relay-{index}.example.com" .Values.relay.host | quote }}
+              value: {{ quote . }}
+            {{- end }}
           ports:
             - {name: client, containerPort: 8080}
             - {name: peer, containerPort: 7443}
+            {{- if .Values.relay.host }}
             - {name: relay, containerPort: 8443}
+            {{- end }}
             - {name: stun, containerPort: 3478, protocol: UDP}
             - {name: metrics, containerPort: 9090}
           # A new cluster opens the port only when all of its pods run.
