@@ -23,6 +23,13 @@ const LIMIT: Duration = Duration::from_secs(300);
 const LETS_ENCRYPT: &str = "acme-v02.api.letsencrypt.org";
 const LINK_PROGRAM: &str = "ln -s /opt/hydrascale /usr/bin/hydrascale";
 const START_CLIENT: &str = "tailscaled --tun=userspace-networking &>/var/log/tailscaled.log &";
+/// Blocks everything except 443/tcp on a host, also between its own programs.
+const ALLOW_ONLY_443: &str = "
+    ip rule add pref 100 lookup local && ip rule del pref 0
+    ip rule add pref 10 iif lo ipproto tcp dport 443 lookup main
+    ip rule add pref 20 iif lo unreachable";
+/// Names of two clients on one host; each has the socket `/run/NAME`.
+const RELAYED: [&str; 2] = ["left", "right"];
 
 pub(crate) fn group() -> Group {
     Group::new("guides").parallel(scenarios![
@@ -109,18 +116,52 @@ async fn from_headscale(context: Context) -> Result<()> {
     let mut hosts = Hosts::start(&context, &names).await?;
     headscale::install(&mut hosts).await?;
     hosts.run("other", LINK_PROGRAM).await?;
-    hosts.run("laptop", START_CLIENT).await?;
+    hosts.run("laptop", ALLOW_ONLY_443).await?;
     let mut reader = Reader::open(&context, "deploy/HEADSCALE.md", hosts)?;
 
     reader.follow_to("From one replica to three").await?;
-    let key = headscale::AUTH_KEY;
-    let login = format!("tailscale up --login-server https://hs.example.com --auth-key {key}");
-    reader.hosts.run("laptop", &login).await?;
+    for name in RELAYED {
+        let key = headscale::AUTH_KEY;
+        let login = format!(
+            "tailscaled --tun=userspace-networking --statedir=/root/{name} --socket=/run/{name} \
+                &>/var/log/{name}.log &
+            until [ -S /run/{name} ]; do sleep 0.1; done
+            tailscale --socket=/run/{name} up --hostname={name} --auth-key {key} \
+                --login-server https://hs.example.com"
+        );
+        reader.hosts.run("laptop", &login).await?;
+    }
+    expect_relayed(&context, &reader.hosts, "one replica").await?;
     reader.follow_to("Go back to headscale").await?;
     expect_online(&reader.hosts, "r3").await?;
+    expect_relayed(&context, &reader.hosts, "three replicas").await?;
+    // r1 has the connections from before the change of the name.
+    let kill = "kill -9 $(cat /run/hydrascale.main-pid)";
+    reader.hosts.run("r1", kill).await?;
+    expect_relayed(&context, &reader.hosts, "r1 is killed").await?;
+    reader
+        .hosts
+        .run("r1", "systemctl restart hydrascale")
+        .await?;
+    expect_online(&reader.hosts, "r1").await?;
     reader.finish().await?;
     let is_back = "systemctl is-active headscale && ! systemctl is-active hydrascale";
     reader.hosts.run("r1", is_back).await.map(drop)
+}
+
+/// Waits until the two clients reach each other through a relay, in both directions.
+async fn expect_relayed(context: &Context, hosts: &Hosts, when: &str) -> Result<()> {
+    let [left, right] = RELAYED;
+    let ping = "ping --c=1 --timeout=1s";
+    let pings = format!(
+        "tailscale --socket=/run/{left} {ping} --tsmp {right}
+        tailscale --socket=/run/{right} {ping} --tsmp {left}
+        tailscale --socket=/run/{left} {ping} --until-direct=false {right} | grep 'via DERP'"
+    );
+    let answer = async || hosts.run("laptop", &pings).await.ok();
+    let (_, took) = wait::until(&format!("{when}: relayed pings"), STEP_LIMIT, answer).await?;
+    context.measured(when, format!("relayed after {took:.1?}"));
+    Ok(())
 }
 
 /// Waits until a replica sees three voters, no warning, and a connected client.
