@@ -24,4 +24,6 @@ pub use self::driver::{Driver, next_change};
 pub use self::keys::Keys;
 pub use self::metrics::AcmeMetrics;
 pub use self::responder::Responder;
-pub use self::routes::{challenge_routes, plain_client_routes, redirect_routes};
+pub use self::routes::{
+    CHALLENGE_PATH, NO_CHALLENGE, challenge_routes, plain_client_routes, redirect_routes,
+};

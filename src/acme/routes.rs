@@ -18,7 +18,10 @@ use hydrascale_proto::state::v1::AcmeMode;
 
 use super::responder::Responder;
 
-const CHALLENGE_PATH: &str = "/.well-known/acme-challenge/";
+/// Start of the paths of HTTP-01.
+pub const CHALLENGE_PATH: &str = "/.well-known/acme-challenge/";
+/// Body of the response for an unknown token.
+pub const NO_CHALLENGE: &str = "there is no such challenge\n";
 
 /// Returns the route of HTTP-01.
 pub fn challenge_routes(responder: Arc<Responder>) -> Router {
@@ -85,6 +88,6 @@ async fn answer(
         return (StatusCode::SERVICE_UNAVAILABLE, wait, text).into_response();
     };
     find(&state)
-        .ok_or((StatusCode::NOT_FOUND, "there is no such challenge\n"))
+        .ok_or((StatusCode::NOT_FOUND, NO_CHALLENGE))
         .into_response()
 }

@@ -55,4 +55,6 @@ pub use self::grpc_port::serve_grpc;
 pub use self::listener::{Transport, serve};
 pub use self::metrics::{ControlMetrics, Limit};
 pub use self::options::{BootstrapNames, ControlOptions};
-pub use self::plain::{router, with_security_headers};
+pub use self::plain::{
+    AddressPassing, DIAGNOSIS_PATH, Diagnosis, ReplicaRelay, router, with_security_headers,
+};

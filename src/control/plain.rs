@@ -1,6 +1,7 @@
 //! Routes of the client port outside Noise: the key, the upgrade, health checks, web pages.
 
 mod bootstrap_dns;
+mod diagnosis;
 mod health;
 mod key;
 mod pages;
@@ -16,6 +17,7 @@ use axum::routing::{get, post};
 
 use tokio::time::timeout;
 
+pub use self::diagnosis::{AddressPassing, DIAGNOSIS_PATH, Diagnosis, ReplicaRelay};
 use self::response::text;
 use super::context::Control;
 use super::identity::issuer;
@@ -31,6 +33,7 @@ pub fn router(control: Control) -> Router {
         .route("/ts2021", get(ts2021::upgrade).post(ts2021::upgrade))
         .route("/health", get(health::health))
         .route("/health/ready", get(health::ready))
+        .route(DIAGNOSIS_PATH, get(diagnosis::diagnosis))
         .route("/version", get(health::version))
         .route("/bootstrap-dns", get(bootstrap_dns::bootstrap_dns))
         .route(

@@ -140,6 +140,32 @@ pub fn accept(
     })
 }
 
+/// Builds the first message of a client, with which `doctor` checks that a session can start.
+///
+/// `random` is the private half of a machine key and of an ephemeral key.
+///
+/// # Errors
+/// The server's key is invalid.
+pub fn initiate(
+    server: &MachineKey,
+    capver: u16,
+    [machine, ephemeral]: &[[u8; 32]; 2],
+) -> Result<[u8; INITIATION_LEN], snow::Error> {
+    let prologue = format!("{PROLOGUE}{capver}");
+    let mut state = snow::Builder::with_resolver(PATTERN.parse()?, Box::new(Resolver))
+        .local_private_key(machine)?
+        .remote_public_key(server.as_bytes())?
+        .prologue(prologue.as_bytes())?
+        .fixed_ephemeral_key_for_testing_only(ephemeral)
+        .build_initiator()?;
+    let mut message = [0; INITIATION_LEN];
+    let [v0, v1, kind, _, len, noise @ ..] = &mut message;
+    [*v0, *v1] = capver.to_be_bytes();
+    *kind = TYPE_INITIATION;
+    *len = u8::try_from(state.write_message(&[], noise)?).map_err(|_| snow::Error::Input)?;
+    Ok(message)
+}
+
 fn build_responder(
     private: &MachinePrivateKey,
     prologue: &[u8],

@@ -45,7 +45,7 @@ fn pass() -> Response {
 }
 
 /// Returns the reason why clients should use another replica; `None` if this one is ready.
-fn not_ready(control: &Control) -> Option<String> {
+pub(super) fn not_ready(control: &Control) -> Option<String> {
     if control.drain().is_cancelled() {
         return Some("this replica is draining".to_owned());
     }
