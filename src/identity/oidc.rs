@@ -10,6 +10,7 @@ mod admin_task;
 mod attempt;
 mod claims;
 mod cli_tokens;
+mod client_check;
 mod confirmation;
 mod context;
 mod discovery;
@@ -35,6 +36,7 @@ mod visit;
 #[cfg(test)]
 mod tests;
 
+pub use self::client_check::check_client;
 pub use self::context::Sso;
 pub use self::failure::Failure;
 pub use self::metrics::OidcMetrics;

@@ -238,7 +238,7 @@ impl Provider {
         result.map_err(token_failure)
     }
 
-    async fn request_tokens(
+    pub(super) async fn request_tokens(
         &self,
         found: &Discovered,
         credential: &Credential,
@@ -432,13 +432,13 @@ fn describes_disabled_account(description: &str) -> bool {
         && !has(&["client", "application"])
 }
 
-fn refuses_client(error: &TokenError) -> bool {
+pub(super) fn refuses_client(error: &TokenError) -> bool {
     let codes = ["invalid_client", "unauthorized_client", "access_denied"];
     matches!(error, TokenError::ServerResponse(answer) if codes.contains(&answer.error().as_ref()))
 }
 
 /// The provider's description of an error is dropped, because it may quote the code or the token.
-fn token_failure(error: TokenError) -> Failure {
+pub(super) fn token_failure(error: TokenError) -> Failure {
     let is_about_client = refuses_client(&error);
     let problem = match error {
         TokenError::Request(failure) => return failure,
