@@ -3,7 +3,8 @@
 //! `cluster init`, `cluster join`, `cluster recover` and `backup restore` work on the data folder
 //! of a stopped replica. Commands that only call the API are in [`hydrascale_cli`]. All output goes
 //! through [`Output`]. The exit code is 0 on success, 78 for a replica that stopped and that no
-//! restart helps, 141 if standard output was closed, and 1 for every other error.
+//! restart helps, 141 if standard output was closed, 2 if `doctor` finds only warnings, and 1
+//! for every other error.
 
 mod args;
 mod argv;
@@ -32,6 +33,7 @@ use hydrascale_cli::{
 };
 use hydrascale_config::{ClientConfig, Config, Environment, OutputForm};
 use hydrascale_demo::DemoArgs;
+use hydrascale_doctor::Found;
 use hydrascale_net::version::VersionInfo;
 
 use crate::server::ServeError;
@@ -112,6 +114,9 @@ fn finish(result: anyhow::Result<()>, out: &mut Output<'_>) -> u8 {
         Ok(()) => 0,
         Err(_) if out.is_closed() => EXIT_BROKEN_PIPE,
         Err(error) => {
+            if let Some(printed) = error.downcast_ref::<Found>() {
+                return printed.exit_code();
+            }
             out.error(&format!("{error:#}"));
             exit_code(&error)
         }
@@ -144,6 +149,10 @@ fn execute(
         Command::Serve(args) => (hooks.serve)(load(args)?),
         Command::Demo(args) => (hooks.demo)(args, environment),
         Command::Configtest(args) => config::test(&load(args)?, out),
+        Command::Doctor(args) => {
+            let mut context = Context::new(environment, cli.global, out, None);
+            hydrascale_doctor::run(&args, &mut context, config::problems)
+        }
         Command::Config(command) => config::run(command, environment, config, out),
         Command::DumpConfig => config::dump(&Config::load(environment, config)?, out),
         Command::Version => {
@@ -246,6 +255,7 @@ async fn run_async(command: Command, context: &mut Context<'_, '_>) -> anyhow::R
         Command::Serve(_)
         | Command::Demo(_)
         | Command::Configtest(_)
+        | Command::Doctor(_)
         | Command::Config(_)
         | Command::DumpConfig
         | Command::Version

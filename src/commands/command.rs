@@ -21,6 +21,7 @@ use hydrascale_cli::routes::RoutesCommand;
 use hydrascale_cli::users::UsersCommand;
 use hydrascale_cli::webhooks::WebhooksCommand;
 use hydrascale_demo::DemoArgs;
+use hydrascale_doctor::DoctorArgs;
 
 use super::args::NewTailnetArgs;
 use super::backup::BackupCommand;
@@ -51,8 +52,13 @@ pub(super) enum Command {
         #[arg(long, default_value = "0.0.0.0:3478")]
         listen: SocketAddr,
     },
-    /// Check the configuration and the files that it names, and list their errors
+    /// Check the configuration and the files that it names, and list the ports that will be open
     Configtest(NewTailnetArgs),
+    /// Check an installation, and print the remedy for each problem
+    ///
+    /// Checks the replica of this host, whether it runs or not, or the server at a URL. The exit code
+    /// is 0 if nothing is found, 1 for errors, and 2 if there are only warnings.
+    Doctor(DoctorArgs),
     /// Manage the configuration file
     #[command(subcommand)]
     Config(ConfigCommand),

@@ -9,6 +9,10 @@ use clap::Subcommand;
 use hydrascale_cli::{Output, Value};
 use hydrascale_cluster::backup::AtomicFile;
 use hydrascale_config::{Config, Environment, find_config_file, migrate};
+use hydrascale_doctor::{ConfigCheck, check_collisions};
+use hydrascale_raft::chain;
+use serde_json::json;
+use tokio::runtime::{Builder, Runtime};
 
 use crate::server::{check_files, check_reachability, check_start, check_tls};
 
@@ -56,27 +60,63 @@ pub(super) fn run(
 /// Checks the configuration and the files that it names, without network access. Fails if `serve`
 /// would refuse to start on this host.
 pub(super) fn test(config: &Config, out: &mut Output<'_>) -> anyhow::Result<()> {
+    runtime()?.block_on(check(config, out))?;
+    let (mut text, mut ports) = (String::new(), Vec::new());
+    for port in config.open_ports() {
+        text.push_str(&format!("\n  {port}"));
+        let protocol = if port.is_udp { "udp" } else { "tcp" };
+        ports.push(json!({
+            "address": port.address, "protocol": protocol, "purpose": port.purpose, "key": port.key,
+        }));
+    }
+    let text = format!("The configuration is valid. The replica listens on:{text}");
+    out.result(&text, &json!({"valid": true, "ports": ports}))
+}
+
+/// Prints the notices and warnings of a start with this configuration. Fails if it would be refused.
+pub(super) async fn check(config: &Config, out: &mut Output<'_>) -> anyhow::Result<()> {
     let about_tls = check_tls(config)?;
     let about_ports = check_reachability(config);
     for notice in config.notices.iter().chain(&about_tls).chain(&about_ports) {
         out.note(&format!("notice: {notice}"));
     }
-    let runtime = tokio::runtime::Builder::new_current_thread()
-        .enable_time()
-        .build()?;
-    let mut found = runtime.block_on(check_files(config));
-    match check_start(config) {
-        Ok(warnings) => {
-            let warnings = config.unsupported.iter().chain(&warnings);
-            found.warnings.extend(warnings.map(ToString::to_string));
-        }
-        Err(error) => found.errors.push(hydrascale_raft::chain(&error)),
-    }
+    let found = find_problems(config).await;
     for warning in found.warnings {
         out.note(&format!("warning: {warning}"));
     }
     ensure!(found.errors.is_empty(), found.errors.join("\n"));
     Ok(())
+}
+
+/// Returns the errors and warnings of `configtest`, for `doctor`.
+pub(super) fn problems(config: &Config) -> anyhow::Result<ConfigCheck> {
+    let mut found = runtime()?.block_on(find_problems(config));
+    match check_tls(config) {
+        Ok(overdue) => found.warnings.extend(overdue.into_iter().map(|it| it.0)),
+        Err(error) => found.errors.push(chain(&error)),
+    }
+    match check_move(config) {
+        Ok(warnings) => found.warnings.extend(warnings),
+        Err(error) => found.errors.push(chain(&error)),
+    }
+    Ok(found)
+}
+
+async fn find_problems(config: &Config) -> ConfigCheck {
+    let mut found = check_files(config).await;
+    match check_start(config) {
+        Ok(warnings) => {
+            let warnings = config.unsupported.iter().chain(&warnings);
+            found.warnings.extend(warnings.map(ToString::to_string));
+        }
+        Err(error) => found.errors.push(chain(&error)),
+    }
+    check_collisions(config, &mut found);
+    found
+}
+
+fn runtime() -> std::io::Result<Runtime> {
+    Builder::new_current_thread().enable_time().build()
 }
 
 /// Writes the keys that the file and the environment set to `config.dump.yaml` beside the file.

@@ -324,7 +324,10 @@ fn serve_and_configtest_read_the_same_configuration() {
     // The example tells its reader to set this key.
     let host = [("HYDRASCALE_CLUSTER_DERP_PUBLIC_HOST", "r1.example.com")];
     let tested = call(&environment(&host), &format!("h configtest -c {file}"), "");
-    assert_eq!(tested, (0, String::new(), String::new()));
+    assert_eq!((tested.0, tested.2.as_str()), (0, ""));
+    for part in ["is valid", ":8080/tcp", ":3478/udp", ":7443/tcp"] {
+        assert!(tested.1.contains(part), "{part}: {}", tested.1);
+    }
     let (_, _, served) = call(&environment(&[]), &format!("h serve -c {file}"), "");
     assert_eq!(served, "Error: serves http://10.0.0.10:8080\n");
     let (_, _, shown) = call(&environment(&[]), "h demo --replicas 5", "");
@@ -342,6 +345,21 @@ fn replica_variables(data_dir: &str) -> Vec<(&'static str, &str)> {
         ("HYDRASCALE_DNS_MAGIC_DNS", "false"),
         ("HYDRASCALE_DNS_OVERRIDE_LOCAL_DNS", "false"),
     ]
+}
+
+#[test]
+fn configtest_and_doctor_refuse_the_same_configurations() {
+    for (name, value, text) in [
+        ("HYDRASCALE_LISTEN_ADDR", "127.0.0.1:9090", "the same port"),
+        ("HYDRASCALE_CLUSTER_REPLICA_NAME", "a b", "replica_name"),
+    ] {
+        let mut variables = replica_variables("data");
+        variables.push((name, value));
+        let (code, out, err) = call(&environment(&variables), "h configtest", "");
+        assert!(code == 1 && out.is_empty() && err.contains(text), "{err}");
+        let (code, out, err) = call(&environment(&variables), "h doctor -o json", "");
+        assert!(code == 1 && out.contains(text), "{out}{err}");
+    }
 }
 
 #[test]

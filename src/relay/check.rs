@@ -77,6 +77,18 @@ impl Announced {
         state.replicas().filter_map(|it| Self::of(it)).collect()
     }
 
+    /// Returns a relay that another replica has described. It is not probed if `is_away`.
+    pub const fn new(id: ReplicaId, name: String, relay: Relay, is_away: bool) -> Self {
+        Self {
+            id,
+            incarnation: 0,
+            name,
+            relay,
+            is_dead: false,
+            is_leaving: is_away,
+        }
+    }
+
     fn of(replica: &Replica) -> Option<Self> {
         Some(Self {
             id: replica.id,

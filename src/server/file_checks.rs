@@ -1,6 +1,7 @@
 //! Checks of the files that a configuration names, for `configtest`. Nothing is created or changed.
 
 use hydrascale_config::Config;
+use hydrascale_doctor::ConfigCheck;
 use hydrascale_identity::oidc;
 use hydrascale_raft::{Replica, chain};
 use hydrascale_relay::derp::RelayPrivateKey;
@@ -8,17 +9,8 @@ use hydrascale_relay::derp::RelayPrivateKey;
 use super::policy_file::PolicyFile;
 use super::{boot, derp_sources, extra_records, relay, sealing_source};
 
-/// Problems of files, one line each.
-#[derive(Debug, Default)]
-pub(crate) struct FileProblems {
-    /// Problems that prevent the start of the replica.
-    pub(crate) errors: Vec<String>,
-    /// Problems with which it starts, but lacks a feature.
-    pub(crate) warnings: Vec<String>,
-}
-
 /// Checks all files except certificates and the Noise key, which have checks of their own.
-pub(crate) async fn check_files(config: &Config) -> FileProblems {
+pub(crate) async fn check_files(config: &Config) -> ConfigCheck {
     let cluster = &config.cluster;
     let errors = [
         PolicyFile::open(config)
@@ -40,7 +32,7 @@ pub(crate) async fn check_files(config: &Config) -> FileProblems {
             warnings.push(format!("{}: {reason}", provider.block()));
         }
     }
-    FileProblems {
+    ConfigCheck {
         errors: errors.into_iter().flatten().collect(),
         warnings,
     }

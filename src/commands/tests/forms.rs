@@ -20,15 +20,17 @@ use super::{call, environment, mask, serve, start_replica};
 use crate::commands::command::Cli;
 
 /// Groups of commands that have one form.
-const ONE_FORM: [&str; 15] = [
+const ONE_FORM: [&str; 17] = [
     "import",
     "export",
     "serve",
     "demo",
     "configtest",
+    "doctor",
     "config",
     "dumpConfig",
     "mockoidc",
+    "stun",
     "oidc",
     "version",
     "policy",

@@ -37,7 +37,7 @@ impl TestRelay {
     }
 
     /// Starts a relay with an adjusted configuration.
-    pub(super) fn start_with(
+    pub fn start_with(
         admission: impl Fn(NodeKey) -> Verdict + Send + Sync + 'static,
         adjust: impl FnOnce(&mut RelayConfig),
     ) -> Self {
@@ -80,7 +80,8 @@ impl TestRelay {
         (client.key, async move { client.expect_end().await })
     }
 
-    pub(crate) fn addr(&self) -> SocketAddr {
+    /// Returns the listen address.
+    pub fn addr(&self) -> SocketAddr {
         self.server.local_addr().unwrap()
     }
 

@@ -1,0 +1,141 @@
+//! The load balancer: if it passes on the addresses of clients, and if it uses this replica.
+
+use std::collections::BTreeSet;
+use std::net::IpAddr;
+
+use hydrascale_control::{AddressPassing, DIAGNOSIS_PATH, Diagnosis};
+use hyper::Request;
+use tokio::time::timeout;
+
+use crate::host::Local;
+use crate::probe::{Answer, Probe, ProbeError, Target};
+use crate::report::{Check, Report, list};
+use crate::server_url::{Site, describe};
+
+/// Maximum number of connections that look for this replica. A random choice among five replicas
+/// misses it in one of 45,000 runs.
+const SAMPLES_MAX: usize = 48;
+
+/// Asks the replica behind `target` how it sees this connection.
+pub(crate) async fn diagnose(
+    probe: &Probe,
+    target: Target<'_>,
+) -> Result<Result<Diagnosis, Box<Answer>>, ProbeError> {
+    let connection = probe.open(target).await?;
+    let query = form_urlencoded::Serializer::new(String::new())
+        .append_pair("from", &connection.local.to_string())
+        .append_pair("to", &target.addr.ip().to_string())
+        .finish();
+    let request = Request::get(format!("{DIAGNOSIS_PATH}?{query}"));
+    let answer = connection.send(request).await?;
+    Ok(serde_json::from_slice(answer.body()).map_err(|_| Box::new(answer)))
+}
+
+/// Checks that the replica behind `target` learns the address of a client.
+pub(crate) async fn check_addresses(
+    site: Site<'_>,
+    target: Target<'_>,
+    report: &mut Report,
+) -> Result<Option<Diagnosis>, ProbeError> {
+    const EFFECT: &str = "so the limits, the logs and the audit log see all clients as one";
+    let at = site.at(target);
+    let diagnosis =
+        match diagnose(site.probe, target).await? {
+            Ok(diagnosis) => diagnosis,
+            Err(answer) => {
+                report.warn(
+                Check::ServerUrl,
+                format!("{at} answers GET {DIAGNOSIS_PATH} with {}", describe(&answer)),
+                "check that the URL does not lead to another control server, such as headscale, \
+                 and that a proxy forwards this path",
+            );
+                return Ok(None);
+            }
+        };
+    match diagnosis.client_address {
+        AddressPassing::Passed => {}
+        AddressPassing::HeaderIgnored => report.warn(
+            Check::Balancer,
+            format!("the replica ignores X-Forwarded-For of the proxy at {at}, {EFFECT}"),
+            "add the proxy's address to trusted_proxies on every replica, and send SIGHUP",
+        ),
+        AddressPassing::Hidden => report.warn(
+            Check::Balancer,
+            format!("a balancer or NAT at {at} hides the address of this host, {EFFECT}"),
+            "let the balancer send the PROXY protocol and list it in proxy_protocol.client, or \
+             X-Forwarded-For and list it in trusted_proxies; if only this host is behind the NAT, \
+             run `doctor URL` from outside",
+        ),
+    }
+    Ok(Some(diagnosis))
+}
+
+/// Checks that some of the connections to the URL reach the local replica. A balancer whose health
+/// check fails at one replica uses the others, so no single request shows that fault.
+pub(crate) async fn check_share(site: Site<'_>, ips: &[IpAddr], report: &mut Report) {
+    let own = site.local.and_then(|it| it.diagnosis.as_ref());
+    let Some(own) = own.filter(|it| it.is_ready && !ips.is_empty()) else {
+        return;
+    };
+    let mut seen = BTreeSet::new();
+    let sampling = async {
+        for ip in ips.iter().cycle().take(SAMPLES_MAX) {
+            let answer = diagnose(site.probe, Target::of(site.url, *ip)).await;
+            seen.extend(answer.ok().and_then(Result::ok).map(|it| it.replica));
+            if seen.contains(&own.replica) {
+                break;
+            }
+        }
+    };
+    let is_complete = timeout(site.probe.timeout * 3, sampling).await.is_ok();
+    if seen.contains(&own.replica) {
+        return;
+    }
+    let (url, others) = (site.url, list(&Vec::from_iter(&seen)));
+    if is_complete && seen.len() > 1 {
+        report.warn(
+            Check::Balancer,
+            format!("{url} leads to the replicas {others}, but never to this one"),
+            remedy(site.local),
+        );
+    } else {
+        let reason = format!("connections from this host to {url} did not reach this replica");
+        report.skip(&[Check::Balancer], reason);
+    }
+}
+
+/// Returns the remedy for a balancer that does not reach a replica.
+pub(crate) fn remedy(local: Option<&Local<'_>>) -> String {
+    let Some(local) = local else {
+        return "check that replicas run, and that the balancer sends the PROXY protocol exactly if \
+                its address is in their proxy_protocol.client; `doctor` on a replica says more"
+            .to_owned();
+    };
+    let listeners = &local.config.listeners;
+    let senders = &listeners.proxy_protocol.client;
+    let networks = list(&senders.networks);
+    let setting = if senders.networks.is_empty() {
+        "this replica does not expect the PROXY protocol: if the balancer sends it, as haproxy.cfg \
+         does, add the balancer's address to proxy_protocol.client and send SIGHUP"
+            .to_owned()
+    } else if senders.is_optional {
+        format!(
+            "this replica accepts the PROXY protocol only from {networks}: add the balancer's \
+             address to proxy_protocol.client and send SIGHUP"
+        )
+    } else {
+        format!(
+            "this replica requires the PROXY protocol from {networks} and accepts it from no other \
+             address: turn it on in the balancer (send-proxy-v2 in HAProxy), or correct \
+             proxy_protocol.client and send SIGHUP"
+        )
+    };
+    let tls = match local.config.tls {
+        Some(_) => "with",
+        None => "without",
+    };
+    format!(
+        "{setting}; else check that the balancer reaches {} and checks its health {tls} TLS",
+        listeners.client
+    )
+}

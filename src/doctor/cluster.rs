@@ -1,0 +1,48 @@
+//! The status of the cluster. The replicas compute its warnings, for `cluster status` too: clocks,
+//! round trips, disks, relays, certificates, backups and identity providers.
+
+use hydrascale_api_types::cluster::{ClusterReport, GET_CLUSTER_STATUS};
+use hydrascale_cli::{ApiClient, ClientError};
+use hydrascale_config::ClientConfig;
+
+use crate::report::{Check::Cluster, Report, Severity};
+
+pub(crate) async fn fetch(client: ClientConfig) -> Result<ClusterReport, ClientError> {
+    let client = ApiClient::new(client)?;
+    client.call(GET_CLUSTER_STATUS.call([])).await
+}
+
+/// Adds the warnings, and the faults that `cluster status` shows in its headline and its table.
+pub(crate) fn check(cluster: &ClusterReport, report: &mut Report) {
+    let status = &cluster.status;
+    if !status.quorum || status.leader.is_none() {
+        report.error(
+            Cluster,
+            "the cluster has no leader or no quorum, and rejects writes",
+            "start the stopped replicas, and check the network between the replicas; if most are \
+             lost for good, see `cluster recover`",
+        );
+    }
+    for member in &status.members {
+        let (id, name, addr) = (member.status.id, &member.status.name, &member.status.addr);
+        if !member.status.reachable {
+            report.error(
+                Cluster,
+                format!("replica {id} ({name}) cannot be reached at {addr}"),
+                "start it, or open that port for the other replicas and check its \
+                 cluster.peer_advertise_addr",
+            );
+        }
+    }
+    let voters = status.members.iter().filter(|it| it.status.voter);
+    if voters.count() == 2 {
+        report.warn(
+            Cluster,
+            "the cluster has two voters, and rejects writes if either of them fails",
+            "add a third replica (`cluster join-token create`)",
+        );
+    }
+    for warning in &cluster.warnings {
+        report.quote(Cluster, Severity::Warning, warning);
+    }
+}

@@ -1,0 +1,28 @@
+//! `hydrascale doctor`: checks of an installation, on the host of a replica or from outside.
+//!
+//! Each module is one check. It examines the host or the network and adds its findings to a
+//! `Report`. [`run`] selects the checks and prints the report. Design decisions: `DESIGN.md`.
+
+mod access;
+mod balancer;
+mod certificate;
+mod cluster;
+mod command;
+mod files;
+mod host;
+mod port_80;
+mod ports;
+mod probe;
+mod provider;
+mod relays;
+mod report;
+mod server_url;
+mod storage;
+
+#[cfg(test)]
+mod tests;
+
+pub use self::command::{DoctorArgs, run};
+pub use self::host::{ConfigCheck, Configtest};
+pub use self::ports::check_collisions;
+pub use self::report::Found;

@@ -1,0 +1,133 @@
+//! Ports of a replica: if they are different, free while it is stopped, and open while it runs.
+
+use std::io::{self, ErrorKind};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener, UdpSocket};
+
+use futures::future::join_all;
+use hydrascale_config::{Config, HostPort, OpenPort};
+
+use crate::host::ConfigCheck;
+use crate::probe::Probe;
+use crate::report::{Check, Report};
+
+const GRPC_KEY: &str = "grpc_listen_addr";
+const CHALLENGES_KEY: &str = "tls_letsencrypt_listen";
+
+/// Returns true if the two cannot be bound at the same time. `[::]` includes IPv4.
+fn collide(first: &OpenPort, second: &OpenPort) -> bool {
+    let (a, b) = (first.address, second.address);
+    let covers =
+        |a: IpAddr, b: IpAddr| a == b || a.is_unspecified() && (a.is_ipv6() || b.is_ipv4());
+    first.is_udp == second.is_udp
+        && a.port() == b.port()
+        && a.port() != 0
+        && (covers(a.ip(), b.ip()) || covers(b.ip(), a.ip()))
+}
+
+fn try_bind(port: &OpenPort) -> io::Result<()> {
+    match port.is_udp {
+        true => UdpSocket::bind(port.address).map(drop),
+        false => TcpListener::bind(port.address).map(drop),
+    }
+}
+
+/// Adds a line for each pair of keys with the same port.
+pub fn check_collisions(config: &Config, found: &mut ConfigCheck) {
+    let ports = config.open_ports();
+    for (index, a) in ports.iter().enumerate() {
+        for b in ports[index + 1..].iter().filter(|b| collide(a, b)) {
+            let (first, second, port) = (a.key, b.key, a.address.port());
+            let line =
+                format!("{first} and {second} have the same port, {port}; change one of them");
+            // A replica starts without these two listeners.
+            match [first, second]
+                .iter()
+                .any(|it| [GRPC_KEY, CHALLENGES_KEY].contains(it))
+            {
+                true => found.warnings.push(line),
+                false => found.errors.push(line),
+            }
+        }
+    }
+}
+
+/// Checks that a stopped replica can bind its ports.
+pub(crate) fn check_free(config: &Config, report: &mut Report) {
+    for port in config.open_ports() {
+        let Err(error) = try_bind(&port) else {
+            continue;
+        };
+        let (key, number) = (port.key, port.address.port());
+        let remedy = if error.kind() == ErrorKind::AddrInUse {
+            format!(
+                "stop the program that `ss -lnp 'sport = :{number}'` shows, unless it is this \
+                 replica during its start, or change {key}"
+            )
+        } else if error.kind() == ErrorKind::PermissionDenied {
+            // The service may have CAP_NET_BIND_SERVICE.
+            report.skip(&[Check::Ports], format!("port {number} needs root"));
+            continue;
+        } else {
+            format!("set {key} to an address of this host, or to 0.0.0.0:{number}")
+        };
+        let problem = format!("{key}: cannot listen on {}: {error}", port.address);
+        report.error(Check::Ports, problem, remedy);
+    }
+}
+
+/// Checks that the TCP ports of a running replica accept connections. The listener for HTTP-01 is
+/// closed while ACME is off; the replica reports its failures.
+pub(crate) async fn check_open(probe: &Probe, config: &Config, report: &mut Report) {
+    let mut ports = config.open_ports();
+    ports.retain(|it| !it.is_udp && it.key != CHALLENGES_KEY);
+    ports.retain(|it| it.address.port() != 0);
+    let attempts = ports
+        .iter()
+        .map(|it| probe.connect(on_this_host(it.address)));
+    for (port, result) in ports.iter().zip(join_all(attempts).await) {
+        if let Err(error) = result {
+            report.error(
+                Check::Ports,
+                format!("{}: {} {error}", port.key, port.address),
+                "restart the replica if the key has changed; else see its log, and the firewall of \
+                 this host",
+            );
+        }
+    }
+}
+
+/// Checks the address that join tokens contain. With other members, their status shows it.
+pub(crate) async fn check_advertised(
+    probe: &Probe,
+    advertised: &HostPort,
+    is_running: bool,
+    report: &mut Report,
+) {
+    let remedy = "set cluster.peer_advertise_addr to a name or an address at which the other \
+                  replicas reach cluster.peer_listen_addr";
+    let problem = match probe.resolve(&advertised.host).await {
+        Err(error) => format!("cannot be resolved: {error}"),
+        Ok(_) if !is_running => return,
+        Ok(ips) => {
+            let addrs = ips.iter().map(|ip| SocketAddr::new(*ip, advertised.port));
+            let results = join_all(addrs.map(|it| probe.connect(it))).await;
+            match results.into_iter().reduce(Result::or) {
+                Some(Err(error)) => error.to_string(),
+                Some(Ok(_)) | None => return,
+            }
+        }
+    };
+    let problem = format!("the address for other replicas, {advertised}, {problem}");
+    report.warn(Check::Names, problem, remedy);
+}
+
+/// Returns the address at which this host reaches one of its listeners.
+pub(crate) fn on_this_host(listen: SocketAddr) -> SocketAddr {
+    let ip = match listen.ip() {
+        IpAddr::V4(Ipv4Addr::UNSPECIFIED) | IpAddr::V6(Ipv6Addr::UNSPECIFIED) => {
+            Ipv4Addr::LOCALHOST.into()
+        }
+        ip @ (IpAddr::V4(_) | IpAddr::V6(_)) => ip,
+    };
+    SocketAddr::new(ip, listen.port())
+}

@@ -1,0 +1,39 @@
+//! Announced relays and STUN servers, by the probes with which the replicas check each other.
+
+use hydrascale_config::ServerUrl;
+use hydrascale_control::{Diagnosis, ReplicaRelay};
+use hydrascale_relay::check::{Announced, once};
+
+use crate::report::{Check, Report, Severity};
+use crate::server_url::Site;
+
+/// Maximum number of probed relays. Their list comes from the network.
+const RELAYS_MAX: usize = 32;
+
+pub(crate) async fn check(site: Site<'_>, diagnosis: &Diagnosis, report: &mut Report) {
+    if site.local.is_some_and(|it| !it.config.derp.check_addresses) {
+        let reason = "derp.check_addresses is false; run `doctor URL` from outside";
+        return report.skip(&[Check::Relays, Check::Stun], reason);
+    }
+    let announced = |it: &ReplicaRelay| {
+        let name = format!("region {}", it.region);
+        Announced::new(it.replica, name, it.relay.clone(), it.is_away)
+    };
+    let relays = diagnosis.relays.iter().take(RELAYS_MAX);
+    let relays: Vec<Announced> = relays.map(announced).collect();
+    // The given URL may be the address of one replica.
+    let url = ServerUrl::parse(&diagnosis.server_url).unwrap_or_else(|_| site.url.clone());
+    for line in Box::pin(once(&relays, (url.host(), url.port()))).await {
+        let check = subject(&line).unwrap_or(Check::Relays);
+        report.quote(check, Severity::Warning, line);
+    }
+}
+
+/// Returns the check to which a warning about an announced address belongs.
+pub(crate) fn subject(warning: &str) -> Option<Check> {
+    match warning.split_once(": ")?.0 {
+        "relay" => Some(Check::Relays),
+        "STUN" => Some(Check::Stun),
+        _ => None,
+    }
+}

@@ -1,0 +1,210 @@
+//! Findings of the checks, and their output.
+
+use std::collections::BTreeMap;
+use std::fmt::{self, Display};
+
+use clap::ValueEnum;
+use serde::Serialize;
+
+use crate::relays;
+
+/// Maximum length of a text in characters. It may quote the answer of another server.
+const TEXT_CHARS_MAX: usize = 2000;
+
+/// Subject of a finding, in the order of the output.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, ValueEnum)]
+#[serde(rename_all = "kebab-case")]
+pub(crate) enum Check {
+    Configuration,
+    Files,
+    Ports,
+    Cluster,
+    Names,
+    ServerUrl,
+    Certificates,
+    #[serde(rename = "port-80")]
+    #[value(name = "port-80")]
+    Port80,
+    Balancer,
+    Relays,
+    Stun,
+    Clock,
+    Disk,
+    Backups,
+    IdentityProvider,
+}
+
+impl Display for Check {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let value = self.to_possible_value();
+        f.write_str(value.as_ref().map_or("", |it| it.get_name()))
+    }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "lowercase")]
+pub(crate) enum Severity {
+    /// Something fails now, or at the next start.
+    Error,
+    /// Something is slow or at risk, or fails from this host and perhaps not for clients.
+    Warning,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub(crate) struct Finding {
+    pub(crate) check: Check,
+    pub(crate) severity: Severity,
+    pub(crate) problem: String,
+    /// `None` for a line of `configtest` or `cluster status`, which contains its remedy.
+    pub(crate) remedy: Option<String>,
+}
+
+#[derive(Debug, Default, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct Report {
+    pub(crate) findings: Vec<Finding>,
+    /// Checks that ran completely; set by [`Self::finish`].
+    pub(crate) checked: Vec<Check>,
+    /// Reasons why checks could not run, or only in part.
+    pub(crate) not_checked: BTreeMap<Check, String>,
+}
+
+impl Report {
+    pub(crate) fn error(&mut self, check: Check, problem: impl Display, remedy: impl Display) {
+        self.add(check, Severity::Error, &problem, Some(&remedy));
+    }
+
+    pub(crate) fn warn(&mut self, check: Check, problem: impl Display, remedy: impl Display) {
+        self.add(check, Severity::Warning, &problem, Some(&remedy));
+    }
+
+    /// Adds a line of another command, which contains its remedy.
+    pub(crate) fn quote(&mut self, check: Check, severity: Severity, line: impl Display) {
+        self.add(check, severity, &line, None);
+    }
+
+    fn add(
+        &mut self,
+        check: Check,
+        severity: Severity,
+        problem: &dyn Display,
+        remedy: Option<&dyn Display>,
+    ) {
+        self.push(Finding {
+            check,
+            severity,
+            problem: one_line(problem),
+            remedy: remedy.map(one_line),
+        });
+    }
+
+    fn push(&mut self, finding: Finding) {
+        if !self.findings.contains(&finding) {
+            self.findings.push(finding);
+        }
+    }
+
+    /// Records why checks did not run. The first reason of a check is kept.
+    pub(crate) fn skip(&mut self, checks: &[Check], reason: impl Display) {
+        for check in checks {
+            let entry = self.not_checked.entry(*check);
+            entry.or_insert_with(|| one_line(&reason));
+        }
+    }
+
+    pub(crate) fn merge(&mut self, other: Self) {
+        other.findings.into_iter().for_each(|it| self.push(it));
+        for (check, reason) in other.not_checked {
+            self.skip(&[check], reason);
+        }
+    }
+
+    /// Sorts the findings, and removes those of the `ignored` checks and those warnings of the
+    /// cluster that repeat a finding on this host.
+    pub(crate) fn finish(&mut self, ignored: &[Check]) {
+        let own = self.findings.iter().filter(|it| it.check != Check::Cluster);
+        let own: Vec<String> = own.map(|it| it.problem.clone()).collect();
+        let is_repeated = |warning: &str| match relays::subject(warning) {
+            Some(check) => !self.not_checked.contains_key(&check),
+            None => own.iter().any(|own| warning.ends_with(own)),
+        };
+        let findings = &mut self.findings;
+        findings.retain(|it| it.check != Check::Cluster || !is_repeated(&it.problem));
+        findings.retain(|it| !ignored.contains(&it.check));
+        self.findings.sort_by_key(|it| it.check);
+        self.skip(ignored, "--skip");
+        let all = Check::value_variants().iter().copied();
+        self.checked = all
+            .filter(|it| !self.not_checked.contains_key(it))
+            .collect();
+    }
+
+    /// Returns the numbers of the findings; `None` if there are none.
+    pub(crate) fn found(&self) -> Option<Found> {
+        let errors = self.findings.iter();
+        let errors = errors.filter(|it| it.severity == Severity::Error).count();
+        let warnings = self.findings.len() - errors;
+        (!self.findings.is_empty()).then_some(Found { errors, warnings })
+    }
+}
+
+impl Display for Report {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        for finding in &self.findings {
+            let severity = match finding.severity {
+                Severity::Error => "Error",
+                Severity::Warning => "Warning",
+            };
+            writeln!(f, "{severity} ({}): {}", finding.check, finding.problem)?;
+            if let Some(remedy) = &finding.remedy {
+                writeln!(f, "  Remedy: {remedy}")?;
+            }
+            writeln!(f)?;
+        }
+        let mut by_reason: BTreeMap<&str, Vec<Check>> = BTreeMap::new();
+        for (check, reason) in &self.not_checked {
+            by_reason.entry(reason).or_default().push(*check);
+        }
+        if !self.checked.is_empty() {
+            writeln!(f, "Checked: {}", list(&self.checked))?;
+        }
+        for (reason, checks) in by_reason {
+            writeln!(f, "Not checked: {} ({reason})", list(&checks))?;
+        }
+        match self.found() {
+            Some(found) => write!(f, "{found}"),
+            None => f.write_str("No problems found"),
+        }
+    }
+}
+
+/// Result of a run with findings, which are already printed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("Found {} and {}", count(self.errors, "error"), count(self.warnings, "warning"))]
+pub struct Found {
+    errors: usize,
+    warnings: usize,
+}
+
+impl Found {
+    /// Returns 1 if there are errors, and 2 if there are only warnings.
+    pub const fn exit_code(self) -> u8 {
+        if self.errors > 0 { 1 } else { 2 }
+    }
+}
+
+fn count(number: usize, noun: &str) -> String {
+    format!("{number} {noun}{}", if number == 1 { "" } else { "s" })
+}
+
+/// Returns the items, separated by commas.
+pub(crate) fn list(items: &[impl Display]) -> String {
+    let texts: Vec<String> = items.iter().map(ToString::to_string).collect();
+    texts.join(", ")
+}
+
+/// Removes control characters, with which another server could write to the operator's terminal.
+fn one_line(text: &dyn Display) -> String {
+    let text = text.to_string().replace(char::is_control, " ");
+    text.chars().take(TEXT_CHARS_MAX).collect()
+}

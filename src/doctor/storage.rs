@@ -1,0 +1,101 @@
+//! Free disk space, and the scheduled backups.
+
+use std::fs::{self, File};
+use std::io::{self, BufReader};
+use std::path::{Path, PathBuf};
+use std::time::{Duration, UNIX_EPOCH};
+
+use hydrascale_cluster::backup;
+use hydrascale_config::BackupConfig;
+use hydrascale_core::types::Timestamp;
+use hydrascale_raft::{FreeSpace, chain};
+
+use crate::report::{Check, Report};
+
+/// Time by which a backup may be late: it takes a while, and a failed one is repeated.
+const BACKUP_DELAY_MAX: Duration = Duration::from_secs(10 * 60);
+
+/// Checks the disk on which `folder` is, or will be created.
+pub(crate) fn check_disk(key: &str, folder: &Path, report: &mut Report) {
+    let Some(space) = folder.ancestors().find_map(|it| FreeSpace::of(it).ok()) else {
+        return report.skip(&[Check::Disk], format!("{key} does not exist"));
+    };
+    if space.is_scarce() {
+        let folder = folder.display();
+        report.warn(
+            Check::Disk,
+            format!("the disk of {folder} ({key}) is nearly full: {space}"),
+            "free some space or enlarge the disk",
+        );
+    }
+}
+
+/// Checks that the newest backup is recent and complete. `cluster_id` is known if the replica runs;
+/// a stopped one writes no backups.
+pub(crate) fn check_backups(
+    config: Option<&BackupConfig>,
+    cluster_id: Option<&str>,
+    now: Timestamp,
+    report: &mut Report,
+) {
+    let Some(config) = config else {
+        return report.warn(
+            Check::Backups,
+            "this replica writes no backups, and replication does not undo a wrong deletion",
+            "set backup.directory; if backups are made elsewhere, use `--skip backups`",
+        );
+    };
+    let folder = config.directory.display();
+    let remedy = "see the warnings of `cluster status` and the log; `backup create FILE` writes \
+                  one now";
+    let (written, path) = match newest(&config.directory, cluster_id.unwrap_or_default(), now) {
+        Ok(Some(newest)) => newest,
+        Err(error) if error.kind() != io::ErrorKind::NotFound => {
+            return report.skip(&[Check::Backups], format!("{folder}: {error}"));
+        }
+        Ok(None) | Err(_) if cluster_id.is_none() => return,
+        Ok(None) | Err(_) => {
+            let problem = format!("{folder} has no backup of this cluster");
+            return report.warn(Check::Backups, problem, remedy);
+        }
+    };
+    let name = path.display();
+    let age_max = config.interval.saturating_add(BACKUP_DELAY_MAX);
+    if now.saturating_since(written) > age_max {
+        let problem = format!("the newest backup, {name}, is from {written}, so the next is late");
+        report.warn(Check::Backups, problem, remedy);
+    }
+    match File::open(&path).map(|file| backup::check(BufReader::new(file))) {
+        Ok(Ok(_)) => {}
+        Ok(Err(error)) => report.error(
+            Check::Backups,
+            format!(
+                "the newest backup, {name}, cannot be restored: {}",
+                chain(&error)
+            ),
+            "delete it, so that the replica writes another one, and check the disk",
+        ),
+        Err(error) => report.skip(&[Check::Backups], format!("{name}: {error}")),
+    }
+}
+
+/// Returns the last written backup whose name contains `cluster_id`, as those of the schedule do.
+/// Files dated after `now` are from a fast clock, and do not count.
+fn newest(
+    folder: &Path,
+    cluster_id: &str,
+    now: Timestamp,
+) -> io::Result<Option<(Timestamp, PathBuf)>> {
+    let mut newest = None;
+    for entry in fs::read_dir(folder)? {
+        let entry = entry?;
+        let name = entry.file_name().to_string_lossy().into_owned();
+        if name.ends_with(".backup") && name.contains(cluster_id) {
+            let since = entry.metadata()?.modified()?.duration_since(UNIX_EPOCH);
+            let written = Timestamp::default().saturating_add(since.unwrap_or_default());
+            let is_past = written <= now.saturating_add(BACKUP_DELAY_MAX);
+            newest = newest.max(is_past.then(|| (written, entry.path())));
+        }
+    }
+    Ok(newest)
+}

@@ -1,0 +1,341 @@
+//! The way to the control server: names, ports, the load balancer and the clock.
+
+use std::net::{IpAddr, SocketAddr};
+use std::time::Duration;
+
+use axum::Router;
+use axum::http::StatusCode;
+use axum::response::Redirect;
+use hydrascale_acme::NO_CHALLENGE;
+use hydrascale_config::{ApiSecret, ServerUrl};
+use hydrascale_core::types::ReplicaId;
+use hydrascale_net::clock::{Clock, now};
+use tokio::net::TcpListener;
+
+use super::world::{
+    Balancer, Issued, LOOPBACK, Replica, SHORT, assert_names, assert_silent, closed_port, cluster,
+    config, from_outside, from_replica, listen, probe, web_server,
+};
+use crate::balancer::diagnose;
+use crate::command::check_url;
+use crate::host::Local;
+use crate::port_80;
+use crate::probe::{Probe, Target};
+use crate::report::Severity::{Error, Warning};
+use crate::report::{Check, Report};
+use crate::server_url::Site;
+
+const EXPECTS_PROXY: &str = "proxy_protocol: {client: [127.0.0.1]}\n";
+const FORWARDS: Balancer = Balancer::Rewrites("host:", "x-forwarded-for: 192.0.2.1\r\nhost:");
+
+async fn plain(addr: SocketAddr) -> Report {
+    from_outside(&probe(), &format!("http://{addr}")).await
+}
+
+fn url(text: &str) -> ServerUrl {
+    ServerUrl::parse(text).unwrap()
+}
+
+/// Checks a replica behind a balancer, on the replica's host.
+async fn behind(balancer: Balancer, expects_proxy: bool, issued: Option<&Issued>) -> Report {
+    let folder = tempfile::tempdir().unwrap();
+    let mut replica = issued.map(Issued::replica).unwrap_or_default();
+    replica.expects_proxy = expects_proxy;
+    let addr = replica.start().await;
+    let front = balancer.start(vec![addr]).await;
+    let (url, tls) = match issued {
+        Some(it) => (
+            format!("https://hs.test:{}", front.port()),
+            it.install(folder.path()),
+        ),
+        None => (format!("http://{front}"), ""),
+    };
+    let proxy = if expects_proxy { EXPECTS_PROXY } else { "" };
+    let config = config(
+        folder.path(),
+        &url,
+        &format!("listen_addr: {addr}\n{tls}{proxy}"),
+    );
+    from_replica(&issued.map_or_else(probe, Issued::trusting), &config).await
+}
+
+#[tokio::test]
+async fn the_proxy_protocol_is_named_if_only_one_side_has_it() {
+    for issued in [None, Some(&Issued::valid())] {
+        assert_silent(&behind(Balancer::SendsProxy, true, issued).await);
+        let report = behind(Balancer::SendsProxy, false, issued).await;
+        let advice = "add the balancer's address to proxy_protocol.client";
+        assert_names(&report, Check::Balancer, Error, &[advice]);
+        let report = behind(Balancer::Tcp, true, issued).await;
+        let advice = [
+            "requires the PROXY protocol from 127.0.0.1/32",
+            "send-proxy-v2",
+        ];
+        assert_names(&report, Check::Balancer, Error, &advice);
+        let report = behind(Balancer::Tcp, false, issued).await;
+        assert_names(&report, Check::Balancer, Warning, &["hides the address"]);
+    }
+}
+
+#[tokio::test]
+async fn a_proxy_that_is_not_trusted_is_named() {
+    let front = FORWARDS.start(vec![Replica::default().start().await]).await;
+    assert_names(
+        &plain(front).await,
+        Check::Balancer,
+        Warning,
+        &["trusted_proxies"],
+    );
+    let trusting = Replica {
+        trusts_proxy: true,
+        ..Replica::default()
+    };
+    assert_silent(&plain(FORWARDS.start(vec![trusting.start().await]).await).await);
+}
+
+#[tokio::test]
+async fn a_proxy_that_drops_the_upgrade_is_named() {
+    let drops = Balancer::Rewrites("upgrade:", "x-upgrade:");
+    let mut report = plain(drops.start(vec![Replica::default().start().await]).await).await;
+    report.findings.retain(|it| it.severity == Error);
+    assert_names(
+        &report,
+        Check::Balancer,
+        Error,
+        &["POST /ts2021", "Upgrade"],
+    );
+}
+
+#[tokio::test]
+async fn a_replica_that_the_balancer_never_uses_is_named() {
+    let (first, log) = cluster(1).await;
+    let replica = Replica {
+        expects_proxy: true,
+        ..Replica::default()
+    };
+    let mut addrs = vec![replica.clone().join(&first).await];
+    for id in [2, 3] {
+        let member = log.join(ReplicaId(id)).await.unwrap();
+        addrs.push(replica.clone().join(&member).await);
+    }
+    let with = async |used: &[SocketAddr]| {
+        let front = Balancer::SendsProxy.start(used.to_vec()).await;
+        let folder = tempfile::tempdir().unwrap();
+        let lines = format!("listen_addr: {}\n{EXPECTS_PROXY}", addrs[0]);
+        from_replica(
+            &probe(),
+            &config(folder.path(), &format!("http://{front}"), &lines),
+        )
+        .await
+    };
+    assert_silent(&with(&addrs).await);
+    let report = with(&addrs[1..]).await;
+    assert_names(
+        &report,
+        Check::Balancer,
+        Warning,
+        &["replicas 2, 3, but never"],
+    );
+    // A balancer may choose by the client's address.
+    assert_silent(&with(&addrs[2..]).await);
+}
+
+#[tokio::test]
+async fn a_closed_port_and_a_frozen_server_are_named() {
+    let (_socket, closed) = closed_port();
+    assert_names(&plain(closed).await, Check::ServerUrl, Error, &["firewall"]);
+    let (_listener, frozen) = listen().await;
+    let probe = Probe {
+        timeout: SHORT,
+        ..probe()
+    };
+    for scheme in ["http", "https"] {
+        let report = from_outside(&probe, &format!("{scheme}://{frozen}")).await;
+        assert_names(
+            &report,
+            Check::ServerUrl,
+            Error,
+            &["does not answer", "frozen"],
+        );
+    }
+}
+
+#[tokio::test]
+async fn a_wrong_scheme_and_another_web_server_are_named() {
+    let addr = Replica::default().start().await;
+    assert_silent(&plain(addr).await);
+    let report = from_outside(&probe(), &format!("https://{addr}")).await;
+    assert_names(
+        &report,
+        Check::ServerUrl,
+        Error,
+        &["does not answer with TLS"],
+    );
+    let report = plain(Issued::valid().replica().start().await).await;
+    assert_names(&report, Check::ServerUrl, Error, &["use https://"]);
+    let login = Router::new().fallback(async || Redirect::to("https://sso.test/"));
+    let report = plain(web_server(login).await).await;
+    assert_names(
+        &report,
+        Check::ServerUrl,
+        Error,
+        &["303", "https://sso.test/"],
+    );
+    let hostile = Router::new().fallback(async || (StatusCode::BAD_GATEWAY, "a\x1b[2Jb"));
+    let report = plain(web_server(hostile).await).await;
+    assert_names(&report, Check::Balancer, Error, &["502", "a [2Jb"]);
+}
+
+#[tokio::test]
+async fn plain_http_is_named_only_under_a_public_name() {
+    let port = Replica::default().start().await.port();
+    assert_silent(&from_outside(&probe(), &format!("http://hs.internal:{port}")).await);
+    let report = from_outside(&probe(), &format!("http://hs.example.org:{port}")).await;
+    assert_names(&report, Check::ServerUrl, Warning, &["has no TLS"]);
+}
+
+#[tokio::test]
+async fn a_replica_that_is_not_ready_is_named_with_its_reason() {
+    let (cluster, log) = cluster(1).await;
+    let addr = Replica::default().join(&cluster).await;
+    log.set_behind(1_000_000);
+    assert_names(
+        &plain(addr).await,
+        Check::ServerUrl,
+        Warning,
+        &["entries behind"],
+    );
+}
+
+#[tokio::test]
+async fn a_name_without_an_address_is_named() {
+    // A resolver refuses a label of this length without a request.
+    let unknown = url(&format!("https://{}.invalid", "a".repeat(64)));
+    let report = Box::pin(check_url(&probe(), &unknown, None)).await;
+    assert_names(
+        &report,
+        Check::Names,
+        Error,
+        &["cannot be resolved", "DNS record"],
+    );
+    let addr = Replica::default().start().await;
+    assert_silent(&Box::pin(check_url(&probe(), &url(&format!("http://{addr}")), None)).await);
+}
+
+#[tokio::test]
+async fn a_name_that_leads_to_another_tailnet_is_named() {
+    let own = Replica::default().start().await;
+    let other_ip: IpAddr = "127.0.0.2".parse().unwrap();
+    let listener = TcpListener::bind((other_ip, own.port())).await.unwrap();
+    Replica::default()
+        .serve(&cluster(2).await.0, listener)
+        .await;
+    let (probe, url) = (&probe(), &url(&format!("http://hs.test:{}", own.port())));
+    let (site, mut report) = (
+        Site {
+            probe,
+            url,
+            local: None,
+        },
+        Report::default(),
+    );
+    Box::pin(site.check_addresses(&[LOOPBACK, other_ip], &mut report)).await;
+    assert_names(
+        &report,
+        Check::Names,
+        Error,
+        &["at 127.0.0.2 has another key"],
+    );
+
+    let other = Replica::default().join(&cluster(2).await.0).await;
+    let folder = tempfile::tempdir().unwrap();
+    let config = config(
+        folder.path(),
+        &format!("http://{other}"),
+        &format!("listen_addr: {own}"),
+    );
+    let report = from_replica(probe, &config).await;
+    assert_names(
+        &report,
+        Check::Names,
+        Error,
+        &["another key than this replica"],
+    );
+}
+
+#[tokio::test]
+async fn a_clock_that_differs_from_the_servers_is_named() {
+    let addr = Replica::default().start().await;
+    let probe = Probe {
+        clock: Clock::new(|| now().saturating_add(Duration::from_secs(3 * 3600))),
+        ..probe()
+    };
+    let report = from_outside(&probe, &format!("http://{addr}")).await;
+    assert_names(&report, Check::Clock, Warning, &["3 h behind"]);
+}
+
+/// Checks `http` as port 80 of a running replica with these lines in its configuration.
+async fn with_port_80(http: SocketAddr, timeout: Duration, lines: &str) -> Report {
+    let folder = tempfile::tempdir().unwrap();
+    let config = &config(folder.path(), "https://hs.test", lines);
+    let replica = url(&format!("http://{}", Replica::default().start().await));
+    let diagnosis = diagnose(&probe(), Target::of(&replica, LOOPBACK)).await;
+    let local = Local {
+        config,
+        diagnosis: diagnosis.unwrap().ok(),
+        chain: Vec::new(),
+    };
+    let probe = &Probe {
+        http_port: http.port(),
+        timeout,
+        ..probe()
+    };
+    let (url, local) = (&config.server_url, Some(&local));
+    port_80::check(Site { probe, url, local }, LOOPBACK).await
+}
+
+#[tokio::test]
+async fn port_80_is_named_if_it_delays_clients_or_does_not_answer_challenges() {
+    const ACME: &str = "tls_letsencrypt_hostname: hs.test";
+    let long = probe().timeout;
+    let ((_listener, silent), (_socket, closed)) = (listen().await, closed_port());
+    let redirect = Router::new().fallback(async || Redirect::to("https://hs.test/"));
+    let challenges = Router::new().fallback(async || (StatusCode::NOT_FOUND, NO_CHALLENGE));
+    let (redirect, challenges) = (web_server(redirect).await, web_server(challenges).await);
+    let other = web_server(Router::new()).await;
+    for (addr, lines) in [
+        (closed, ""),
+        (other, ""),
+        (redirect, ACME),
+        (challenges, ACME),
+    ] {
+        assert_silent(&with_port_80(addr, long, lines).await);
+    }
+    let report = with_port_80(silent, SHORT, "").await;
+    assert_names(&report, Check::Port80, Warning, &["500 ms", "reject"]);
+    for addr in [closed, other] {
+        let report = with_port_80(addr, long, ACME).await;
+        assert_names(&report, Check::Port80, Error, &["HTTP-01"]);
+    }
+}
+
+#[tokio::test]
+async fn the_api_key_is_sent_only_to_an_address_that_it_is_configured_for() {
+    let (cluster, _log) = cluster(1).await;
+    cluster.raise_alarm("webhook", "fails").await;
+    let status = serde_json::to_string(&cluster.report()).unwrap();
+    let addr = web_server(Router::new().fallback(async move || status)).await;
+    let folder = tempfile::tempdir().unwrap();
+    let mut client = config(folder.path(), "https://hs.test", "").client;
+    client.api_key = Some(ApiSecret::new("key".to_owned()));
+    let text = format!("http://{addr}");
+    for (address, has_status) in [(text.as_str(), true), ("https://hs.test", false)] {
+        client.addresses = vec![address.to_owned()];
+        let report = Box::pin(check_url(&probe(), &url(&text), Some(client.clone()))).await;
+        assert_eq!(report.to_string().contains("webhook: fails"), has_status);
+        assert_eq!(
+            report.not_checked.contains_key(&Check::Cluster),
+            !has_status
+        );
+    }
+}
