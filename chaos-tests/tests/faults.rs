@@ -3,8 +3,8 @@
 //!
 //! Each scenario first checks what users would notice, and then what operators are told.
 
-mod checks;
-mod disk;
+pub(crate) mod checks;
+pub(crate) mod disk;
 mod folder;
 mod follower_clock;
 mod latency;

@@ -6,6 +6,7 @@ mod balancer;
 mod compose;
 mod console;
 mod crash;
+mod doctor;
 mod failover;
 mod faults;
 mod frozen;
@@ -37,6 +38,7 @@ fn main() -> ExitCode {
         compose::group(),
         console::group(),
         crash::group(),
+        doctor::group(),
         failover::group(),
         faults::group(),
         frozen::group(),

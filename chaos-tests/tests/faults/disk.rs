@@ -16,9 +16,9 @@ use crate::faults::checks::{
 
 const REPLACE: &str = "cluster replace";
 const MIB: u32 = 1 << 20;
-const DISK_MIB: u32 = 256;
+pub(crate) const DISK_MIB: u32 = 256;
 /// Free space between the limit for the warning (20 %) and the limit for the exit (1.25 %).
-const LITTLE_MIB: u32 = 32;
+pub(crate) const LITTLE_MIB: u32 = 32;
 
 pub(crate) async fn wiped(context: Context) -> Result<()> {
     let mut cluster = Cluster::start_with(&context, 3, Options::PRODUCTION).await?;
@@ -102,7 +102,7 @@ async fn check_warned(cluster: &Cluster, other: usize, victim: usize) -> Result<
 }
 
 /// Extends a file until its disk has `left_mib` of free space.
-async fn fill(path: &Path, left_mib: u32) -> Result<()> {
+pub(crate) async fn fill(path: &Path, left_mib: u32) -> Result<()> {
     let mut file = File::options().create(true).append(true).open(path)?;
     let mut df = Command::new("df");
     let output = df

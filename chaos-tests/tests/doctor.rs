@@ -1,0 +1,109 @@
+//! `hydrascale doctor` is silent on a sound cluster behind HAProxy, and names each fault.
+
+use std::fs;
+use std::time::Duration;
+
+use anyhow::{Context as _, Result, ensure};
+use futures::FutureExt as _;
+use hydrascale_chaos_tests::balancer::Balancer;
+use hydrascale_chaos_tests::cluster::{Cluster, Options, Replica, Skew};
+use hydrascale_chaos_tests::links::Links;
+use hydrascale_chaos_tests::process::Signal;
+use hydrascale_chaos_tests::program::Program;
+use hydrascale_chaos_tests::proxy::{Flow, Modes};
+use hydrascale_chaos_tests::{Context, Group, Scenario};
+use serde_json::Value;
+use tokio::process::Command;
+
+use crate::faults::checks::{OWN_CLOCKS, eventually};
+use crate::faults::disk::{DISK_MIB, LITTLE_MIB, fill};
+
+const LIMIT: Duration = Duration::from_secs(240);
+/// Delay in each direction, which makes a round trip longer than the limit of 250 ms.
+const TOO_FAR: Duration = Duration::from_millis(175);
+
+pub(crate) fn group() -> Group {
+    Group::new("doctor").alone([Scenario::new(
+        "doctor is silent on a sound cluster and names each fault",
+        LIMIT,
+        &[Program::Server, Program::Haproxy, Program::Faketime],
+        |context| faults(context).boxed_local(),
+    )])
+}
+
+async fn faults(context: Context) -> Result<()> {
+    let options = Options {
+        blocks: "backup:\n  directory: data/backups\n",
+        disk_mib: Some(DISK_MIB),
+        ..OWN_CLOCKS
+    };
+    let links = Links::start(3).await?;
+    let mut cluster = Cluster::start_with(&context, 3, options).await?;
+    let balancer = Balancer::start(&context).await?;
+    balancer.wait_checked().await?;
+    let own = cluster.replica(0)?;
+    expect(own, &[], 0, &[]).await?;
+    expect(own, &[&Balancer::url()], 0, &[]).await?;
+    context.step("a sound cluster has no findings");
+
+    let path = own.folder().join("config.yaml");
+    let sound = fs::read_to_string(&path)?;
+    fs::write(&path, sound.replace("proxy_protocol:", "#"))?;
+    own.signal(Signal::Hangup).await?;
+    expect(own, &[], 2, &["never to this one", "proxy_protocol.client"]).await?;
+    fs::write(&path, sound)?;
+    own.signal(Signal::Hangup).await?;
+    context.step("one replica without the PROXY protocol is named");
+
+    fill(&own.data().join("filler"), LITTLE_MIB).await?;
+    cluster.replica(2)?.set_clock(Skew::step(6000))?;
+    links.set_all(Modes::both(Flow::Delay(TOO_FAR)));
+    let texts = [
+        "the disk of replica 1",
+        "the clock of replica 3",
+        "the round trip to",
+    ];
+    expect(own, &[], 2, &texts).await?;
+    links.heal();
+    context.step("disk, clock and round trip are named");
+
+    cluster.kill(0).await?;
+    let texts = ["is not running", "(cluster.data_dir) is nearly full"];
+    let (stopped, other) = (cluster.replica(0)?, cluster.replica(1)?);
+    expect(other, &[], 1, &["replica 1 (a) cannot be reached"]).await?;
+    eventually(async || check(&doctor(stopped, &[]).await?.1, &texts)).await
+}
+
+/// Waits until `doctor` ends with `code`, and has findings with all `texts`.
+async fn expect(replica: &Replica, args: &[&str], code: i32, texts: &[&str]) -> Result<()> {
+    eventually(async || {
+        let (ended, findings) = doctor(replica, args).await?;
+        ensure!(ended == code, "exit code {ended}: {findings}");
+        check(&findings, texts)
+    })
+    .await
+}
+
+fn check(findings: &str, texts: &[&str]) -> Result<()> {
+    let missing = texts.iter().find(|it| !findings.contains(*it));
+    ensure!(missing.is_none(), "no {missing:?} in {findings}");
+    Ok(())
+}
+
+/// Returns the exit code and the findings. The check of the configuration is left out, because it
+/// warns that the small disks are in main memory.
+async fn doctor(replica: &Replica, args: &[&str]) -> Result<(i32, String)> {
+    let mut command = Command::new(Program::Server.path());
+    command.args([
+        "doctor",
+        "--skip=configuration",
+        "--output=json",
+        "--config",
+    ]);
+    command.arg(replica.folder().join("config.yaml")).args(args);
+    let done = command.kill_on_drop(true).output().await?;
+    let report: Value = serde_json::from_slice(&done.stdout)
+        .with_context(|| String::from_utf8_lossy(&done.stderr).into_owned())?;
+    let code = done.status.code().context("a signal has ended doctor")?;
+    Ok((code, report["findings"].to_string()))
+}
