@@ -1,10 +1,10 @@
 //! Certificate of the cluster from an ACME authority (`tls_letsencrypt_*`, `acme_*`).
 //!
-//! Earlier versions ignored these keys, so an invalid value must not stop a replica that has data.
-//! It is reported as unsupported, and the replica runs without ACME.
+//! headscale starts with any host name and any URL of a directory. An invalid one is therefore
+//! reported as unsupported, and the replica runs without ACME.
 
 use std::fmt::Display;
-use std::net::{IpAddr, SocketAddr};
+use std::net::{IpAddr, Ipv6Addr, SocketAddr};
 
 use axum::http::Uri;
 use hickory_proto::rr::Name;
@@ -38,7 +38,7 @@ impl AcmeConfig {
         provider: Option<&DnsProviderConfig>,
         base_domain: &str,
     ) -> Option<Self> {
-        let [hostname, url, email, profile, listen, cache_dir] = [
+        let [hostname, url, email, profile, _, cache_dir] = [
             HOSTNAME,
             "acme_url",
             "acme_email",
@@ -62,8 +62,8 @@ impl AcmeConfig {
         };
         let listen = match challenge_type {
             AcmeChallengeType::Http => {
-                let parsed = parse_listen_addr(listen.as_deref().unwrap_or(":http"));
-                Some(value_or_report(reader, LISTEN, parsed)?)
+                let listen = reader.parse(LISTEN, parse_listen_addr);
+                Some(listen.unwrap_or_else(|| (Ipv6Addr::UNSPECIFIED, 80).into()))
             }
             AcmeChallengeType::TlsAlpn => None,
             AcmeChallengeType::Dns => {

@@ -1,7 +1,7 @@
 //! DERP maps from outside the cluster: `derp.urls`, `derp.paths` and the interval of their updates.
 //!
-//! Earlier versions ignored these keys, so an unusable source or interval does not stop a replica
-//! with data.
+//! headscale starts with a URL or an interval that it cannot parse, and with any number of sources,
+//! so none of these is an error.
 
 use std::fmt;
 use std::path::{Path, PathBuf};

@@ -3,44 +3,29 @@
 use std::net::{Ipv6Addr, SocketAddr};
 
 use super::address::parse_listen_addr;
+use super::compat::is_set;
 use super::reader::Reader;
 
 const KEY: &str = "grpc_listen_addr";
 const PORT: u16 = 50443;
 
-/// Returns the address if the port is open: with TLS or `grpc_allow_insecure`, as in headscale. An
-/// invalid value only closes the port, because earlier versions started with it.
+/// Returns the address if the port is open: with TLS or `grpc_allow_insecure`, as in headscale. The
+/// address of a closed port is not parsed, because headscale starts with any value there.
 pub(super) fn read(reader: &mut Reader<'_>) -> Option<SocketAddr> {
-    let ((addr, insecure), errors) = reader.attempt(|reader| {
-        (
-            reader.parse(KEY, parse_listen_addr),
-            reader.bool("grpc_allow_insecure"),
-        )
-    });
-    if let Some(error) = errors.first() {
-        reader.notice(format!("{error}; the gRPC port stays closed"));
+    let is_insecure = reader.bool("grpc_allow_insecure") == Some(true);
+    let has_tls = is_set(reader, "tls_cert_path") || is_set(reader, "tls_letsencrypt_hostname");
+    if !has_tls && !is_insecure {
+        if is_set(reader, KEY) {
+            reader.notice(format!(
+                "{KEY}: no effect without TLS or grpc_allow_insecure; the local socket serves gRPC"
+            ));
+        }
         return None;
     }
-    let is_empty = |key: &str| {
-        reader
-            .lookup(key)
-            .and_then(|it| it.text().map(str::is_empty))
-    };
-    let has_tls = ["tls_cert_path", "tls_letsencrypt_hostname"]
-        .map(is_empty)
-        .contains(&Some(false));
-    if is_empty(KEY) == Some(true) {
-        return None;
+    match reader.setting(KEY) {
+        Some(_) => reader.parse(KEY, parse_listen_addr),
+        None => Some((Ipv6Addr::UNSPECIFIED, PORT).into()),
     }
-    if has_tls || insecure == Some(true) {
-        return Some(addr.unwrap_or_else(|| (Ipv6Addr::UNSPECIFIED, PORT).into()));
-    }
-    if addr.is_some() {
-        reader.notice(format!(
-            "{KEY}: no effect without TLS or grpc_allow_insecure; the local socket serves gRPC"
-        ));
-    }
-    None
 }
 
 #[cfg(test)]
@@ -50,7 +35,7 @@ mod tests {
     use crate::{Config, Environment};
 
     #[test]
-    fn the_port_needs_tls_or_consent_and_never_prevents_the_start() {
+    fn the_port_needs_tls_or_consent() {
         for (lines, port) in [
             ("", None),
             ("grpc_listen_addr: ':1'", None),
@@ -58,8 +43,7 @@ mod tests {
             ("tls_letsencrypt_hostname: hs.example.org", Some(50443)),
             ("grpc_allow_insecure: true\ngrpc_listen_addr: ':1'", Some(1)),
             ("grpc_allow_insecure: true\ngrpc_listen_addr: ''", None),
-            ("grpc_allow_insecure: true\ngrpc_listen_addr: host:1", None),
-            ("grpc_allow_insecure: [perhaps]", None),
+            ("grpc_listen_addr: nowhere", None),
         ] {
             let text = format!(
                 "server_url: https://hs.example.org\nprefixes: {{v4: 100.64.0.0/10}}\n\

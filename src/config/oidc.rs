@@ -161,19 +161,15 @@ impl ProviderConfig {
         }
     }
 
-    /// Returns `None` without an issuer. An invalid option turns the provider off and is no error,
-    /// because replicas of earlier versions started with it.
+    /// Returns `None` without an issuer. The other keys then have no effect, and headscale starts with
+    /// any value of them.
     fn read(reader: &mut Reader<'_>, block: &str, name: &str) -> Option<Self> {
-        let issuer = reader.parse(&format!("{block}.issuer"), ServerUrl::parse);
-        if issuer.is_some() {
-            require_client(reader, block);
-        }
-        let (provider, errors) =
-            reader.attempt(|reader| Self::read_options(reader, block, name, issuer.as_ref()));
-        for error in errors.iter().filter(|_| issuer.is_some()) {
-            reader.unsupported(format!("{error}; logins through this provider are off"));
-        }
-        (issuer.is_some() && errors.is_empty()).then_some(provider)
+        let Some(issuer) = reader.parse(&format!("{block}.issuer"), ServerUrl::parse) else {
+            reader.attempt(|reader| Self::read_options(reader, block, name, None));
+            return None;
+        };
+        require_client(reader, block);
+        Some(Self::read_options(reader, block, name, Some(&issuer)))
     }
 
     fn read_options(
@@ -221,8 +217,8 @@ impl ProviderConfig {
 fn provider_names(reader: &mut Reader<'_>) -> Vec<String> {
     const KEY: &str = "oidc.providers";
     let Some(Value::Map(entries)) = reader.lookup(KEY).map(|setting| setting.value) else {
-        if reader.setting(KEY).is_some() {
-            reader.unsupported(format!("{KEY}: no effect: must map names to providers"));
+        if let Some(setting) = reader.setting(KEY) {
+            reader.fail(setting.error("must map names to providers"));
         }
         return Vec::new();
     };

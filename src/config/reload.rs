@@ -87,7 +87,7 @@ impl Config {
     }
 
     /// A replica starts with an unusable value, because it must. A running one keeps the value that
-    /// works: a typing error would turn off an identity provider.
+    /// works: a typing error would take relays away from clients.
     fn refuse_new_unsupported(&self, wanted: &Self) -> Result<(), ConfigErrors> {
         let without_line = |notice: &Notice| notice.0.replace(|c: char| c.is_ascii_digit(), "");
         let known: Vec<String> = self.unsupported.iter().map(without_line).collect();

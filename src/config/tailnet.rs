@@ -157,7 +157,7 @@ fn report_unusual_ranges(reader: &mut Reader<'_>, ipv4: Option<Ipv4Net>, ipv6: O
     }
 }
 
-/// An invalid value is no error, because earlier versions started with it.
+/// An invalid value is no error, because headscale starts with it.
 fn read_revoked_retention(reader: &mut Reader<'_>) -> Option<Duration> {
     const KEY: &str = "preauth_keys.revoked_retention";
     let Some(setting) = reader.setting(KEY) else {

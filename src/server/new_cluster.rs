@@ -148,8 +148,7 @@ mod tests {
     use super::*;
     use hydrascale_config::Environment;
 
-    const OIDC: &str =
-        "oidc: {issuer: 'https://id.example', client_id: a, client_secret: b, pkce: 1}\n";
+    const ACME: &str = "tls_letsencrypt_hostname: 192.0.2.1\n";
 
     /// Returns a valid configuration with these lines, whose files are in `folder`.
     fn config(folder: &Path, lines: &str) -> Config {
@@ -242,19 +241,15 @@ mod tests {
     fn a_new_cluster_is_refused_where_settings_without_effect_cost_access_or_names() {
         let folder = tempfile::tempdir().unwrap();
         fs::write(folder.path().join("secret"), "").unwrap();
-        let with_oidc = |lines: &str| format!("{OIDC}{lines}");
+        let with_acme = |lines: &str| format!("{ACME}{lines}");
         let bootstrap = "cluster: {bootstrap_expect: 1, bootstrap_secret_file: secret}\n";
         for (lines, expected) in [
             (String::new(), None),
             ("tuning: {batcher_workers: 3}\n".to_owned(), None),
-            (with_oidc(""), Some("oidc.pkce")),
-            (with_oidc(bootstrap), Some("oidc.pkce")),
-            (with_oidc("cluster: {join_token_file: token}\n"), None),
-            (with_oidc("cluster: {zone: a}\n"), None),
-            (
-                "tls_letsencrypt_hostname: 192.0.2.1\n".to_owned(),
-                Some("tls_letsencrypt_hostname"),
-            ),
+            (with_acme(""), Some("tls_letsencrypt_hostname")),
+            (with_acme(bootstrap), Some("tls_letsencrypt_hostname")),
+            (with_acme("cluster: {join_token_file: token}\n"), None),
+            (with_acme("cluster: {zone: a}\n"), None),
             (
                 "dns_config: {use_username_in_magic_dns: true}\n".to_owned(),
                 Some("NODE.base_domain"),

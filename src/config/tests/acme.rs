@@ -21,15 +21,11 @@ fn the_defaults_are_those_of_headscale_and_the_digest_stays() {
 }
 
 #[test]
-fn an_invalid_value_that_was_ignored_before_stops_no_replica() {
-    for line in [
-        "acme_url: http://ca.example",
-        "tls_letsencrypt_listen: nowhere",
-    ] {
-        let config = check(&text(line)).unwrap();
-        assert!(config.acme.is_none());
-        assert_eq!(config.unsupported.len(), 1, "{line}");
-    }
+fn only_invalid_values_that_headscale_starts_with_stop_no_replica() {
+    let config = check(&text("acme_url: http://ca.example")).unwrap();
+    assert!(config.acme.is_none());
+    assert_eq!(config.unsupported.len(), 1);
+    assert!(errors(&text("tls_letsencrypt_listen: nowhere")).contains("must be ip:port"));
 }
 
 #[test]

@@ -40,7 +40,7 @@ fn headscales_keys_are_the_first_provider_and_others_follow() {
 }
 
 #[test]
-fn an_invalid_option_turns_its_provider_off_and_the_replica_starts() {
+fn an_invalid_option_is_an_error_only_with_an_issuer() {
     for keys in [
         "allowed_groups: {a: b}",
         "pkce: true",
@@ -49,9 +49,7 @@ fn an_invalid_option_turns_its_provider_off_and_the_replica_starts() {
         "refresh_interval: 5ms",
         "refresh_grace_period: soon",
     ] {
-        let config = check(&with(keys)).unwrap();
-        assert!(config.oidc.providers.is_empty(), "{keys}");
-        assert_eq!(config.unsupported.len(), 1, "{keys}");
+        assert_eq!(errors(&with(keys)).lines().count(), 1, "{keys}");
         let without_issuer = check(&format!("{MINIMAL}oidc: {{{keys}}}")).unwrap();
         assert!(without_issuer.unsupported.is_empty(), "{keys}");
     }
@@ -90,13 +88,7 @@ fn the_highest_role_comes_first_and_an_empty_one_counts() {
 
 #[test]
 fn a_misspelled_list_does_not_admit_every_account() {
-    let config = check(&with("allowed_domain: [example.org]")).unwrap();
-    assert!(config.oidc.providers.is_empty());
-    assert!(
-        config.unsupported[0]
-            .to_string()
-            .contains("allowed_domains")
-    );
+    assert!(errors(&with("allowed_domain: [example.org]")).contains("allowed_domains"));
 }
 
 #[test]

@@ -107,16 +107,11 @@ fn empty_prefixes_cannot_stop_a_running_replica() {
 }
 
 #[test]
-fn a_typing_error_does_not_turn_off_a_working_provider() {
-    let text = |method: &str| {
-        format!(
-            "{MINIMAL}oidc: {{issuer: 'https://id.test', client_id: a, client_secret: b, \
-             pkce: {{method: {method}}}}}"
-        )
-    };
-    assert!(reload(&check(&text("S256")).unwrap(), &text("S")).is_err());
-    let started_with_it = check(&text("S")).unwrap();
-    assert!(reload(&started_with_it, &format!("# moved\n{}", text("S"))).is_ok());
+fn a_typing_error_does_not_replace_a_working_value() {
+    let text = |url: &str| format!("{MINIMAL}derp: {{urls: ['{url}']}}");
+    assert!(reload(&check(&text("https://a")).unwrap(), &text("htps://a")).is_err());
+    let started_with_it = check(&text("htps://a")).unwrap();
+    assert!(reload(&started_with_it, &format!("# moved\n{}", text("htps://a"))).is_ok());
 }
 
 #[test]
