@@ -1,6 +1,8 @@
 //! Reads settings: environment over file over an older name of the key. Records which keys are
 //! known, and collects errors, so that the operator sees all of them at once.
 
+mod unknown_keys;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
 use std::fmt::Display;
@@ -16,10 +18,6 @@ use super::values::{Values, is_secret, to_json};
 
 /// Prefixes of environment variables that override the file; the first one that is set wins.
 const VARIABLE_PREFIXES: [&str; 2] = ["HYDRASCALE_", "HEADSCALE_"];
-
-/// Prefix of keys for which an unknown key is an error: only this program defines them, so an
-/// unknown one is a typing error and not a key of another program or version.
-const STRICT_PREFIX: &str = "cluster.";
 
 /// Value of a key, with its source.
 #[derive(Clone, Debug)]
@@ -308,109 +306,6 @@ impl<'a> Reader<'a> {
             Err(ConfigErrors(self.errors))
         }
     }
-
-    /// Reports unknown keys, then returns the notices, or the errors.
-    pub(super) fn finish(mut self) -> Result<Vec<Notice>, ConfigErrors> {
-        let mut unknown = Vec::new();
-        let mut not_mappings = Vec::new();
-        self.find_unknown(&self.source.tree, "", &mut unknown, &mut not_mappings);
-        for (key, line) in not_mappings {
-            self.fail_at(&key, line, "must be a mapping of keys".to_owned());
-        }
-        for (key, line) in unknown {
-            let similar = self.similar_key(&key);
-            if key.starts_with(STRICT_PREFIX) {
-                let remedy = similar.map_or_else(
-                    || "remove it".to_owned(),
-                    |similar| format!("did you mean {similar}?"),
-                );
-                self.fail_at(&key, line, format!("is not a known key; {remedy}"));
-            } else {
-                let question = similar
-                    .map_or_else(String::new, |similar| format!("; did you mean {similar}?"));
-                self.notice(format!(
-                    "line {line}: unknown key {key} has no effect{question}"
-                ));
-            }
-        }
-        self.report_unknown_variables();
-        self.finish_part()
-    }
-
-    fn fail_at(&mut self, key: &str, line: usize, problem: String) {
-        let path = self.source.path.clone().unwrap_or_default();
-        let origin = Origin::File { path, line };
-        self.errors.push(ConfigError {
-            origin,
-            key: key.to_owned(),
-            value: None,
-            problem,
-        });
-    }
-
-    /// Collects the keys below `path` that are not known, and the known ones whose value should be
-    /// a mapping but is not, with their lines.
-    fn find_unknown(
-        &self,
-        tree: &Tree,
-        path: &str,
-        unknown: &mut Vec<(String, usize)>,
-        not_mappings: &mut Vec<(String, usize)>,
-    ) {
-        let Value::Map(entries) = &tree.value else {
-            if path.is_empty() || tree.value != Value::Null {
-                not_mappings.push((path.to_owned(), tree.line));
-            }
-            return;
-        };
-        for entry in entries {
-            let key = if path.is_empty() {
-                entry.key.clone()
-            } else {
-                format!("{path}.{}", entry.key)
-            };
-            if self.known.contains(&key) {
-                continue;
-            }
-            if self.is_group(&key) {
-                self.find_unknown(&entry.tree, &key, unknown, not_mappings);
-            } else {
-                unknown.push((key, entry.line));
-            }
-        }
-    }
-
-    /// Returns a known key that is similar to an unknown one.
-    fn similar_key(&self, key: &str) -> Option<String> {
-        let (folder, name) = key.rsplit_once('.').unwrap_or(("", key));
-        let close = |candidate: &&String| {
-            let (other_folder, other) = candidate
-                .rsplit_once('.')
-                .unwrap_or(("", candidate.as_str()));
-            folder == other_folder && edit_distance(name, other) <= 2
-        };
-        self.known.iter().find(close).cloned()
-    }
-
-    /// Adds a notice for every environment variable that has the name of a key below `cluster`, but
-    /// of no known one. Other names may belong to other programs.
-    fn report_unknown_variables(&mut self) {
-        let known: BTreeSet<String> = self.known.iter().map(|key| variable_name(key)).collect();
-        let strict = variable_name(STRICT_PREFIX);
-        let is_unknown = |name: &&str| {
-            VARIABLE_PREFIXES
-                .iter()
-                .filter_map(|prefix| name.strip_prefix(prefix))
-                .any(|key| key.starts_with(&strict) && !known.contains(key))
-        };
-        let names = self.environment.names().filter(is_unknown);
-        let notices = names.map(|name| {
-            Notice(format!(
-                "${name} does not match a known key and has no effect"
-            ))
-        });
-        self.notices.extend(notices);
-    }
 }
 
 /// Returns the name of the environment variable for a key, without its prefix.
@@ -443,37 +338,9 @@ fn parse_bool(text: &str) -> Result<bool, &'static str> {
     }
 }
 
-/// Returns the Levenshtein distance of two keys.
-fn edit_distance(left: &str, right: &str) -> usize {
-    let right: Vec<char> = right.chars().collect();
-    let mut row: Vec<usize> = (0..=right.len()).collect();
-    for (i, a) in left.chars().enumerate() {
-        let mut previous = i;
-        let mut last = i + 1;
-        for (b, cell) in right.iter().zip(row.iter_mut().skip(1)) {
-            let replaced = previous + usize::from(a != *b);
-            previous = *cell;
-            last = replaced.min(previous + 1).min(last + 1);
-            *cell = last;
-        }
-    }
-    row.last()
-        .copied()
-        .filter(|_| !left.is_empty())
-        .unwrap_or(right.len())
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn edit_distance_counts_insertions_deletions_and_replacements() {
-        assert_eq!(edit_distance("data_dir", "datadir"), 1);
-        assert_eq!(edit_distance("zone", "zone"), 0);
-        assert_eq!(edit_distance("abc", "xyz"), 3);
-        assert_eq!(edit_distance("", "ab"), 2);
-    }
 
     #[test]
     fn booleans_read_as_go_and_yaml_write_them() {
