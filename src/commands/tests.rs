@@ -387,7 +387,7 @@ fn configtest_names_unusable_files_and_costly_keys_of_a_replica_with_data() {
     for part in [
         "not a JSON list",
         "derp.paths: derp.yaml",
-        "warning: derp.urls",
+        "derp.urls: entry 1",
     ] {
         assert!(warnings.contains(part), "{part}: {warnings}");
     }

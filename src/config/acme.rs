@@ -12,7 +12,7 @@ use hydrascale_core::dns::CHALLENGE_PREFIX;
 use hydrascale_proto::state::v1::{AcmeChallengeType, AcmeSettings};
 use instant_acme::LetsEncrypt;
 
-use super::address::{DomainError, ServerUrl, UrlError, parse_ascii_domain, parse_listen_addr};
+use super::address::{DomainError, ServerUrl, UrlError, parse_ascii_domain, read_listen_addr};
 use super::dns_provider::DnsProviderConfig;
 use super::reader::Reader;
 
@@ -62,7 +62,7 @@ impl AcmeConfig {
         };
         let listen = match challenge_type {
             AcmeChallengeType::Http => {
-                let listen = reader.parse(LISTEN, parse_listen_addr);
+                let listen = read_listen_addr(reader, LISTEN);
                 Some(listen.unwrap_or_else(|| (Ipv6Addr::UNSPECIFIED, 80).into()))
             }
             AcmeChallengeType::TlsAlpn => None,

@@ -1,7 +1,7 @@
 //! URLs and socket addresses in the formats of headscale's configuration.
 
 use std::fmt;
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, ToSocketAddrs as _};
 
 use serde::Serialize;
 
@@ -46,9 +46,10 @@ impl ServerUrl {
         if authority.contains('@') {
             return Err(UrlError::Credentials);
         }
+        let authority = authority.strip_suffix(':').unwrap_or(authority);
         let (host, port) = split_host_port(authority).map_err(UrlError::Authority)?;
         let default_port = if https { 443 } else { 80 };
-        let text = text.trim_end_matches('/').to_owned();
+        let text = text.trim_end_matches('/').trim_end_matches(':').to_owned();
         Ok(Self {
             text,
             https,
@@ -132,17 +133,45 @@ pub(super) fn parse_listen_addr(text: &str) -> Result<SocketAddr, ListenAddrErro
     if let Ok(addr) = text.parse() {
         return Ok(addr);
     }
-    let (host, port) = text.rsplit_once(':').ok_or(ListenAddrError::Syntax)?;
-    let port: u16 = match port {
-        "http" => 80,
-        "https" => 443,
-        digits => digits.parse().map_err(|_| ListenAddrError::Syntax)?,
-    };
+    let (host, port) = split_listen_addr(text)?;
     match host {
         "" | "*" => Ok(SocketAddr::new(IpAddr::V6(Ipv6Addr::UNSPECIFIED), port)),
         "localhost" => Ok(SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), port)),
         _ => Err(ListenAddrError::HostName),
     }
+}
+
+fn split_listen_addr(text: &str) -> Result<(&str, u16), ListenAddrError> {
+    let (host, port) = text.rsplit_once(':').ok_or(ListenAddrError::Syntax)?;
+    let port = match port {
+        "http" => 80,
+        "https" => 443,
+        "http-alt" => 8080,
+        digits => digits.parse().map_err(|_| ListenAddrError::Syntax)?,
+    };
+    Ok((host, port))
+}
+
+/// Reads a listen address of headscale, whose host may also be a name. As in Go, the first IPv4
+/// address of the name is used, or else its first address. Blocks while a name is resolved.
+pub(super) fn read_listen_addr(reader: &mut Reader<'_>, key: &str) -> Option<SocketAddr> {
+    let (addr, name) = reader.parse(key, |text| match parse_listen_addr(text) {
+        Err(ListenAddrError::HostName) => {
+            let (host, port) = split_listen_addr(text)?;
+            let found = (host.trim_matches(['[', ']']), port).to_socket_addrs();
+            let first = found.into_iter().flatten().min_by_key(SocketAddr::is_ipv6);
+            let addr = first.ok_or(ListenAddrError::Unresolved)?;
+            Ok((addr, Some(host.to_owned())))
+        }
+        parsed => parsed.map(|addr| (addr, None)),
+    })?;
+    if let Some(name) = name {
+        reader.notice(format!(
+            "{key}: {name} resolves to {}, and only that address is used until the next start",
+            addr.ip()
+        ));
+    }
+    Some(addr)
 }
 
 /// Splits `host[:port]`; the host is a name or an address, IPv6 in brackets.
@@ -264,6 +293,8 @@ pub(super) enum ListenAddrError {
     Syntax,
     #[error("{LISTEN_REMEDY}; host names other than localhost are not resolved")]
     HostName,
+    #[error("has a host name that cannot be resolved; it {LISTEN_REMEDY}")]
+    Unresolved,
 }
 
 /// Error in a domain name.

@@ -75,7 +75,7 @@ impl ClientConfig {
         let source = file::read(environment, explicit)?;
         let mut reader = Reader::new(environment, source);
         let client = Self::read(&mut reader);
-        reader.finish_part().map(|notices| (client, notices))
+        reader.finish().map(|notices| (client, notices))
     }
 
     pub(super) fn read(reader: &mut Reader<'_>) -> Self {

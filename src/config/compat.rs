@@ -1,10 +1,9 @@
 //! headscale's keys that have another name today, no effect yet, or no meaning here.
 //!
 //! Configuration files of both generations of headscale are accepted: old keys are translated or
-//! reported, and only values that today's headscale refuses are errors.
+//! reported, and only values that both refuse, or that are unsafe, are errors.
 
 use super::reader::Reader;
-use super::tree::Value;
 
 /// Current name of a key, and its name in headscale 0.22.
 const RENAMED: [(&str, &str); 11] = [
@@ -154,6 +153,9 @@ pub(super) fn translate(reader: &mut Reader<'_>) {
         reader.set_legacy();
         reader.notice("ip_prefixes is the former name of prefixes.v4 and prefixes.v6");
     }
+    if reader.lookup("db_type").is_some() && reader.lookup("database.type").is_none() {
+        reader.set_legacy();
+    }
     for (key, why) in REMOVED {
         if let Some(setting) = reader.setting(key) {
             reader.set_legacy();
@@ -196,14 +198,7 @@ fn report(reader: &mut Reader<'_>, name: &str, is_on: bool, text: String) {
 
 /// Returns true if a key has a value; marks it as known.
 pub(super) fn is_set(reader: &mut Reader<'_>, key: &str) -> bool {
-    reader
-        .setting(key)
-        .is_some_and(|setting| match &setting.value {
-            Value::Null => false,
-            Value::Scalar(text) => !text.trim().is_empty(),
-            Value::List(items) => !items.is_empty(),
-            Value::Map(entries) => !entries.is_empty(),
-        })
+    reader.setting(key).is_some_and(|it| !it.value.is_empty())
 }
 
 fn check_database_type(reader: &mut Reader<'_>) {

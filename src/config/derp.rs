@@ -5,7 +5,7 @@ use std::fmt;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 
-use super::address::{ServerUrl, parse_listen_addr};
+use super::address::{ServerUrl, parse_listen_addr, read_listen_addr};
 use super::cluster::ClusterConfig;
 use super::listeners::check_readable;
 use super::reader::Reader;
@@ -163,9 +163,10 @@ impl DerpConfig {
         let listen = reader
             .parse("cluster.derp.listen_addr", parse_listen_addr)
             .or_else(|| needs_port.then_some((Ipv6Addr::UNSPECIFIED, RELAY_PORT).into()));
-        let stun_listen = reader
-            .parse("derp.server.stun_listen_addr", parse_listen_addr)
-            .unwrap_or_else(|| (Ipv4Addr::UNSPECIFIED, STUN_PORT).into());
+        let stun_listen = strict_if_enabled(reader, "the default is used", |reader| {
+            read_listen_addr(reader, "derp.server.stun_listen_addr")
+        });
+        let stun_listen = stun_listen.unwrap_or_else(|| (Ipv4Addr::UNSPECIFIED, STUN_PORT).into());
         check_switches(reader);
         let addresses = read_addresses(reader, has_own_host || listen.is_some());
         Self {
@@ -292,7 +293,11 @@ fn read_key_path(reader: &mut Reader<'_>, noise_key: Option<&Path>) -> Option<Pa
     if noise_key == Some(path.as_path())
         && let Some(setting) = reader.setting(KEY)
     {
-        reader.fail(setting.error("must differ from noise.private_key_path; name another file"));
+        let error = setting.error("must differ from noise.private_key_path; name another file");
+        strict_if_enabled(reader, "the key is kept in the data folder", |it| {
+            it.fail(error)
+        });
+        return None;
     }
     Some(path)
 }
@@ -310,10 +315,12 @@ fn check_switches(reader: &mut Reader<'_>) {
     if add == Some(false) {
         if reader.list("derp.paths").is_empty() {
             let problem = "false needs derp.paths, or there would be no relay; remove the key";
-            reader.fail_key(
-                "derp.server.automatically_add_embedded_derp_region",
-                problem,
-            );
+            strict_if_enabled(reader, "it is ignored", |reader| {
+                reader.fail_key(
+                    "derp.server.automatically_add_embedded_derp_region",
+                    problem,
+                );
+            });
         } else {
             reader.notice(
                 "derp.server.automatically_add_embedded_derp_region: the DERP map always contains \
@@ -321,6 +328,19 @@ fn check_switches(reader: &mut Reader<'_>) {
                  their regions in the policy's derpMap",
             );
         }
+    }
+}
+
+/// Runs `read`, whose errors are tolerated unless `derp.server.enabled` is true: headscale checks the
+/// keys of its relay only then.
+fn strict_if_enabled<T>(
+    reader: &mut Reader<'_>,
+    consequence: &str,
+    read: impl FnOnce(&mut Reader<'_>) -> T,
+) -> T {
+    match reader.bool("derp.server.enabled") {
+        Some(true) => read(reader),
+        Some(false) | None => reader.tolerating(consequence, read),
     }
 }
 

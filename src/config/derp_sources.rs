@@ -11,7 +11,6 @@ use hydrascale_core::state::DERP_SOURCES_MAX;
 use reqwest::Url;
 
 use super::address::ServerUrl;
-use super::duration::parse_go_duration;
 use super::reader::Reader;
 
 /// Default of `derp.update_frequency`, as in headscale.
@@ -66,9 +65,10 @@ impl DerpSourcesConfig {
                 Ok(url) if matches!(url.scheme(), "http" | "https") => {
                     config.add(&url.origin().ascii_serialization(), DerpLocation::Url(url));
                 }
-                Ok(_) | Err(_) => reader.unsupported(format!(
-                    "derp.urls: entry {number} has no effect; write an http or https URL"
-                )),
+                Ok(_) | Err(_) => reader.tolerating("it is left out", |reader| {
+                    let problem = format!("entry {number} must be an http or https URL");
+                    reader.fail_key("derp.urls", problem);
+                }),
             }
         }
         for text in reader.list("derp.paths") {
@@ -95,14 +95,8 @@ impl DerpSourcesConfig {
 }
 
 fn read_interval(reader: &mut Reader<'_>) -> Option<Duration> {
-    let text = reader.string("derp.update_frequency");
-    let interval = text.map_or(Ok(UPDATE_INTERVAL), |text| parse_go_duration(&text));
-    let interval = interval.unwrap_or_else(|error| {
-        reader.notice(format!(
-            "derp.update_frequency: {error}; the default is used"
-        ));
-        UPDATE_INTERVAL
-    });
+    let interval = reader.duration("derp.update_frequency");
+    let interval = interval.unwrap_or(UPDATE_INTERVAL);
     let is_enabled = reader.bool("derp.auto_update_enabled") == Some(true);
     (is_enabled && !interval.is_zero()).then_some(interval)
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use super::error::{ConfigError, ConfigErrors, Origin};
-use super::tree::Tree;
+use super::tree::{Tree, first_document};
 
 /// File names that are searched for in each folder of the search path, in order.
 const FILE_NAMES: [&str; 3] = ["config.yaml", "config.yml", "config.json"];
@@ -57,12 +57,18 @@ impl Environment {
 pub(super) struct Source {
     pub(super) path: Option<PathBuf>,
     pub(super) tree: Tree,
+    /// Line at which a second YAML document starts. headscale reads only the first.
+    pub(super) second_document: Option<usize>,
 }
 
 impl Source {
     /// Parses `text` as the content of `path`.
     pub(super) fn parse(path: &Path, text: &str) -> Result<Self, ConfigErrors> {
-        let tree = Tree::parse(text).map_err(|error| ConfigError {
+        if path.extension().is_some_and(|it| it == "toml") {
+            return Err(file_error(path, &FileError::Toml).into());
+        }
+        let (text, second_document) = first_document(text);
+        let mut tree = Tree::parse(text).map_err(|error| ConfigError {
             origin: Origin::File {
                 path: path.to_owned(),
                 line: error.line,
@@ -71,9 +77,11 @@ impl Source {
             value: None,
             problem: error.problem,
         })?;
+        tree.nest_dotted_keys();
         Ok(Self {
             path: Some(path.to_owned()),
             tree,
+            second_document,
         })
     }
 }
@@ -105,18 +113,23 @@ pub(super) fn read(
         return Ok(Source {
             path: None,
             tree: Tree::empty(),
+            second_document: None,
         });
     };
-    let text = read_text(&path).map_err(|problem| ConfigError {
+    let text = read_text(&path).map_err(|problem| file_error(&path, &problem))?;
+    Source::parse(&path, &text)
+}
+
+fn file_error(path: &Path, problem: &FileError) -> ConfigError {
+    ConfigError {
         origin: Origin::File {
-            path: path.clone(),
+            path: path.to_owned(),
             line: 0,
         },
         key: String::new(),
         value: None,
         problem: problem.to_string(),
-    })?;
-    Source::parse(&path, &text)
+    }
 }
 
 fn read_text(path: &Path) -> Result<String, FileError> {
@@ -134,6 +147,10 @@ enum FileError {
     Read(std::io::Error),
     #[error("has {0} bytes; the maximum is {FILE_BYTES_MAX}")]
     TooLarge(u64),
+    #[error(
+        "is in the format TOML, which is not supported; convert it to YAML, with the same keys"
+    )]
+    Toml,
 }
 
 fn search_path(environment: &Environment) -> Vec<PathBuf> {

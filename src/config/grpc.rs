@@ -2,7 +2,7 @@
 
 use std::net::{Ipv6Addr, SocketAddr};
 
-use super::address::parse_listen_addr;
+use super::address::read_listen_addr;
 use super::compat::is_set;
 use super::reader::Reader;
 
@@ -23,7 +23,7 @@ pub(super) fn read(reader: &mut Reader<'_>) -> Option<SocketAddr> {
         return None;
     }
     match reader.setting(KEY) {
-        Some(_) => reader.parse(KEY, parse_listen_addr),
+        Some(_) => read_listen_addr(reader, KEY),
         None => Some((Ipv6Addr::UNSPECIFIED, PORT).into()),
     }
 }

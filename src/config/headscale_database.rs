@@ -33,8 +33,8 @@ impl HeadscaleDatabase {
     pub(super) fn read(reader: &mut Reader<'_>) -> Option<Self> {
         let is_postgres = ["database.type", "db_type"]
             .into_iter()
-            .filter_map(|key| reader.setting(key))
-            .any(|setting| setting.text() == Some("postgres"));
+            .find_map(|key| reader.setting(key))
+            .is_some_and(|setting| setting.text() == Some("postgres"));
         if is_postgres {
             return Some(Self::Postgres(Box::new(PostgresServer::read(reader))));
         }

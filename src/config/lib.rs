@@ -153,6 +153,8 @@ pub struct Config {
     pub pending_keys: Vec<String>,
     /// Errors of the last reload, if it failed.
     pub reload_error: Option<String>,
+    /// Invalid values that are only notices, because headscale starts with them.
+    tolerated: Vec<ConfigError>,
     values: Arc<Values>,
 }
 
@@ -221,7 +223,8 @@ impl Config {
         let otlp = OtlpConfig::read(&mut reader);
         let client = ClientConfig::read(&mut reader);
         compat::check_ignored(&mut reader);
-        let unsupported = reader.take_unsupported();
+        reader.report_unknown_keys();
+        let (unsupported, tolerated) = (reader.take_unsupported(), reader.take_tolerated());
         let values = Arc::new(reader.values());
         let notices = reader.finish()?;
         Ok(Self {
@@ -254,6 +257,7 @@ impl Config {
             new_tailnet: false,
             pending_keys: Vec::new(),
             reload_error: None,
+            tolerated,
             values,
         })
     }

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 use ipnet::IpNet;
 
-use super::address::parse_listen_addr;
+use super::address::read_listen_addr;
 use super::debug_access::DebugAccess;
 use super::grpc;
 use super::proxy_protocol::ProxyProtocolConfig;
@@ -47,9 +47,7 @@ pub struct TlsFiles {
 impl Listeners {
     pub(super) fn read(reader: &mut Reader<'_>) -> Self {
         let local = |port| SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), port);
-        let client = reader
-            .parse("listen_addr", parse_listen_addr)
-            .unwrap_or_else(|| local(8080));
+        let client = read_listen_addr(reader, "listen_addr").unwrap_or_else(|| local(8080));
         Self {
             client,
             metrics: read_metrics(reader, local(9090)),
@@ -58,9 +56,7 @@ impl Listeners {
             unix_socket: reader
                 .path("unix_socket")
                 .unwrap_or_else(|| PathBuf::from(UNIX_SOCKET)),
-            unix_socket_mode: reader
-                .parse("unix_socket_permission", parse_mode)
-                .unwrap_or(UNIX_SOCKET_MODE),
+            unix_socket_mode: read_socket_mode(reader),
             trusted_proxies: reader.parse_list("trusted_proxies", parse_proxy),
             proxy_protocol: ProxyProtocolConfig::read(reader),
         }
@@ -77,15 +73,28 @@ fn read_metrics(reader: &mut Reader<'_>, default: SocketAddr) -> Option<SocketAd
     if off {
         None
     } else {
-        Some(reader.parse(KEY, parse_listen_addr).unwrap_or(default))
+        Some(read_listen_addr(reader, KEY).unwrap_or(default))
     }
+}
+
+/// An invalid mode admits only the owner, as in headscale.
+fn read_socket_mode(reader: &mut Reader<'_>) -> u32 {
+    const KEY: &str = "unix_socket_permission";
+    let Some(setting) = reader.setting(KEY) else {
+        return UNIX_SOCKET_MODE;
+    };
+    parse_mode(setting.text().unwrap_or_default()).unwrap_or_else(|problem| {
+        reader.tolerate(setting.error(problem), "0700 is used");
+        0o700
+    })
 }
 
 fn parse_mode(text: &str) -> Result<u32, &'static str> {
     let digits = text.strip_prefix("0o").unwrap_or(text);
     u32::from_str_radix(digits, 8)
         .ok()
-        .filter(|mode| *mode <= 0o777)
+        .filter(|mode| *mode <= 0o7777)
+        .map(|mode| mode & 0o777)
         .ok_or("must be a file mode in octal, such as \"0770\"")
 }
 
@@ -135,7 +144,9 @@ impl TlsFiles {
                 None
             }
             (None, Some(_)) => {
-                reader.fail_key("tls_cert_path", "is missing; tls_key_path requires it");
+                reader.tolerating("the port uses plain HTTP, as in headscale", |reader| {
+                    reader.fail_key("tls_cert_path", "is missing, but tls_key_path is set");
+                });
                 None
             }
         }

@@ -8,6 +8,7 @@ use super::editor::{Editor, NotBlockStyle};
 use super::error::ConfigErrors;
 use super::file::Environment;
 use super::reader::scalars;
+use super::tailnet::DEFAULT_PREFIX;
 use super::tree::Value;
 
 /// Result of a migration.
@@ -63,7 +64,8 @@ pub fn migrate(
     file.disable_removed_keys()?;
     file.rename_keys()?;
     file.split_prefixes()?;
-    if read(&file.editor.text()).is_err() {
+    file.state_default_prefix(&before)?;
+    if read(&file.editor.text()).map(settings).ok() != Some(settings(before.clone())) {
         file.state_dns_defaults(&before)?;
     }
     let File { editor, changes } = file;
@@ -82,6 +84,7 @@ pub fn migrate(
 fn settings(mut config: Config) -> String {
     config.notices.clear();
     config.unsupported.clear();
+    config.tolerated.clear();
     format!("{config:?}")
 }
 
@@ -151,6 +154,17 @@ impl File {
             if let Some(prefix) = prefixes.iter().find(|it| it.contains(':') == is_v6) {
                 self.editor.add(key, prefix, line)?;
             }
+        }
+        Ok(())
+    }
+
+    /// Writes the range that a file of headscale 0.22 may omit.
+    fn state_default_prefix(&mut self, config: &Config) -> Result<(), NotBlockStyle> {
+        let dump = config.dump();
+        if dump.get("prefixes").is_none() && dump.get("ip_prefixes").is_none() {
+            self.editor.add("prefixes.v4", DEFAULT_PREFIX, usize::MAX)?;
+            self.changes
+                .push(format!("prefixes.v4: set to {DEFAULT_PREFIX}"));
         }
         Ok(())
     }

@@ -9,11 +9,13 @@ use hydrascale_proto::state::v1::{ScimProvider, ScimRole};
 
 use super::address::ServerUrl;
 use super::client::ApiSecret;
+use super::compat::is_set;
 use super::duration::parse_go_duration;
 use super::file::Environment;
 use super::reader::Reader;
 use super::scim::ScimConfig;
 use super::tree::Value;
+use super::values::to_json;
 
 /// Name of the provider whose keys are directly under `oidc`.
 const DEFAULT_NAME: &str = "default";
@@ -93,7 +95,7 @@ pub struct ProviderConfig {
 /// Source of a client secret.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ClientSecret {
-    /// `client_secret`
+    /// `client_secret`; empty for a public client.
     Value(ApiSecret),
     /// `client_secret_path`, which is read at each use.
     File(PathBuf),
@@ -161,15 +163,32 @@ impl ProviderConfig {
         }
     }
 
-    /// Returns `None` without an issuer. The other keys then have no effect, and headscale starts with
-    /// any value of them.
+    /// Returns `None` without an issuer or a client. The other keys then have no effect, and
+    /// headscale starts with any value of them.
     fn read(reader: &mut Reader<'_>, block: &str, name: &str) -> Option<Self> {
-        let Some(issuer) = reader.parse(&format!("{block}.issuer"), ServerUrl::parse) else {
+        let Some(issuer) = read_issuer(reader, block, name == DEFAULT_NAME) else {
             reader.attempt(|reader| Self::read_options(reader, block, name, None));
             return None;
         };
-        require_client(reader, block);
-        Some(Self::read_options(reader, block, name, Some(&issuer)))
+        let mut provider = Self::read_options(reader, block, name, Some(&issuer));
+        let secret = format!("{block}.client_secret");
+        let path = format!("{secret}_path");
+        match [&secret, &path].map(|key| is_set(reader, key)) {
+            [true, true] => {
+                reader.fail_key(&secret, format!("excludes {path}; keep one of the two"))
+            }
+            [false, false] if provider.pkce.is_none() => {
+                provider.pkce = Some(PkceMethod::S256);
+                reader.tolerating("logins use a public client, with PKCE", |reader| {
+                    reader.fail_key(
+                        &secret,
+                        format!("is missing; set it, {path} or pkce.enabled"),
+                    );
+                });
+            }
+            _ => {}
+        }
+        Some(provider)
     }
 
     fn read_options(
@@ -199,7 +218,9 @@ impl ProviderConfig {
             client_secret: read_secret(reader, block),
             only_start_if_oidc_is_available: must_answer.unwrap_or(true),
             scope,
-            extra_params: read_extra_params(reader, &key("extra_params")),
+            extra_params: reader.tolerating("it is left out", |reader| {
+                read_extra_params(reader, &key("extra_params"))
+            }),
             pkce: read_pkce(reader, &key("pkce")),
             email_verified_required: reader.bool(&key("email_verified_required")).unwrap_or(true),
             allowed_domains: reader.list(&key("allowed_domains")),
@@ -249,18 +270,30 @@ fn refuse_unknown_lists(reader: &mut Reader<'_>, block: &str) {
     }
 }
 
-fn require_client(reader: &mut Reader<'_>, block: &str) {
-    let [id, secret] = ["client_id", "client_secret"].map(|name| format!("{block}.{name}"));
-    if reader.string(&id).is_none() {
-        reader.fail_key(&id, format!("is missing; {block}.issuer requires it"));
+/// Returns the issuer of a provider that also has a client. headscale starts without a client, and
+/// with any issuer if that need not be available; nobody can log in then.
+fn read_issuer(reader: &mut Reader<'_>, block: &str, is_headscales: bool) -> Option<ServerUrl> {
+    const OFF: &str = "logins through this provider are off";
+    let key = |name: &str| format!("{block}.{name}");
+    let parse = |reader: &mut Reader<'_>| reader.parse(&key("issuer"), ServerUrl::parse);
+    let must_answer = key("only_start_if_oidc_is_available");
+    let is_optional = is_headscales && reader.bool(&must_answer) == Some(false);
+    let issuer = match is_optional {
+        true => reader.tolerating(OFF, parse),
+        false => parse(reader),
+    }?;
+    if is_set(reader, &key("client_id")) {
+        return Some(issuer);
     }
-    let path = format!("{secret}_path");
-    let problem = match [&secret, &path].map(|key| super::compat::is_set(reader, key)) {
-        [true, true] => format!("excludes {path}; keep one of the two"),
-        [false, false] => format!("is missing, but {block}.issuer is set; set it or {path}"),
-        _ => return,
+    let refuse = |reader: &mut Reader<'_>| {
+        let problem = format!("is missing; {block}.issuer requires it");
+        reader.fail_key(&key("client_id"), problem);
     };
-    reader.fail_key(&secret, problem);
+    match is_headscales {
+        true => reader.tolerating(OFF, refuse),
+        false => refuse(reader),
+    }
+    None
 }
 
 fn read_secret(reader: &mut Reader<'_>, block: &str) -> ClientSecret {
@@ -293,23 +326,23 @@ fn read_extra_params(reader: &mut Reader<'_>, key: &str) -> BTreeMap<String, Str
     let Some(setting) = reader.setting(key) else {
         return BTreeMap::new();
     };
-    let params: Option<BTreeMap<String, String>> = match &setting.value {
-        Value::Scalar(json) => serde_json::from_str(json).ok(),
-        Value::Map(entries) => entries
-            .iter()
-            .map(|entry| match &entry.tree.value {
-                Value::Scalar(text) => Some((entry.key.clone(), text.clone())),
-                Value::Null | Value::List(_) | Value::Map(_) => None,
-            })
-            .collect(),
-        Value::Null | Value::List(_) => None,
+    let json = match setting.text() {
+        Some(text) => serde_json::from_str(text).unwrap_or_default(),
+        None => to_json(&setting.value),
     };
-    let Some(params) = params else {
-        reader.fail(setting.error("must map names to single values"));
+    let serde_json::Value::Object(entries) = json else {
+        reader.reject_kind(&setting, "must map names to single values");
         return BTreeMap::new();
     };
-    if let Some(name) = RESERVED_PARAMS.iter().find(|it| params.contains_key(**it)) {
-        reader.fail(setting.error(format!("must not contain {name}, which each login sets")));
+    let mut params = BTreeMap::new();
+    for (name, value) in entries {
+        match value.as_str() {
+            _ if RESERVED_PARAMS.contains(&name.as_str()) => {
+                reader.fail(setting.error(format!("has {name}, which each login sets")));
+            }
+            Some(text) => drop(params.insert(name, text.to_owned())),
+            None => reader.fail(setting.error(format!("has {name} without a single value"))),
+        }
     }
     params
 }
@@ -324,7 +357,6 @@ fn require_mapping(reader: &mut Reader<'_>, key: &str) {
 }
 
 fn read_pkce(reader: &mut Reader<'_>, block: &str) -> Option<PkceMethod> {
-    require_mapping(reader, block);
     let method = reader.parse(&format!("{block}.method"), |text| match text {
         "plain" => Ok(PkceMethod::Plain),
         "S256" => Ok(PkceMethod::S256),

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use super::compat::is_set;
 use super::reader::Reader;
 
 const INTERVAL_KEY: &str = "node.routes.ha.probe_interval";
@@ -12,7 +13,7 @@ const TIMEOUT: Duration = Duration::from_secs(5);
 /// Probes of routers that share a subnet. The settings of the leader are in effect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ProbeConfig {
-    /// False if `probe_interval` is 0.
+    /// False if `probe_interval` is 0 or invalid.
     pub enabled: bool,
     /// Interval of probes (`probe_interval`), never zero; default: one second more than the timeout.
     pub interval: Duration,
@@ -23,8 +24,15 @@ pub struct ProbeConfig {
 impl ProbeConfig {
     pub(super) fn read(reader: &mut Reader<'_>) -> Self {
         let interval = reader.duration(INTERVAL_KEY);
-        let timeout = reader.duration(TIMEOUT_KEY).unwrap_or(TIMEOUT);
-        let enabled = interval != Some(Duration::ZERO);
+        let enabled = match interval {
+            Some(interval) => !interval.is_zero(),
+            None => !is_set(reader, INTERVAL_KEY),
+        };
+        let timeout = match enabled {
+            true => reader.duration(TIMEOUT_KEY),
+            false => reader.tolerating("probes are off", |reader| reader.duration(TIMEOUT_KEY)),
+        };
+        let timeout = timeout.unwrap_or(TIMEOUT);
         let interval = interval.filter(|_| enabled);
         if interval.is_some_and(|interval| interval < 2 * SECOND) {
             reader.fail_key(INTERVAL_KEY, "must be 0 (off) or at least 2s");

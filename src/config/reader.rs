@@ -1,6 +1,7 @@
 //! Reads settings: environment over file over an older name of the key. Records which keys are
 //! known, and collects errors, so that the operator sees all of them at once.
 
+mod tolerance;
 mod unknown_keys;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -59,6 +60,7 @@ pub(super) struct Reader<'a> {
     errors: Vec<ConfigError>,
     notices: Vec<Notice>,
     unsupported: Vec<Notice>,
+    tolerated: Vec<ConfigError>,
     legacy: bool,
 }
 
@@ -72,10 +74,16 @@ impl<'a> Reader<'a> {
             errors: Vec::new(),
             notices: Vec::new(),
             unsupported: Vec::new(),
+            tolerated: Vec::new(),
             legacy: false,
         };
         if reader.source.path.is_none() {
             reader.notice("no configuration file found: defaults and the environment are used");
+        }
+        if let Some(line) = reader.source.second_document {
+            reader.notice(format!(
+                "line {line}: a second YAML document starts here and has no effect; remove the line"
+            ));
         }
         reader
     }
@@ -166,16 +174,17 @@ impl<'a> Reader<'a> {
             }
         }
         let tree = self.source.tree.find(key)?;
+        Some(self.setting_in_file(key, tree))
+    }
+
+    fn setting_in_file(&self, key: &str, tree: &Tree) -> Setting {
         let path = self.source.path.clone().unwrap_or_default();
-        let origin = Origin::File {
-            path,
-            line: tree.line,
-        };
-        Some(Setting {
+        let line = tree.line;
+        Setting {
             key: key.to_owned(),
             value: tree.value.clone(),
-            origin,
-        })
+            origin: Origin::File { path, line },
+        }
     }
 
     /// Reads a scalar with `parse`, whose error describes the expected format.
@@ -186,7 +195,7 @@ impl<'a> Reader<'a> {
     ) -> Option<T> {
         let setting = self.setting(key)?;
         let Some(text) = setting.text() else {
-            self.fail(setting.error("must be a single value, not a list or a mapping"));
+            self.reject_kind(&setting, "must be a single value, not a list or a mapping");
             return None;
         };
         if text.is_empty() {
@@ -195,7 +204,7 @@ impl<'a> Reader<'a> {
         match parse(text) {
             Ok(value) => Some(value),
             Err(problem) => {
-                self.fail(setting.error(problem));
+                self.reject(key, setting.error(problem));
                 None
             }
         }
@@ -207,6 +216,9 @@ impl<'a> Reader<'a> {
     }
 
     pub(super) fn bool(&mut self, key: &str) -> Option<bool> {
+        if tolerance::is_switch(key) {
+            return self.switch(key);
+        }
         self.parse(key, parse_bool)
     }
 
@@ -240,16 +252,27 @@ impl<'a> Reader<'a> {
 
     /// Reads a list of scalars; text, such as from the environment, is split at white space.
     pub(super) fn list(&mut self, key: &str) -> Vec<String> {
+        const PROBLEM: &str = "must be a list of single values";
         let Some(setting) = self.setting(key) else {
             return Vec::new();
         };
-        match scalars(&setting.value) {
-            Some(items) => items,
-            None => {
-                self.fail(setting.error("must be a list of single values"));
-                Vec::new()
-            }
+        if let Some(items) = scalars(&setting.value) {
+            return items;
         }
+        let Value::List(items) = &setting.value else {
+            self.reject_kind(&setting, PROBLEM);
+            return Vec::new();
+        };
+        let usable = single_values(items);
+        // A list that restricts access must not become empty, nor lose an entry with a meaning.
+        let blanks = items.iter().filter(|it| it.value == Value::Null).count();
+        let is_harmless = !usable.is_empty() && usable.len() + blanks == items.len();
+        if is_harmless || tolerance::consequence(key).is_some() {
+            self.tolerate(setting.error(PROBLEM), "the other entries are left out");
+        } else {
+            self.fail(setting.error(PROBLEM));
+        }
+        usable
     }
 
     /// Reads a list of scalars, each with `parse`.
@@ -298,8 +321,8 @@ impl<'a> Reader<'a> {
         next.is_some_and(|known| known.starts_with(&below))
     }
 
-    /// Returns the notices, or the errors, after only some keys were read.
-    pub(super) fn finish_part(self) -> Result<Vec<Notice>, ConfigErrors> {
+    /// Returns the notices, or the errors.
+    pub(super) fn finish(self) -> Result<Vec<Notice>, ConfigErrors> {
         if self.errors.is_empty() {
             Ok(self.notices)
         } else {
@@ -318,15 +341,18 @@ pub(super) fn scalars(value: &Value) -> Option<Vec<String>> {
     match value {
         Value::Null => Some(Vec::new()),
         Value::Scalar(text) => Some(text.split_whitespace().map(str::to_owned).collect()),
-        Value::List(items) => items
-            .iter()
-            .map(|item| match &item.value {
-                Value::Scalar(text) => Some(text.clone()),
-                Value::Null | Value::List(_) | Value::Map(_) => None,
-            })
-            .collect(),
+        Value::List(items) => Some(single_values(items)).filter(|it| it.len() == items.len()),
         Value::Map(_) => None,
     }
+}
+
+/// Returns those items of a list that are scalars.
+pub(super) fn single_values(items: &[Tree]) -> Vec<String> {
+    let text = |item: &Tree| match &item.value {
+        Value::Scalar(text) => Some(text.clone()),
+        Value::Null | Value::List(_) | Value::Map(_) => None,
+    };
+    items.iter().filter_map(text).collect()
 }
 
 /// Parses a boolean in the spellings of YAML 1.1 and Go's `strconv.ParseBool`.

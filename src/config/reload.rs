@@ -67,7 +67,7 @@ impl Config {
     pub(super) fn reload_from(&self, source: Source) -> Result<Self, ConfigErrors> {
         let environment = &self.values.environment;
         let wanted = Self::check(Reader::new(environment, source))?;
-        self.refuse_new_unsupported(&wanted)?;
+        self.refuse_new_unusable(&wanted)?;
         let mut merged = self.values.source.clone();
         for key in self.reloadable_keys(&wanted) {
             let inside = |newer: &str| newer == key || newer.starts_with(&format!("{key}."));
@@ -86,9 +86,21 @@ impl Config {
         })
     }
 
-    /// A replica starts with an unusable value, because it must. A running one keeps the value that
-    /// works: a typing error would take relays away from clients.
-    fn refuse_new_unsupported(&self, wanted: &Self) -> Result<(), ConfigErrors> {
+    /// A replica starts with an unusable value, as headscale does. A running one keeps the value that
+    /// works: a typing error would take a resolver or a relay away from clients.
+    fn refuse_new_unusable(&self, wanted: &Self) -> Result<(), ConfigErrors> {
+        let is_new = |new: &&ConfigError| {
+            let is_same =
+                |old: &ConfigError| (&old.value, &old.problem) == (&new.value, &new.problem);
+            !self
+                .tolerated
+                .iter()
+                .any(|old| old.key == new.key && is_same(old))
+        };
+        let errors: Vec<_> = wanted.tolerated.iter().filter(is_new).cloned().collect();
+        if !errors.is_empty() {
+            return Err(ConfigErrors(errors));
+        }
         let without_line = |notice: &Notice| notice.0.replace(|c: char| c.is_ascii_digit(), "");
         let known: Vec<String> = self.unsupported.iter().map(without_line).collect();
         let mut all = wanted.unsupported.iter();

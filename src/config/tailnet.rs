@@ -11,6 +11,10 @@ use super::compat::is_set;
 use super::duration::parse_prometheus_duration;
 use super::reader::Reader;
 
+/// Range of a file of headscale 0.22 that names none.
+pub(super) const DEFAULT_PREFIX: &str = "100.64.0.0/10";
+/// Lifetime that headscale 0.22 uses if `oidc.expiry` is invalid.
+const FORMER_EXPIRY: Duration = Duration::from_hours(180 * 24);
 /// Default of `node.ephemeral.inactivity_timeout`.
 const EPHEMERAL_INACTIVITY: Duration = Duration::from_secs(120);
 /// Lower limit, so that an ephemeral node survives a missed keep-alive (60 s) and the reconnection.
@@ -126,9 +130,19 @@ fn read_prefixes(reader: &mut Reader<'_>) -> (Option<Ipv4Net>, Option<Ipv6Net>) 
                 IpNet::V4(net) => ipv4 = ipv4.or(Some(net)),
                 IpNet::V6(net) => ipv6 = ipv6.or(Some(net)),
             }
+            if ![ipv4.map(IpNet::V4), ipv6.map(IpNet::V6)].contains(&Some(net.trunc())) {
+                reader.notice(format!(
+                    "ip_prefixes: {net} is not used: a node has one address of each family"
+                ));
+            }
         }
     }
-    if !given && older.is_empty() {
+    if !given && older.is_empty() && reader.is_legacy() {
+        reader.notice(format!(
+            "prefixes.v4 is missing; {DEFAULT_PREFIX} is used, as in headscale 0.22"
+        ));
+        ipv4 = DEFAULT_PREFIX.parse().ok();
+    } else if !given && older.is_empty() {
         let problem = "needs an address range; set prefixes.v4 (100.64.0.0/10), prefixes.v6 \
                        (fd7a:115c:a1e0::/48) or both";
         reader.fail_key("prefixes", problem);
@@ -157,45 +171,43 @@ fn report_unusual_ranges(reader: &mut Reader<'_>, ipv4: Option<Ipv4Net>, ipv6: O
     }
 }
 
-/// An invalid value is no error, because headscale starts with it.
 fn read_revoked_retention(reader: &mut Reader<'_>) -> Option<Duration> {
     const KEY: &str = "preauth_keys.revoked_retention";
-    let Some(setting) = reader.setting(KEY) else {
+    if reader.setting(KEY).is_none() {
         return Some(REVOKED_RETENTION);
-    };
-    let text = setting.text().unwrap_or_default();
-    let retention = super::duration::parse_go_duration(text).ok();
-    if retention.is_none() && !text.starts_with('-') {
-        reader.notice(format!(
-            "{KEY} must be a duration such as 168h; revoked keys are kept"
-        ));
     }
-    retention.filter(|retention| !retention.is_zero())
+    reader.duration(KEY).filter(|it| !it.is_zero())
 }
 
 fn read_ephemeral_inactivity(reader: &mut Reader<'_>) -> Duration {
     const KEY: &str = "node.ephemeral.inactivity_timeout";
-    let timeout = reader.duration(KEY).unwrap_or(EPHEMERAL_INACTIVITY);
-    if timeout <= EPHEMERAL_INACTIVITY_MIN
-        && let Some(setting) = reader.setting(KEY)
-    {
-        reader.fail(setting.error("must be more than 65s, to outlast a missed keep-alive"));
-    }
-    timeout
+    let read = |reader: &mut Reader<'_>| {
+        let timeout = reader.duration(KEY)?;
+        if timeout <= EPHEMERAL_INACTIVITY_MIN {
+            let setting = reader.setting(KEY)?;
+            reader.fail(setting.error("must be more than 65s, to outlast a missed keep-alive"));
+            return None;
+        }
+        Some(timeout)
+    };
+    // headscale 0.29 never reads the former key, so it starts with any value there.
+    let timeout = match reader.lookup(KEY) {
+        Some(_) => read(reader),
+        None => reader.tolerating("the default is used", read),
+    };
+    timeout.unwrap_or(EPHEMERAL_INACTIVITY)
 }
 
-/// Reads `node.expiry`. An invalid value is a notice and not an error, as in headscale.
+/// Reads `node.expiry`. An invalid value has the effect that it has in headscale.
 fn read_node_expiry(reader: &mut Reader<'_>) -> Option<Duration> {
-    let text = reader.string("node.expiry")?;
-    match parse_prometheus_duration(&text) {
-        Ok(expiry) => Some(expiry).filter(|expiry| !expiry.is_zero()),
-        Err(problem) => {
-            reader.notice(format!(
-                "node.expiry: {text:?} {problem}; nodes do not expire"
-            ));
-            None
-        }
-    }
+    const KEY: &str = "node.expiry";
+    let (fallback, consequence) = match reader.lookup(KEY) {
+        None if is_set(reader, KEY) => (Some(FORMER_EXPIRY), "180d is used"),
+        Some(_) | None => (None, "nodes do not expire"),
+    };
+    let read = |reader: &mut Reader<'_>| reader.parse(KEY, parse_prometheus_duration);
+    let expiry = reader.tolerating(consequence, read).or(fallback);
+    expiry.filter(|expiry| !expiry.is_zero())
 }
 
 /// Reads the features that are announced to clients.

@@ -38,7 +38,9 @@ impl LogConfig {
             .string("log.level")
             .map_or(LevelFilter::INFO, |text| {
                 parse_level(&text).unwrap_or_else(|| {
-                    reader.notice(format!("log.level: {text:?} is not a level; debug is used"));
+                    reader.tolerating("debug is used, as in headscale", |reader| {
+                        reader.fail_key("log.level", format!("{text:?} is not a level"));
+                    });
                     LevelFilter::DEBUG
                 })
             });

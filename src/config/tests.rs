@@ -7,6 +7,7 @@ mod migrate;
 mod oidc;
 mod relay;
 mod reload;
+mod tolerance;
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -184,7 +185,7 @@ fn an_unknown_variable_of_either_prefix_is_a_notice() {
 fn every_mistake_is_one_line_with_key_value_and_remedy() {
     let text = errors(
         "server_url: example.com\nprefixes: {v4: 300.0.0.0/8}\nlisten_addr: [1]\n\
-         dns: {magic_dns: perhaps, base_domain: a..b, nameservers: {global: [one]}}\n\
+         dns: {magic_dns: false, override_local_dns: false}\n\
          node: {ephemeral: {inactivity_timeout: 30s}}\n",
     );
     let lines: Vec<&str> = text.lines().collect();
@@ -192,9 +193,6 @@ fn every_mistake_is_one_line_with_key_value_and_remedy() {
         "config.yaml:1: server_url: \"example.com\" must start with http:// or https://",
         "config.yaml:2: prefixes.v4: \"300.0.0.0/8\" must be an IPv4 network",
         "config.yaml:3: listen_addr: must be a single value",
-        "config.yaml:4: dns.magic_dns: \"perhaps\" must be true or false",
-        "config.yaml:4: dns.base_domain: \"a..b\" must be a domain name",
-        "config.yaml:4: dns.nameservers.global: \"one\" must be an IP address",
         "config.yaml:5: node.ephemeral.inactivity_timeout: \"30s\" must be more than 65s",
     ] {
         assert_eq!(
@@ -203,7 +201,7 @@ fn every_mistake_is_one_line_with_key_value_and_remedy() {
             "{expected}\n{text}"
         );
     }
-    assert_eq!(lines.len(), 7, "{text}");
+    assert_eq!(lines.len(), 4, "{text}");
 }
 
 #[test]
@@ -230,25 +228,31 @@ fn what_headscale_refuses_is_refused() {
             "{tls_cert_path: /nonexistent, tls_key_path: /y}",
             "cannot be read",
         ),
+        ("oidc: {issuer: id.example}", "oidc.issuer: \"id.example\""),
+        ("listen_addr: a..b:1", "cannot be resolved"),
         (
-            "oidc: {issuer: 'https://id.example'}",
-            "oidc.client_id: is missing",
+            "{grpc_allow_insecure: true, grpc_listen_addr: 1}",
+            "ip:port",
         ),
         (
-            "derp: {server: {automatically_add_embedded_derp_region: false}}",
+            "derp: {server: {enabled: true, stun_listen_addr: 1}}",
+            "ip:port",
+        ),
+        (
+            "derp: {server: {enabled: true, automatically_add_embedded_derp_region: false}}",
             "needs derp.paths",
         ),
         ("trusted_proxies: [0.0.0.0/0]", "trusts every address"),
         ("node: {routes: {ha: {probe_interval: 1s}}}", "at least 2s"),
         (
-            "{noise: {private_key_path: /a}, derp: {server: {private_key_path: /a}}}",
+            "{noise: {private_key_path: /a}, derp: {server: {enabled: true, private_key_path: /a}}}",
             "must differ from noise.private_key_path",
         ),
         (
             "dns: {extra_records: [{name: a.b, type: A, value: 1.2.3.4}], extra_records_path: /x}",
             "excludes dns.extra_records_path",
         ),
-        ("dns: yes", "dns: must be a mapping"),
+        ("database: sqlite", "must be a mapping"),
         ("- a\n- b\n", "must be a mapping"),
     ] {
         assert!(errors(text).contains(expected), "{text}: {}", errors(text));

@@ -6,6 +6,16 @@
 use hydrascale_core::yaml::{YamlValue, source_text};
 use serde_saphyr::Spanned;
 
+/// Last parts of the keys whose own keys are data, such as domains, in which a dot separates nothing.
+const MAPPINGS_OF_DATA: [&str; 4] = [
+    "extra_params",
+    "providers",
+    "restricted_nameservers",
+    "split",
+];
+/// Maximum number of parts of a key with dots, which bounds the depth of the tree.
+const KEY_PARTS_MAX: usize = 8;
+
 /// Value with its line number.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Tree {
@@ -21,6 +31,18 @@ pub(super) enum Value {
     Scalar(String),
     List(Vec<Tree>),
     Map(Vec<Entry>),
+}
+
+impl Value {
+    /// Returns true for null, and for a text, list or mapping without content.
+    pub(super) fn is_empty(&self) -> bool {
+        match self {
+            Self::Null => true,
+            Self::Scalar(text) => text.trim().is_empty(),
+            Self::List(items) => items.is_empty(),
+            Self::Map(entries) => entries.is_empty(),
+        }
+    }
 }
 
 /// Entry of a mapping.
@@ -97,6 +119,51 @@ impl Tree {
         (tree.value != Value::Null).then_some(tree)
     }
 
+    /// Turns `a.b: c` into `a: {b: c}`. headscale accepts both, and prefers the former.
+    pub(super) fn nest_dotted_keys(&mut self) {
+        let Value::Map(entries) = &mut self.value else {
+            return;
+        };
+        for entry in entries.iter_mut() {
+            let name = entry.key.rsplit('.').next().unwrap_or_default();
+            if !MAPPINGS_OF_DATA.contains(&name) {
+                entry.tree.nest_dotted_keys();
+            }
+        }
+        let is_dotted = |entry: &Entry| {
+            let parts = entry.key.split('.');
+            (2..=KEY_PARTS_MAX).contains(&parts.clone().count())
+                && !parts.clone().any(str::is_empty)
+        };
+        let (mut dotted, plain): (Vec<_>, _) = entries.drain(..).partition(is_dotted);
+        *entries = plain;
+        dotted.sort_by_key(|entry| entry.key.len());
+        for entry in dotted {
+            self.insert(&entry.key, entry.tree);
+        }
+    }
+
+    /// Adds `new` at `path`. It replaces what is there, and each value on the way that is no mapping.
+    fn insert(&mut self, path: &str, new: Self) {
+        let line = new.line;
+        for (at, _) in path.match_indices('.') {
+            let group = path.get(..at).unwrap_or_default();
+            if !self
+                .find(group)
+                .is_some_and(|it| matches!(it.value, Value::Map(_)))
+            {
+                self.set(
+                    group,
+                    Some(Self {
+                        line,
+                        ..Self::empty()
+                    }),
+                );
+            }
+        }
+        self.set(path, Some(new));
+    }
+
     /// Replaces the value at `path`; `None` removes it.
     pub(super) fn set(&mut self, path: &str, new: Option<Self>) {
         if self.value == Value::Null {
@@ -121,6 +188,25 @@ impl Tree {
             tree,
         }));
     }
+}
+
+/// Returns the first document of a text, and the line at which a second one with content starts.
+pub(super) fn first_document(text: &str) -> (&str, Option<usize>) {
+    let has_content = |line: &str| {
+        let line = line.trim_start_matches('\u{feff}').trim();
+        !line.is_empty() && line != "---" && !line.starts_with(['#', '%'])
+    };
+    let (mut end, mut is_started) = (0, false);
+    for (number, line) in (1..).zip(text.split_inclusive('\n')) {
+        let is_separator = line.starts_with("---") && line.split_whitespace().next() == Some("---");
+        if is_separator && is_started {
+            let (first, rest) = text.split_at_checked(end).unwrap_or((text, ""));
+            return (first, rest.lines().any(has_content).then_some(number));
+        }
+        is_started |= has_content(line);
+        end += line.len();
+    }
+    (text, None)
 }
 
 fn to_line(line: u64) -> usize {

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use super::{Reader, VARIABLE_PREFIXES, variable_name};
-use crate::error::{ConfigError, ConfigErrors, Notice, Origin};
+use super::{Reader, Setting, VARIABLE_PREFIXES, variable_name};
+use crate::error::{ConfigError, Notice, Origin};
 use crate::tree::{Tree, Value};
 
 /// Prefix of keys for which an unknown key is an error: only this program defines them, so an
@@ -11,13 +11,13 @@ use crate::tree::{Tree, Value};
 const STRICT_PREFIX: &str = "cluster.";
 
 impl Reader<'_> {
-    /// Reports unknown keys, then returns the notices, or the errors.
-    pub(crate) fn finish(mut self) -> Result<Vec<Notice>, ConfigErrors> {
+    /// Reports the keys that were not read, and the groups that are not mappings.
+    pub(crate) fn report_unknown_keys(&mut self) {
         let mut unknown = Vec::new();
         let mut not_mappings = Vec::new();
         self.find_unknown(&self.source.tree, "", &mut unknown, &mut not_mappings);
-        for (key, line) in not_mappings {
-            self.fail_at(&key, line, "must be a mapping of keys".to_owned());
+        for setting in not_mappings {
+            self.reject_kind(&setting, "must be a mapping of keys");
         }
         for (key, line) in unknown {
             let similar = self.similar_key(&key);
@@ -36,7 +36,6 @@ impl Reader<'_> {
             }
         }
         self.report_unknown_variables();
-        self.finish_part()
     }
 
     fn fail_at(&mut self, key: &str, line: usize, problem: String) {
@@ -57,11 +56,11 @@ impl Reader<'_> {
         tree: &Tree,
         path: &str,
         unknown: &mut Vec<(String, usize)>,
-        not_mappings: &mut Vec<(String, usize)>,
+        not_mappings: &mut Vec<Setting>,
     ) {
         let Value::Map(entries) = &tree.value else {
             if path.is_empty() || tree.value != Value::Null {
-                not_mappings.push((path.to_owned(), tree.line));
+                not_mappings.push(self.setting_in_file(path, tree));
             }
             return;
         };

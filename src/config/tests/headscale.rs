@@ -48,7 +48,8 @@ fn a_key_without_effect_that_costs_access_or_names_is_more_than_a_notice() {
     };
     assert!(names(true).contains("do not resolve"));
     assert_eq!(names(false), "");
-    let invalid = unsupported("derp: {urls: ['ftp://hush@derp.example']}");
+    let invalid = format!("{MINIMAL}derp: {{urls: ['ftp://hush@derp.example']}}");
+    let invalid = notices(&check(&invalid).unwrap());
     assert!(
         invalid.contains("entry 1") && !invalid.contains("hush"),
         "{invalid}"

@@ -36,6 +36,7 @@ dns_config:
 
     # A free comment
 
+    magic_dns: true
     base_domain: net.example.com
     restricted_nameservers: {corp.test: [10.0.0.54]}
 oidc:
@@ -76,6 +77,7 @@ dns:
 
     # A free comment
 
+    magic_dns: true
     base_domain: net.example.com
 oidc:
 ";
@@ -134,4 +136,14 @@ fn values_of_the_environment_are_neither_written_nor_overridden() {
     assert!(new.contains("v4: 100.64.0.0/10"), "{new}");
     let refused = run("HEADSCALE_DNS_CONFIG_BASE_DOMAIN", "variable.test");
     assert!(matches!(refused, Err(MigrationError::Differs)));
+}
+
+#[test]
+fn the_defaults_of_0_22_are_written() {
+    let old = "server_url: http://10.0.0.1\ndb_type: sqlite3\ndns_config:\n  base_domain: t.test\n  \
+               nameservers: [192.0.2.1]\n";
+    let new = migrated(old).unwrap();
+    for line in ["v4: 100.64.0.0/10", "magic_dns: false"] {
+        assert!(new.contains(line), "{new}");
+    }
 }

@@ -43,9 +43,7 @@ fn headscales_keys_are_the_first_provider_and_others_follow() {
 fn an_invalid_option_is_an_error_only_with_an_issuer() {
     for keys in [
         "allowed_groups: {a: b}",
-        "pkce: true",
-        "pkce: {method: md5}",
-        "extra_params: {nonce: x}",
+        "roles: admin",
         "refresh_interval: 5ms",
         "refresh_grace_period: soon",
     ] {

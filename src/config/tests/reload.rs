@@ -73,7 +73,7 @@ fn replicas_compare_meanings_and_no_secrets() {
         ))
     };
     assert_eq!(
-        keys("taildrop: {enabled: yes}\nlisten_addr: ':1'"),
+        keys("taildrop: {enabled: 'True'}\nlisten_addr: ':1'"),
         keys("")
     );
     assert_eq!(keys("node: {expiry: 1d}"), keys("node: {expiry: 24h}"));

@@ -297,9 +297,11 @@ impl Provider {
             ("token_type_hint", "refresh_token"),
         ];
         let method = auth_type(&found, self.swaps_auth_method.load(Ordering::Relaxed));
-        let basic = matches!(method, AuthType::BasicAuth).then_some([id, &secret]);
-        if basic.is_none() {
-            form.extend([("client_id", id), ("client_secret", &secret)]);
+        let is_basic = matches!(method, AuthType::BasicAuth) && !secret.is_empty();
+        let basic = is_basic.then_some([id, &secret]);
+        if !is_basic {
+            form.push(("client_id", id));
+            form.extend((!secret.is_empty()).then_some(("client_secret", secret.as_str())));
         }
         let problem = match found.http.post_form(url, &form, basic).await {
             Ok(answer) if answer.status().is_success() => return Some(answer.into_body()),
@@ -357,11 +359,13 @@ impl Provider {
     }
 
     async fn client(&self, found: &Discovered) -> Result<Box<Client>, Failure> {
-        let secret = openidconnect::ClientSecret::new(client_secret(&self.config).await?);
+        // A public client has no secret, so it accepts no token that is signed with one.
+        let secret = Some(client_secret(&self.config).await?).filter(|it| !it.is_empty());
+        let secret = secret.map(openidconnect::ClientSecret::new);
         let id = ClientId::new(self.config.client_id.clone());
         let redirect = RedirectUrl::new(self.redirect_url.clone())
             .map_err(|error| Reason::ProviderError.because(format!("server_url: {error}")))?;
-        let client = CoreClient::from_provider_metadata(found.metadata.clone(), id, Some(secret));
+        let client = CoreClient::from_provider_metadata(found.metadata.clone(), id, secret);
         Ok(Box::new(client.set_redirect_uri(redirect)))
     }
 }
