@@ -2,7 +2,7 @@
 //! the process is killed.
 
 use std::io;
-use std::net::SocketAddr;
+use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::os::fd::{AsFd, OwnedFd};
 
 use rustix::io::fcntl_dupfd_cloexec;
@@ -24,12 +24,28 @@ const DESCRIPTOR_MARGIN: u64 = 64;
 pub(super) struct ClientPort(Socket);
 
 impl ClientPort {
-    /// Binds `addr`.
+    /// Binds `addr`. As in headscale, both `0.0.0.0` and `[::]` stand for IPv4 and, if the host has
+    /// it, IPv6.
     ///
     /// # Errors
     /// The address is in use or does not belong to this host.
     pub(super) fn bind(addr: SocketAddr) -> io::Result<Self> {
+        if !addr.ip().is_unspecified() {
+            return Self::bind_exactly(addr);
+        }
+        match Self::bind_exactly((Ipv6Addr::UNSPECIFIED, addr.port()).into()) {
+            Err(error) if error.kind() != io::ErrorKind::AddrInUse => {
+                Self::bind_exactly((Ipv4Addr::UNSPECIFIED, addr.port()).into())
+            }
+            bound => bound,
+        }
+    }
+
+    fn bind_exactly(addr: SocketAddr) -> io::Result<Self> {
         let socket = Socket::new(Domain::for_address(addr), Type::STREAM, Some(Protocol::TCP))?;
+        if addr.ip() == Ipv6Addr::UNSPECIFIED {
+            socket.set_only_v6(false)?;
+        }
         socket.set_reuse_address(true)?;
         socket.set_nonblocking(true)?;
         socket.bind(&addr.into())?;
@@ -82,6 +98,16 @@ mod tests {
         let listener = port.listen().unwrap();
         TcpStream::connect(addr).await.unwrap();
         listener.accept().await.unwrap();
+    }
+
+    #[tokio::test]
+    async fn the_ipv4_wildcard_also_serves_clients_over_ipv6() {
+        let port = ClientPort::bind("0.0.0.0:0".parse().unwrap()).unwrap();
+        let listener = port.listen().unwrap();
+        let port = listener.local_addr().unwrap().port();
+        TcpStream::connect(("127.0.0.1", port)).await.unwrap();
+        let has_ipv6 = TcpListener::bind("[::1]:0").await.is_ok();
+        assert_eq!(TcpStream::connect(("::1", port)).await.is_ok(), has_ipv6);
     }
 
     #[tokio::test]

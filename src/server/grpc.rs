@@ -1,15 +1,15 @@
 //! Listener of `grpc_listen_addr`.
 
 use std::future::pending;
-use std::io::{self, ErrorKind};
-use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::net::SocketAddr;
 use std::time::Duration;
 
 use axum::Router;
 use hydrascale_control::{Control, Transport, serve_grpc, with_security_headers};
 use hydrascale_net::acceptor::Acceptor;
-use tokio::net::TcpListener;
 use tokio::time::sleep;
+
+use super::listeners::bind;
 
 const BIND_INTERVAL: Duration = Duration::from_secs(2);
 
@@ -42,16 +42,4 @@ pub(super) async fn listen(
     .await;
     // The replica drains.
     pending().await
-}
-
-async fn bind(addr: SocketAddr) -> io::Result<TcpListener> {
-    match TcpListener::bind(addr).await {
-        // The host has no IPv6.
-        Err(error)
-            if addr.ip() == Ipv6Addr::UNSPECIFIED && error.kind() != ErrorKind::AddrInUse =>
-        {
-            TcpListener::bind((Ipv4Addr::UNSPECIFIED, addr.port())).await
-        }
-        bound => bound,
-    }
 }

@@ -1,8 +1,8 @@
 //! Listeners of a replica, bound before anything else starts, so that a wrong address is reported
 //! immediately.
 
-use std::io;
-use std::net::SocketAddr;
+use std::io::{self, ErrorKind};
+use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 
 use hydrascale_acme::dns_challenge::NameServer;
 use hydrascale_config::{Config, DnsProviderConfig};
@@ -83,9 +83,21 @@ pub(super) async fn listen(
     what: &'static str,
     addr: SocketAddr,
 ) -> Result<TcpListener, ServeError> {
-    TcpListener::bind(addr)
+    bind(addr)
         .await
         .map_err(|source| cannot_listen(what, addr, source))
+}
+
+/// Binds `addr`; `[::]` is replaced by `0.0.0.0` on a host without IPv6.
+pub(super) async fn bind(addr: SocketAddr) -> io::Result<TcpListener> {
+    match TcpListener::bind(addr).await {
+        Err(error)
+            if addr.ip() == Ipv6Addr::UNSPECIFIED && error.kind() != ErrorKind::AddrInUse =>
+        {
+            TcpListener::bind((Ipv4Addr::UNSPECIFIED, addr.port())).await
+        }
+        bound => bound,
+    }
 }
 
 /// Creates the error of a listener; `what` names its purpose.

@@ -1,7 +1,7 @@
 //! STUN server: one task per socket, at most one response per datagram, no state per client.
 
 use std::io;
-use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -34,9 +34,9 @@ const READ_RETRY_DELAY: Duration = Duration::from_millis(10);
 pub struct StunSockets(Vec<UdpSocket>);
 
 impl StunSockets {
-    /// Binds `addr`. `[::]` binds two sockets, for IPv6 and, on the same port, IPv4. On a host with
-    /// several addresses, bind the one that clients know: they ignore a response from another
-    /// address.
+    /// Binds `addr`. As in headscale, both `0.0.0.0` and `[::]` stand for IPv4 and, if the host has
+    /// it, IPv6. On a host with several addresses, bind the one that clients know: they ignore a
+    /// response from another address.
     ///
     /// # Errors
     /// The address is in use or does not belong to this host.
@@ -44,10 +44,13 @@ impl StunSockets {
     /// # Panics
     /// Outside a tokio runtime.
     pub fn bind(addr: SocketAddr) -> io::Result<Self> {
-        let mut sockets = vec![bind(addr)?];
-        if addr.is_ipv6() && addr.ip().is_unspecified() {
-            let port = local_port(&sockets)?;
-            sockets.push(bind(SocketAddr::new(Ipv4Addr::UNSPECIFIED.into(), port))?);
+        if !addr.ip().is_unspecified() {
+            return Ok(Self(vec![bind(addr)?]));
+        }
+        let mut sockets = vec![bind((Ipv4Addr::UNSPECIFIED, addr.port()).into())?];
+        match bind((Ipv6Addr::UNSPECIFIED, local_port(&sockets)?).into()) {
+            Ok(socket) => sockets.insert(0, socket),
+            Err(error) => tracing::info!(%error, "stun does not listen on ipv6"),
         }
         Ok(Self(sockets))
     }
@@ -280,6 +283,14 @@ mod tests {
             1,
             "the first request got no response"
         );
+    }
+
+    #[tokio::test]
+    async fn the_unspecified_ipv4_address_also_listens_on_ipv6() {
+        let has_ipv6 = UdpSocket::bind("[::]:0").await.is_ok();
+        let sockets = StunSockets::bind("0.0.0.0:0".parse().unwrap()).unwrap();
+        let addrs = sockets.local_addrs().unwrap();
+        assert_eq!(addrs.iter().any(SocketAddr::is_ipv6), has_ipv6);
     }
 
     #[tokio::test]
