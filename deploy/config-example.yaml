@@ -13,7 +13,7 @@
 # of haproxy.cfg.
 server_url: http://10.0.0.10:8080
 
-# Listen address of this replica for clients. `:8080` listens on all interfaces, IPv4 and IPv6.
+# Listen address of this replica for clients. `0.0.0.0` stands for all interfaces, IPv4 and IPv6.
 listen_addr: 0.0.0.0:8080
 
 # Certificate and key of the client port (PEM). Renewed files are used within a minute, or at once
@@ -84,12 +84,11 @@ dns:
   # base_domain.
   magic_dns: true
   base_domain: tailnet.example.com
-  # true: clients use the global nameservers for all queries; false: they keep their own resolvers.
-  override_local_dns: true
+  # false: clients keep their own resolvers for all other names. true: they send these queries to
+  # the global nameservers, whose operator then sees every name that your devices look up.
+  override_local_dns: false
   nameservers:
-    global:
-      - 1.1.1.1
-      - 2606:4700:4700::1111
+    global: [] # such as [10.0.0.53]
     # split:
     #   corp.example.com: [10.0.0.53]
   search_domains: []

@@ -70,6 +70,19 @@ fn the_example_is_valid_and_needs_no_notice() {
 }
 
 #[test]
+fn no_packaged_configuration_sends_dns_queries_to_another_resolver() {
+    let dns = check(EXAMPLE).unwrap().dns;
+    assert!(!dns.override_local_dns && dns.global.is_empty() && dns.split.is_empty());
+    for text in [
+        include_str!("../../deploy/cloud-init.yaml"),
+        include_str!("../../deploy/compose.yaml"),
+        include_str!("../../deploy/helm/hydrascale/values.yaml"),
+    ] {
+        assert!(text.contains("override_local_dns: false") && !text.contains("nameservers"));
+    }
+}
+
+#[test]
 fn the_packaged_configuration_has_scheduled_backups_that_the_service_may_write() {
     let directory = check(EXAMPLE).unwrap().backup.unwrap().directory;
     let unit = include_str!("../../deploy/hydrascale.service");
