@@ -58,7 +58,7 @@ pub use self::error::ServeError;
 pub(crate) use self::file_checks::check_files;
 pub(crate) use self::headscale_data::decline_import;
 use self::listeners::{Listeners, listen};
-pub(crate) use self::new_cluster::{check_init, check_providers, check_start};
+pub(crate) use self::new_cluster::{check_init, check_move, check_providers, check_start};
 use self::policy_file::PolicyFile;
 pub use self::policy_file::PolicyFileError;
 pub(crate) use self::reachability::check_reachability;

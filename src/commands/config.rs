@@ -14,7 +14,7 @@ use hydrascale_raft::chain;
 use serde_json::json;
 use tokio::runtime::{Builder, Runtime};
 
-use crate::server::{check_files, check_reachability, check_start, check_tls};
+use crate::server::{check_files, check_move, check_reachability, check_start, check_tls};
 
 #[derive(Debug, Subcommand)]
 pub(super) enum ConfigCommand {
@@ -60,6 +60,9 @@ pub(super) fn run(
 /// Checks the configuration and the files that it names, without network access. Fails if `serve`
 /// would refuse to start on this host.
 pub(super) fn test(config: &Config, out: &mut Output<'_>) -> anyhow::Result<()> {
+    for warning in check_move(config)? {
+        out.note(&format!("warning: {warning}"));
+    }
     runtime()?.block_on(check(config, out))?;
     let (mut text, mut ports) = (String::new(), Vec::new());
     for port in config.open_ports() {

@@ -13,8 +13,10 @@ use hydrascale_api_types::migration::report::Report;
 use hydrascale_api_types::migration::{EXPORT_TAILNET, IMPORT_TAILNET};
 use hydrascale_cli::{ApiClient, Context, Count, Value};
 use hydrascale_config::{Config, HeadscaleDatabase};
-use hydrascale_migration::{PolicySource, Source};
+use hydrascale_migration::{PolicySource, Source, preflight};
 use hydrascale_net::clock::Clock;
+
+use crate::server::check_providers;
 
 /// Lower limit of `cli.timeout` for these commands, above the replica's own limit for a request.
 const TIMEOUT_MIN: Duration = Duration::from_secs(60);
@@ -57,14 +59,16 @@ pub(super) async fn import(
 ) -> anyhow::Result<()> {
     let config = context.server_config()?;
     let source = source(&args, config.as_ref(), context)?;
-    let empty = format!("{} has no data of headscale", source.database);
+    let empty = format!("{} is missing or has no data of headscale", source.database);
     let loaded = context
         .out
         .progress()
         .run_blocking("reading", move |_| source.load());
     let (document, read) = loaded.await??.context(empty)?;
     let dry_run = IMPORT_TAILNET.call([]).query("dryRun", true);
-    let planned = match find_replica(context, args.dry_run).await {
+    let replica = find_replica(context, args.dry_run).await;
+    let first_start = config.as_ref().filter(|_| replica.is_err());
+    let planned = match replica {
         Ok(()) => send(dry_run, &document, context)
             .await
             .context("nothing was imported")?,
@@ -83,6 +87,18 @@ pub(super) async fn import(
     context.out.text_or(&report.to_string(), &report)?;
     if args.dry_run {
         context.out.note("Dry run: nothing was changed");
+        let Some(config) = first_start else {
+            return Ok(());
+        };
+        for warning in preflight((&document, &read), config, Clock::system().now())? {
+            context.out.note(&format!("warning: {warning}"));
+        }
+        // The first start knows only the files of the configuration.
+        if args.db.is_none() && args.noise_key.is_none() && args.policy.is_none() {
+            let checked = super::config::check(config, context.out).await;
+            checked.context("the first start would fail")?;
+            check_providers(config).await?;
+        }
         return Ok(());
     }
     let question = format!(

@@ -25,6 +25,22 @@ pub struct HostPort {
     pub port: u16,
 }
 
+/// Top-level domains under which the public DNS has no hosts.
+const PRIVATE_DOMAINS: [&str; 12] = [
+    "arpa",
+    "corp",
+    "home",
+    "internal",
+    "intranet",
+    "lan",
+    "local",
+    "localdomain",
+    "localhost",
+    "private",
+    "svc",
+    "test",
+];
+
 const URL_REMEDY: &str = "must be a URL such as https://tailnet.example.com:443";
 const HOST_PORT_REMEDY: &str = "must be host:port, such as replica-1.example.com:7443";
 const LISTEN_REMEDY: &str = "must be ip:port or :port, such as 0.0.0.0:8080";
@@ -86,6 +102,23 @@ impl ServerUrl {
     /// Returns true if clients use TLS.
     pub const fn is_https(&self) -> bool {
         self.https
+    }
+
+    /// Returns true for plain HTTP with a name or an address that can be reached from the internet.
+    pub fn is_public_http(&self) -> bool {
+        let is_public = match self.host.parse().map(|ip: IpAddr| ip.to_canonical()) {
+            Ok(IpAddr::V4(ip)) => {
+                let is_shared = matches!(ip.octets(), [100, 64..=127, ..]);
+                let is_local = ip.is_loopback() || ip.is_link_local() || ip.is_unspecified();
+                !(ip.is_private() || is_shared || is_local)
+            }
+            Ok(IpAddr::V6(ip)) => ip.segments()[0] & 0xe000 == 0x2000,
+            Err(_) => {
+                let parts = self.host.trim_end_matches('.').rsplit_once('.');
+                parts.is_some_and(|(_, last)| !PRIVATE_DOMAINS.contains(&last))
+            }
+        };
+        !self.https && is_public
     }
 
     /// Returns the host in lower case, an IPv6 address without brackets.
@@ -337,6 +370,47 @@ mod tests {
             let problem = ServerUrl::parse(text).unwrap_err().to_string();
             assert!(problem.contains("must"), "{text}: {problem}");
         }
+    }
+
+    #[test]
+    fn plain_http_is_public_only_where_the_internet_can_reach_it() {
+        let is_public = |host| {
+            let url = ServerUrl::parse(&format!("http://{host}:8080")).unwrap();
+            url.is_public_http()
+        };
+        for host in [
+            "hs.example.com",
+            "Hs.Example.com.",
+            "local.example.com",
+            "203.0.113.1",
+            "[2001:db8::1]",
+        ] {
+            assert!(is_public(host), "{host}");
+        }
+        let names = [
+            "localhost",
+            "headscale",
+            "hs.internal",
+            "hs.home.arpa",
+            "hs.vpn.svc",
+            "hs.vpn.svc.cluster.local",
+        ];
+        let addresses = [
+            "127.0.0.1",
+            "10.0.0.1",
+            "100.64.0.1",
+            "0.0.0.0",
+            "[::1]",
+            "[fd00::1]",
+        ];
+        for host in names.into_iter().chain(addresses) {
+            assert!(!is_public(host), "{host}");
+        }
+        assert!(
+            !ServerUrl::parse("https://hs.example.com")
+                .unwrap()
+                .is_public_http()
+        );
     }
 
     #[test]

@@ -10,6 +10,8 @@ pub struct PolicyConfig {
     /// Value of `policy.mode`; if absent, `File` if `path` is set, else `Database`. headscale
     /// always defaults to a file, and then refuses to set the policy through its command line.
     pub mode: PolicyMode,
+    /// True if `policy.mode` is set.
+    pub is_mode_set: bool,
     /// Value of `policy.path`; if absent, the current policy stays in effect.
     pub path: Option<PathBuf>,
 }
@@ -40,6 +42,10 @@ impl PolicyConfig {
         if mode == PolicyMode::Database && path.is_some() {
             reader.notice("policy.path: no effect: policy.mode is database");
         }
-        Self { mode, path }
+        Self {
+            mode,
+            is_mode_set: given.is_some(),
+            path,
+        }
     }
 }

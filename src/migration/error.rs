@@ -1,5 +1,7 @@
 //! Errors that end an import, and errors that only leave out a row or an object.
 
+use std::path::PathBuf;
+
 use hydrascale_cluster::encryption::EncryptionError;
 use hydrascale_cluster::{ProposeError, ReadError};
 use hydrascale_core::state::ApplyError;
@@ -15,6 +17,17 @@ pub enum ImportError {
         name: String,
         /// Cause of the failure.
         reason: String,
+    },
+    /// headscale creates its Noise key and its tables together, but only the key is there.
+    #[error(
+        "{database} is missing or has no tables, but the Noise key {key} shows that headscale has \
+         run; restore the database, with its -wal file if it has one, or correct its location"
+    )]
+    NoDatabase {
+        /// Name of the database.
+        database: String,
+        /// File of the Noise key.
+        key: PathBuf,
     },
     /// The version of the database is not supported.
     #[error(

@@ -3,7 +3,9 @@
 pub(super) mod dump;
 mod postgres;
 mod sqlite;
+pub(super) mod sqlite_files;
 
+use std::fmt::Display;
 use std::fs::File;
 use std::io::{self, BufReader, Read as _};
 use std::path::Path;
@@ -11,12 +13,14 @@ use std::path::Path;
 use hydrascale_config::HeadscaleDatabase;
 use hydrascale_raft::chain;
 
+use self::sqlite_files::{Incomplete, MAGIC, has_log, log_path};
 use super::error::ImportError;
 use super::tables::Tables;
 
 /// Length of the start of a file that shows its format.
 const HEADER_BYTES: u64 = 512;
 
+/// Returns no tables for a file that is empty or does not exist.
 pub(super) fn read(database: &HeadscaleDatabase) -> Result<Tables, ImportError> {
     match database {
         HeadscaleDatabase::File(path) => read_file(path).map_err(|error| chain(&error)),
@@ -31,18 +35,45 @@ fn read_file(path: &Path) -> io::Result<Tables> {
     if path.join("toc.dat").is_file() {
         return dump::read_archive(path);
     }
-    let mut file = File::open(path)?;
+    let mut file = match File::open(path) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return no_content(path),
+        opened => opened?,
+    };
     let mut header = Vec::new();
     (&mut file).take(HEADER_BYTES).read_to_end(&mut header)?;
     if header.is_empty() {
-        Ok(Tables::default())
-    } else if header.starts_with(b"SQLite format 3\0") {
+        no_content(path)
+    } else if header.starts_with(MAGIC) || MAGIC.starts_with(&header) {
         drop(file);
-        let tables = sqlite::read(&path.canonicalize()?, &header);
-        tables.map_err(|error| io::Error::other(error.to_string()))
+        read_sqlite(&path.canonicalize()?, &header)
     } else if header.starts_with(b"PGDMP") || header.starts_with(b"toc.dat\0") {
         dump::read_archive(path)
     } else {
         dump::read_plain(BufReader::new(header.as_slice().chain(file)))
     }
+}
+
+fn no_content(path: &Path) -> io::Result<Tables> {
+    match has_log(path) {
+        true => Err(incomplete(&Incomplete::OnlyLog(log_path(path)))),
+        false => Ok(Tables::default()),
+    }
+}
+
+fn read_sqlite(path: &Path, header: &[u8]) -> io::Result<Tables> {
+    if let Some(sign) = sqlite_files::check(path, header)? {
+        return Err(incomplete(&sign));
+    }
+    let tables = sqlite::read(path, header).map_err(|error| incomplete(&error))?;
+    if tables.0.is_empty() && sqlite::uses_log(header) && !has_log(path) {
+        return Err(incomplete(&Incomplete::NoTables(log_path(path))));
+    }
+    Ok(tables)
+}
+
+fn incomplete(problem: &dyn Display) -> io::Error {
+    io::Error::other(format!(
+        "{problem}; copy the database again, with its -wal file and while headscale is stopped; if \
+         these are the original files, start and stop headscale once"
+    ))
 }

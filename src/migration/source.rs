@@ -11,6 +11,7 @@ use hydrascale_core::types::MachinePrivateKey;
 use super::convert::{convert, stored_policy};
 use super::error::ImportError;
 use super::read::read;
+use super::read::sqlite_files::has_log;
 
 /// Data of a headscale server.
 #[derive(Clone)]
@@ -50,9 +51,21 @@ impl Source {
         }
     }
 
-    /// Reads the tailnet; `None` if the database is empty. Blocks.
+    /// Returns true if headscale has left any of its files, or if its database is a server.
+    pub fn is_present(&self) -> bool {
+        let is_left = |path: &Path| path.try_exists().unwrap_or(true) || has_log(path);
+        self.noise_key.is_some() || self.database.path().is_none_or(is_left)
+    }
+
+    /// Reads the tailnet; `None` if the database is missing or has no rows. Blocks.
     pub fn load(&self) -> Result<Option<(Document, Report)>, ImportError> {
         let tables = read(&self.database)?;
+        if let (true, Some(key)) = (tables.0.is_empty(), &self.noise_key) {
+            return Err(ImportError::NoDatabase {
+                database: self.database.to_string(),
+                key: key.clone(),
+            });
+        }
         if !tables.has_data() {
             return Ok(None);
         }

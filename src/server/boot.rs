@@ -46,6 +46,13 @@ pub enum BootError {
     /// A new cluster would lose data, access or names.
     #[error(transparent)]
     NewCluster(#[from] NewClusterRefused),
+    /// A new cluster that imports nothing would use plain HTTP on the internet.
+    #[error(
+        "server_url: {0} is plain HTTP under a public name, so API keys would be sent unencrypted \
+         and clients could not reconnect after a restart; use https://, with tls_cert_path, \
+         tls_letsencrypt_hostname or a proxy that terminates TLS, or use a private IP address"
+    )]
+    PublicHttp(String),
     /// headscale's database could not be imported into a new cluster.
     #[error("the import from headscale failed: {0}")]
     Import(String),
@@ -105,7 +112,7 @@ impl BootError {
     pub fn needs_operator(&self) -> bool {
         match self {
             Self::Start(error) => error.needs_operator(),
-            Self::Sealed(_) | Self::NewCluster(_) => true,
+            Self::Sealed(_) | Self::NewCluster(_) | Self::PublicHttp(_) => true,
             // Tokens, directories and files may appear between restarts.
             Self::Init { .. }
             | Self::Import(_)

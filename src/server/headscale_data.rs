@@ -11,13 +11,10 @@ use hydrascale_migration::{ImportError, PolicySource, Source};
 /// File in the data folder with which `cluster init --new-tailnet` prevents the import.
 const DECLINED: &str = "new-tailnet";
 
-/// Returns the source of an import; `None` if there is no database.
+/// Returns the source of an import; `None` if headscale has left no files.
 pub(super) fn source(config: &Config) -> Option<Source> {
     let database = config.headscale_database.clone()?;
-    let exists = database
-        .path()
-        .is_none_or(|path| path.try_exists().unwrap_or(true));
-    exists.then(|| Source::new(database, Some(config)))
+    Some(Source::new(database, Some(config))).filter(Source::is_present)
 }
 
 /// Returns true if other replicas take part in the creation of the cluster.
@@ -61,7 +58,8 @@ pub(super) fn load(config: &Config) -> Result<Option<(Document, Report)>, LoadEr
     } else if is_formed_by_several(config) {
         LoadRefusal::SeveralReplicas
     } else if document.has_nodes() && document.noise_private_key.is_none() {
-        LoadRefusal::NoNoiseKey
+        let path = config.noise_key_import.as_ref();
+        LoadRefusal::NoNoiseKey(path.map_or_else(|| "not set".into(), PathBuf::clone))
     } else if let (PolicySource::File(path), Some(_)) = (&source.policy, &report.translated_policy)
     {
         LoadRefusal::PolicyNeedsTranslation(path.clone())
@@ -95,10 +93,10 @@ enum LoadRefusal {
     )]
     SeveralReplicas,
     #[error(
-        "noise.private_key_path names no file, so running clients could not connect; restore it, \
-         or fill it by `generate private-key` and restart all clients"
+        "the file of noise.private_key_path ({0}) is missing, so running clients could not connect; \
+         restore it, or fill it by `generate private-key` and restart all clients"
     )]
-    NoNoiseKey,
+    NoNoiseKey(PathBuf),
     #[error(
         "the policy {0} needs a translation; replace it by `translatedPolicy` in the output of \
          `import headscale --dry-run -o json`"

@@ -3,7 +3,9 @@
 
 use hydrascale_config::{ClusterConfig, Config, HeadscaleDatabase, Notice};
 use hydrascale_identity::oidc;
-use hydrascale_raft::{Replica, StartError};
+use hydrascale_migration::{ImportError, preflight};
+use hydrascale_net::clock::now;
+use hydrascale_raft::{Replica, StartError, chain};
 
 use super::boot::{BootError, NewClusterRefused};
 use super::storage::Storage;
@@ -44,7 +46,15 @@ impl Source {
 pub(crate) fn check_start(config: &Config) -> Result<Vec<Notice>, BootError> {
     Ok(match Source::of(&config.cluster)? {
         Source::New => check_init(config)?,
-        Source::Missing => Vec::new(),
+        // With the keys of headscale, this replica may be about to join a cluster that has imported.
+        Source::Missing
+            if config.headscale_database.is_some() || config.noise_key_import.is_some() =>
+        {
+            let refusal = check_init(config).err();
+            let warning = |error| Notice(format!("`cluster init` would fail: {}", chain(&error)));
+            Vec::from_iter(refusal.map(warning))
+        }
+        Source::Missing => refuse_public_http(config).map(|()| Vec::new())?,
         Source::Data | Source::Token => {
             let mut warnings = storage_warnings(config);
             if config.new_tailnet {
@@ -63,11 +73,21 @@ pub(crate) fn check_start(config: &Config) -> Result<Vec<Notice>, BootError> {
 /// # Errors
 /// The new cluster is refused, or the file of its Noise key cannot be used.
 pub(crate) fn check_init(config: &Config) -> Result<Vec<Notice>, BootError> {
-    if let Some(path) = &config.noise_key_import {
-        noise_key::read(path)?;
-    }
+    let key = config.noise_key_import.as_deref().map(noise_key::read);
+    let has_key = key.transpose()?.flatten().is_some();
     let mut warnings = storage_warnings(config);
     let database = headscale_data::source(config).map(|source| source.database);
+    // The clients of an earlier server cannot be given another URL.
+    let refuse_new_url = || {
+        if has_key {
+            Ok(())
+        } else {
+            refuse_public_http(config)
+        }
+    };
+    if config.new_tailnet || database.is_none() {
+        refuse_new_url()?;
+    }
     if config.new_tailnet {
         let accepted = |it| Notice(format!("accepted by --new-tailnet: {it} is not imported"));
         warnings.extend(database.map(accepted));
@@ -78,11 +98,24 @@ pub(crate) fn check_init(config: &Config) -> Result<Vec<Notice>, BootError> {
         // This check is offline: a server is contacted by `check_providers`.
         match database.path().map(|_| headscale_data::load(config)) {
             Some(Err(error)) => losses.push(error.to_string()),
-            Some(Ok(None)) => {}
+            Some(Ok(None)) => {
+                refuse_new_url()?;
+                warnings.push(Notice(format!(
+                    "{database} has no users, nodes or keys, so the new tailnet is empty; if \
+                     headscale had any, copy the database again, with its -wal file"
+                )));
+            }
             Some(Ok(Some(_))) | None => warnings.push(Notice(format!(
                 "the new cluster imports {database}; `import headscale --dry-run` prints a report"
             ))),
         }
+    } else if let Some(key) = &config.noise_key_import
+        && key.with_file_name("db.sqlite").exists()
+    {
+        warnings.push(Notice(format!(
+            "db.sqlite beside {} is not imported; to import it, set database.sqlite.path to it",
+            key.display()
+        )));
     }
     losses.extend(config.unsupported.iter().map(ToString::to_string));
     if losses.is_empty() {
@@ -92,6 +125,28 @@ pub(crate) fn check_init(config: &Config) -> Result<Vec<Notice>, BootError> {
         folder: config.cluster.data_dir.clone(),
         reasons: losses,
     }))
+}
+
+fn refuse_public_http(config: &Config) -> Result<(), BootError> {
+    match config.server_url.is_public_http() {
+        true => Err(BootError::PublicHttp(config.server_url.to_string())),
+        false => Ok(()),
+    }
+}
+
+/// Rehearses the import of a database file by a new cluster, and returns warnings. [`check_start`]
+/// reports a database that cannot be read. Blocks.
+pub(crate) fn check_move(config: &Config) -> Result<Vec<String>, ImportError> {
+    let is_file = matches!(config.headscale_database, Some(HeadscaleDatabase::File(_)));
+    let is_new = matches!(
+        Source::of(&config.cluster),
+        Ok(Source::New | Source::Missing)
+    );
+    let loaded = (is_file && is_new && !config.new_tailnet).then(|| headscale_data::load(config));
+    let Some(Ok(Some((document, report)))) = loaded else {
+        return Ok(Vec::new());
+    };
+    preflight((&document, &report), config, now())
 }
 
 /// Checks the identity providers if this start would create a new cluster.
@@ -146,7 +201,7 @@ mod tests {
 
     use super::super::boot::raft_config;
     use super::*;
-    use hydrascale_config::Environment;
+    use hydrascale_config::{Environment, ServerUrl};
 
     const ACME: &str = "tls_letsencrypt_hostname: 192.0.2.1\n";
 
@@ -235,6 +290,56 @@ mod tests {
         assert!(!format!("{:?}", postgres.headscale_database).contains("hunter2"));
         assert_eq!(refusal(&postgres), "");
         assert!(check_providers_at_start(&postgres).await.is_err());
+    }
+
+    #[test]
+    fn a_noise_key_without_its_database_starts_no_empty_tailnet() {
+        let folder = tempfile::tempdir().unwrap();
+        let key = "noise: {private_key_path: key}\n";
+        let named = config(folder.path(), &format!("{key}db_path: db.sqlite\n"));
+        fs::write(
+            folder.path().join("key"),
+            format!("privkey:{}", "7".repeat(64)),
+        )
+        .unwrap();
+        assert!(refusal(&named).contains("db.sqlite is missing"));
+        let later = config(
+            folder.path(),
+            &format!("{key}db_path: db.sqlite\ncluster: {{zone: a}}"),
+        );
+        assert!(warnings(&later).contains("`cluster init` would fail"));
+        let database = rusqlite::Connection::open(folder.path().join("db.sqlite")).unwrap();
+        database
+            .execute_batch("CREATE TABLE users (id INTEGER)")
+            .unwrap();
+        assert!(warnings(&named).contains("the new tailnet is empty"));
+        assert!(warnings(&config(folder.path(), key)).contains("set database.sqlite.path"));
+    }
+
+    #[test]
+    fn plain_http_under_a_public_name_is_refused_only_for_a_cluster_that_imports_nothing() {
+        let folder = tempfile::tempdir().unwrap();
+        let public = |lines: &str| {
+            let mut config = config(folder.path(), lines);
+            config.server_url = ServerUrl::parse("http://hs.example.org").unwrap();
+            config
+        };
+        let key = "noise: {private_key_path: key}\n";
+        for lines in ["", key, "db_path: db.sqlite", "cluster: {zone: a}"] {
+            let mut config = public(lines);
+            assert!(refusal(&config).contains("use https://"), "{lines}");
+            config.new_tailnet = true;
+            assert!(check_init(&config).unwrap_err().needs_operator(), "{lines}");
+        }
+        assert_eq!(refusal(&public("cluster: {join_token_file: token}")), "");
+        fs::write(
+            folder.path().join("key"),
+            format!("privkey:{}", "7".repeat(64)),
+        )
+        .unwrap();
+        assert_eq!(refusal(&public(key)), "");
+        Replica::init_cluster(&raft_config(&public("").cluster).unwrap()).unwrap();
+        assert_eq!(refusal(&public("")), "");
     }
 
     #[test]

@@ -62,6 +62,33 @@ fn every_command_line_of_headscale_is_accepted() {
     }
 }
 
+#[test]
+fn configtest_and_the_dry_run_say_what_the_first_start_would_refuse_or_lose() {
+    let folder = tempfile::tempdir().unwrap();
+    let path = |name: &str| folder.path().join(name);
+    let database = rusqlite::Connection::open(path("db.sqlite")).unwrap();
+    let rows = include_str!("../../migration/testdata/0.30.sql");
+    database.execute_batch(rows).unwrap();
+    let config = "server_url: http://hs.example.org\ndb_type: sqlite3\ndb_path: db.sqlite\n\
+                  noise: {private_key_path: key}\nunix_socket: socket\n";
+    std::fs::write(path("config.yaml"), config).unwrap();
+    let expect = |expected_code, part: &str| {
+        for command in ["configtest", "import headscale --dry-run"] {
+            let line = format!("h -c {} {command}", path("config.yaml").display());
+            let (code, _, said) = call(&environment(&[]), &line, "");
+            assert!(
+                code == expected_code && said.contains(part),
+                "{command}: {said}"
+            );
+        }
+    };
+    expect(1, "key) is missing, so running clients could not connect");
+    std::fs::write(path("key"), format!("privkey:{}", "7".repeat(64))).unwrap();
+    expect(0, "warning: the import skips rows");
+    std::fs::remove_file(path("db.sqlite")).unwrap();
+    expect(1, "db.sqlite is missing");
+}
+
 /// Returns the arguments for each combination of the alternatives in a line.
 fn expand(line: &str) -> Vec<Vec<String>> {
     let mut lines = vec![vec!["headscale".to_owned()]];

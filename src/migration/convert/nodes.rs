@@ -14,6 +14,7 @@ use ipnet::IpNet;
 
 use super::rows::convert_rows;
 use crate::error::RowError;
+use crate::preflight::{UPGRADE_CLIENT, outdated_version};
 use crate::tables::{Row, Tables};
 use crate::version::Version;
 
@@ -77,6 +78,16 @@ pub(super) fn nodes(
     }
     remove_duplicates(&mut nodes, report);
     make_names_unique(&mut nodes, report);
+    for node in &nodes {
+        if let Some(version) = outdated_version(node) {
+            let problem = format!("its client has version {version}, which cannot connect");
+            report.note(
+                &node.subject(),
+                problem,
+                format!("imported; {UPGRADE_CLIENT}"),
+            );
+        }
+    }
     nodes
 }
 

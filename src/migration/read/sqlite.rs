@@ -26,6 +26,11 @@ pub(super) fn read(path: &Path, header: &[u8]) -> rusqlite::Result<Tables> {
     Ok(tables)
 }
 
+/// Returns true if the database with this header uses a write-ahead log.
+pub(super) fn uses_log(header: &[u8]) -> bool {
+    header.get(WRITE_VERSION_AT) == Some(&2)
+}
+
 fn table(database: &Connection, name: &str) -> rusqlite::Result<Table> {
     let mut select = database.prepare(&format!("SELECT * FROM {name}"))?;
     let columns: Vec<_> = select.column_names().map(String::from).collect();
@@ -55,7 +60,7 @@ fn text(value: ValueRef<'_>) -> Option<String> {
 fn uri(path: &Path, header: &[u8]) -> String {
     let path = path.to_string_lossy();
     let has = |suffix| fs::metadata(format!("{path}-{suffix}")).is_ok_and(|file| file.len() > 0);
-    let is_closed = header.get(WRITE_VERSION_AT) == Some(&2) && !has("wal") && !has("shm");
+    let is_closed = uses_log(header) && !has("wal") && !has("shm");
     let mode = if is_closed { "immutable=1" } else { "mode=ro" };
     let escaped = path
         .replace('%', "%25")
