@@ -308,7 +308,8 @@ fn check_switches(reader: &mut Reader<'_>) {
     if enabled == Some(false) {
         reader.notice(
             "derp.server.enabled: every replica runs a relay; false has no effect: let a proxy in \
-             front of it forward upgrades on /derp, as it does on /ts2021",
+             front of it forward upgrades on /derp, as it does on /ts2021; if another program \
+             uses the STUN port, set derp.server.stun_listen_addr",
         );
     }
     let add = reader.bool("derp.server.automatically_add_embedded_derp_region");
