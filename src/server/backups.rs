@@ -9,7 +9,7 @@ use futures::StreamExt;
 use hydrascale_cluster::backup::{AtomicFile, check};
 use hydrascale_cluster::{AuditEvent, BackupBytes, Cluster, ProposeError, ReadError};
 use hydrascale_config::BackupConfig;
-use hydrascale_core::types::Timestamp;
+use hydrascale_core::types::{ReplicaId, Timestamp};
 use hydrascale_net::clock::now;
 use hydrascale_raft::{BackupError, chain};
 use prometheus_client::metrics::counter::Counter;
@@ -65,11 +65,11 @@ pub(super) fn spawn(
     tasks: &mut JoinSet<()>,
 ) -> BackupMetrics {
     let metrics = BackupMetrics::default();
-    let cluster_id = cluster.status().cluster_id;
+    let prefix = prefix(cluster.replica_id(), &cluster.status().cluster_id);
     let schedule = reloader.select(move |config| {
         Some(Schedule {
             config: config.backup.clone()?,
-            prefix: prefix(&config.cluster.replica_name, &cluster_id),
+            prefix: prefix.clone(),
         })
     });
     let (cluster, shared) = (cluster.clone(), metrics.clone());
@@ -90,9 +90,10 @@ pub(super) fn spawn(
 }
 
 /// Returns the file name prefix of a replica's backups. Several replicas, and a cluster restored
-/// from a backup, may share a directory.
-fn prefix(replica: &str, cluster_id: &str) -> String {
-    format!("hydrascale-{replica}-{cluster_id}-")
+/// from a backup, may share a directory. The prefix has the id, because backups under an earlier
+/// name of the replica would never be removed.
+fn prefix(replica: ReplicaId, cluster_id: &str) -> String {
+    format!("hydrascale-r{replica}-{cluster_id}-")
 }
 
 /// Waits until there is a tailnet to back up, and a feature level for the header of the file.
@@ -312,7 +313,7 @@ mod tests {
         };
         Schedule {
             config,
-            prefix: prefix("r1", "5f3c"),
+            prefix: prefix(ReplicaId(1), "5f3c"),
         }
     }
 
