@@ -1,6 +1,7 @@
 //! `cluster join-token`, which manages tokens for new replicas. A token is shown once, when it is
 //! created.
 
+use std::net::SocketAddr;
 use std::time::Duration;
 
 use clap::Subcommand;
@@ -11,7 +12,7 @@ use hydrascale_api_types::cluster::{
 use hydrascale_config::parse_prometheus_duration;
 use hydrascale_core::types::{ReplicaId, Timestamp};
 use hydrascale_net::clock;
-use hydrascale_raft::JoinTokenStatus;
+use hydrascale_raft::{JoinToken, JoinTokenStatus};
 
 use super::follow::MemberRef;
 use crate::context::Context;
@@ -45,6 +46,10 @@ pub(super) async fn run(
     match command {
         JoinTokenCommand::Create { expiration } => {
             let made = create(expiration, None, context).await?;
+            let token = made.join_token.parse::<JoinToken>();
+            if let Some(note) = token.ok().and_then(|token| local_only(token.addrs())) {
+                context.out.note(&note);
+            }
             context.out.result(&made.join_token, &made)
         }
         JoinTokenCommand::List => list(context).await,
@@ -53,6 +58,22 @@ pub(super) async fn run(
             context.out.result("Join token revoked", &answer)
         }
     }
+}
+
+/// Returns a notice if the addresses in a token cannot be reached from another host.
+fn local_only(addrs: &[String]) -> Option<String> {
+    let is_local = |addr: &String| match addr.parse::<SocketAddr>() {
+        Ok(addr) => addr.ip().is_loopback(),
+        Err(_) => addr.starts_with("localhost:"),
+    };
+    addrs.iter().all(is_local).then(|| {
+        format!(
+            "notice: this token works only on the cluster's own host, because its replicas are at \
+             {}; for another host, set cluster.peer_advertise_addr, restart the replica, and \
+             create a new token",
+            addrs.join(", ")
+        )
+    })
 }
 
 async fn create(
@@ -155,5 +176,12 @@ mod tests {
         assert_eq!(state(&format!(r#"{now},"revoked":true"#)), "revoked");
         let used = state(&format!(r#"{now},"usedBy":4"#));
         assert_eq!(used, "used by replica 4");
+    }
+
+    #[test]
+    fn a_token_with_only_loopback_addresses_gets_a_notice() {
+        let has_notice = |addrs: [&str; 2]| local_only(&addrs.map(str::to_owned)).is_some();
+        assert!(has_notice(["127.0.0.1:7443", "localhost:7444"]));
+        assert!(!has_notice(["[::1]:7443", "r2.example.com:7443"]));
     }
 }
