@@ -253,9 +253,9 @@ cluster:
   # beside headscale's database (database.sqlite.path), or beside noise.private_key_path.
   data_dir: /var/lib/hydrascale
 
-  # Name of the replica in status and logs [default: the hostname]; zone: its availability zone.
+  # Name of the replica in status and logs [default: the hostname]. The name and the address below
+  # can be changed with a restart.
   # replica_name: replica-1
-  # zone: eu-west-1a
 
   # Listen address for the other replicas (mutual TLS), and the address at which they reach it.
   peer_listen_addr: ":7443"
@@ -268,6 +268,7 @@ cluster:
   # and with the same values here form a cluster once exactly `bootstrap_expect` of them are
   # reachable. `peers` lists all replicas, or one DNS name that resolves to all of them. The secret
   # is a key created by `hydrascale generate sealing-key`, the same on all replicas.
+  # Without the other two keys, `peers` only lets replicas find each other after all have moved.
   # bootstrap_expect: 3
   # peers: [hydrascale-peers.example.com:7443]
   # bootstrap_secret_file: /etc/hydrascale/bootstrap.key

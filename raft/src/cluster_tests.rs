@@ -11,6 +11,7 @@ mod harness;
 mod identity;
 mod membership;
 mod messages;
+mod moves;
 mod partitions;
 mod proposals;
 mod sealing;

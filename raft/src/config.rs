@@ -18,8 +18,6 @@ const UPGRADE_AFTER: Duration = Duration::from_secs(60);
 pub struct Bootstrap {
     /// Number of replicas of the new cluster, this one included (`bootstrap_expect`).
     pub expect: usize,
-    /// `host:port` of all replicas; a name with several addresses stands for all of them.
-    pub peers: Vec<String>,
     /// Secret shared by all replicas. The first key seals; the others only unseal.
     pub secret: Arc<SealingKeys>,
 }
@@ -31,10 +29,14 @@ pub struct ReplicaConfig {
     /// Folder of the identity, the certificates and the store. Only one process may use it at a
     /// time.
     pub data_dir: PathBuf,
-    /// Human-readable name of the replica; unique in the cluster.
+    /// Human-readable name of the replica; unique in the cluster. Like the address, it may change
+    /// between starts.
     pub name: String,
     /// `host:port` at which other replicas reach the peer listener.
     pub advertise_addr: String,
+    /// `host:port` of replicas; a name with several addresses stands for all of them. A bootstrap
+    /// needs all replicas. A member searches here for members that have moved.
+    pub peers: Vec<String>,
     /// Factor for every consensus timeout, 1 to 10: 1 for production, more for slow hosts.
     pub timing_multiplier: u32,
     /// Syncs the disk within every append instead of once for several appends. Slower, but does not
@@ -86,6 +88,7 @@ impl ReplicaConfig {
             data_dir: data_dir.into(),
             name: name.into(),
             advertise_addr: advertise_addr.into(),
+            peers: Vec::new(),
             timing_multiplier: 1,
             sync_append: false,
             snapshot_every: 20_000,

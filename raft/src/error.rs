@@ -17,7 +17,10 @@ pub enum JoinError {
         reason: String,
     },
     /// No address of the token responded in time; a retry may succeed.
-    #[error("no replica of the cluster can be reached to join: {reason}")]
+    #[error(
+        "no replica of the cluster can be reached to join: {reason}; if an address is wrong, set \
+         cluster.peer_advertise_addr on that replica, restart it, and create a new token"
+    )]
     Unavailable {
         /// Last error of each address.
         reason: String,

@@ -70,7 +70,15 @@ impl Replica {
     /// # Errors
     /// The folder contains an identity that cannot be read.
     pub fn is_initialised(data_dir: &Path) -> Result<bool, StartError> {
-        open::is_initialised(data_dir)
+        Ok(Self::cluster_of(data_dir)?.is_some())
+    }
+
+    /// Returns the id of the cluster that the data folder belongs to, if any.
+    ///
+    /// # Errors
+    /// The folder contains an identity that cannot be read.
+    pub fn cluster_of(data_dir: &Path) -> Result<Option<String>, StartError> {
+        open::cluster_of(data_dir)
     }
 
     /// Joins a cluster with a join token: requests an id and a certificate from the cluster and

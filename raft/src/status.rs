@@ -105,6 +105,9 @@ pub struct MemberStatus {
     pub name: String,
     /// `host:port` of its peer listener.
     pub addr: String,
+    /// Reason and remedy if the name or the address in its configuration is not in use.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub conflict: Option<String>,
     /// True if the member votes; false for a learner.
     pub voter: bool,
     /// True if the member stays a learner; any other learner becomes a voter once it has caught up.

@@ -68,6 +68,11 @@ impl Timing {
         self.ms(500)
     }
 
+    /// Pause between searches for members that are not at their known addresses.
+    pub(crate) fn search(self) -> Duration {
+        self.ms(2000)
+    }
+
     /// Timeout of a probe or of another short request.
     pub(crate) fn answer(self) -> Duration {
         self.ms(1000)

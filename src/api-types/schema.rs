@@ -76,6 +76,8 @@ struct Member {
     id: u64,
     name: String,
     addr: String,
+    /// Reason for which the name or the address in its configuration is not in use.
+    conflict: Option<String>,
     voter: bool,
     non_voting: bool,
     leaving: bool,

@@ -1,7 +1,7 @@
 //! Handle to the cluster: the methods that the rest of the server calls.
 
-use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use hydrascale_core::policy::ParsedPolicy;
@@ -24,6 +24,7 @@ use super::consensus::Consensus;
 use super::error::{ProposeError, ReadError};
 use super::freshness::Freshness;
 use super::hash_queue::HashQueue;
+use super::join_settings::JoinSettings;
 use super::key_uses::KeyUses;
 use super::machine::{Applied, Machine};
 use super::metrics::ClusterMetrics;
@@ -51,6 +52,7 @@ pub(super) struct Inner {
     replica: ReplicaId,
     incarnation: u64,
     pub(super) has_acme_settings: AtomicBool,
+    pub(super) join_settings: OnceLock<JoinSettings>,
     own_config: Reloadable<pb::ConfigSummary>,
     relay_warnings: Reloadable<Vec<String>>,
     /// Background tasks; they end with the last handle.
@@ -98,6 +100,7 @@ impl Cluster {
             replica,
             incarnation,
             has_acme_settings: AtomicBool::new(false),
+            join_settings: OnceLock::new(),
             own_config: Reloadable::default(),
             relay_warnings: Reloadable::default(),
             tasks: Tasks::new("the cluster", tasks),

@@ -7,7 +7,7 @@ const CLOCK_OFFSET_WARNING_MS: u64 = 2000;
 
 /// Returns the warnings, the most urgent first.
 pub(super) fn warnings(status: &Status) -> Vec<String> {
-    let checks = [state, folder, clock, round_trip, disk];
+    let checks = [state, folder, conflict, clock, round_trip, disk];
     let of_members = checks.into_iter().flat_map(|check| {
         let members = status.members.iter();
         members.filter_map(move |member| check(status, member))
@@ -62,6 +62,12 @@ fn folder(_: &Status, member: &MemberStatus) -> Option<String> {
              run `cluster replace {id}`"
         )
     })
+}
+
+fn conflict(_: &Status, member: &MemberStatus) -> Option<String> {
+    let MemberStatus { id, name, .. } = member;
+    let conflict = member.conflict.as_ref()?;
+    Some(format!("replica {id} ({name}) {conflict}"))
 }
 
 fn clock(status: &Status, member: &MemberStatus) -> Option<String> {
@@ -158,6 +164,10 @@ mod tests {
             ),
             ("differs", warnings_of(|it| it.state_differs = true)),
             ("stopped serving", warnings_of(|it| it.halted = true)),
+            (
+                "keeps its name",
+                warnings_of(|it| it.conflict = Some("keeps its name".into())),
+            ),
             ("went back", warnings_of(|it| it.went_back = true)),
         ];
         for (text, warnings) in cases {

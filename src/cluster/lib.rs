@@ -26,6 +26,7 @@ mod hash_queue;
 mod health;
 pub mod imported_hash;
 mod imported_secrets;
+mod join_settings;
 mod key_uses;
 mod limited;
 #[cfg(any(test, feature = "testing"))]
@@ -55,6 +56,7 @@ pub use self::handle::{Cluster, StreamGuard};
 pub use self::health::describe_offset;
 #[cfg(any(test, feature = "testing"))]
 pub use self::imported_secrets::testing::{argon2_of, bcrypt_of};
+pub use self::join_settings::JoinSettings;
 pub use self::limited::with_limit;
 #[cfg(any(test, feature = "testing"))]
 pub use self::local::{LocalControl, plain_tailnet};

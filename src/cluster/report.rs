@@ -36,6 +36,7 @@ impl Cluster {
             .warnings
             .extend_from_slice(&self.relay_warnings().get());
         report.notices = configs.notices();
+        report.notices.extend(self.join_notices());
         report
     }
 }

@@ -14,30 +14,24 @@ const REPLICAS_MAX: usize = 9;
 pub struct BootstrapConfig {
     /// Number of replicas of the new cluster (`cluster.bootstrap_expect`), 1 to 9.
     pub expect: usize,
-    /// Addresses of the replicas (`cluster.peers`); a name with several IP addresses stands for all
-    /// of them.
-    pub peers: Vec<HostPort>,
     /// File with the secret that all of them share (`cluster.bootstrap_secret_file`).
     pub secret_file: PathBuf,
 }
 
 impl BootstrapConfig {
-    /// Returns `None` if automatic bootstrap is not configured.
-    pub(super) fn read(reader: &mut Reader<'_>) -> Option<Self> {
+    /// Returns `None` if automatic bootstrap is not configured. `peers` is `cluster.peers`.
+    pub(super) fn read(reader: &mut Reader<'_>, peers: &[HostPort]) -> Option<Self> {
         const EXPECT: &str = "cluster.bootstrap_expect";
         const PEERS: &str = "cluster.peers";
         const SECRET: &str = "cluster.bootstrap_secret_file";
         let expect = reader.integer(EXPECT, 1, REPLICAS_MAX);
-        let peers = reader.parse_list(PEERS, HostPort::parse);
         let secret_file = reader.path(SECRET);
         let Some(expect) = expect else {
-            for key in [PEERS, SECRET] {
-                if reader.lookup(key).is_some() {
-                    reader.fail_key(
-                        key,
-                        format!("needs {EXPECT}: the number of replicas of the new cluster"),
-                    );
-                }
+            if reader.lookup(SECRET).is_some() {
+                reader.fail_key(
+                    SECRET,
+                    format!("needs {EXPECT}: the number of replicas of the new cluster"),
+                );
             }
             return None;
         };
@@ -71,7 +65,6 @@ impl BootstrapConfig {
         };
         Some(Self {
             expect,
-            peers,
             secret_file,
         })
     }

@@ -45,6 +45,9 @@ pub struct ClusterConfig {
     /// Address at which other replicas connect to this one (`peer_advertise_addr`); default:
     /// `peer_listen` if it has a specific IP address, else the hostname with the same port.
     pub peer_advertise: HostPort,
+    /// Addresses at which replicas are searched, in a bootstrap and after they have all moved
+    /// (`peers`); a name with several IP addresses stands for all of them.
+    pub peers: Vec<HostPort>,
     /// File with a join token; a replica without data joins with it when it starts.
     pub join_token_file: Option<PathBuf>,
     /// Automatic bootstrap of a cluster by replicas without data; excludes a join token.
@@ -61,8 +64,6 @@ pub struct ClusterConfig {
     /// True if the cluster's feature level rises automatically once all replicas support the next
     /// one (`auto_upgrade`). If false on any replica, only `cluster upgrade finalize` raises it.
     pub auto_upgrade: bool,
-    /// Failure domain, shown to operators (`zone`); empty = none.
-    pub zone: String,
     /// True if there is a `cluster:` block. Without one, an empty data folder becomes a new
     /// single-replica cluster, as users of headscale expect; with one, it must be initialized or
     /// joined.
@@ -84,7 +85,8 @@ pub struct ClusterConfig {
 impl ClusterConfig {
     /// Reads the block. `headscale_file` is a file in headscale's data folder.
     pub(super) fn read(reader: &mut Reader<'_>, headscale_file: Option<&Path>) -> Self {
-        let bootstrap = BootstrapConfig::read(reader);
+        let peers = reader.parse_list("cluster.peers", HostPort::parse);
+        let bootstrap = BootstrapConfig::read(reader, &peers);
         let host_name = reader
             .environment()
             .host_name()
@@ -96,7 +98,6 @@ impl ClusterConfig {
             .parse("cluster.peer_listen_addr", parse_listen_addr)
             .unwrap_or_else(|| default_listen(standalone));
         let replica_name = reader.parse("cluster.replica_name", parse_name);
-        let zone = reader.parse("cluster.zone", parse_name).unwrap_or_default();
         Self {
             data_dir: data_folder::read(reader, headscale_file, explicit),
             replica_name: replica_name.unwrap_or_else(|| host_name.clone()),
@@ -104,6 +105,7 @@ impl ClusterConfig {
             peer_advertise: reader
                 .parse("cluster.peer_advertise_addr", HostPort::parse)
                 .unwrap_or_else(|| default_advertise(peer_listen, host_name)),
+            peers,
             join_token_file: reader.path("cluster.join_token_file"),
             bootstrap,
             sealing_keys: SealingKeySource::read(reader),
@@ -116,7 +118,6 @@ impl ClusterConfig {
                 )
                 .unwrap_or(FEATURE_LEVELS.max),
             auto_upgrade: reader.bool("cluster.auto_upgrade").unwrap_or(true),
-            zone,
             explicit,
             standalone,
             sync_append: reader.bool("cluster.raft.sync_append").unwrap_or(false),

@@ -181,12 +181,12 @@ fn an_unknown_key_under_cluster_is_an_error() {
 fn an_unknown_variable_of_either_prefix_is_a_notice() {
     let variables = [
         ("HEADSCALE_CLUSTER_DATADIR", "/x"),
-        ("HEADSCALE_CLUSTER_ZONE", "z1"),
+        ("HEADSCALE_CLUSTER_REPLICA_NAME", "z1"),
         ("HYDRASCALE_CLUSTER_DATADIR", "/y"),
         ("OTHER_CLUSTER_DATADIR", "/z"),
     ];
     let config = check_with(&variables, MINIMAL).unwrap();
-    assert_eq!(config.cluster.zone, "z1");
+    assert_eq!(config.cluster.replica_name, "z1");
     assert_eq!(
         notices(&config),
         "$HEADSCALE_CLUSTER_DATADIR does not match a known key and has no effect\n\
@@ -278,8 +278,10 @@ fn what_headscale_refuses_is_refused() {
 fn automatic_bootstrap_needs_the_number_of_replicas_their_addresses_and_a_secret() {
     let cluster = |keys: &str| format!("{MINIMAL}cluster: {{{keys}}}\n");
     let whole = "bootstrap_expect: 3, peers: [\"a:1\", \"b:1\"], bootstrap_secret_file: /secret";
-    let read = check(&cluster(whole)).unwrap().cluster.bootstrap.unwrap();
-    assert_eq!((read.expect, read.peers.len()), (3, 2));
+    let read = check(&cluster(whole)).unwrap().cluster;
+    assert_eq!((read.bootstrap.unwrap().expect, read.peers.len()), (3, 2));
+    let moved = check(&cluster("peers: [\"a:1\"]")).unwrap().cluster;
+    assert_eq!((moved.bootstrap, moved.peers.len()), (None, 1));
     for (keys, expected) in [
         (
             "bootstrap_expect: 3, peers: [\"a:1\"]",
@@ -289,7 +291,10 @@ fn automatic_bootstrap_needs_the_number_of_replicas_their_addresses_and_a_secret
             "bootstrap_expect: 3, bootstrap_secret_file: /s",
             "needs cluster.peers",
         ),
-        ("peers: [\"a:1\"]", "needs cluster.bootstrap_expect"),
+        (
+            "bootstrap_secret_file: /s",
+            "needs cluster.bootstrap_expect",
+        ),
         ("bootstrap_expect: 10", "9"),
         (
             "bootstrap_expect: 1, peers: [\"a:1\", \"b:1\"], bootstrap_secret_file: /s",

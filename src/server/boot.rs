@@ -153,6 +153,7 @@ pub(crate) fn raft_config(config: &ClusterConfig) -> Result<ReplicaConfig, BootE
         &config.replica_name,
         config.peer_advertise.to_string(),
     );
+    raft.peers = config.peers.iter().map(ToString::to_string).collect();
     raft.timing_multiplier = config.timing_multiplier;
     raft.sync_append = config.sync_append;
     raft.snapshot_every = config.snapshot_every;
@@ -186,7 +187,6 @@ pub(super) fn bootstrap(config: &ClusterConfig) -> Result<Option<Bootstrap>, Boo
     };
     Ok(Some(Bootstrap {
         expect: wanted.expect,
-        peers: wanted.peers.iter().map(ToString::to_string).collect(),
         secret: Arc::new(secret),
     }))
 }

@@ -7,7 +7,7 @@ use hydrascale_migration::{ImportError, preflight};
 use hydrascale_net::clock::now;
 use hydrascale_raft::{Replica, StartError, chain};
 
-use super::boot::{BootError, NewClusterRefused};
+use super::boot::{BootError, NewClusterRefused, read_join_token};
 use super::storage::Storage;
 use super::{headscale_data, noise_key};
 
@@ -57,6 +57,7 @@ pub(crate) fn check_start(config: &Config) -> Result<Vec<Notice>, BootError> {
         Source::Missing => refuse_public_http(config).map(|()| Vec::new())?,
         Source::Data | Source::Token => {
             let mut warnings = storage_warnings(config);
+            warnings.extend(foreign_token(&config.cluster));
             if config.new_tailnet {
                 let text = "--new-tailnet has no effect, because the cluster exists; remove it, so \
                             that a start without the data folder is refused";
@@ -64,6 +65,22 @@ pub(crate) fn check_start(config: &Config) -> Result<Vec<Notice>, BootError> {
             }
             warnings
         }
+    })
+}
+
+/// Returns a warning if the join token is for another cluster than the data, as on a host that was
+/// started once before it got its token.
+fn foreign_token(config: &ClusterConfig) -> Option<Notice> {
+    let token = read_join_token(config.join_token_file.as_ref()?).ok()?;
+    let own = Replica::cluster_of(&config.data_dir).ok()??;
+    (own != token.cluster_id()).then(|| {
+        Notice(format!(
+            "cluster.join_token_file has no effect: the token is for cluster {}, but {} has the \
+             data of cluster {own}; to join, stop the replica and move that folder away; otherwise \
+             remove the key",
+            token.cluster_id(),
+            config.data_dir.display()
+        ))
     })
 }
 
@@ -305,7 +322,7 @@ mod tests {
         assert!(refusal(&named).contains("db.sqlite is missing"));
         let later = config(
             folder.path(),
-            &format!("{key}db_path: db.sqlite\ncluster: {{zone: a}}"),
+            &format!("{key}db_path: db.sqlite\ncluster: {{replica_name: a}}"),
         );
         assert!(warnings(&later).contains("`cluster init` would fail"));
         let database = rusqlite::Connection::open(folder.path().join("db.sqlite")).unwrap();
@@ -325,7 +342,7 @@ mod tests {
             config
         };
         let key = "noise: {private_key_path: key}\n";
-        for lines in ["", key, "db_path: db.sqlite", "cluster: {zone: a}"] {
+        for lines in ["", key, "db_path: db.sqlite", "cluster: {replica_name: a}"] {
             let mut config = public(lines);
             assert!(refusal(&config).contains("use https://"), "{lines}");
             config.new_tailnet = true;
@@ -354,7 +371,7 @@ mod tests {
             (with_acme(""), Some("tls_letsencrypt_hostname")),
             (with_acme(bootstrap), Some("tls_letsencrypt_hostname")),
             (with_acme("cluster: {join_token_file: token}\n"), None),
-            (with_acme("cluster: {zone: a}\n"), None),
+            (with_acme("cluster: {replica_name: a}\n"), None),
             (
                 "dns_config: {use_username_in_magic_dns: true}\n".to_owned(),
                 Some("NODE.base_domain"),
@@ -379,6 +396,20 @@ mod tests {
         check_providers_at_start(&config).await.unwrap();
         config.oidc.providers[0].only_start_if_oidc_is_available = false;
         check_providers(&config).await.unwrap();
+    }
+
+    #[test]
+    fn a_join_token_for_another_cluster_than_the_data_is_named() {
+        // A token of a cluster that existed only for this test.
+        const TOKEN: &str = "hydra-join-CiRhNTU5MThmNi00NDI5LTQzYjktYTNhNi05MmIxNDExMmRhYTESIGIzOTRmZmQ3MTFjY\
+            jQ2YTJiZDNkMjM4ZjljN2RlZGRkGiBaC5MnuUBweP6iwe6-MYjz0f11Qu0HGgxW_UaCbm3NLiIggFE1y\
+            dnqxxnRwYcTFB9hm8OwXgF2CzF3sEqRHSO34_MqB3ZtOjc0NDONFnGf";
+        let folder = tempfile::tempdir().unwrap();
+        fs::write(folder.path().join("token"), TOKEN).unwrap();
+        let config = config(folder.path(), "cluster: {join_token_file: token}\n");
+        assert!(!warnings(&config).contains("join_token_file"));
+        Replica::init_cluster(&raft_config(&config.cluster).unwrap()).unwrap();
+        assert!(warnings(&config).contains("the token is for cluster a55918f6"));
     }
 
     #[test]

@@ -13,13 +13,14 @@ use hydrascale_api::grpc::GrpcMetrics;
 use hydrascale_api::webhooks::WebhookMetrics;
 use hydrascale_api::{ApiState, debug};
 use hydrascale_cluster::{
-    Announcement, AnnouncementRefused, Cluster, Machine, spawn_announcer, spawn_membership_task,
-    spawn_presence, spawn_route_approval,
+    Announcement, AnnouncementRefused, Cluster, JoinSettings, Machine, spawn_announcer,
+    spawn_membership_task, spawn_presence, spawn_route_approval,
 };
 use hydrascale_config::Config;
 use hydrascale_config::telemetry::set_log_level;
 use hydrascale_console::Console;
 use hydrascale_control::{Control, ControlMetrics, ControlOptions};
+use hydrascale_core::types::RegionId;
 use hydrascale_identity::oidc::Sso;
 use hydrascale_identity::scim;
 use hydrascale_identity::scim::ScimMetrics;
@@ -446,6 +447,10 @@ fn spawn_cluster_tasks(
     tasks: &mut JoinSet<()>,
 ) -> Result<oneshot::Receiver<AnnouncementRefused>, ServeError> {
     let config = &*reloader.config().get();
+    cluster.set_join_settings(JoinSettings {
+        non_voting: config.cluster.non_voting,
+        region_id: config.derp.region_id.map(RegionId),
+    });
     let up = pb::ReplicaUp {
         replica_id: cluster.replica_id().0,
         incarnation: cluster.incarnation(),

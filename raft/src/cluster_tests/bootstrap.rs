@@ -20,9 +20,9 @@ fn apart(names: &[&str], expect: usize) -> TestCluster {
     let secret = secret();
     let replicas = names.iter().map(|name| {
         let mut replica = TestReplica::new(name, &overrides);
+        replica.config.peers = names.iter().map(|name| format!("{name}.test:1")).collect();
         replica.config.bootstrap = Some(Bootstrap {
             expect,
-            peers: names.iter().map(|name| format!("{name}.test:1")).collect(),
             secret: Arc::clone(&secret),
         });
         replica
@@ -67,6 +67,7 @@ async fn three_replicas_that_expect_each_other_become_one_cluster() {
     for (name, expected) in [("d", "all replicas"), ("c", "was used by replica")] {
         let mut late = TestReplica::new(name, &cluster.overrides);
         late.config.bootstrap = cluster.replicas[0].config.bootstrap.clone();
+        late.config.peers = cluster.replicas[0].config.peers.clone();
         let refused = late.bootstrap().await.unwrap_err().to_string();
         assert!(refused.contains(expected), "{refused}");
         assert!(refused.contains("cluster replace"), "{refused}");

@@ -25,7 +25,7 @@ fn copy(from: &Path, to: &Path) {
 }
 
 /// Restarts a replica, and returns a copy of its folder from between.
-async fn snapshot(replica: &mut TestReplica) -> TempDir {
+pub(super) async fn snapshot(replica: &mut TestReplica) -> TempDir {
     replica.stop().await;
     let saved = tempfile::tempdir().unwrap();
     copy(&replica.config.data_dir, saved.path());
@@ -33,7 +33,7 @@ async fn snapshot(replica: &mut TestReplica) -> TempDir {
     saved
 }
 
-fn put_back(saved: &TempDir, replica: &TestReplica) {
+pub(super) fn put_back(saved: &TempDir, replica: &TestReplica) {
     fs::remove_dir_all(&replica.config.data_dir).unwrap();
     copy(saved.path(), &replica.config.data_dir);
 }

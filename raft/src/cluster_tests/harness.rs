@@ -98,7 +98,7 @@ fn halted(step: &str) -> MachineError {
     }
 }
 
-/// A replica that can be stopped and started again; its advertised address never changes.
+/// A replica that can be stopped and started again; its advertised address leads to each new port.
 pub(super) struct TestReplica {
     pub(super) config: ReplicaConfig,
     pub(super) sums: Arc<Sums>,

@@ -1,5 +1,5 @@
 //! Periodic work of a leader: completes membership changes, promotes learners that have caught up,
-//! records a new cluster, and transfers leadership if its clock is off.
+//! records changed names and addresses and a new cluster, and transfers leadership if its clock is off.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -117,7 +117,7 @@ impl Core {
                 return true;
             }
         }
-        false
+        self.record_directory().await.is_some_and(made)
     }
 
     /// Returns true if the records say that this leader must not vote or must leave the cluster.

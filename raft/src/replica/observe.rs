@@ -152,7 +152,9 @@ impl Core {
         let replication = metrics.replication.as_ref().filter(|_| leading);
         let records = self.records.load();
         let is_member = |id: u64| stored.membership().get_node(&id).is_some();
-        let members = stored.membership().nodes().map(|(id, member)| {
+        let recorded = stored.membership().nodes();
+        let directory = self.directory_of(&recorded.map(|(id, it)| (*id, it.clone())).collect());
+        let members = directory.members.iter().map(|(id, member)| {
             let own = *id == self.id();
             let contact = heartbeat.and_then(|heartbeat| heartbeat.get(id).copied().flatten());
             let matched =
@@ -161,6 +163,7 @@ impl Core {
                 id: ReplicaId(*id),
                 name: member.name.clone(),
                 addr: member.addr.clone(),
+                conflict: directory.conflicts.get(id).cloned(),
                 voter: stored.voter_ids().any(|voter| voter == *id),
                 non_voting: records.is_non_voting(*id),
                 leaving: records.is_removed(*id),

@@ -16,8 +16,8 @@ use crate::{
     DiskFailure, Fatal, FreeSpace, InitError, LevelError, ReplicaConfig, ReplicaId, blocking,
 };
 
-/// Returns true if the folder contains the identity of a replica.
-pub(super) fn is_initialised(data_dir: &Path) -> Result<bool, StartError> {
+/// Returns the id of the cluster, if the folder contains the identity of a replica.
+pub(super) fn cluster_of(data_dir: &Path) -> Result<Option<String>, StartError> {
     let folder = Folder::new(data_dir);
     let identity = folder
         .identity()
@@ -26,7 +26,7 @@ pub(super) fn is_initialised(data_dir: &Path) -> Result<bool, StartError> {
         let path = folder.path().to_owned();
         return Err(StartError::HalfRestored(InitError::HalfRestored { path }));
     }
-    Ok(identity.is_some())
+    Ok(identity.map(|identity| identity.cluster_id))
 }
 
 /// Reads the identity of the replica that the folder belongs to.

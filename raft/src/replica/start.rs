@@ -20,14 +20,13 @@ use crate::counters::Counters;
 use crate::error::StartError;
 use crate::fatal_slot::FatalSlot;
 use crate::log::storage::{OpenError, Storage, StorageConfig};
-use crate::log::type_config::Member;
 use crate::membership::admission::request_admission;
 use crate::membership::certificates::certify;
 use crate::membership::invite::JoinService;
 use crate::membership::reconcile::reconcile;
 use crate::replication::core::{
-    Consensus, Core, Disk, Divergence, Probes, READ_QUEUE, ReadRequest, Window, probe, serve_reads,
-    watch_disk, watch_leader,
+    Consensus, Core, Disk, Divergence, Probes, READ_QUEUE, ReadRequest, Window, probe,
+    search_members, serve_reads, watch_disk, watch_leader,
 };
 use crate::replication::network::{
     AddressBook, Dialer, Guard, Incarnations, Lanes, LeaderContact, NetworkFactory,
@@ -368,6 +367,7 @@ async fn run(prepared: Prepared) -> Result<Inner, StartError> {
     let tasks = &inner.tasks;
     spawn(tasks, stopping, observe(Arc::clone(core)));
     spawn(tasks, stopping, probe(Arc::clone(core)));
+    spawn(tasks, stopping, search_members(Arc::clone(core)));
     spawn(tasks, stopping, watch_disk(Arc::clone(core)));
     spawn(tasks, stopping, reconcile(Arc::clone(core)));
     spawn(tasks, stopping, certify(Arc::clone(core)));
@@ -397,11 +397,7 @@ async fn initialize_first(core: &Core) -> Result<(), StartError> {
     if initialized.map_err(|fatal| failed(fatal.to_string()))? {
         return Ok(());
     }
-    let member = Member {
-        name: core.config.name.clone(),
-        addr: core.config.advertise_addr.clone(),
-    };
-    let members = BTreeMap::from([(core.id(), member)]);
+    let members = BTreeMap::from([(core.id(), core.configured_member())]);
     core.raft
         .initialize(members)
         .await

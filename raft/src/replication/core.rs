@@ -8,6 +8,7 @@ mod outages;
 pub(crate) mod probe;
 pub(crate) mod propose;
 pub(crate) mod read;
+mod search;
 mod window;
 
 use std::sync::{Arc, OnceLock};
@@ -28,6 +29,7 @@ pub(crate) use self::failover::watch_leader;
 pub(crate) use self::probe::{Probes, probe};
 pub(crate) use self::propose::{AdminDenied, Appended};
 pub(crate) use self::read::{QUEUE as READ_QUEUE, ReadIndexResult, ReadRequest, serve_reads};
+pub(crate) use self::search::search_members;
 pub(crate) use self::window::{IN_FLIGHT_MAX, Window};
 use crate::cluster_time::ClusterTime;
 use crate::counters::Counters;

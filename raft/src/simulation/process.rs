@@ -84,7 +84,10 @@ impl Cluster {
 }
 
 fn config(id: u64, replica: &SimulatedReplica) -> ReplicaConfig {
-    let Member { name, addr } = member(id);
+    let Member { mut name, addr } = member(id);
+    if replica.crashes >= CRASHES_PER_NAME {
+        name = format!("{name}-{}", replica.crashes / CRASHES_PER_NAME);
+    }
     let mut config = ReplicaConfig::new(&replica.folder, name, addr);
     config.snapshot_every = 15;
     config.log_kept = 5;
@@ -96,6 +99,8 @@ fn config(id: u64, replica: &SimulatedReplica) -> ReplicaConfig {
     config
 }
 
+/// Number of crashes after which a replica starts with another name.
+const CRASHES_PER_NAME: u64 = 3;
 /// More than the number of concurrent callers.
 const WORK_MAX: usize = 64;
 /// Start time of every simulation since the Unix epoch.

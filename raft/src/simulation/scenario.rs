@@ -16,6 +16,7 @@ use super::faults::{Done, inject_faults};
 use super::invariants::{Seen, watch};
 use super::network::DELAY_MAX;
 use super::process::add_hosts;
+use super::replica::Running;
 use crate::world::{begin, end, set_clocks, violation, violations};
 
 /// Result of a simulation.
@@ -189,6 +190,7 @@ async fn observe(seed: u64, size: u64, cluster: Arc<Cluster>) -> Report {
     let done = inject_faults(&cluster, FAULT_TIME).await;
     recover(&history).await;
     clients.iter().for_each(tokio::task::JoinHandle::abort);
+    check_names(&cluster).await;
     settle(&cluster).await;
     watching.abort();
     history.check(&cluster.ledger.lock());
@@ -223,6 +225,24 @@ async fn recover(history: &History) {
             return;
         }
         sleep(Duration::from_millis(10)).await;
+    }
+}
+
+/// Checks that the membership gets the name with which each replica was started last.
+async fn check_names(cluster: &Cluster) {
+    let is_recorded = |one: &Running| {
+        let core = one.replica.core();
+        core.member(core.id()) == Some(core.configured_member())
+    };
+    let recorded = async {
+        while !cluster.all_running().iter().all(is_recorded) {
+            sleep(Duration::from_millis(50)).await;
+        }
+    };
+    if timeout(RECOVERY, recorded).await.is_err() {
+        violation(format!(
+            "names: the membership has an old name {RECOVERY:?} after the last operation"
+        ));
     }
 }
 

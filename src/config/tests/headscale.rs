@@ -23,7 +23,7 @@ fn a_configuration_of_headscale_keeps_its_state_in_the_folder_that_containers_mo
         ),
         (String::new(), "/var/lib/hydrascale"),
         (
-            format!("{DATABASE}cluster: {{zone: a}}\n"),
+            format!("{DATABASE}cluster: {{replica_name: a}}\n"),
             "/var/lib/hydrascale",
         ),
         (format!("{DATABASE}cluster: {{data_dir: /data}}\n"), "/data"),

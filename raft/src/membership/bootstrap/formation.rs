@@ -201,7 +201,7 @@ impl<'a> Formation<'a> {
     /// Returns the current addresses of the other replicas; a name may resolve to all of them. A
     /// name that cannot be resolved counts as an answer.
     async fn addresses(&self) -> BTreeMap<String, Option<GreetingResult>> {
-        let lookups = self.bootstrap.peers.iter().map(|peer| async move {
+        let lookups = self.config.peers.iter().map(|peer| async move {
             let resolved = self.config.dial_overrides.resolve(peer);
             let found = timeout(GREETING_LIMIT, lookup_host(resolved)).await;
             let unknown = |reason: String| GreetingResult::Unclear(format!("{peer}: {reason}"));

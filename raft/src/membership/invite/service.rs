@@ -10,6 +10,7 @@ use tonic::{Request, Response, Status};
 
 use super::bootstrap_responder::BootstrapResponder;
 use crate::log::records::{ClusterRecords, is_replaced, refusal_text, refusals};
+use crate::membership::directory::{NAME_CHARS_MAX, is_valid_name};
 use crate::membership::reseal::AuthorityError;
 use crate::replication::core::{AdminDenied, Core};
 use crate::trust::tls::{PeerName, sha256};
@@ -17,9 +18,6 @@ use crate::{JoinToken, KeyId, Levels};
 
 /// Maximum number of concurrent joins: they are rare, and each costs a log entry and a signature.
 const JOINS_MAX: usize = 2;
-
-/// Maximum length of a replica's name, which appears in tables and logs.
-const NAME_CHARS_MAX: usize = 64;
 
 /// Serves the only RPCs that need no client certificate.
 pub(crate) struct JoinService {
@@ -162,11 +160,11 @@ impl JoinService {
     }
 
     fn peers(&self) -> Vec<pb::Member> {
-        let stored = self.core.effective_membership();
-        let members = stored.membership().nodes().map(|(id, member)| pb::Member {
-            replica_id: *id,
-            name: member.name.clone(),
-            addr: member.addr.clone(),
+        let members = self.core.directory().members.into_iter();
+        let members = members.map(|(replica_id, member)| pb::Member {
+            replica_id,
+            name: member.name,
+            addr: member.addr,
         });
         members.collect()
     }
@@ -243,8 +241,7 @@ fn check_level(request: &pb::JoinRequest, active: u32) -> Result<(), Denied> {
 }
 
 fn check_name(name: &str) -> Result<(), Denied> {
-    let length = name.chars().count();
-    if (1..=NAME_CHARS_MAX).contains(&length) && !name.chars().any(char::is_control) {
+    if is_valid_name(name) {
         return Ok(());
     }
     Err(Denied::Refused(format!(

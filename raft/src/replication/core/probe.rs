@@ -14,6 +14,7 @@ use tokio::time::{MissedTickBehavior, interval};
 use super::Core;
 use super::outages::Outages;
 use crate::cluster_time::{Reading, ReplicatedTime};
+use crate::log::type_config::Member;
 use crate::replication::network::CallError;
 use crate::timing::now;
 use crate::{Fatal, FreeSpace, KeyId, Levels};
@@ -33,6 +34,8 @@ pub(crate) struct Probes(Mutex<BTreeMap<u64, ProbeAnswer>>);
 pub(crate) struct ProbeAnswer {
     /// Time of arrival.
     pub(crate) at: Instant,
+    /// Name and address in its configuration.
+    pub(crate) member: Arc<Member>,
     /// Its wall clock. The reading refers to the monotonic clock, so that a step of this replica's
     /// wall clock shows at once.
     pub(crate) clock: Reading,
@@ -63,6 +66,10 @@ impl ProbeAnswer {
         let keys = reply.sealing_key_ids.iter();
         Self {
             at,
+            member: Arc::new(Member {
+                name: reply.name.clone(),
+                addr: reply.addr.clone(),
+            }),
             // The clock was read between request and response; the middle has the smallest error.
             clock: Reading {
                 ms: reply.clock_ms,

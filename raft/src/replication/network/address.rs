@@ -23,7 +23,7 @@ impl AddressBook {
         self.update(replica, addr, |addresses| &mut addresses.listed);
     }
 
-    /// Stores the address that `replica` reported itself.
+    /// Stores the address that `replica` reported itself, or at which it was found.
     pub(crate) fn set_reported(&self, replica: u64, addr: &str) {
         self.update(replica, addr, |addresses| &mut addresses.reported);
     }

@@ -5,11 +5,12 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 use std::{fmt, io};
 
+use futures::future::join_all;
 use hyper_util::rt::TokioIo;
 use parking_lot::Mutex;
-use rustls::ClientConfig;
+use rustls::{CertificateError, ClientConfig};
 use rustls_pki_types::ServerName;
-use tokio::net::TcpStream;
+use tokio::net::{TcpStream, lookup_host};
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 
@@ -70,16 +71,54 @@ impl Dialer {
         let addr = self
             .address(target)
             .ok_or(DialError::NoAddress { target })?;
-        let name = PeerName::new(self.own.cluster_id.clone(), target).to_string();
-        let connected = connect(&addr, &name, self.tls.client(), self.timeout).await;
+        let connected = self.dial_at(target, &addr).await;
         match &connected {
-            Err(error @ DialError::Stranger { .. }) if self.should_warn(target) => {
+            Err(error @ (DialError::Stranger { .. } | DialError::OtherReplica { .. }))
+                if self.should_warn(target) =>
+            {
                 tracing::warn!(replica.id = target, %error, "unexpected certificate at the address \
                     of a replica");
             }
             Ok(_) | Err(_) => {}
         }
         connected
+    }
+
+    async fn dial_at(&self, target: u64, addr: &str) -> Result<PeerStream, DialError> {
+        let name = PeerName::new(self.own.cluster_id.clone(), target).to_string();
+        connect(addr, &name, self.tls.client(), self.timeout).await
+    }
+
+    /// Searches for the replicas `targets` at all IP addresses of `place`.
+    pub(super) async fn search_at(&self, targets: &[u64], place: &str) {
+        let lookup = lookup_host(self.overrides.resolve(place));
+        let Ok(Ok(found)) = tokio::time::timeout(self.timeout, lookup).await else {
+            return;
+        };
+        let addrs: Vec<String> = found.take(SEARCHED_MAX).map(|it| it.to_string()).collect();
+        let replicas = join_all(addrs.iter().map(|addr| self.replica_at(targets, addr))).await;
+        for (addr, replica) in addrs.iter().zip(replicas) {
+            let has_moved = |id: &u64| {
+                let known = self.addresses.find(*id);
+                known.is_none_or(|known| known != place && known != *addr)
+            };
+            if let Some(id) = replica.filter(has_moved) {
+                tracing::info!(replica.id = id, addr, "replica found at another address");
+                self.addresses.set_reported(id, addr);
+            }
+        }
+    }
+
+    /// Returns the one of `targets` whose certificate is presented at `addr`.
+    async fn replica_at(&self, targets: &[u64], addr: &str) -> Option<u64> {
+        for target in targets {
+            match self.dial_at(*target, addr).await {
+                Ok(_) => return Some(*target),
+                Err(DialError::OtherReplica { .. }) => {}
+                Err(_) => return None,
+            }
+        }
+        None
     }
 
     /// Returns true if there was no warning about an unexpected certificate of this replica for a
@@ -154,6 +193,10 @@ fn refused_handshake(addr: &str, source: io::Error) -> DialError {
     let addr = addr.to_owned();
     let rustls = source.get_ref().and_then(|error| error.downcast_ref());
     match rustls {
+        // The name is checked only after the authority.
+        Some(rustls::Error::InvalidCertificate(
+            CertificateError::NotValidForName | CertificateError::NotValidForNameContext { .. },
+        )) => DialError::OtherReplica { addr },
         Some(rustls::Error::InvalidCertificate(_)) => DialError::Stranger { addr, source },
         Some(_) | None => DialError::Handshake { addr, source },
     }
@@ -196,6 +239,15 @@ pub(crate) enum DialError {
         #[source]
         source: io::Error,
     },
+    /// The certificate is for another replica of this cluster.
+    #[error(
+        "another replica of this cluster answers at {addr}; each replica needs its own \
+         cluster.peer_advertise_addr"
+    )]
+    OtherReplica {
+        /// Address, `host:port`.
+        addr: String,
+    },
     /// The certificate is for something else.
     #[error(
         "the replica at {addr} does not belong to this replica's cluster; if a backup was restored \
@@ -218,6 +270,10 @@ pub(crate) enum DialError {
         timeout: Duration,
     },
 }
+
+/// Maximum number of IP addresses of one name that are searched: two for each replica of the largest
+/// cluster, and some outdated ones.
+const SEARCHED_MAX: usize = 32;
 
 /// Interval between warnings about one replica; replicas dial several times per second.
 const WARNING_INTERVAL: Duration = Duration::from_secs(60);

@@ -7,7 +7,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
-use futures::future::BoxFuture;
+use futures::FutureExt as _;
+use futures::future::{BoxFuture, join_all};
 use hydrascale_proto::raft::v1::{IdentifyReply, IdentifyRequest};
 use hydrascale_rpc::peer_client::PeerClient;
 use hyper::rt;
@@ -58,6 +59,16 @@ pub(crate) trait Transport: Send + Sync {
     /// Returns true if the host of replica `target` refuses connections to its port. A timeout does
     /// not count.
     fn is_refused(&self, target: u64) -> BoxFuture<'_, bool>;
+
+    /// Searches for the replicas `targets` at the addresses `places`, and uses the address at which
+    /// one is found from then on. A transport without addresses does nothing.
+    fn search<'a>(
+        &'a self,
+        _targets: &'a [u64],
+        _places: &'a BTreeSet<String>,
+    ) -> BoxFuture<'a, ()> {
+        Box::pin(async {})
+    }
 }
 
 /// Connections to every other replica, established at their first use and re-established when lost.
@@ -119,6 +130,16 @@ impl Lanes {
     /// Stores the address of a replica from the membership.
     pub(crate) fn set_address(&self, replica: u64, addr: &str) {
         self.0.addresses.set_listed(replica, addr);
+    }
+
+    /// Returns the address at which a replica is dialled.
+    pub(crate) fn address(&self, replica: u64) -> Option<String> {
+        self.0.addresses.find(replica)
+    }
+
+    /// See [`Transport::search`].
+    pub(crate) async fn search(&self, targets: &[u64], places: &BTreeSet<String>) {
+        self.0.transport.search(targets, places).await;
     }
 
     /// Returns true if the host of `target` refuses connections to its port.
@@ -307,6 +328,10 @@ impl Transport for Dialer {
 
     fn is_refused(&self, target: u64) -> BoxFuture<'_, bool> {
         Box::pin(self.refuses_connection(target))
+    }
+
+    fn search<'a>(&'a self, targets: &'a [u64], places: &'a BTreeSet<String>) -> BoxFuture<'a, ()> {
+        Box::pin(join_all(places.iter().map(|place| self.search_at(targets, place))).map(drop))
     }
 }
 

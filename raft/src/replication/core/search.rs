@@ -1,0 +1,40 @@
+//! Searches for members that are not at their known addresses. A replica that moves tells the others
+//! its new address, which is impossible if they have moved too.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use tokio::time::sleep;
+
+use super::Core;
+
+/// Searches whenever there is no leader, until the replica stops. With a leader, the log provides
+/// all addresses.
+pub(crate) async fn search_members(core: Arc<Core>) {
+    loop {
+        sleep(core.timing.search()).await;
+        if core.lacks_leader().is_some() {
+            core.search_silent_members().await;
+        }
+    }
+}
+
+impl Core {
+    async fn search_silent_members(&self) {
+        let responding = self.probes.recent(self.timing.reachable_within());
+        let mut silent = self.others();
+        silent.retain(|id| responding.iter().all(|(other, _)| other != id));
+        if silent.is_empty() {
+            return;
+        }
+        // The members may have exchanged their addresses.
+        let stored = self.effective_membership();
+        let recorded = stored.membership().nodes().map(|(_, it)| &it.addr);
+        let mut places: BTreeSet<String> = recorded.chain(&self.config.peers).cloned().collect();
+        places.remove(&self.config.advertise_addr);
+        for (_, answer) in &responding {
+            places.remove(&answer.member.addr);
+        }
+        self.lanes.search(&silent, &places).await;
+    }
+}
