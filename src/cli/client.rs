@@ -160,6 +160,16 @@ impl ApiClient {
         })
     }
 
+    /// Returns a client that waits longer for answers.
+    pub(crate) fn waiting_longer(&self, extra: Duration) -> Self {
+        Self {
+            addresses: self.addresses.clone(),
+            api_key: self.api_key.clone(),
+            timeout: self.timeout.saturating_add(extra),
+            tls: self.tls.clone(),
+        }
+    }
+
     /// Returns the addresses, for display.
     pub(super) fn addresses(&self) -> String {
         let addresses = self.addresses.iter().map(Address::to_string);

@@ -3,6 +3,7 @@
 mod explain;
 
 use std::path::Path;
+use std::time::Duration;
 
 use anyhow::{Context as _, bail};
 use clap::{Args, Subcommand};
@@ -128,7 +129,7 @@ pub async fn run(command: PolicyCommand, context: &mut Context<'_, '_>) -> anyho
                 policy: text,
                 author: context.user_name(),
             };
-            let api = context.api()?;
+            let api = context.api()?.waiting_longer(check_time(body.policy.len()));
             let answer = api
                 .send_if(&SET_POLICY.call([]), &body, if_match.as_deref())
                 .await?;
@@ -144,6 +145,12 @@ pub async fn run(command: PolicyCommand, context: &mut Context<'_, '_>) -> anyho
         PolicyCommand::Explain(args) => explain::run(args, context).await,
         PolicyCommand::Rollback { version } => rollback(version, context).await,
     }
+}
+
+/// Returns the time that a replica gets in addition to `cli.timeout`, to check and store a policy
+/// of this length: a second for each 100 KB.
+const fn check_time(bytes: usize) -> Duration {
+    Duration::from_secs((bytes / 100_000) as u64)
 }
 
 fn read(context: &mut Context<'_, '_>, file: &str) -> anyhow::Result<String> {
@@ -165,7 +172,8 @@ async fn check(file: Option<&str>, context: &mut Context<'_, '_>) -> anyhow::Res
         policy: text,
         author: None,
     };
-    let answer = context.api()?.send(CHECK_POLICY.call([]), &body).await?;
+    let api = context.api()?.waiting_longer(check_time(body.policy.len()));
+    let answer = api.send(CHECK_POLICY.call([]), &body).await?;
     context.warn(&answer.warnings);
     context.out.result("Policy is valid", &answer)
 }
@@ -226,7 +234,7 @@ async fn diff(args: DiffArgs, context: &mut Context<'_, '_>) -> anyhow::Result<(
 
 /// Time after which a diff is completed without looking for the shortest one, which takes minutes
 /// for two long policies with little in common.
-const DIFF_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(5);
+const DIFF_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Prints the unified diff of two named texts; nothing if they are equal.
 fn show(context: &mut Context<'_, '_>, old: (&str, &str), new: (&str, &str)) -> anyhow::Result<()> {
@@ -253,7 +261,9 @@ async fn rollback(version: Option<u64>, context: &mut Context<'_, '_>) -> anyhow
         version: version.into(),
         author: context.user_name(),
     };
-    let api = context.api()?;
+    let stored = kept.iter().find(|stored| stored.version == version);
+    let extra = check_time(stored.map_or(0, |stored| stored.bytes));
+    let api = context.api()?.waiting_longer(extra);
     let answer = api
         .send_if(&ROLL_BACK_POLICY.call([]), &body, Some(&current.etag))
         .await?;

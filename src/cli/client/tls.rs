@@ -26,6 +26,7 @@ pub enum TlsError {
 }
 
 /// Creates TLS connections; loads the certificate authorities for the first one.
+#[derive(Clone)]
 pub(super) struct Connector {
     insecure: bool,
     config: OnceLock<Result<Arc<ClientConfig>, TlsError>>,
