@@ -97,20 +97,23 @@ async fn render(demo: &mut Demo) -> String {
     table.load_style(presets::UTF8_HORIZONTAL_ONLY);
     table.set_header(["replica", "id", "process", "role", "map streams", "log"]);
     for replica in &mut demo.replicas {
-        let process = replica
-            .pid()
-            .map_or_else(|| "stopped".to_owned(), |pid| format!("pid {pid}"));
+        let pid = replica.pid();
+        let process = pid.map_or_else(|| "stopped".to_owned(), |pid| format!("pid {pid}"));
+        // The status keeps the last role and streams of a replica that has stopped.
         let member = member(&status, &replica.name);
+        let running = pid.and(member);
         table.add_row([
             replica.name.clone(),
             id(member),
             process,
-            role(&status, member),
-            streams(member),
+            role(&status, running),
+            streams(running),
             replica.log_path().display().to_string(),
         ]);
     }
-    let all = nodes.as_array().map_or(&[][..], Vec::as_slice);
+    let Some(all) = nodes.as_array() else {
+        return format!("{table}\nnodes: unknown while there is no leader");
+    };
     let online = all
         .iter()
         .filter(|node| node.get("online") == Some(&Value::Bool(true)))
@@ -132,7 +135,7 @@ fn id(member: Option<&Value>) -> String {
 
 fn role(status: &Value, member: Option<&Value>) -> String {
     let Some(member) = member else {
-        return "not a member".to_owned();
+        return "-".to_owned();
     };
     let leads = status
         .get("leader")
