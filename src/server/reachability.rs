@@ -3,12 +3,18 @@
 
 use std::net::IpAddr;
 
-use hydrascale_config::{Config, Notice, ServerUrl};
+use hydrascale_config::{Config, Notice, PublicAddress, ServerUrl};
 
 /// Returns notices about hosts and ports that clients may not reach.
 pub(crate) fn check_reachability(config: &Config) -> Vec<Notice> {
-    let texts = notices(&config.server_url, config.replicas_serve_server_url());
     let host = &config.derp.public_host;
+    // A dial plan has only literal addresses, and the host of `server_url` is dialled anyway.
+    let is_literal = |address| matches!(address, PublicAddress::Literal(_));
+    let has_address = is_literal(config.derp.public_ipv4)
+        || is_literal(config.derp.public_ipv6)
+        || (host.parse::<IpAddr>().is_ok() && host != config.server_url.host());
+    let has_dial_plan = has_address && config.replicas_serve_server_url();
+    let texts = notices(&config.server_url, has_dial_plan);
     let is_default = config.derp.listen.is_some() && *host == config.cluster.peer_advertise.host;
     let relay = relay_notice(host).filter(|_| is_default);
     texts.into_iter().chain(relay).map(Notice).collect()
