@@ -137,6 +137,14 @@ impl TestReplica {
         self.start_on(listener).await
     }
 
+    /// Starts the replica at its former address, with an advertised address at which nothing answers.
+    pub(super) async fn start_with_wrong_address(&mut self, addr: &str) {
+        let listener = self.listen().await;
+        self.links.set(addr, "127.0.0.1:1");
+        addr.clone_into(&mut self.config.advertise_addr);
+        self.start_on(listener).await.unwrap();
+    }
+
     async fn listen(&self) -> TcpListener {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let addr = listener.local_addr().unwrap().to_string();

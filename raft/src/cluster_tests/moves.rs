@@ -138,3 +138,21 @@ async fn an_old_copy_of_a_folder_does_not_bring_back_the_old_name_and_address() 
     assert_eq!((&*member.name, &*member.addr), ("d", "d.test:1"));
     assert_eq!(member.conflict, None);
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_replica_with_a_wrong_address_keeps_replicating_and_the_status_names_the_address() {
+    let mut cluster = TestCluster::three().await;
+    let leader = cluster.leader().await;
+    let follower = &mut cluster.replicas[(leader + 1) % 3];
+    let (id, config) = (follower.id(), follower.config.clone());
+    follower.kill().await;
+    follower.start_with_wrong_address("wrong.test:1").await;
+    let is_named = |now: &Status| has_conflict(now, id, "cannot be reached at wrong.test:1");
+    cluster.replicas[leader]
+        .until("the conflict", is_named)
+        .await;
+    let index = cluster.replicas[leader].add("k", 1).await.index;
+    cluster.applied(index).await;
+    let core = cluster.replicas[leader].replica().core();
+    assert_eq!(core.directory().members[&id.0].addr, config.advertise_addr);
+}

@@ -105,7 +105,20 @@ impl Core {
             .map(|(id, answer)| (id, Member::clone(&answer.member)))
             .collect();
         configured.insert(self.id(), self.configured_member());
+        let mut wrong = BTreeMap::new();
+        for (id, member) in &mut configured {
+            if let Some(change) = self.lanes.pending_move(*id).filter(|it| it.has_failed) {
+                let conflict = format!(
+                    "cannot be reached at {:.ADDR_CHARS_MAX$}, so its former address stays in use: \
+                     check its cluster.peer_advertise_addr and the firewall",
+                    change.to
+                );
+                wrong.insert(*id, conflict);
+                member.addr = change.from;
+            }
+        }
         let mut directory = Directory::new(recorded, &configured);
+        directory.conflicts.append(&mut wrong);
         let silent = recorded.iter();
         for (id, member) in silent.filter(|(id, _)| !configured.contains_key(id)) {
             if let Some(addr) = self.lanes.address(*id).filter(|it| *it != member.addr) {

@@ -19,7 +19,7 @@ mod leader_contact;
 pub(crate) mod message;
 pub(crate) mod snapshot;
 
-pub(crate) use self::address::AddressBook;
+pub(crate) use self::address::{AddressBook, Move};
 pub(crate) use self::client::NetworkFactory;
 pub(crate) use self::dialer::{Dialer, connect};
 pub(crate) use self::envelope::{Envelope, Refusal};

@@ -15,6 +15,29 @@ pub(crate) struct AddressBook(Arc<RwLock<BTreeMap<u64, Addresses>>>);
 struct Addresses {
     reported: Option<String>,
     listed: Option<String>,
+    /// Address at which the replica was reached last.
+    working: Option<String>,
+    /// Address that failed while `working` led to the replica.
+    wrong: Option<String>,
+}
+
+impl Addresses {
+    fn announced(&self) -> Option<&String> {
+        self.reported.as_ref().or(self.listed.as_ref())
+    }
+
+    fn is_wrong(&self) -> bool {
+        self.wrong.is_some() && self.wrong.as_ref() == self.announced()
+    }
+}
+
+/// Announced address of a replica that was last reached at another one.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Move {
+    pub(crate) from: String,
+    pub(crate) to: String,
+    /// True if the replica answered only at `from` when both were tried.
+    pub(crate) has_failed: bool,
 }
 
 impl AddressBook {
@@ -28,14 +51,39 @@ impl AddressBook {
         self.update(replica, addr, |addresses| &mut addresses.reported);
     }
 
-    /// Returns the address of `replica`.
+    /// Stores the address at which `replica` has just presented its certificate.
+    pub(crate) fn set_working(&self, replica: u64, addr: &str) {
+        self.update(replica, addr, |addresses| &mut addresses.working);
+    }
+
+    /// Stores an address at which `replica` does not answer although it runs; `None` if there is
+    /// none.
+    pub(crate) fn set_wrong(&self, replica: u64, addr: Option<String>) {
+        if let Some(addresses) = self.0.write().get_mut(&replica) {
+            addresses.wrong = addr;
+        }
+    }
+
+    /// Returns the address to dial for `replica`.
     pub(crate) fn find(&self, replica: u64) -> Option<String> {
         let book = self.0.read();
         let addresses = book.get(&replica)?;
-        addresses
-            .reported
-            .clone()
-            .or_else(|| addresses.listed.clone())
+        match addresses.is_wrong() {
+            true => addresses.working.clone(),
+            false => addresses.announced().cloned(),
+        }
+    }
+
+    /// Returns the change of the address of `replica`, until it was reached at the new one.
+    pub(crate) fn pending_move(&self, replica: u64) -> Option<Move> {
+        let book = self.0.read();
+        let addresses = book.get(&replica)?;
+        let (from, to) = (addresses.working.as_ref()?, addresses.announced()?);
+        (from != to).then(|| Move {
+            from: from.clone(),
+            to: to.clone(),
+            has_failed: addresses.is_wrong(),
+        })
     }
 
     /// Deletes the addresses of removed replicas.

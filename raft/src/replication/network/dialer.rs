@@ -14,7 +14,7 @@ use tokio::net::{TcpStream, lookup_host};
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 
-use super::AddressBook;
+use super::{AddressBook, Move};
 use crate::DialOverrides;
 use crate::trust::tls::{PeerName, Tls};
 
@@ -68,10 +68,9 @@ impl Dialer {
         if target == self.own.replica_id {
             return Err(DialError::OwnId);
         }
-        let addr = self
-            .address(target)
-            .ok_or(DialError::NoAddress { target })?;
-        let connected = self.dial_at(target, &addr).await;
+        let addr = self.addresses.find(target);
+        let addr = addr.ok_or(DialError::NoAddress { target })?;
+        let connected = self.dial_known(target, &addr).await;
         match &connected {
             Err(error @ (DialError::Stranger { .. } | DialError::OtherReplica { .. }))
                 if self.should_warn(target) =>
@@ -82,6 +81,24 @@ impl Dialer {
             Ok(_) | Err(_) => {}
         }
         connected
+    }
+
+    /// Connects to an address of the address book, and records that it works.
+    async fn dial_known(&self, target: u64, addr: &str) -> Result<PeerStream, DialError> {
+        let stream = self.dial_at(target, &self.overrides.resolve(addr)).await?;
+        self.addresses.set_working(target, addr);
+        Ok(stream)
+    }
+
+    /// Tries the new address of `target`, if it has one. If only the former address works, that one
+    /// stays in use.
+    pub(super) async fn try_new_address(&self, target: u64) {
+        let Some(Move { from, to, .. }) = self.addresses.pending_move(target) else {
+            return;
+        };
+        let is_wrong = self.dial_known(target, &to).await.is_err()
+            && self.dial_known(target, &from).await.is_ok();
+        self.addresses.set_wrong(target, is_wrong.then_some(to));
     }
 
     async fn dial_at(&self, target: u64, addr: &str) -> Result<PeerStream, DialError> {

@@ -21,7 +21,7 @@ use tower::util::BoxCloneSyncService;
 use tower::{Service, ServiceExt, service_fn};
 
 use super::envelope::{PROGRESS, SEEN, progress_in};
-use super::{AddressBook, Dialer, Envelope, Incarnations, MESSAGE_BYTES_MAX, Refusal};
+use super::{AddressBook, Dialer, Envelope, Incarnations, MESSAGE_BYTES_MAX, Move, Refusal};
 use crate::Fatal;
 use crate::fatal::chain;
 use crate::fatal_slot::FatalSlot;
@@ -67,6 +67,11 @@ pub(crate) trait Transport: Send + Sync {
         _targets: &'a [u64],
         _places: &'a BTreeSet<String>,
     ) -> BoxFuture<'a, ()> {
+        Box::pin(async {})
+    }
+
+    /// Checks that `target` answers at the address that it has announced since it was last dialled.
+    fn check_move(&self, _target: u64) -> BoxFuture<'_, ()> {
         Box::pin(async {})
     }
 }
@@ -135,6 +140,16 @@ impl Lanes {
     /// Returns the address at which a replica is dialled.
     pub(crate) fn address(&self, replica: u64) -> Option<String> {
         self.0.addresses.find(replica)
+    }
+
+    /// See [`AddressBook::pending_move`].
+    pub(crate) fn pending_move(&self, replica: u64) -> Option<Move> {
+        self.0.addresses.pending_move(replica)
+    }
+
+    /// See [`Transport::check_move`].
+    pub(crate) async fn check_move(&self, target: u64) {
+        self.0.transport.check_move(target).await;
     }
 
     /// See [`Transport::search`].
@@ -332,6 +347,10 @@ impl Transport for Dialer {
 
     fn search<'a>(&'a self, targets: &'a [u64], places: &'a BTreeSet<String>) -> BoxFuture<'a, ()> {
         Box::pin(join_all(places.iter().map(|place| self.search_at(targets, place))).map(drop))
+    }
+
+    fn check_move(&self, target: u64) -> BoxFuture<'_, ()> {
+        Box::pin(self.try_new_address(target))
     }
 }
 
