@@ -6,6 +6,7 @@ use std::fmt;
 use super::attributes::{disables_hybrid_handshakes, harm, names_hybrid_handshakes, risk};
 use super::document::{Document, tag_warning};
 use super::error::{PolicyError, PolicyErrors, Position};
+use super::hujson::{self, Kind};
 use super::node_table::NodeTable;
 use super::plan::Plan;
 use super::policy_users::{Directory, PolicyUsers};
@@ -63,10 +64,10 @@ impl fmt::Display for Warnings {
 /// Parses and validates a policy, and runs its tests against the users and nodes of a state.
 ///
 /// # Errors
-/// All errors of the policy. An empty text is an error as well: in the policy language it allows
-/// everything, but it is more likely a mistake.
+/// All errors of the policy. A text without content is an error as well: in the policy language it
+/// allows everything, but it is more likely a mistake.
 pub fn check(text: &str, state: &State) -> Result<Warnings, PolicyErrors> {
-    if text.trim().is_empty() {
+    if has_no_content(text) {
         return Err(general_error("the policy is empty; to allow everything, write {}").into());
     }
     if text.len() > POLICY_BYTES_MAX {
@@ -76,6 +77,15 @@ pub fn check(text: &str, state: &State) -> Result<Warnings, PolicyErrors> {
     let (document, mut warnings) = validate(text, &NodeTable::for_tests(state))?;
     warnings.0.extend(replaced_regions(&document, state));
     Ok(warnings)
+}
+
+/// Returns true if a text has only white space, comments or `null`.
+fn has_no_content(text: &str) -> bool {
+    let text = text.trim_start_matches('\u{feff}').trim();
+    // The first condition saves most policies from being parsed twice.
+    !text.starts_with('{')
+        && hujson::parse(text)
+            .is_ok_and(|value| value.is_none_or(|value| matches!(value.kind, Kind::Null)))
 }
 
 /// Returns a warning for each region of `derpMap` that hides the relay of a replica. Both usually

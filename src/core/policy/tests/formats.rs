@@ -1,7 +1,8 @@
 //! Detection of the format of a policy.
 
 use super::tailnet::Tailnet;
-use crate::policy::{Translation, is_yaml, to_json};
+use crate::policy::{Translation, check, is_yaml, to_json};
+use crate::state::State;
 
 const HUJSON: &str = "{\n  // rules: none\n  \"acls\": [],\n}\n";
 
@@ -85,4 +86,13 @@ fn yaml_may_begin_with_comments_a_marker_or_a_quoted_key() {
         assert!(is_yaml(text), "{text}");
         assert!(!Tailnet::default().engine(text).document().allows_all());
     }
+}
+
+#[test]
+fn a_file_whose_rules_are_commented_out_does_not_open_the_tailnet() {
+    for text in [" \n", "\u{feff}", "// {\"acls\": []}\n", "/* {} */", "null"] {
+        let error = check(text, &State::default()).err().unwrap().to_string();
+        assert!(error.contains("the policy is empty"), "{text:?}: {error}");
+    }
+    assert!(check("// Allows everything.\n{}", &State::default()).is_ok());
 }
