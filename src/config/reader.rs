@@ -15,7 +15,7 @@ use super::duration::parse_go_duration;
 use super::error::{ConfigError, ConfigErrors, Notice, Origin};
 use super::file::{Environment, Source};
 use super::tree::{Tree, Value};
-use super::values::{Values, is_secret, to_json};
+use super::values::{Values, has_credentials, is_secret, to_json};
 
 /// Prefixes of environment variables that override the file; the first one that is set wins.
 const VARIABLE_PREFIXES: [&str; 2] = ["HYDRASCALE_", "HEADSCALE_"];
@@ -44,7 +44,7 @@ impl Setting {
             key: self.key.clone(),
             value: self
                 .text()
-                .filter(|_| !is_secret(&self.key))
+                .filter(|text| !is_secret(&self.key) && !has_credentials(text))
                 .map(str::to_owned),
             problem: problem.to_string(),
         }

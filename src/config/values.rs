@@ -55,6 +55,12 @@ pub(super) fn is_secret(key: &str) -> bool {
         .is_some_and(|name| SECRET_NAMES.contains(&name))
 }
 
+/// Returns true if a text looks like a URL with a user name or a password.
+pub(super) fn has_credentials(text: &str) -> bool {
+    let rest = text.split_once("://");
+    rest.is_some_and(|(_, rest)| rest.contains('@'))
+}
+
 fn redact(value: &mut Json) {
     for (name, member) in value.as_object_mut().into_iter().flatten() {
         if is_secret(name) {

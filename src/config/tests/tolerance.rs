@@ -247,6 +247,15 @@ fn what_headscale_starts_with_is_refused_if_a_start_would_be_unsafe() {
 }
 
 #[test]
+fn the_error_for_a_url_does_not_show_its_password() {
+    let text = errors(&file("server_url: https://a:sesame@hs.test"));
+    assert!(
+        text.contains("server_url") && !text.contains("sesame"),
+        "{text}"
+    );
+}
+
+#[test]
 fn a_base_domain_may_cover_the_server_only_where_the_move_changes_nothing() {
     let text = |port: &str, dns: &str| {
         format!("server_url: https://hs.example.org{port}\nip_prefixes: [100.64.0.0/10]\n{dns}")
