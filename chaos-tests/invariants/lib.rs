@@ -1,0 +1,1 @@
+//! Invariants of the product, which the simulation and the runs with real processes both check.
