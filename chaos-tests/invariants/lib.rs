@@ -1,1 +1,3 @@
 //! Invariants of the product, which the simulation and the runs with real processes both check.
+
+pub mod revocation;
