@@ -11,12 +11,38 @@ fn main() -> Result<(), Box<dyn Error>> {
     collect(Path::new("hydrascale"), &mut files)?;
     files.sort();
     let descriptors = protox::compile(&files, ["."])?;
+    let state = descriptors
+        .file
+        .iter()
+        .filter(|file| file.package() == "hydrascale.state.v1");
+    let command = state
+        .flat_map(|file| &file.message_type)
+        .find(|message| message.name() == "Command")
+        .ok_or("the message Command is missing")?;
+    name_commands(command.field.iter().map(|field| field.name()))?;
     prost_build::Config::new()
         .bytes(["."])
         // Every command would have the size of this rare one.
         .boxed(".hydrascale.state.v1.SetAcmeProgress.progress")
         .compile_fds(descriptors)?;
     describe_headscale()
+}
+
+/// Writes `Op::name`, given the fields of `Command`.
+fn name_commands<'a>(fields: impl Iterator<Item = &'a str>) -> Result<(), Box<dyn Error>> {
+    let capitalized = |word: &str| word[..1].to_uppercase() + &word[1..];
+    let arms: String = fields
+        .map(|field| field.split('_').map(capitalized).collect::<String>())
+        .map(|name| format!("Self::{name}(_) => {name:?},\n"))
+        .collect();
+    let code = format!(
+        "impl command::Op {{
+            /// Returns the name of the variant, such as `CreateUser`.
+            pub const fn name(&self) -> &'static str {{ match self {{ {arms} }} }}
+        }}"
+    );
+    let file = Path::new(&env::var("OUT_DIR")?).join("command_names.rs");
+    Ok(fs::write(file, code)?)
 }
 
 /// Writes the descriptors of headscale's API, for which no types are generated.

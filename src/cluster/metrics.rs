@@ -3,7 +3,10 @@
 use hydrascale_net::limit_counter::LimitCounter;
 use prometheus_client::encoding::EncodeLabelValue;
 use prometheus_client::metrics::counter::Counter;
+use prometheus_client::metrics::family::Family;
 use prometheus_client::registry::Registry;
+
+use super::error::ProposeError;
 
 /// Limits on proposals, as label values.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, EncodeLabelValue)]
@@ -27,6 +30,7 @@ pub enum Limit {
 pub struct ClusterMetrics {
     limits: LimitCounter<Limit>,
     soft_retries: Counter,
+    commands: Family<[(&'static str, &'static str); 2], Counter>,
 }
 
 impl Default for ClusterMetrics {
@@ -34,6 +38,7 @@ impl Default for ClusterMetrics {
         Self {
             limits: LimitCounter::with_label("bound"),
             soft_retries: Counter::default(),
+            commands: Family::default(),
         }
     }
 }
@@ -53,11 +58,28 @@ impl ClusterMetrics {
             "Node reports and ends of map streams that had to be proposed again",
             self.soft_retries.clone(),
         );
+        registry.register(
+            "commands",
+            "Commands that this replica sent to the log, by their result",
+            self.commands.clone(),
+        );
     }
 
     /// Counts that a limit was reached.
     pub fn limit_hit(&self, limit: Limit) {
         self.limits.hit(limit);
+    }
+
+    /// Counts a command that was sent to the log.
+    pub(super) fn command_ended(&self, command: &'static str, error: Option<&ProposeError>) {
+        let result = match error {
+            None => "applied",
+            Some(ProposeError::Refused(_)) => "refused",
+            Some(ProposeError::Unavailable { .. }) => "unavailable",
+            Some(ProposeError::Unknown { .. }) => "unknown",
+        };
+        let labels = [("command", command), ("result", result)];
+        self.commands.get_or_create(&labels).inc();
     }
 
     pub(super) fn soft_retry(&self) {

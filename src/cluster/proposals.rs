@@ -168,9 +168,10 @@ impl Batcher {
             }
             let batch = self.collect_batch(first);
             let consensus = Arc::clone(&consensus);
+            let metrics = self.metrics.clone();
             let span = span_of(&batch);
             let sending = async move {
-                send(&*consensus, batch).await;
+                send(&*consensus, batch, &metrics).await;
                 drop(slot);
             };
             in_flight.spawn(sending.instrument(span));
@@ -246,10 +247,13 @@ fn span_of(batch: &[QueuedProposal]) -> Span {
     span
 }
 
-async fn send(consensus: &dyn Consensus, batch: Vec<QueuedProposal>) {
+async fn send(consensus: &dyn Consensus, batch: Vec<QueuedProposal>, metrics: &ClusterMetrics) {
     let (ops, answers): (Vec<Op>, Vec<_>) = batch
         .into_iter()
-        .map(|queued| (queued.op, queued.done))
+        .map(|queued| {
+            let name = name_of(&queued.op);
+            (queued.op, (name, queued.done))
+        })
         .unzip();
     let command = into_command(ops);
     let level = command
@@ -266,11 +270,21 @@ async fn send(consensus: &dyn Consensus, batch: Vec<QueuedProposal>) {
         Err(error) => Err(error),
     };
     let mut outcomes = split(outcome, answers.len()).into_iter();
-    for answer in answers {
+    for (name, answer) in answers {
         let result = outcomes.next().unwrap_or_else(no_result);
+        metrics.command_ended(name, result.as_ref().err());
         // The caller may have stopped waiting.
         let _ = answer.send(result);
     }
+}
+
+/// Returns the name of an operation; for an audited one, the name of the operation inside it.
+fn name_of(op: &Op) -> &'static str {
+    let Op::Audited(audited) = op else {
+        return op.name();
+    };
+    let inner = audited.command.as_ref().and_then(|one| one.op.as_ref());
+    inner.unwrap_or(op).name()
 }
 
 /// Combines one or more operations into one command.

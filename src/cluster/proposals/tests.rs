@@ -286,3 +286,20 @@ async fn proposals_during_a_commit_share_the_next_entry_unless_the_commit_is_slo
     propose(2 * GATHER_MAX).await;
     assert_eq!(log.entries(), [1, 2, 1]);
 }
+
+#[tokio::test(start_paused = true)]
+async fn an_audited_command_is_counted_under_its_own_name() {
+    let cluster = cluster(&Gated::new(2));
+    let audited = Op::Audited(Box::new(pb::Audited {
+        command: Some(Box::new(pb::Command { op: Some(tick()) })),
+        ..Default::default()
+    }));
+    cluster.propose(audited).await.unwrap();
+    cluster.propose(tick()).await.unwrap();
+    let mut registry = prometheus_client::registry::Registry::default();
+    cluster.metrics().register(&mut registry);
+    let mut text = String::new();
+    prometheus_client::encoding::text::encode(&mut text, &registry).unwrap();
+    let line = "commands_total{command=\"Tick\",result=\"applied\"} 2\n";
+    assert!(text.contains(line), "{text}");
+}
