@@ -12,7 +12,7 @@ mod error;
 mod signature;
 mod update;
 
-#[cfg(any(test, feature = "testing"))]
+#[cfg(any(test, feature = "lock-client"))]
 pub mod testing;
 #[cfg(test)]
 mod tests;
