@@ -31,11 +31,31 @@ pub enum Bug {
     /// Apply panics when it creates the user `poison`. Implemented in the state machine of the
     /// application.
     ApplyPanics,
+    /// A single-use pre-auth key is marked as used only by its second node.
+    KeyUsedTooLate,
+    /// Loading leaves OAuth tokens out of the index by client.
+    IndexNotRebuilt,
+    /// Setting the time back makes an API key valid that an administrator expired.
+    RevocationUndone,
+    /// The deletion of an OAuth client leaves its newest token.
+    TokenOutlivesClient,
+    /// An audited command gets no record if it changes no described field.
+    AuditRecordLost,
+    /// Deadlines that are due before a command queue no events.
+    EventLost,
+    /// A rejected login has no deadline, so its row stays.
+    LoginNeverRemoved,
+    /// The rows that an operation wrote before its refusal are stored.
+    RefusalKeepsWrites,
+    /// The change of a login with a new node key does not list the former key.
+    ChangeOmitsKey,
+    /// A new pre-auth key gets the ID after the greatest existing one.
+    IdReused,
 }
 
 impl Bug {
     /// All bugs.
-    pub const ALL: [Self; 9] = [
+    pub const ALL: [Self; 19] = [
         Self::VoteNotSynced,
         Self::AckBeforeStoring,
         Self::ApplyNotDeterministic,
@@ -45,6 +65,31 @@ impl Bug {
         Self::InstallMarkerNotStored,
         Self::AddressByProposer,
         Self::ApplyPanics,
+        Self::KeyUsedTooLate,
+        Self::IndexNotRebuilt,
+        Self::RevocationUndone,
+        Self::TokenOutlivesClient,
+        Self::AuditRecordLost,
+        Self::EventLost,
+        Self::LoginNeverRemoved,
+        Self::RefusalKeepsWrites,
+        Self::ChangeOmitsKey,
+        Self::IdReused,
+    ];
+
+    /// Bugs in the state machine of the application that show in a log of commands, without a
+    /// network.
+    pub const OF_STATE: [Self; 10] = [
+        Self::KeyUsedTooLate,
+        Self::IndexNotRebuilt,
+        Self::RevocationUndone,
+        Self::TokenOutlivesClient,
+        Self::AuditRecordLost,
+        Self::EventLost,
+        Self::LoginNeverRemoved,
+        Self::RefusalKeepsWrites,
+        Self::ChangeOmitsKey,
+        Self::IdReused,
     ];
 
     /// Returns the name of the bug in [`PLANTED_BUG`].
@@ -59,6 +104,16 @@ impl Bug {
             Self::InstallMarkerNotStored => "install-marker-not-stored",
             Self::AddressByProposer => "address-by-proposer",
             Self::ApplyPanics => "apply-panics",
+            Self::KeyUsedTooLate => "key-used-too-late",
+            Self::IndexNotRebuilt => "index-not-rebuilt",
+            Self::RevocationUndone => "revocation-undone",
+            Self::TokenOutlivesClient => "token-outlives-client",
+            Self::AuditRecordLost => "audit-record-lost",
+            Self::EventLost => "event-lost",
+            Self::LoginNeverRemoved => "login-never-removed",
+            Self::RefusalKeepsWrites => "refusal-keeps-writes",
+            Self::ChangeOmitsKey => "change-omits-key",
+            Self::IdReused => "id-reused",
         }
     }
 

@@ -100,7 +100,9 @@ fn every_planted_bug_is_caught() {
     let seeds_max = number("HYDRASCALE_SIM_SEEDS", 300);
     let mut missed = Vec::new();
     // The state machine of the simulation has no addresses and no users.
-    let here = |bug: &Bug| !matches!(bug, Bug::AddressByProposer | Bug::ApplyPanics);
+    let here = |bug: &Bug| {
+        !matches!(bug, Bug::AddressByProposer | Bug::ApplyPanics) && !Bug::OF_STATE.contains(bug)
+    };
     for bug in Bug::ALL.into_iter().filter(here) {
         match caught(bug, seeds_max) {
             Some((seed, what)) => println!("| {} | simulation, {what} | seed {seed} |", bug.name()),

@@ -54,7 +54,7 @@ mod update;
 mod users;
 mod webhooks;
 
-use hydrascale_machine::{FEATURE_LEVELS, RowWrite};
+use hydrascale_machine::{Bug, FEATURE_LEVELS, RowWrite, is_planted};
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{Audited, Command, Done, Outcome, Refusal, RefusalCode, outcome};
 
@@ -108,7 +108,9 @@ impl State {
         let mut txn = Txn::new(self.clone(), ctx);
         txn.process_deadlines();
         txn.elect_primaries(self);
-        txn.queue_events(self, "");
+        if !is_planted(Bug::EventLost) {
+            txn.queue_events(self, "");
+        }
         let result = match &command.op {
             Some(Op::Batch(batch)) => outcome::Result::Batch(txn.batch(&batch.commands)),
             Some(op) => txn.run(op, 0),

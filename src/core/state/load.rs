@@ -8,7 +8,7 @@ mod webhooks;
 
 use std::sync::Arc;
 
-use hydrascale_machine::Row;
+use hydrascale_machine::{Bug, Row, is_planted};
 use hydrascale_proto::state::v1::{
     AuditRow, CliLoginRow, OauthClientRow, OauthTokenRow, OriginRow, PrimaryRow, RefreshTokenRow,
     RouterRow, SignInRow,
@@ -112,6 +112,9 @@ impl Loader {
     /// Returns the state after the last row.
     pub fn finish(mut self) -> State {
         self.state.refresh_all_deadlines();
+        if is_planted(Bug::IndexNotRebuilt) {
+            self.state.index.oauth_tokens_by_client = Default::default();
+        }
         self.state
     }
 

@@ -1,5 +1,7 @@
 //! Computation of the deadlines of rows, after each change of a row.
 
+use hydrascale_machine::{Bug, is_planted};
+
 use super::deadline::Deadline;
 use super::query::SSH_APPROVAL_LIFE;
 use super::{MapStream, Node, PendingLogin, Replica, SshLogin, State};
@@ -119,6 +121,9 @@ impl State {
     }
 
     fn login_end(&self, login: &PendingLogin) -> Option<Timestamp> {
+        if is_planted(Bug::LoginNeverRemoved) && login.rejected {
+            return None;
+        }
         Some(login.created_at.saturating_add(self.settings()?.login_ttl))
     }
 }

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use hydrascale_machine::{Bug, is_planted};
 use hydrascale_proto::state::v1::{Refusal, RefusalCode};
 
 use super::admit::{Credential, Registration};
@@ -72,6 +73,10 @@ impl Txn<'_> {
 
     fn use_key(&mut self, key: Option<&PreAuthKey>) {
         if let Some(key) = key.filter(|key| !key.reusable && !key.used) {
+            let has_key = |node: &Arc<Node>| node.pre_auth_key_id == Some(key.id);
+            if is_planted(Bug::KeyUsedTooLate) && !self.state.nodes().any(has_key) {
+                return;
+            }
             self.put_pre_auth_key(PreAuthKey {
                 used: true,
                 ended_at: Some(self.now()),

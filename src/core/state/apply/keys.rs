@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use hydrascale_machine::{Bug, is_planted};
 use hydrascale_proto::state::v1::{
     CreateApiKey, CreatePreAuthKey, DeleteApiKey, DeletePreAuthKey, ExpireApiKey, ExpirePreAuthKey,
     RecordApiKeyUses, Refusal, RefusalCode,
@@ -29,6 +30,10 @@ impl Txn<'_> {
         let secret_hash = checked_secret(&op.prefix, &op.secret_hash)?;
         if self.state.pre_auth_key_by_prefix(&op.prefix).is_some() {
             return Err(prefix_taken(&op.prefix));
+        }
+        if is_planted(Bug::IdReused) {
+            let greatest = self.state.pre_auth_keys().last().map_or(0, |key| key.id);
+            self.with_tailnet(|tailnet| tailnet.last_pre_auth_key_id = greatest)?;
         }
         let id = self.with_tailnet(|tailnet| {
             tailnet.last_pre_auth_key_id += 1;

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use hydrascale_machine::{Bug, is_planted};
 use hydrascale_proto::state::v1::{
     CreateOauthClient, CreateOauthToken, DeleteOauthClient, OauthClientRow, OauthTokenRow, Refusal,
     RefusalCode, UpdateOauthClient,
@@ -62,7 +63,7 @@ impl Txn<'_> {
 
     pub(super) fn delete_oauth_client(&mut self, op: &DeleteOauthClient) -> OpResult {
         self.existing_oauth_client(&op.id)?;
-        self.trim_oauth_tokens(&op.id, 0);
+        self.trim_oauth_tokens(&op.id, usize::from(is_planted(Bug::TokenOutlivesClient)));
         self.delete(Table::OauthClients.name_key(&op.id));
         self.state.oauth_clients.remove(&op.id);
         Ok(done(0))

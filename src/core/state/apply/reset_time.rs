@@ -6,6 +6,7 @@
 
 use std::time::Duration;
 
+use hydrascale_machine::{Bug, is_planted};
 use hydrascale_proto::state::v1::ResetTime;
 
 use super::dns_challenges::CHALLENGE_LIFE;
@@ -204,6 +205,13 @@ impl Txn<'_> {
         for key in self.state.api_keys.clone().values() {
             let (created_at, expires_at) =
                 step.key(key.created_at, key.expires_at, key.expired_on_request);
+            if is_planted(Bug::RevocationUndone) {
+                self.put_api_key(ApiKey {
+                    expired_on_request: false,
+                    ..(**key).clone()
+                });
+                continue;
+            }
             self.put_api_key(ApiKey {
                 created_at,
                 expires_at,

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use hydrascale_machine::{Row, RowWrite};
+use hydrascale_machine::{Bug, Row, RowWrite, is_planted};
 use hydrascale_proto::state::v1::{Refusal, RefusalCode};
 
 use super::result::refuse;
@@ -103,7 +103,9 @@ impl<'a> Txn<'a> {
     pub(super) fn roll_back(&mut self, to: Savepoint) {
         self.state = to.state;
         self.set_time = to.set_time;
-        self.writes.truncate(to.writes);
+        if !is_planted(Bug::RefusalKeepsWrites) {
+            self.writes.truncate(to.writes);
+        }
         self.change = to.change;
     }
 
@@ -197,7 +199,9 @@ impl<'a> Txn<'a> {
             Some(old) => NodeChange::between(old, &node),
             None => NodeChange::ADDED,
         };
-        if let Some(old) = old.filter(|old| old.node_key != node.node_key) {
+        if let Some(old) = old.filter(|old| old.node_key != node.node_key)
+            && !is_planted(Bug::ChangeOmitsKey)
+        {
             self.change.retired_node_keys.insert(old.node_key);
         }
         self.put(rows::node(&node));
