@@ -39,6 +39,7 @@ mod overrides;
 mod planted;
 mod provider;
 mod query;
+mod retention;
 mod routers;
 mod rows;
 mod schedule;

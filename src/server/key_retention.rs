@@ -1,13 +1,10 @@
 //! Deletes pre-auth keys some time after they have ended (`preauth_keys.revoked_retention` and
 //! `preauth_keys.expired_retention`).
 
-use std::collections::BTreeSet;
 use std::time::Duration;
 
 use hydrascale_cluster::Cluster;
 use hydrascale_config::TailnetConfig;
-use hydrascale_core::state::{PreAuthKey, State};
-use hydrascale_core::types::Timestamp;
 use hydrascale_net::reloadable::Reloadable;
 use hydrascale_proto::state::v1::DeletePreAuthKey;
 use hydrascale_proto::state::v1::command::Op;
@@ -26,24 +23,11 @@ pub(super) fn spawn(config: Reloadable<TailnetConfig>, cluster: Cluster, tasks: 
                 let config = config.get();
                 let [revoked, expired] = [config.revoked_retention, config.expired_retention]
                     .map(|retention| Some(cluster.now().saturating_sub(retention?)));
-                delete(&cluster, due(&cluster.state(), revoked, expired)).await;
+                let due = cluster.state().pre_auth_keys_to_delete(revoked, expired);
+                delete(&cluster, due).await;
             }
         }
     });
-}
-
-/// Returns the keys that were revoked before the one time, or ended otherwise before the other. The
-/// key of an ephemeral node stays: an export to headscale needs it to mark the node as ephemeral.
-fn due(state: &State, revoked: Option<Timestamp>, expired: Option<Timestamp>) -> Vec<u64> {
-    let ephemeral = state.nodes().filter(|node| node.ephemeral);
-    let needed: BTreeSet<u64> = ephemeral.filter_map(|node| node.pre_auth_key_id).collect();
-    let is_due = |key: &PreAuthKey| match key.revoked {
-        // A revocation from an old backup may have no time.
-        true => key.revoked_at.or(key.expires_at) < revoked,
-        false => Some(key.ends_at()) < expired && !needed.contains(&key.id),
-    };
-    let keys = state.pre_auth_keys().filter(|key| is_due(key));
-    keys.map(|key| key.id).collect()
 }
 
 async fn delete(cluster: &Cluster, keys: Vec<u64>) {
@@ -75,10 +59,11 @@ mod tests {
         tailnet.node("ann", "laptop", &[]).await;
         let state = tailnet.cluster.state();
         let after = |seconds| Some(tailnet.after(Duration::from_secs(seconds)));
-        assert_eq!(due(&state, after(0), after(0)), [0; 0]);
-        assert_eq!(due(&state, after(1), None), [1]);
-        assert_eq!(due(&state, None, after(1)), [4]);
-        assert_eq!(due(&state, after(6), after(6)), [1, 2, 4]);
+        let due = |revoked, expired| state.pre_auth_keys_to_delete(revoked, expired);
+        assert_eq!(due(after(0), after(0)), [0; 0]);
+        assert_eq!(due(after(1), None), [1]);
+        assert_eq!(due(None, after(1)), [4]);
+        assert_eq!(due(after(6), after(6)), [1, 2, 4]);
         delete(&tailnet.cluster, vec![1, 2, 4]).await;
         let state = tailnet.cluster.state();
         assert_eq!((state.pre_auth_keys().count(), state.node_count()), (1, 1));
