@@ -91,6 +91,7 @@ pub use self::origins::{LastIds, free_label, node_origin, storable_text};
 pub use self::provider::{USER_GROUPS_MAX, provider_group, provider_id};
 pub use self::query::MAX_PENDING_LOGINS;
 pub(crate) use self::routers::RouterRank;
+pub use self::rows::table_name;
 pub use self::scim::{Directories, Directory, ScimKey};
 pub use self::sign_ins::SIGN_IN_LIFE;
 pub use self::ssh_login_limit::SshLoginLimit;

@@ -270,6 +270,11 @@ impl State {
         self.ssh_checks.get(auth_id)
     }
 
+    /// Returns all approvals of SSH logins, also those of former policy versions.
+    pub fn ssh_approvals(&self) -> impl Iterator<Item = &super::SshApproval> {
+        self.ssh_approvals.values()
+    }
+
     /// Returns the time at which this login was approved under the current policy version.
     pub fn ssh_approved_at(&self, login: &SshLogin) -> Option<Timestamp> {
         let approval = self.ssh_approvals.get(login)?;

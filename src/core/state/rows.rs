@@ -70,6 +70,11 @@ impl State {
     }
 }
 
+/// Returns the name of the table to which the row with this key belongs.
+pub fn table_name(key: &[u8]) -> Option<&'static str> {
+    Table::from_tag(*key.first()?).map(Table::name)
+}
+
 pub(super) fn tailnet(tailnet: &Tailnet) -> Row {
     let message = v1::TailnetRow {
         settings: Some(settings_to_proto(&tailnet.settings)),

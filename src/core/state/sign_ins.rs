@@ -19,6 +19,11 @@ impl State {
         self.sign_ins.get(id)
     }
 
+    /// Returns all sign-ins, by ID.
+    pub fn sign_ins(&self) -> impl Iterator<Item = &SignInRow> {
+        self.sign_ins.values()
+    }
+
     /// Returns true if the next sign-in replaces another one.
     pub fn has_max_sign_ins(&self) -> bool {
         self.sign_ins.len() >= SIGN_INS_MAX
