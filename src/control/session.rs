@@ -8,8 +8,8 @@ use std::collections::BTreeMap;
 use std::future::poll_fn;
 use std::net::IpAddr;
 use std::pin::Pin;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
-use std::sync::{Arc, LazyLock};
 
 use axum::http::StatusCode;
 use bytes::{Bytes, BytesMut};
@@ -64,9 +64,8 @@ pub(super) struct Session {
     pub(super) progress: Progress,
     /// Slots for bodies that are being read.
     bodies: Semaphore,
-    /// Rate limiter for requests about SSH logins. Most sessions have none, and creating its clock
-    /// queries the processor, which is slow in a virtual machine.
-    ssh_requests: LazyLock<LoginLimiter>,
+    /// Rate limiter for requests about SSH logins.
+    ssh_requests: LoginLimiter,
     /// True if the client reports its state in separate requests: it then repeats outdated values
     /// in its streaming request.
     updated_separately: AtomicBool,
@@ -86,7 +85,7 @@ impl Session {
             peer,
             progress: Progress::default(),
             bodies: Semaphore::new(BODIES_PER_SESSION_MAX),
-            ssh_requests: LazyLock::new(LoginLimiter::of_session),
+            ssh_requests: LoginLimiter::of_session(),
             updated_separately: AtomicBool::new(false),
             handed_off: CancellationToken::new(),
             refusals: AtomicU32::new(0),
