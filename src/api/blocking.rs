@@ -1,5 +1,7 @@
 //! Work that takes too long for the threads that serve requests.
 
+use hydrascale_net::blocking::spawn_blocking;
+
 use super::error::{ApiError, ErrorKind};
 use super::limits::Admission;
 
@@ -13,5 +15,5 @@ pub(super) async fn run_blocking<T: Send + 'static>(
         let _kept = admission;
         work()
     };
-    tokio::task::spawn_blocking(work).await.map_err(failed)
+    spawn_blocking(work).await.map_err(failed)
 }

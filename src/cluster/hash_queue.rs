@@ -3,8 +3,9 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
+use hydrascale_net::blocking::spawn_blocking;
 use tokio::sync::{Mutex, OwnedMutexGuard};
-use tokio::task::{JoinError, spawn_blocking};
+use tokio::task::JoinError;
 use tokio::time::{Instant, sleep_until};
 
 /// Pause after a wrong secret, as a multiple of the time of its check. Wrong secrets thus use at

@@ -2,8 +2,8 @@
 
 use hydrascale_core::policy::ParsedPolicy;
 use hydrascale_core::state::State;
+use hydrascale_net::blocking::spawn_blocking;
 use tokio::sync::Mutex;
-use tokio::task::spawn_blocking;
 
 /// Newest parsed policy. A caller that needs it while it is being parsed waits for the result.
 #[derive(Default)]

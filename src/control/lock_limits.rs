@@ -7,6 +7,7 @@ use axum::http::StatusCode;
 use governor::clock::{Clock, DefaultClock};
 use governor::{DefaultKeyedRateLimiter, Quota, RateLimiter};
 use hydrascale_core::types::NodeId;
+use hydrascale_net::blocking::spawn_blocking;
 use tokio::sync::Semaphore;
 
 use super::limits::{LOCK_COMPUTATIONS_MAX, LOCK_REQUESTS_PER_MINUTE, LOCK_SECRETS_PER_MINUTE};
@@ -57,7 +58,7 @@ impl LockLimiter {
             self.metrics.limit_hit(Limit::LockComputations);
         }
         let slot = Arc::clone(&self.computations).acquire_owned().await;
-        let task = tokio::task::spawn_blocking(move || {
+        let task = spawn_blocking(move || {
             let _slot = slot;
             work()
         });

@@ -3,6 +3,7 @@
 //! The runtime runs tasks in the order in which they were woken. After a replica has failed,
 //! thousands of handshakes would be ahead of every API request and Raft heartbeat.
 
+use hydrascale_net::blocking::processors;
 use tokio::sync::Semaphore;
 use tokio::task::yield_now;
 
@@ -13,8 +14,7 @@ pub(super) struct Pacer(Semaphore);
 
 impl Default for Pacer {
     fn default() -> Self {
-        let processors = std::thread::available_parallelism().map_or(1, usize::from);
-        Self(Semaphore::new(processors))
+        Self(Semaphore::new(processors()))
     }
 }
 

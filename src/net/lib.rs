@@ -2,6 +2,7 @@
 //! WebSocket, web pages, the clock and background tasks.
 
 pub mod acceptor;
+pub mod blocking;
 pub mod certificate;
 pub mod client_address;
 pub mod clock;

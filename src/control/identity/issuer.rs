@@ -7,10 +7,10 @@ use axum::Json;
 use axum::extract::State;
 use axum::http::StatusCode;
 use hydrascale_core::types::Timestamp;
+use hydrascale_net::blocking::spawn_blocking;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{InitTokenKey, TokenKey};
 use serde_json::{Value, json};
-use tokio::task::spawn_blocking;
 use tokio::time::timeout;
 
 use super::caller::{current_state, not_stored};

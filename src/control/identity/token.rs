@@ -7,9 +7,9 @@ use hydrascale_core::dns::node_name;
 use hydrascale_core::netmap::user_profile;
 use hydrascale_core::state::{Node, State};
 use hydrascale_core::types::NodeKey;
+use hydrascale_net::blocking::spawn_blocking;
 use serde::Deserialize;
 use serde_json::{Value, json};
-use tokio::task::spawn_blocking;
 use uuid::Uuid;
 
 use super::caller::authenticate;

@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
+use hydrascale_net::blocking::{processors, spawn_blocking};
 use hydrascale_net::tasks::joined;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
-use tokio::task::spawn_blocking;
 
 /// Runs work on blocking threads, on half of the processors at most; the others remain free for the
 /// rest of the replica, above all for Raft heartbeats.
@@ -41,6 +41,5 @@ impl ComputeLimit {
 }
 
 fn permit_count() -> usize {
-    let processors = std::thread::available_parallelism().map_or(1, usize::from);
-    (processors / 2).max(1)
+    (processors() / 2).max(1)
 }

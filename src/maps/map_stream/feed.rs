@@ -7,12 +7,13 @@ use hydrascale_cluster::{Applied, AppliedChange, Cluster};
 use hydrascale_core::netmap::{Basis, Delta, NetmapConfig};
 use hydrascale_core::state::{Change, State};
 use hydrascale_core::types::{NodeId, Timestamp};
+use hydrascale_net::blocking::spawn_blocking;
 use hydrascale_net::reloadable::Reloadable;
 use hydrascale_net::tasks::joined;
 use hydrascale_proto::state::v1::UpdateNode;
 use tokio::sync::broadcast::error::RecvError;
 use tokio::sync::{broadcast, watch};
-use tokio::task::{JoinSet, spawn_blocking};
+use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until, timeout_at};
 
 use super::headscale_metrics::HeadscaleMetrics;

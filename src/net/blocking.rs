@@ -1,0 +1,50 @@
+//! Work that must not run on the threads of the runtime.
+
+use tokio::task::JoinHandle;
+
+/// Runs `work` on a thread where it may block, or as a task in a simulation.
+pub fn spawn_blocking<T: Send + 'static>(
+    work: impl FnOnce() -> T + Send + 'static,
+) -> JoinHandle<T> {
+    #[cfg(feature = "testing")]
+    if let Some(delay) = simulated::DELAY.get() {
+        return tokio::spawn(async move {
+            tokio::time::sleep(delay()).await;
+            let result = work();
+            tokio::time::sleep(delay()).await;
+            result
+        });
+    }
+    tokio::task::spawn_blocking(work)
+}
+
+/// Returns the number of processors that this process may use.
+pub fn processors() -> usize {
+    #[cfg(feature = "testing")]
+    if simulated::DELAY.get().is_some() {
+        return simulated::PROCESSORS;
+    }
+    std::thread::available_parallelism().map_or(1, usize::from)
+}
+
+#[cfg(feature = "testing")]
+pub use self::simulated::simulate;
+
+#[cfg(feature = "testing")]
+mod simulated {
+    use std::cell::Cell;
+    use std::time::Duration;
+
+    /// Processors of a simulated host: enough for two full maps to overtake each other.
+    pub(super) const PROCESSORS: usize = 4;
+
+    thread_local! {
+        pub(super) static DELAY: Cell<Option<fn() -> Duration>> = const { Cell::new(None) };
+    }
+
+    /// Makes the blocking work of this thread run as tasks on it, so that a seed determines their
+    /// order. `delay` returns the time before a work starts, and the time until its result arrives.
+    pub fn simulate(delay: fn() -> Duration) {
+        DELAY.set(Some(delay));
+    }
+}
