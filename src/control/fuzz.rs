@@ -10,19 +10,15 @@ use hydrascale_net::clock::block_on_paused;
 use tokio::io::{AsyncWriteExt, duplex};
 use tokio::time::timeout;
 
-use super::http2;
-use super::session::{Peer, raw_hostinfo};
+use super::in_memory::{self, Identity, KEYS};
+use super::session::raw_hostinfo;
 use super::testing::{CAPVER, REMOTE, TestServer};
 use crate::noise;
 use crate::noise::upgrade::{HANDSHAKE_NAME, PROTOCOL};
-use crate::noise::{Initiation, NoiseStream, SessionKeys, UpgradeRequest};
+use crate::noise::{Initiation, UpgradeRequest};
 
 /// Time on a paused clock after which every wait of a session has timed out.
 const SESSION_TIME_MAX: Duration = Duration::from_secs(3600);
-const KEYS: SessionKeys = SessionKeys {
-    client_to_server: [1; 32],
-    server_to_client: [2; 32],
-};
 
 /// Passes the input as a handshake message, as an upgrade request, and as records.
 pub fn noise(input: &[u8]) {
@@ -60,22 +56,15 @@ pub fn session(input: &[u8]) {
     block_on_paused(async {
         let server = TestServer::start().await;
         let (near, far) = duplex(input.len() * 2 + (1 << 16));
-        let stream = |io, (decoder, encoder)| {
-            NoiseStream::new(io, decoder, encoder, BytesMut::new(), BytesMut::new())
-        };
-        let mut client = stream(near, KEYS.client_halves());
+        let mut client = in_memory::client_end(near);
         client.write_all(input).await.expect("the pipe has room");
         client.flush().await.expect("the pipe has room");
-        let connection = server.acceptor.admit(REMOTE).expect("the budget is empty");
-        let peer = Peer {
+        let identity = Identity {
             machine_key: MachineKey::from_bytes([3; 32]),
             capver: CAPVER,
-            address: REMOTE.ip(),
-            source: None,
-            permit: connection.permit,
+            remote: REMOTE,
         };
-        let io = Box::new(stream(far, KEYS.server_halves()));
-        let serving = Box::pin(http2::serve(server.control.clone(), io, peer));
+        let serving = in_memory::serve(server.control.clone(), &server.acceptor, far, identity);
         let served = timeout(SESSION_TIME_MAX, serving).await;
         assert!(served.is_ok(), "the session did not end");
     });

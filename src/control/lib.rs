@@ -40,6 +40,8 @@ mod wakeups;
 #[cfg(any(test, feature = "testing"))]
 pub mod fuzz;
 #[cfg(any(test, feature = "testing"))]
+pub mod in_memory;
+#[cfg(any(test, feature = "testing"))]
 #[allow(
     clippy::unwrap_used,
     dead_code,

@@ -77,7 +77,7 @@ impl WebhookOptions {
 
     /// Returns options with a fixed key that allow only public addresses.
     #[cfg(any(test, feature = "testing"))]
-    pub(crate) fn for_tests() -> Self {
+    pub fn for_tests() -> Self {
         use hydrascale_core::types::MachinePrivateKey;
         Self {
             destinations: Destinations::new(Vec::new().into()),
