@@ -67,6 +67,7 @@ use axum::response::{IntoResponse, Response};
 use axum::{Extension, Router, middleware};
 use hydrascale_api_types::{Route, V1, V2};
 use hydrascale_core::state::State;
+use hydrascale_machine::{Bug, is_planted};
 use tracing::Instrument;
 
 use self::caller::Caller;
@@ -251,7 +252,7 @@ async fn identify(
         wait_applied(&api.cluster, index).await?;
     }
     if stale {
-        if key.is_some() {
+        if key.is_some() && !is_planted(Bug::StaleRevocation) {
             api.cluster.confirm_fresh().await?;
         }
         let state = api.cluster.state();

@@ -22,6 +22,7 @@ use hydrascale_core::netmap::{Encoding, encode, unknown_node_message};
 use hydrascale_core::state::{Lock, MAX_HOSTINFO_BYTES, Node, Processes, State};
 use hydrascale_core::tailcfg::MapRequest;
 use hydrascale_core::types::NodeId;
+use hydrascale_machine::{Bug, is_planted};
 use hydrascale_maps::map_stream::{MapKind, StreamEnd, StreamRequest};
 use hydrascale_proto::state::v1 as pb;
 use tokio::time::{sleep, timeout};
@@ -229,6 +230,9 @@ fn storable_hostinfo(session: &Session, body: &[u8]) -> Bytes {
 /// Returns the response to send instead if a leader is active and this replica lags behind it:
 /// other replicas serve better.
 async fn wait_for_read_barrier(session: &Session) -> Result<bool, Reply> {
+    if is_planted(Bug::MapWithoutBarrier) {
+        return Ok(true);
+    }
     let control = &session.control;
     let fresh = timeout(BARRIER_TIMEOUT, control.cluster().linearizable()).await;
     let reason = match fresh {

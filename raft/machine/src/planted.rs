@@ -31,6 +31,18 @@ pub enum Bug {
     /// Apply panics when it creates the user `poison`. Implemented in the state machine of the
     /// application.
     ApplyPanics,
+    /// A delta omits the removal of a peer that the policy no longer shows.
+    RemovalOmitted,
+    /// A delta omits a packet filter that allows less than before.
+    FilterNotResent,
+    /// Map streams get no full map after a snapshot was installed.
+    NoResetAfterSnapshot,
+    /// A full map without peers does not remove the peers that the client has.
+    LastPeersKept,
+    /// A map stream starts from the local state without asking the leader.
+    MapWithoutBarrier,
+    /// The API accepts a key that the local state accepts, however old that state is.
+    StaleRevocation,
     /// A single-use pre-auth key is marked as used only by its second node.
     KeyUsedTooLate,
     /// Loading leaves OAuth tokens out of the index by client.
@@ -55,7 +67,7 @@ pub enum Bug {
 
 impl Bug {
     /// All bugs.
-    pub const ALL: [Self; 19] = [
+    pub const ALL: [Self; 25] = [
         Self::VoteNotSynced,
         Self::AckBeforeStoring,
         Self::ApplyNotDeterministic,
@@ -65,6 +77,12 @@ impl Bug {
         Self::InstallMarkerNotStored,
         Self::AddressByProposer,
         Self::ApplyPanics,
+        Self::RemovalOmitted,
+        Self::FilterNotResent,
+        Self::NoResetAfterSnapshot,
+        Self::LastPeersKept,
+        Self::MapWithoutBarrier,
+        Self::StaleRevocation,
         Self::KeyUsedTooLate,
         Self::IndexNotRebuilt,
         Self::RevocationUndone,
@@ -92,6 +110,16 @@ impl Bug {
         Self::IdReused,
     ];
 
+    /// Bugs in netmaps, map streams and authentication, which simulated clients find.
+    pub const OF_SERVICES: [Self; 6] = [
+        Self::RemovalOmitted,
+        Self::FilterNotResent,
+        Self::NoResetAfterSnapshot,
+        Self::LastPeersKept,
+        Self::MapWithoutBarrier,
+        Self::StaleRevocation,
+    ];
+
     /// Returns the name of the bug in [`PLANTED_BUG`].
     pub const fn name(self) -> &'static str {
         match self {
@@ -104,6 +132,12 @@ impl Bug {
             Self::InstallMarkerNotStored => "install-marker-not-stored",
             Self::AddressByProposer => "address-by-proposer",
             Self::ApplyPanics => "apply-panics",
+            Self::RemovalOmitted => "removal-omitted",
+            Self::FilterNotResent => "filter-not-resent",
+            Self::NoResetAfterSnapshot => "no-reset-after-snapshot",
+            Self::LastPeersKept => "last-peers-kept",
+            Self::MapWithoutBarrier => "map-without-barrier",
+            Self::StaleRevocation => "stale-revocation",
             Self::KeyUsedTooLate => "key-used-too-late",
             Self::IndexNotRebuilt => "index-not-rebuilt",
             Self::RevocationUndone => "revocation-undone",

@@ -7,6 +7,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use hydrascale_machine::{Bug, is_planted};
 
 use super::dial_plan::dial_plan;
 use super::frame::encode_in_steps;
@@ -350,7 +351,8 @@ impl Delta {
             self.before.connectors.contains(id) != self.after.connectors.contains(id);
         if changes_role || difference.is_some_and(|it| it.may_change_filter(new, id)) {
             let (earlier, filter) = (self.before.filter(id), self.after.filter(id));
-            if earlier != filter {
+            let is_omitted = is_planted(Bug::FilterNotResent) && may_narrow(&earlier, &filter);
+            if earlier != filter && !is_omitted {
                 if may_narrow(&earlier, &filter) && stores_netmap(&new.attributes(id)) {
                     // After a restart without a replica, the client enforces the stored filter.
                     builder.force_rebuild();

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use hydrascale_machine::{Bug, is_planted};
 use ipnet::IpNet;
 
 use super::Basis;
@@ -78,9 +79,10 @@ impl Outline {
         for id in visible.added.union(&visible.changed).filter(is_other) {
             outline.full.insert(*id, after.routes(viewer, *id));
         }
-        outline
-            .removed
-            .extend(visible.removed.iter().filter(is_other));
+        if !is_planted(Bug::RemovalOmitted) {
+            let removed = visible.removed.iter().filter(is_other);
+            outline.removed.extend(removed);
+        }
         outline
     }
 

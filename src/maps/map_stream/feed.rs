@@ -7,6 +7,7 @@ use hydrascale_cluster::{Applied, AppliedChange, Cluster};
 use hydrascale_core::netmap::{Basis, Delta, NetmapConfig};
 use hydrascale_core::state::{Change, State};
 use hydrascale_core::types::{NodeId, Timestamp};
+use hydrascale_machine::{Bug, is_planted};
 use hydrascale_net::blocking::spawn_blocking;
 use hydrascale_net::reloadable::Reloadable;
 use hydrascale_net::tasks::joined;
@@ -201,7 +202,9 @@ impl Batcher {
             Ok(applied) => {
                 match &applied.change {
                     AppliedChange::Change(change) => self.batch.change.merge(change.clone()),
-                    AppliedChange::Reset => self.batch.reset = true,
+                    AppliedChange::Reset => {
+                        self.batch.reset |= !is_planted(Bug::NoResetAfterSnapshot)
+                    }
                 }
                 self.committed = (applied.index, Arc::clone(&applied.state));
                 true

@@ -7,6 +7,7 @@ use hydrascale_core::netmap::{Basis, DeltaFrames, Encoding, NetmapConfig, encode
 use hydrascale_core::state::{Node, State};
 use hydrascale_core::tailcfg::{MapResponse, PingRequest, TkaInfo};
 use hydrascale_core::types::{NodeId, NodeKey, Timestamp};
+use hydrascale_machine::{Bug, is_planted};
 
 use super::account_notice::AccountNotice;
 use super::duplicates;
@@ -141,7 +142,7 @@ impl MapStream {
             message.tka_info = Some(TkaInfo::DISABLED);
             peers.clear();
         }
-        if peers.is_empty() {
+        if peers.is_empty() && !is_planted(Bug::LastPeersKept) {
             // An empty peer list removes no peers: removed peers must be listed.
             message.peers_removed = self.sent_peers();
         }
