@@ -222,6 +222,9 @@ fn collect_tailnet(
     scrape.gauge("alarms", help, state.alarms().count())?;
     scrape.gauge("map_streams", "Open map streams", streams.count())?;
     scrape.gauge("nodes", "Nodes of the tailnet", state.node_count())?;
+    for (table, count) in state.row_counts() {
+        scrape.gauge(&format!("stored_{table}"), "Rows in the state", count)?;
+    }
     let help = "Online subnet routers that did not answer their last probe";
     scrape.gauge("routers_failing", help, state.failing_routers().count())?;
     let online = state.nodes().filter(|node| state.is_connected(node));

@@ -146,6 +146,17 @@ impl State {
         self.nodes.len()
     }
 
+    /// Returns the number of rows of the tables that grow with use, other than the nodes.
+    pub fn row_counts(&self) -> [(&'static str, usize); 5] {
+        [
+            ("pre_auth_keys", self.pre_auth_keys.len()),
+            ("api_keys", self.api_keys.len()),
+            ("pending_logins", self.pending_logins.len()),
+            ("policy_versions", self.policies.len()),
+            ("audit_records", self.audit.records.len()),
+        ]
+    }
+
     /// Returns the node with this ID.
     pub fn node(&self, id: NodeId) -> Option<&Arc<Node>> {
         self.nodes.get(&id)
