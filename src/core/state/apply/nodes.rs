@@ -67,6 +67,7 @@ impl Txn<'_> {
 
     pub(super) fn set_node_expiry(&mut self, op: &SetNodeExpiry) -> OpResult {
         let node = self.existing_node(NodeId(op.node_id))?;
+        self.forget_ended_key(&node);
         let now = self.now();
         let expires_at = match timestamp(op.expires_at_ms) {
             Some(at) if at <= now && node.is_expired(now) => node.expires_at,

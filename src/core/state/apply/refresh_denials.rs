@@ -66,13 +66,30 @@ impl Txn<'_> {
             });
             self.put_node(Node {
                 expires_at: Some(now),
+                expired_on_request: true,
                 ..(*node).clone()
             });
         }
         self.put_refresh_token(row);
     }
 
-    /// Skips the nodes whose owner or expiry an administrator or a logout has set since.
+    /// Keeps a restoration of the user from undoing the end of this node's key, because an
+    /// administrator or a logout has ended it as well.
+    pub(super) fn forget_ended_key(&mut self, node: &Node) {
+        if !node.expired_on_request {
+            return;
+        }
+        // The node may have had another owner when its key was ended.
+        for row in self.state.refresh_tokens.clone().values() {
+            if row.ended_keys.iter().any(|key| key.node_id == node.id.0) {
+                let mut row = row.clone();
+                row.ended_keys.retain(|key| key.node_id != node.id.0);
+                self.put_refresh_token(row);
+            }
+        }
+    }
+
+    /// Skips the nodes whose owner or expiry has changed since.
     fn restore_node_keys(&mut self, id: UserId) {
         let row = self.state.refresh_token(id);
         let Some(mut row) = row.filter(|row| !row.ended_keys.is_empty()).cloned() else {
@@ -82,10 +99,13 @@ impl Txn<'_> {
             if let Ok(node) = self.existing_node(NodeId(key.node_id))
                 && node.user_id == Some(id)
                 && node.expires_at == Some(Timestamp::from_unix_ms(key.ended_at_ms))
-                && !node.expired_on_request
             {
                 let expires_at = key.former_expiry_ms.map(Timestamp::from_unix_ms);
-                self.put_node(Node { expires_at, ..node });
+                self.put_node(Node {
+                    expires_at,
+                    expired_on_request: false,
+                    ..node
+                });
             }
         }
         self.put_refresh_token(row);

@@ -83,3 +83,11 @@ pub(super) fn scenario() -> World {
 fn sign_ins_work_once_and_outdated_refreshes_are_refused() {
     assert!(scenario().state.users().any(|user| user.is_suspended()));
 }
+
+#[test]
+fn setting_the_time_back_revives_no_node_key_that_a_refused_token_ended() {
+    let mut world = scenario();
+    let time_ms = world.now.unix_ms() - 3_600_000;
+    world.ok(v1::ResetTime { time_ms });
+    assert!(world.state.nodes().all(|node| node.is_expired(world.now)));
+}
