@@ -169,7 +169,7 @@ impl Txn<'_> {
         Ok(())
     }
 
-    fn import_pre_auth_key(&mut self, key: PreAuthKey) -> OpResult {
+    fn import_pre_auth_key(&mut self, mut key: PreAuthKey) -> OpResult {
         check_texts([&key.prefix, &key.imported_hash, &key.description])?;
         check_tags(&key.tags)?;
         let user = key.user_id.map(|id| self.existing_user(id)).transpose()?;
@@ -178,18 +178,24 @@ impl Txn<'_> {
         }
         match self.state.pre_auth_key_by_prefix(&key.prefix) {
             None => self.claim_id(key.id, |it| &mut it.last_pre_auth_key_id)?,
-            Some(old) if old.id == key.id => {}
+            // An import can end a key, but not undo its end.
+            Some(old) if old.id == key.id => {
+                key.reusable &= old.reusable;
+                key.used |= old.used;
+                key.revoked |= old.revoked;
+                key.expired_on_request |= old.expired_on_request;
+            }
             Some(_) => return Err(prefix_taken(&key.prefix)),
         }
         self.put_pre_auth_key(key);
         Ok(done(0))
     }
 
-    fn import_api_key(&mut self, key: ApiKey) -> OpResult {
+    fn import_api_key(&mut self, mut key: ApiKey) -> OpResult {
         check_texts([&key.prefix, &key.imported_hash])?;
         match self.state.api_key_by_prefix(&key.prefix) {
             None => self.claim_id(key.id, |it| &mut it.last_api_key_id)?,
-            Some(old) if old.id == key.id => {}
+            Some(old) if old.id == key.id => key.expired_on_request |= old.expired_on_request,
             Some(_) => return Err(prefix_taken(&key.prefix)),
         }
         self.put_api_key(key);

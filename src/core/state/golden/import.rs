@@ -86,3 +86,17 @@ fn import(world: &World, change: Change) -> Op {
     }];
     Op::ImportRows(v1::ImportRows { steps })
 }
+
+#[test]
+fn an_import_does_not_undo_the_end_of_a_key() {
+    let mut world = World::new();
+    let user = world.create_user("alice");
+    let key_id = world.auth_key(user).id;
+    let change = Change::from(&**world.state.pre_auth_key(key_id).unwrap());
+    for revoke in [false, true] {
+        world.ok(v1::ExpirePreAuthKey { key_id, revoke });
+    }
+    world.ok(import(&world, change));
+    let key = world.state.pre_auth_key(key_id).unwrap();
+    assert!(key.revoked && key.expired_on_request);
+}
