@@ -112,3 +112,40 @@ fn turning_off_withdraws_the_challenge_and_does_nothing_else() {
     progress.challenge = None;
     assert_eq!(next_step(&progress, false, START, START), None);
 }
+
+#[test]
+fn certificates_follow_each_other_for_a_year_although_the_authority_has_outages() {
+    const STEP_MS: usize = 600_000;
+    for (days, renewals) in [(90, 6..=6), (6, 70..=91)] {
+        let (mut progress, mut obtained) = (issued(days), 0);
+        for now_ms in (0..365 * DAY_MS).step_by(STEP_MS) {
+            let now = Timestamp::from_unix_ms(now_ms);
+            adopt(&mut progress, Some(&AcmeSettings::default()), 0, now);
+            let is_down = now_ms / DAY_MS % 4 == 0;
+            match step(&progress, now_ms) {
+                None => {}
+                Some(_) if is_down => {
+                    fail(&mut progress, &Failure::new("down"), Duration::ZERO, now);
+                }
+                Some(Step::CreateOrder) => {
+                    let order = progress.order.insert(Default::default());
+                    order.created_at_ms = now_ms;
+                }
+                Some(other) => {
+                    assert_eq!(other, Step::ContinueOrder);
+                    let certificate = AcmeCertificate {
+                        obtained_at_ms: now_ms,
+                        not_before_ms: now_ms,
+                        not_after_ms: now_ms + days * DAY_MS,
+                        ..AcmeCertificate::default()
+                    };
+                    complete(&mut progress, certificate);
+                    obtained += 1;
+                }
+            }
+            let left_ms = progress.certificate.as_ref().unwrap().not_after_ms - now_ms;
+            assert!(left_ms > DAY_MS / 2, "{days} days: nearly expired at {now}");
+        }
+        assert!(renewals.contains(&obtained), "{days} days: {obtained}");
+    }
+}
