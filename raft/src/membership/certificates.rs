@@ -374,6 +374,26 @@ mod tests {
     }
 
     #[test]
+    fn a_replica_has_a_valid_certificate_on_each_day_of_three_years() {
+        let start = OffsetDateTime::UNIX_EPOCH + Duration::days(20_000);
+        let authority = Authority::create("c", start).unwrap();
+        let cluster = ClusterRow {
+            ca_certificate: authority.certificate().to_vec().into(),
+            ..ClusterRow::default()
+        };
+        let sign = |now| renewed(&authority, &cluster, &PeerName::new("c", 1), 0, now).unwrap();
+        let (mut in_use, mut renewals) = (sign(start), 0);
+        for now in (0..3 * 365).map(|day| start + Duration::days(day)) {
+            assert!(expires_ms(&in_use.certificate) > unix_ms(now + Duration::days(100)));
+            if is_due(&in_use, &cluster, 0, now) || is_signed_in_future(&in_use, now) {
+                in_use = sign(now);
+                renewals += 1;
+            }
+        }
+        assert_eq!(renewals, 4);
+    }
+
+    #[test]
     fn a_certificate_from_a_clock_that_was_ahead_lasts_too_long() {
         let made = OffsetDateTime::now_utc();
         let (in_use, _) = signed(made);
