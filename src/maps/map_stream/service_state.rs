@@ -6,14 +6,11 @@ use std::time::Duration;
 use hydrascale_core::tailcfg::{DisplayMessage, MapResponse, Severity};
 use hydrascale_raft::Status;
 
-/// Time without contact to any other replica after which clients are sent to other replicas.
+/// Time without a leader after which clients are sent to other replicas, which may have one.
 const HAND_OFF_AFTER: Duration = Duration::from_secs(30);
 /// Time for which a replica without a leader starts new map streams; after a longer time its state
 /// would miss too many changes by administrators. Open streams continue.
 pub const STALE_SERVICE_MAX: Duration = Duration::from_secs(15 * 60);
-/// Time without a leader after which clients are sent to other replicas although some respond: they
-/// may be a minority. Clients that find no better replica are back before [`STALE_SERVICE_MAX`].
-const LAST_HAND_OFF_AFTER: Duration = Duration::from_secs(13 * 60);
 /// First capability version with display messages (`tailcfg.DisplayMessages`).
 pub(super) const DISPLAY_MESSAGES_CAPVER: u16 = 117;
 /// Id of the warning in `tailcfg.MapResponse.DisplayMessages`.
@@ -30,9 +27,8 @@ pub enum ServiceState {
     Normal,
     /// There is no leader: netmaps may be outdated.
     Degraded,
-    /// No other replica has answered this one for a while: clients should use another replica. A
-    /// replica without a quorum that another replica answers is cut off only after
-    /// [`LAST_HAND_OFF_AFTER`]. A replica that has halted is cut off at once.
+    /// No leader has reached this replica for a while, or it has halted: clients should use another
+    /// replica.
     CutOff,
     /// Clients should move to other replicas, which are available.
     Drained,
@@ -45,9 +41,8 @@ impl ServiceState {
     pub fn of(status: &Status, lacks_leader: Option<Duration>, drained: bool) -> Self {
         match lacks_leader {
             _ if status.halted.is_some() => Self::CutOff,
-            Some(without) if status.cut_off && without >= HAND_OFF_AFTER => Self::CutOff,
-            Some(without) if without > LAST_HAND_OFF_AFTER => Self::CutOff,
-            // Also when drained: the other replicas have no leader either.
+            Some(without) if without >= HAND_OFF_AFTER => Self::CutOff,
+            // Also when drained: the other replicas may have no leader either.
             Some(_) => Self::Degraded,
             None if drained => Self::Drained,
             None => Self::Normal,
@@ -107,7 +102,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_a_replica_that_alone_is_cut_off_sends_its_clients_away() {
+    fn a_replica_sends_its_clients_away_only_after_a_long_time_without_a_leader() {
         let long = Some(Duration::from_secs(40));
         let alone = Status {
             cut_off: true,
@@ -121,7 +116,7 @@ mod tests {
         );
         let no_quorum = Status::default();
         assert_eq!(
-            ServiceState::of(&no_quorum, long, true),
+            ServiceState::of(&no_quorum, soon, true),
             ServiceState::Degraded
         );
         assert_eq!(ServiceState::of(&alone, None, false), ServiceState::Normal);
@@ -129,8 +124,8 @@ mod tests {
     }
 
     #[test]
-    fn a_minority_of_several_replicas_does_not_keep_its_streams_forever() {
-        let without = Some(STALE_SERVICE_MAX + Duration::from_secs(1));
+    fn a_minority_of_several_replicas_does_not_keep_revocations_from_its_clients() {
+        let without = Some(HAND_OFF_AFTER);
         assert!(ServiceState::of(&Status::default(), without, false).should_move_clients());
     }
 
