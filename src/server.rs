@@ -33,6 +33,7 @@ mod policy_file;
 mod process_metrics;
 mod reachability;
 mod relay;
+mod relay_hand_off;
 mod reload;
 mod reserved_labels;
 mod running;

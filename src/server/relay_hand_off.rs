@@ -1,0 +1,95 @@
+//! Moves the clients of a relay behind a load balancer away from a replica that has no leader.
+//!
+//! The balancer spreads the connections of clients over the relays, so most packets pass from one
+//! relay to another. A replica that is cut off cannot forward them, and the balancer leaves its
+//! connections open because the replica still answers.
+
+use std::time::Duration;
+
+use hydrascale_cluster::Cluster;
+use hydrascale_config::{Config, PublicAddress, RelayPortKind};
+use hydrascale_relay::derp::RelayHandle;
+use tokio::task::JoinSet;
+use tokio::time::sleep;
+
+/// Time without a leader after which the connections are closed: longer than an election, and than
+/// a balancer needs to notice that the replica is not ready.
+const HAND_OFF_AFTER: Duration = Duration::from_secs(10);
+/// Duration over which they are closed one after another.
+const CLOSE_DURATION: Duration = Duration::from_secs(5);
+/// Interval at which the time without a leader is checked.
+const CHECK_INTERVAL: Duration = Duration::from_millis(500);
+
+/// Starts the task, unless the relay has an address of its own, to which its clients would return.
+pub(super) fn spawn(
+    config: &Config,
+    cluster: Cluster,
+    relay: RelayHandle,
+    tasks: &mut JoinSet<()>,
+) {
+    if has_shared_address(config) {
+        tasks.spawn(hand_off(move || cluster.lacks_leader(), relay));
+    }
+}
+
+fn has_shared_address(config: &Config) -> bool {
+    let (derp, host) = (&config.derp, config.server_url.host());
+    let is_own = |address: PublicAddress| match address {
+        PublicAddress::Literal(ip) => ip.to_string() != host,
+        PublicAddress::Resolved | PublicAddress::Disabled => false,
+    };
+    derp.port_kind != RelayPortKind::Separate
+        && derp.public_host == host
+        && !is_own(derp.public_ipv4)
+        && !is_own(derp.public_ipv6)
+}
+
+/// Closes the connections once per loss of the leader. A client that returns found no better relay.
+async fn hand_off(lacks_leader: impl Fn() -> Option<Duration>, relay: RelayHandle) {
+    let mut was_cut_off = false;
+    loop {
+        let is_cut_off = lacks_leader().is_some_and(|time| time >= HAND_OFF_AFTER);
+        if is_cut_off && !was_cut_off {
+            relay.close_gradually(CLOSE_DURATION).await;
+        }
+        was_cut_off = is_cut_off;
+        sleep(CHECK_INTERVAL).await;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use hydrascale_config::Environment;
+    use hydrascale_relay::derp::Verdict;
+    use hydrascale_relay::derp::testing::TestRelay;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn a_cut_off_replica_does_not_keep_connections_whose_packets_it_cannot_forward() {
+        let relay = TestRelay::start(|_| Verdict::Allow);
+        let (_, closed) = relay.connection(1).await;
+        while relay.handle.stats().connections == 0 {
+            tokio::task::yield_now().await;
+        }
+        let mut tasks = JoinSet::new();
+        tasks.spawn(hand_off(|| Some(HAND_OFF_AFTER), relay.handle.clone()));
+        closed.await;
+    }
+
+    #[test]
+    fn only_a_relay_at_the_address_of_the_server_hands_off_its_clients() {
+        let is_shared = |lines: &str| {
+            let folder = tempfile::tempdir().unwrap();
+            let text = format!(
+                "server_url: https://hs.example.org\nprefixes: {{v4: 100.64.0.0/10}}\n\
+                 dns: {{magic_dns: false, override_local_dns: false}}\n{lines}"
+            );
+            let environment = Environment::new([], Some("one".to_owned()));
+            let file = folder.path().join("config.yaml");
+            has_shared_address(&Config::from_text(&environment, &file, &text).unwrap())
+        };
+        assert!(is_shared(""));
+        assert!(!is_shared("derp: {server: {ipv4: 203.0.113.11}}"));
+    }
+}
