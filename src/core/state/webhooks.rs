@@ -12,7 +12,7 @@ use super::event_types::is_subscribed;
 use crate::types::{NodeId, Timestamp};
 
 /// Time before a key expiry at which `nodeKeyExpiringInOneDay` is queued.
-const EXPIRY_WARNING: Duration = Duration::from_hours(24);
+pub(super) const EXPIRY_WARNING: Duration = Duration::from_hours(24);
 
 /// Webhooks of the tailnet. They are read on request and are not part of a change.
 #[derive(Clone, Debug, Default, PartialEq)]

@@ -5,11 +5,12 @@
 mod tests;
 
 use hydrascale_proto::state::v1::EventKind::{self, *};
-use hydrascale_proto::state::v1::{EventRow, NodeMarksRow};
+use hydrascale_proto::state::v1::{EventRow, NodeMarksRow, WebhookRow};
 
 use super::txn::Txn;
 use crate::state::event_types::is_subscribed;
 use crate::state::rows::{self, Table};
+use crate::state::webhooks::EXPIRY_WARNING;
 use crate::state::{NodeChange, State, User};
 use crate::types::{NodeId, Timestamp, UserId};
 
@@ -65,6 +66,26 @@ impl Txn<'_> {
             ..self.state.webhooks.marks_of(id)
         });
         self.state.refresh_node_deadlines(id);
+    }
+
+    /// Lets webhooks get the expiries and warnings that lie ahead again after the time was set back.
+    pub(super) fn move_webhooks_back(&mut self, to: Timestamp) {
+        let webhooks = self.state.webhooks.clone();
+        for webhook in webhooks.iter().filter(|it| it.created_at_ms > to.unix_ms()) {
+            self.put_webhook(WebhookRow {
+                created_at_ms: to.unix_ms(),
+                ..webhook.clone()
+            });
+        }
+        let last_warned_ms = to.saturating_add(EXPIRY_WARNING).unix_ms();
+        for marks in webhooks.marks.values() {
+            if marks.warned_expiry_ms > Some(last_warned_ms) {
+                self.put_marks(NodeMarksRow {
+                    warned_expiry_ms: None,
+                    ..*marks
+                });
+            }
+        }
     }
 
     pub(super) fn set_ip_forwarding_off(&mut self, id: NodeId, ip_forwarding_off: bool) {
@@ -133,7 +154,7 @@ fn node_events(before: &State, after: &State, id: NodeId, now: Timestamp) -> Vec
         return Vec::new();
     };
     let is_approved = new.exists && !new.awaits_approval;
-    let is_warned = new.exists && new.warned_expiry_ms != old.warned_expiry_ms;
+    let is_warned = new.warned_expiry_ms.is_some() && new.warned_expiry_ms != old.warned_expiry_ms;
     let kinds = occurred([
         (NodeCreated, !old.exists),
         (

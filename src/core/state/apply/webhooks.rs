@@ -132,7 +132,7 @@ impl Txn<'_> {
         self.state.webhooks.get(id).cloned().ok_or_else(missing)
     }
 
-    fn put_webhook(&mut self, webhook: WebhookRow) {
+    pub(super) fn put_webhook(&mut self, webhook: WebhookRow) {
         self.put(rows::webhook(&webhook));
         self.state.webhooks.insert(webhook);
     }

@@ -117,3 +117,21 @@ fn a_revoked_key_is_expired_by_any_clock_until_it_is_renewed() {
     expire_node(&mut world, node, later_ms);
     assert!(!world.state.node(node).unwrap().is_expired(world.now));
 }
+
+#[test]
+fn webhooks_get_expiries_and_their_warnings_after_a_reset() {
+    let mut world = World::new();
+    let time_ms = world.now.unix_ms();
+    let node = world.add_node(1);
+    expire_node(&mut world, node, time_ms + 48 * HOUR_MS);
+    let early = world.add_webhook("categoryTailnetManagement");
+    world.tick_after(YEAR_MS);
+    let late = world.add_webhook("categoryTailnetManagement");
+    world.take_events(early);
+
+    world.ok(ResetTime { time_ms });
+    for event in ["nodeKeyExpiringInOneDay", "nodeKeyExpired"] {
+        world.tick_after(24 * HOUR_MS);
+        assert_eq!([early, late].map(|id| world.take_events(id)), [event; 2]);
+    }
+}
