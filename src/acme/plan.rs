@@ -8,6 +8,7 @@ use hydrascale_proto::state::v1::{
 };
 
 use super::failure::{Failure, Invalidated};
+use super::transport::RETRY_AFTER_MAX;
 
 /// Delay after the first failure, doubled for each further one.
 const RETRY: Duration = Duration::from_secs(5);
@@ -42,6 +43,7 @@ pub(super) fn adopt(
         progress.order = None;
         return;
     };
+    progress.failure.take_if(|it| is_from_the_future(it, now));
     let old = progress
         .settings
         .replace(settings.clone())
@@ -69,6 +71,18 @@ pub(super) fn adopt(
             .failure
             .take_if(|it| it.retry_at_ms <= now.unix_ms());
     }
+}
+
+/// Returns true if the delay is longer than any that a failure before `now` can have caused. A clock
+/// that was ahead has then recorded it. One more [`RETRY_MAX`] allows for the clock of another leader.
+fn is_from_the_future(failure: &AcmeFailure, now: Timestamp) -> bool {
+    let is_own_delay = failure.retry_at_ms > failure.limited_until_ms;
+    let longest = if is_own_delay {
+        RETRY_MAX
+    } else {
+        RETRY_AFTER_MAX
+    };
+    failure.retry_at_ms > now.saturating_add(longest + RETRY_MAX).unix_ms()
 }
 
 /// Returns the step that is due.

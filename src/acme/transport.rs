@@ -29,7 +29,7 @@ const BODY_BYTES_MAX: usize = 64 * 1024;
 /// Maximum length of a URL or token that is stored.
 pub(super) const FIELD_BYTES_MAX: usize = 2048;
 /// Maximum delay that an authority can demand: the longest period of a limit of Let's Encrypt.
-const RETRY_AFTER_MAX: Duration = Duration::from_hours(7 * 24);
+pub(super) const RETRY_AFTER_MAX: Duration = Duration::from_hours(7 * 24);
 /// Delay after a rate limit without `Retry-After`.
 const RATE_LIMIT_DELAY: Duration = Duration::from_hours(1);
 

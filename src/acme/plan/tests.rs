@@ -149,3 +149,14 @@ fn certificates_follow_each_other_for_a_year_although_the_authority_has_outages(
         assert!(renewals.contains(&obtained), "{days} days: {obtained}");
     }
 }
+
+#[test]
+fn a_failure_while_the_clock_was_ahead_does_not_prevent_the_renewal() {
+    for (ahead_days, demanded) in [(5, Duration::ZERO), (365, RETRY_MAX)] {
+        let mut progress = issued(6);
+        let ahead = Timestamp::from_unix_ms(ahead_days * DAY_MS);
+        fail(&mut progress, &Failure::new("expired"), demanded, ahead);
+        adopt(&mut progress, Some(&AcmeSettings::default()), 0, START);
+        assert_eq!(step(&progress, 4 * DAY_MS), Some(Step::CreateOrder));
+    }
+}
