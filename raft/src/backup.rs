@@ -123,7 +123,11 @@ pub fn read_backup(
 }
 
 /// Writes the rows of `view` as a backup.
-fn write<W: io::Write>(view: &dyn Read, out: W, taken_at_ms: i64) -> Result<W, SnapshotError> {
+pub(crate) fn write<W: io::Write>(
+    view: &dyn Read,
+    out: W,
+    taken_at_ms: i64,
+) -> Result<W, SnapshotError> {
     if view.value(Table::Meta, meta::INSTALLING)?.is_some() {
         return Err(SnapshotError::Installing);
     }

@@ -9,9 +9,13 @@ where
     T: Send + 'static,
     F: FnOnce() -> T + Send + 'static,
 {
-    #[cfg(test)]
-    if crate::world::is_on() {
-        return crate::world::run_later(work);
+    #[cfg(any(test, feature = "testing"))]
+    if let Some(world) = crate::world::current() {
+        let delay = world.work_delay();
+        return tokio::spawn(async move {
+            tokio::time::sleep(delay).await;
+            work()
+        });
     }
     tokio::task::spawn_blocking(work)
 }

@@ -25,23 +25,23 @@ mod counters;
 mod error;
 mod fatal;
 mod fatal_slot;
-#[cfg(feature = "fuzz")]
+#[cfg(feature = "testing")]
 mod fuzz;
 mod log;
 mod membership;
 mod planted;
 mod replica;
 mod replication;
-#[cfg(test)]
+#[cfg(any(test, feature = "testing"))]
 mod seeded_runtime;
-#[cfg(test)]
-mod simulation;
+#[cfg(any(test, feature = "testing"))]
+pub mod simulation;
 mod status;
 #[cfg(test)]
 mod testing;
 mod timing;
 mod trust;
-#[cfg(test)]
+#[cfg(any(test, feature = "testing"))]
 mod world;
 
 pub use hydrascale_machine::{
@@ -60,7 +60,7 @@ pub use self::config::{Bootstrap, DialOverrides, DiskFailure, ReplicaConfig, Wal
 pub use self::counters::ReplicaMetrics;
 pub use self::error::{AdminError, Fatal, JoinError, ProposeError, ReadError, StartError};
 pub use self::fatal::{EXIT_IO_ERROR, chain};
-#[cfg(feature = "fuzz")]
+#[cfg(feature = "testing")]
 pub use self::fuzz::fuzz;
 pub use self::log::disk::FreeSpace;
 pub use self::membership::bootstrap::{BootstrapError, BootstrapOutcome};

@@ -1,15 +1,6 @@
-//! Lookup of planted bugs ([`Bug`]): the environment or a simulation enables at most one.
+//! Warning about a planted bug.
 
-use hydrascale_machine::{Bug, PLANTED_BUG, UnknownBug, chosen_bug};
-
-/// Returns true if `bug` is enabled in this process or in this simulation.
-pub(crate) fn is_planted(bug: Bug) -> bool {
-    #[cfg(test)]
-    if crate::world::planted() == Some(bug) {
-        return true;
-    }
-    hydrascale_machine::is_planted(bug)
-}
+use hydrascale_machine::{PLANTED_BUG, UnknownBug, chosen_bug};
 
 /// Logs a warning if the environment has enabled a bug in this process.
 ///

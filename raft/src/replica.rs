@@ -134,7 +134,7 @@ impl Replica {
     }
 
     /// Starts a replica like [`Self::start`], on a simulated disk and network.
-    #[cfg(test)]
+    #[cfg(any(test, feature = "testing"))]
     pub(crate) async fn start_simulated(
         config: ReplicaConfig,
         disk: Arc<dyn crate::log::engine::Engine>,
@@ -486,7 +486,7 @@ impl Replica {
     }
 
     /// Returns the internal parts, for tests that make them fail.
-    #[cfg(test)]
+    #[cfg(any(test, feature = "testing"))]
     pub(crate) fn core(&self) -> &crate::replication::core::Core {
         &self.inner.core
     }

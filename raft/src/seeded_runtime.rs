@@ -62,11 +62,7 @@ impl AsyncRuntime for Runtime {
     }
 
     fn thread_rng() -> Self::ThreadLocalRng {
-        let seed = if crate::world::is_on() {
-            crate::world::random(0..u64::MAX)
-        } else {
-            rand::random()
-        };
+        let seed = crate::world::current().map_or_else(rand::random, |world| world.seed());
         let rng = Seeded::scope(seed, async { Seeded::thread_rng() });
         rng.now_or_never().expect("the future is ready at once")
     }

@@ -13,6 +13,8 @@ use std::time::Duration;
 use bytes::Bytes;
 
 pub use self::levels::{FEATURE_LEVELS, LevelError, Levels};
+#[cfg(feature = "planted-bugs")]
+pub use self::planted::plant;
 pub use self::planted::{Bug, PLANTED_BUG, UnknownBug, chosen_bug, is_planted};
 pub use self::reason::Reason;
 pub use self::replica_id::ReplicaId;

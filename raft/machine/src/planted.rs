@@ -1,8 +1,8 @@
 //! Known bugs that are enabled on purpose, to verify that the tests find each of them.
 //!
-//! They exist only in builds with the feature `planted-bugs`, where the environment variable
-//! [`PLANTED_BUG`] selects one for the whole process, and in the tests of `hydrascale-raft`, where
-//! each simulation selects one or none.
+//! They exist only in builds with the feature `planted-bugs`, which every build of the tests has and
+//! no release. The environment variable [`PLANTED_BUG`] selects one for the whole process, and
+//! `plant` selects one for a thread.
 
 /// Environment variable with the name of the bug to enable, in builds with the feature
 /// `planted-bugs`.
@@ -175,28 +175,48 @@ pub const fn chosen_bug() -> Result<Option<Bug>, UnknownBug> {
 }
 
 #[cfg(feature = "planted-bugs")]
-pub use self::environment::chosen as chosen_bug;
+pub use self::environment::{chosen as chosen_bug, is_planted, plant};
 
-/// Returns true if the environment enables `bug` in this process.
-pub fn is_planted(bug: Bug) -> bool {
-    matches!(chosen_bug(), Ok(Some(chosen)) if chosen == bug)
+/// Returns true if `bug` is enabled; always false in a build without planted bugs.
+#[cfg(not(feature = "planted-bugs"))]
+pub const fn is_planted(_bug: Bug) -> bool {
+    false
 }
 
 #[cfg(feature = "planted-bugs")]
 mod environment {
+    use std::cell::Cell;
     use std::sync::OnceLock;
 
     use super::{Bug, PLANTED_BUG, UnknownBug};
 
     static CHOSEN: OnceLock<Result<Option<Bug>, UnknownBug>> = OnceLock::new();
 
+    thread_local! {
+        static PLANTED: Cell<Option<Bug>> = const { Cell::new(None) };
+    }
+
+    /// Enables a bug on this thread, or disables it again.
+    pub fn plant(bug: Option<Bug>) {
+        PLANTED.set(bug);
+    }
+
+    /// Returns true if `bug` is enabled in this process or on this thread.
+    pub fn is_planted(bug: Bug) -> bool {
+        PLANTED.get() == Some(bug) || matches!(named(), Ok(Some(named)) if *named == bug)
+    }
+
     /// Returns the bug that the environment names; `None` if the variable is unset or empty.
     pub fn chosen() -> Result<Option<Bug>, UnknownBug> {
+        named().clone()
+    }
+
+    fn named() -> &'static Result<Option<Bug>, UnknownBug> {
         let read = || match std::env::var_os(PLANTED_BUG) {
             Some(name) if !name.is_empty() => parse(&name.to_string_lossy()).map(Some),
             Some(_) | None => Ok(None),
         };
-        CHOSEN.get_or_init(read).clone()
+        CHOSEN.get_or_init(read)
     }
 
     fn parse(name: &str) -> Result<Bug, UnknownBug> {

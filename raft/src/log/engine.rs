@@ -14,7 +14,7 @@ mod error;
 #[cfg(test)]
 pub(crate) mod fault;
 pub(crate) mod rocks;
-#[cfg(test)]
+#[cfg(any(test, feature = "testing"))]
 pub(crate) mod sim;
 pub(crate) mod synced;
 #[cfg(test)]

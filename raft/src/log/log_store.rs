@@ -14,7 +14,7 @@ mod tests;
 use std::io;
 use std::sync::Arc;
 
-use hydrascale_machine::Bug;
+use hydrascale_machine::{Bug, is_planted};
 use openraft::LogState;
 use openraft::storage::{IOFlushed, RaftLogStorage};
 use parking_lot::Mutex;
@@ -28,7 +28,6 @@ use crate::log::codec::{self, Entry, LogId, Vote};
 use crate::log::engine::{Engine, EngineError, Table, WriteBatch};
 use crate::log::meta::{self, MetaError};
 use crate::log::type_config::TypeConfig;
-use crate::planted::is_planted;
 
 /// Implementation of openraft's log storage. openraft's core has the only handle that writes.
 #[derive(Clone)]

@@ -17,7 +17,7 @@ use std::sync::Arc;
 use arc_swap::ArcSwap;
 use bytes::Bytes;
 use futures::{FutureExt, Stream, StreamExt};
-use hydrascale_machine::{ApplyContext, Bug, LevelError, Levels, MachineError};
+use hydrascale_machine::{ApplyContext, Bug, LevelError, Levels, MachineError, is_planted};
 use hydrascale_proto::raft::v1::{Admin, Proposal, admin, proposal};
 use openraft::EntryPayload;
 use openraft::alias::SnapshotOf;
@@ -40,7 +40,6 @@ use crate::log::records::ClusterRecords;
 use crate::log::snapshot::{SnapshotBuilder, SnapshotFile, SnapshotStore};
 use crate::log::starts::Starts;
 use crate::log::type_config::{Command, Response, TypeConfig};
-use crate::planted::is_planted;
 use crate::{CLOCK_TOLERANCE, RowWrite, StateMachine, WallClock, blocking};
 
 /// Implementation of openraft's state machine. One task owns it and applies the log through it.

@@ -15,10 +15,10 @@ openraft::declare_raft_types!(
         AsyncRuntime = Runtime,
 );
 
-#[cfg(not(test))]
+#[cfg(not(any(test, feature = "testing")))]
 use openraft::TokioRuntime as Runtime;
 
-#[cfg(test)]
+#[cfg(any(test, feature = "testing"))]
 use crate::seeded_runtime::Runtime;
 
 /// Proposal in the form that openraft stores and replicates.

@@ -155,9 +155,9 @@ impl Peer for PeerService {
         let vote = self.open(request, vote_request_from_proto)?;
         let answer = self.core.raft.vote(vote).await;
         let answer = answer.map_err(|error| Status::unavailable(error.to_string()))?;
-        #[cfg(test)]
-        if answer.vote_granted {
-            crate::world::promised(self.core.id(), answer.vote);
+        #[cfg(any(test, feature = "testing"))]
+        if let Some(world) = crate::world::current().filter(|_| answer.vote_granted) {
+            world.promised(self.core.id(), crate::world::Vote(answer.vote));
         }
         Ok(Response::new(vote_reply_to_proto(&answer)))
     }

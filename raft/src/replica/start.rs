@@ -60,7 +60,7 @@ pub(super) async fn start(
 }
 
 /// Starts a replica on a simulated disk and network.
-#[cfg(test)]
+#[cfg(any(test, feature = "testing"))]
 pub(super) async fn start_simulated(
     config: ReplicaConfig,
     disk: Arc<dyn crate::log::engine::Engine>,

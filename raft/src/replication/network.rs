@@ -25,9 +25,11 @@ pub(crate) use self::dialer::{Dialer, connect};
 pub(crate) use self::envelope::{Envelope, Refusal};
 pub(crate) use self::guard::{Caller, Guard, PeerInfo, RemovedReplicas};
 pub(crate) use self::incarnations::Incarnations;
-pub(crate) use self::lanes::{CallError, Lane, Lanes, Transport};
 #[cfg(test)]
-pub(crate) use self::lanes::{ChannelError, PeerChannel, channel};
+pub(crate) use self::lanes::ChannelError;
+pub(crate) use self::lanes::{CallError, Lane, Lanes, Transport};
+#[cfg(any(test, feature = "testing"))]
+pub(crate) use self::lanes::{PeerChannel, channel};
 pub(crate) use self::leader_contact::LeaderContact;
 
 /// Maximum size of a message in either direction. Entries are batched up to about 1 MiB, and a

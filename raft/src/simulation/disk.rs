@@ -1,9 +1,9 @@
-//! Disk of a replica. It reports votes, and can lose power during an install of a snapshot.
+//! Disk of a simulated replica. It loses unsynced writes in a crash, and asks the simulation before
+//! each access.
 
 use std::io;
 use std::path::Path;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use bytes::Bytes;
 
@@ -13,71 +13,103 @@ use crate::log::engine::{
     Engine, EngineError, KeyRange, KeyValue, Read, Rows, Table, Write, WriteBatch,
 };
 use crate::log::meta;
-use crate::world::{chance, random, violation, voted};
+use crate::world::Vote;
+use crate::{BackupError, Cause, Row, backup};
+
+/// Contents of a disk.
+#[derive(Clone, Default)]
+pub struct Disk(Arc<SimEngine>);
+
+impl Disk {
+    /// Returns the number of writes that a power loss could lose.
+    pub fn unsynced(&self) -> usize {
+        self.0.unsynced()
+    }
+
+    /// Returns a copy that has only the first `kept` of the unsynced writes.
+    pub fn crash(&self, kept: usize) -> Self {
+        Self(Arc::new(self.0.crash(kept)))
+    }
+
+    /// Returns the stored vote.
+    pub fn vote(&self) -> Option<Vote> {
+        meta::vote(&*self.0).ok().flatten().map(Vote)
+    }
+
+    /// Returns the rows of the application, in key order.
+    pub fn rows(&self) -> Vec<Row> {
+        let rows = self.0.rows(Table::State, KeyRange::all()).flatten();
+        rows.map(|(key, value)| Row { key, value }).collect()
+    }
+
+    /// Returns the backup that [`crate::Replica::backup`] would write now.
+    ///
+    /// # Errors
+    /// A snapshot is being installed.
+    pub fn backup(&self, taken_at_ms: i64) -> Result<Vec<u8>, BackupError> {
+        Ok(backup::write(&*self.0, Vec::new(), taken_at_ms)?)
+    }
+
+    /// Opens the disk for a start of its replica. An access fails if `allows` returns false.
+    ///
+    /// # Errors
+    /// The disk has fewer writes than the marker of synced writes in `folder` says.
+    pub fn open(
+        &self,
+        folder: &Path,
+        allows: impl Fn(Access) -> bool + Send + Sync + 'static,
+    ) -> Result<OpenDisk, Cause> {
+        let synced = SyncedMark::open(folder)?;
+        synced.check(self.0.written())?;
+        Ok(OpenDisk {
+            disk: Arc::clone(&self.0),
+            allows: Box::new(allows),
+            synced,
+        })
+    }
+}
+
+/// Kind of an access that changes a disk.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Access {
+    /// A write of the vote.
+    Vote,
+    /// A write that clears the state, which only the install of a snapshot does.
+    Install,
+    /// Any other write.
+    Write,
+    /// A sync.
+    Sync,
+}
+
+impl Access {
+    fn of(write: &Write) -> Option<Self> {
+        match write {
+            Write::Put(Table::Meta, key, _) if key.as_ref() == meta::VOTE => Some(Self::Vote),
+            Write::DeleteRange(Table::State, ..) => Some(Self::Install),
+            Write::Put(..) | Write::Delete(..) | Write::DeleteRange(..) => None,
+        }
+    }
+}
 
 /// Disk as used by one start of a replica.
-pub(super) struct Disk {
-    id: u64,
+pub struct OpenDisk {
     disk: Arc<SimEngine>,
-    /// Number of writes and syncs until the power fails.
-    left: AtomicU64,
-    /// True if the power may fail.
-    is_armed: AtomicBool,
+    allows: Box<dyn Fn(Access) -> bool + Send + Sync>,
     synced: SyncedMark,
 }
 
-impl Disk {
-    /// Opens the disk for a start of the replica. The marker of the newest synced write is in
-    /// `folder`.
-    pub(super) fn open(id: u64, disk: Arc<SimEngine>, folder: &Path) -> Self {
-        let synced = SyncedMark::open(folder).expect("marker of synced writes can be opened");
-        if let Err(error) = synced.check(disk.written()) {
-            violation(format!("synced: replica {id}: {}", crate::chain(&error)));
-        }
-        Self {
-            id,
-            disk,
-            left: AtomicU64::new(u64::MAX),
-            is_armed: AtomicBool::new(false),
-            synced,
-        }
-    }
-
-    /// Allows power failures from now on; the start of the replica must complete without one.
-    pub(super) fn arm(&self) {
-        self.is_armed.store(true, Ordering::Relaxed);
-    }
-
-    pub(super) fn has_lost_power(&self) -> bool {
-        self.left.load(Ordering::Relaxed) == 0
-    }
-
-    fn step(&self, step: &'static str) -> Result<(), EngineError> {
-        match self.left.load(Ordering::Relaxed) {
-            0 => Err(EngineError::new(step, io::Error::other("no power"))),
-            u64::MAX => Ok(()),
-            left => {
-                self.left.store(left - 1, Ordering::Relaxed);
-                Ok(())
-            }
-        }
-    }
-
-    fn look(&self, write: &Write) {
-        match write {
-            Write::Put(Table::Meta, key, _) if key.as_ref() == meta::VOTE => voted(self.id),
-            // Only an install of a snapshot clears the state.
-            Write::DeleteRange(Table::State, ..)
-                if self.is_armed.load(Ordering::Relaxed) && chance(30) =>
-            {
-                self.left.store(random(1..8), Ordering::Relaxed);
-            }
-            Write::Put(..) | Write::Delete(..) | Write::DeleteRange(..) => {}
+impl OpenDisk {
+    fn ask(&self, access: Access, step: &'static str) -> Result<(), EngineError> {
+        if (self.allows)(access) {
+            Ok(())
+        } else {
+            Err(EngineError::new(step, io::Error::other("no power")))
         }
     }
 }
 
-impl Read for Disk {
+impl Read for OpenDisk {
     fn value(&self, table: Table, key: &[u8]) -> Result<Option<Bytes>, EngineError> {
         self.disk.value(table, key)
     }
@@ -91,16 +123,16 @@ impl Read for Disk {
     }
 }
 
-impl Engine for Disk {
+impl Engine for OpenDisk {
     fn write(&self, batch: WriteBatch) -> Result<(), EngineError> {
-        self.step("write")?;
         let writes = batch.clone().into_writes();
-        writes.iter().for_each(|write| self.look(write));
+        let access = writes.iter().find_map(Access::of);
+        self.ask(access.unwrap_or(Access::Write), "write")?;
         self.disk.write(batch)
     }
 
     fn sync(&self) -> Result<(), EngineError> {
-        self.step("sync")?;
+        self.ask(Access::Sync, "sync")?;
         let written = self.disk.written();
         self.disk.sync()?;
         self.synced.note(written)

@@ -1,45 +1,45 @@
-//! Keys and certificates of simulated replicas, and their rotation during the simulation. Their
-//! bytes differ from run to run; no decision of a simulation depends on them.
+//! Keys and certificates of simulated replicas. Their bytes differ from run to run; no
+//! decision of a simulation depends on them.
 
+use std::fs;
 use std::path::{Path, PathBuf};
 
 use hydrascale_proto::raft::v1::{Admin, InitCluster, admin};
+use serde_json::json;
 use time::OffsetDateTime;
 
+use super::{CLUSTER, address};
 use crate::trust::identity::Folder;
 use crate::trust::tls::{Authority, Credentials, PeerName, ReplicaKey};
-use crate::world::{chance, random};
-use crate::{FEATURE_LEVELS, Keyring, Replica, SealingKeys};
+use crate::{Keyring, SealingKeys};
 
 /// Initial certificate authority of a simulated cluster, and its sealing keys.
-pub(super) struct Secrets {
-    cluster_id: &'static str,
+pub struct Secrets {
     authority: Authority,
     keys: PathBuf,
 }
 
 impl Secrets {
     /// Creates the secrets; the sealing keys are in a file in `folder`.
-    pub(super) fn create(cluster_id: &'static str, folder: &Path) -> Self {
+    pub fn create(folder: &Path) -> Self {
         let keys = folder.join("sealing-keys");
         SealingKeys::add_to_file(&keys).expect("sealing key file can be written");
-        let authority = Authority::create(cluster_id, OffsetDateTime::now_utc());
+        let authority = Authority::create(CLUSTER, OffsetDateTime::now_utc());
         Self {
-            cluster_id,
             authority: authority.expect("certificate authority can be created"),
             keys,
         }
     }
 
     /// Returns the sealing keys, which are the same on every replica.
-    pub(super) fn keyring(&self) -> Keyring {
+    pub fn keyring(&self) -> Keyring {
         Keyring::new(SealingKeys::read(&self.keys).expect("sealing keys can be read"))
     }
 
-    /// Creates the folder of a replica with a certificate in it.
-    pub(super) fn certify(&self, id: u64, folder: &Path) {
+    /// Creates the folder of a replica with its certificate and its identity, in a cluster of `ids`.
+    pub fn certify(&self, id: u64, ids: &[u64], path: &Path) {
         let key = ReplicaKey::create().expect("replica key can be created");
-        let name = PeerName::new(self.cluster_id, id);
+        let name = PeerName::new(CLUSTER, id);
         let now = OffsetDateTime::now_utc();
         let certificate = self.authority.sign(&name, &key.public_key(), now);
         let credentials = Credentials {
@@ -50,40 +50,28 @@ impl Secrets {
             renewed_at: 0,
             as_of: 0,
         };
-        let folder = Folder::new(folder);
+        let folder = Folder::new(path);
         folder.claim().expect("folder is empty");
         let stored = folder.renew(&credentials);
         stored.expect("certificate can be stored");
+        let peers = ids.iter().filter(|peer| **peer != id);
+        let peers = peers.map(|peer| json!({"replica_id": peer, "addr": address(*peer)}));
+        let peers: Vec<_> = peers.collect();
+        let identity = json!({"cluster_id": CLUSTER, "replica_id": id, "peers": peers});
+        let written = fs::write(path.join("identity.json"), identity.to_string());
+        written.expect("identity can be written");
     }
 
     /// Returns the command that records the authority, which the first leader of a real cluster
     /// proposes.
-    pub(super) fn init(&self) -> Admin {
+    pub(super) fn init(&self, level: u32) -> Admin {
         let init = InitCluster {
-            cluster_id: self.cluster_id.to_owned(),
+            cluster_id: CLUSTER.to_owned(),
             ca_certificate: self.authority.certificate().to_vec().into(),
             ca_private_key: self.authority.key_pkcs8().to_vec().into(),
-            level: FEATURE_LEVELS.max,
+            level,
         };
         let op = Some(admin::Op::Init(init));
         Admin { op }
-    }
-}
-
-/// Requests new certificates, a new authority, or sealing or unsealing of its key. The request may
-/// fail; the cluster must stay correct.
-pub(super) async fn rotate(asked: &Replica) {
-    let core = asked.core();
-    match random(0..3) {
-        0 => drop(asked.renew_certificates(&[]).await),
-        1 => {
-            let held = core.certificate_state().issuer_sha256;
-            drop(asked.rotate_authority(&held).await);
-        }
-        _ => {
-            if let Ok(key) = asked.plan_sealing(chance(60)).await {
-                drop(asked.reseal_authority(key).await);
-            }
-        }
     }
 }

@@ -66,9 +66,9 @@ impl SyncThread {
         counters: Arc<Counters>,
     ) -> io::Result<Self> {
         let (waiters, queued) = mpsc::channel(WAITERS_MAX);
-        #[cfg(test)]
-        if crate::world::is_on() {
-            tokio::spawn(simulated(engine, fatal, queued));
+        #[cfg(any(test, feature = "testing"))]
+        if let Some(world) = crate::world::current() {
+            tokio::spawn(simulated(world, engine, fatal, queued));
             let queue = SyncQueue { waiters };
             return Ok(Self {
                 queue,
@@ -144,8 +144,9 @@ fn run(
 
 /// Variant of [`run`] for the simulation, which has no threads and takes the disk's delays from a
 /// seed.
-#[cfg(test)]
+#[cfg(any(test, feature = "testing"))]
 async fn simulated(
+    world: &'static dyn crate::world::World,
     engine: Arc<dyn Engine>,
     fatal: IoErrorHandler,
     mut queued: mpsc::Receiver<Waiter>,
@@ -153,9 +154,9 @@ async fn simulated(
     let mut waiters = Vec::new();
     let mut stopping = false;
     while !stopping && queued.recv_many(&mut waiters, WAITERS_MAX).await > 0 {
-        crate::world::disk_delay().await;
+        tokio::time::sleep(world.disk_delay()).await;
         let result = sync(&*engine, &fatal);
-        crate::world::disk_delay().await;
+        tokio::time::sleep(world.disk_delay()).await;
         for waiter in waiters.drain(..) {
             stopping = stopping || matches!(waiter, Waiter::Stop);
             answer(waiter, result.clone().map_err(io::Error::other));

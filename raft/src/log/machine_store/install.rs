@@ -8,14 +8,13 @@
 use std::io;
 use std::time::Instant;
 
-use hydrascale_machine::Bug;
+use hydrascale_machine::{Bug, is_planted};
 use prost::Message;
 
 use crate::fatal::IoErrorHandler;
 use crate::log::engine::{Engine, EngineError, KeyRange, Read, Table, WriteBatch};
 use crate::log::meta;
 use crate::log::snapshot::{SnapshotError, SnapshotFile, SnapshotReader, SnapshotStore};
-use crate::planted::is_planted;
 
 /// Error installing a snapshot.
 #[derive(Debug, thiserror::Error)]

@@ -4,7 +4,7 @@ use std::io;
 use std::sync::Arc;
 use std::time::Instant;
 
-use hydrascale_machine::Bug;
+use hydrascale_machine::{Bug, is_planted};
 use openraft::RaftSnapshotBuilder;
 use openraft::alias::SnapshotOf;
 use tokio::sync::{OwnedSemaphorePermit, oneshot};
@@ -18,7 +18,6 @@ use crate::log::engine::{KeyRange, Read, WriteBatch};
 use crate::log::load::{LoadError, Position};
 use crate::log::records::level_of;
 use crate::log::type_config::TypeConfig;
-use crate::planted::is_planted;
 
 impl SnapshotStore {
     /// Starts a build. Without `force` it is postponed while another one runs or the disk is nearly

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use hydrascale_machine::Bug;
+use hydrascale_machine::{Bug, is_planted};
 use hydrascale_proto::raft::v1::{ReadIndexRequest, read_index_reply};
 use openraft::ReadPolicy;
 use openraft::errors::{LinearizableReadError, RaftError};
@@ -12,7 +12,6 @@ use tokio::time::{Instant, timeout_at};
 
 use super::Core;
 use crate::ReadError;
-use crate::planted::is_planted;
 use crate::replication::network::Lane;
 
 /// Maximum number of reads served by one request to the leader; further reads stay in the queue.

@@ -23,7 +23,7 @@ pub(crate) struct PeerInfo {
 
 impl PeerInfo {
     /// Returns the identity of a certificate for `name`.
-    #[cfg(test)]
+    #[cfg(any(test, feature = "testing"))]
     pub(crate) fn certified(name: PeerName) -> Self {
         Self {
             name: Some(Arc::new(name)),
