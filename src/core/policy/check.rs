@@ -126,14 +126,16 @@ fn validate(text: &str, table: &NodeTable) -> Result<(Document, Warnings), Polic
             errors.push(at, format!("nodeAttrs: remove {name:?}: {reason}"));
         }
     }
+    let mut warnings = warnings(&document, &table.users);
     run_tests::run(
         &document,
         &Plan::of(&document),
         term_entries,
         table,
         &mut errors,
+        &mut warnings.0,
     );
-    let warnings = warnings(&document, &table.users);
+    warnings.0.sort_by_key(|warning| warning.at);
     errors.or((document, warnings))
 }
 

@@ -8,12 +8,12 @@ mod stand_ins;
 
 use std::sync::Arc;
 
-use self::connections::Protocols;
+use self::connections::{Allowed, Protocols};
 use self::effort::{Effort, RANGE_STEPS};
 use self::selectors::TestSelectors;
 use self::stand_ins::with_stand_ins;
 use super::document::{Document, Names, Test};
-use super::error::{PolicyErrors, Position};
+use super::error::{PolicyError, PolicyErrors, Position};
 use super::node_set::NodeSet;
 use super::node_table::NodeTable;
 use super::plan::Plan;
@@ -32,13 +32,15 @@ const TEST_ATTRIBUTES_MAX: usize = 64;
 /// rule.
 const CHECKS_MAX: usize = 100_000;
 
-/// Runs all tests and adds the failures to `errors`. `term_entries` is the size of the plan's terms.
+/// Runs all tests, and adds to `errors` and `warnings`. `term_entries` is the size of the plan's
+/// terms.
 pub(super) fn run(
     document: &Document,
     plan: &Plan,
     term_entries: usize,
     table: &NodeTable,
     errors: &mut PolicyErrors,
+    warnings: &mut Vec<PolicyError>,
 ) {
     if document.tests.is_empty() && document.ssh_tests.is_empty() {
         return;
@@ -51,7 +53,7 @@ pub(super) fn run(
         return errors.push(Position::default(), message);
     }
     let mut selectors = TestSelectors::of(document, &document.names, table);
-    let extended = with_stand_ins(document, table, selectors.without_match());
+    let extended = with_stand_ins(document, table, &selectors);
     let (names, table) = match &extended {
         Some((names, table)) => {
             selectors = TestSelectors::of(document, names, table);
@@ -68,6 +70,7 @@ pub(super) fn run(
         selectors: &selectors,
         effort: &Effort::for_text(document.text_bytes),
         errors,
+        warnings,
     };
     if document.needs_hostinfo() {
         run_with_attributes(&mut runner, term_entries);
@@ -123,6 +126,7 @@ fn run_with_attributes(runner: &mut TestRunner<'_>, term_entries: usize) {
             selectors: runner.selectors,
             effort: runner.effort,
             errors: runner.errors,
+            warnings: runner.warnings,
         };
         let tests = document.tests.iter();
         for test in tests.filter(|test| test.attributes == *attributes) {
@@ -157,6 +161,7 @@ struct TestRunner<'a> {
     selectors: &'a TestSelectors,
     effort: &'a Effort,
     errors: &'a mut PolicyErrors,
+    warnings: &'a mut Vec<PolicyError>,
 }
 
 /// Destination of a test.
@@ -186,30 +191,37 @@ impl TestRunner<'_> {
         for (dst, wanted) in accept.chain(deny) {
             let allowed = self
                 .destination(dst, protocols)
-                .map(|dst| self.allows(&source, protocols, &dst));
+                .map(|dst| self.allowed(&source, protocols, &dst));
             match allowed {
                 Err(error) => self.fail(test.at, &format!("{dst:?}: {error}")),
                 Ok(None) => return,
-                Ok(Some(allowed)) if allowed != wanted => {
-                    let proto = if test.proto.is_empty() {
-                        String::new()
-                    } else {
-                        format!(" ({})", test.proto)
-                    };
-                    let (expected, got) = if wanted {
-                        ("ALLOWED", "DENIED")
-                    } else {
-                        ("DENIED", "ALLOWED")
-                    };
-                    let message = format!(
-                        "{} -> {dst}{proto}: expected {expected}, got {got}",
-                        test.src
-                    );
-                    self.fail(test.at, &message);
-                }
-                Ok(Some(_)) => {}
+                Ok(Some(allowed)) => self.judge(test, dst, wanted, allowed),
             }
         }
+    }
+
+    /// Reports a connection whose result is not the wanted one.
+    fn judge(&mut self, test: &Test, dst: &str, wanted: bool, allowed: Allowed) {
+        let connection = || match test.proto.as_str() {
+            "" => format!("{} -> {dst}", test.src),
+            proto => format!("{} -> {dst} ({proto})", test.src),
+        };
+        let failure = match (wanted, allowed) {
+            (true, Allowed::All) | (false, Allowed::None) => return,
+            (true, Allowed::Some | Allowed::None) => "expected ALLOWED, got DENIED",
+            (false, Allowed::All) => "expected DENIED, got ALLOWED",
+            // headscale passes such a test, so a policy that it accepted must still load.
+            (false, Allowed::Some) => {
+                let message = format!(
+                    "{}: the test expects DENIED, but a part of the source is allowed; to find \
+                     that part, test its members one by one",
+                    connection()
+                );
+                let at = test.at;
+                return self.warnings.push(PolicyError { at, message });
+            }
+        };
+        self.fail(test.at, &format!("{}: {failure}", connection()));
     }
 
     /// Resolves a selector of a test. It is an error if not even a stand-in matches, since the test

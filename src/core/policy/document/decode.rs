@@ -95,6 +95,9 @@ impl<'a> Decoder<'a> {
         if let Some(value) = fields.get("grants") {
             document.grants = Some(self.each(value, Self::grant));
         }
+        if document.acls.is_none() && document.grants.is_none() {
+            self.warn_about_null_rules(value);
+        }
         if let Some(value) = fields.get("ssh") {
             document.ssh = Some(self.each(value, Self::ssh_rule));
         }
@@ -128,6 +131,23 @@ impl<'a> Decoder<'a> {
             self.errors.push(value.at, message);
         }
         self.errors.or(document)
+    }
+
+    /// A policy without rules allows everything, also if their section is `null`, which is what
+    /// remains in YAML when the last rule is removed.
+    fn warn_about_null_rules(&mut self, document: &Value) {
+        let Kind::Object(members) = &document.kind else {
+            return;
+        };
+        for Member { at, key, .. } in members {
+            if key.eq_ignore_ascii_case("acls") || key.eq_ignore_ascii_case("grants") {
+                let message = format!(
+                    "{key:?} has no value, so the policy allows everything; to allow nothing, \
+                     write []"
+                );
+                self.warn(*at, message);
+            }
+        }
     }
 
     fn one_cgnat_route(&mut self, fields: &Fields<'_>) -> Option<bool> {

@@ -31,6 +31,15 @@ impl Decoder<'_> {
         self.acl_action(value.at, &fields);
         let protocol = self.acl_protocol(&fields);
         // `users` and `ports` are the names in the oldest policies.
+        for (old, new) in [("users", "src"), ("ports", "dst")] {
+            if let Some(value) = fields.get(old).filter(|_| fields.contains_key(new)) {
+                let message = format!(
+                    "{old:?} is the former name of {new:?}, and the rule applies to the entries \
+                     of both; move them to {new:?}"
+                );
+                self.warn(value.at, message);
+            }
+        }
         let mut src = self.trimmed(&fields, "src");
         src.extend(self.trimmed(&fields, "users"));
         let mut dst = self.texts(&fields, "dst");

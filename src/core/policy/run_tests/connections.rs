@@ -1,5 +1,8 @@
 //! Decides if the rules allow a connection of `tests`.
 
+use std::collections::BTreeSet;
+use std::net::IpAddr;
+
 use ipnet::IpNet;
 
 use super::effort::RANGE_STEPS;
@@ -52,15 +55,23 @@ struct OpenLists {
     for_owners: NodeSet,
 }
 
+/// Sources of a test that may reach its destination.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Allowed {
+    All,
+    Some,
+    None,
+}
+
 impl TestRunner<'_> {
-    /// Returns true if every source may reach one of the destination's addresses; `None` if the
-    /// effort is exhausted.
-    pub(super) fn allows(
+    /// Returns which sources may reach one of the destination's addresses; `None` if the effort is
+    /// exhausted.
+    pub(super) fn allowed(
         &self,
         source: &ResolvedTerm,
         protocols: Protocols,
         dst: &Destination,
-    ) -> Option<bool> {
+    ) -> Option<Allowed> {
         let lists = self.open_lists(protocols, dst)?;
         let mut open = self.terms.union(&self.terms_of(&lists.for_all)?);
         if !lists.for_owners.is_empty() {
@@ -72,11 +83,29 @@ impl TestRunner<'_> {
         }
         let unnamed = source.scope.nodes.without(&open.nodes);
         self.effort.spend(unnamed.len(), 1)?;
-        let mut addresses = self.table.nodes_at(&unnamed).flat_map(|it| &it.addresses);
         let is_open = |prefix: &IpNet| open.overlaps(self.table, prefix);
-        let nodes_are_open =
-            addresses.all(|ip| source.scope.addresses.contains(*ip) || is_open(&IpNet::from(*ip)));
-        Some(nodes_are_open && self.prefixes(source)?.iter().all(is_open))
+        // One address of a node is sufficient, but a packet has one IP version at both ends.
+        let targets = self.prefixes(&dst.resolved)?;
+        let [has_v4, has_v6] = [false, true].map(|is_v6| {
+            let mut named = targets.iter();
+            !dst.resolved.scope.nodes.is_empty() || named.any(|it| it.addr().is_ipv6() == is_v6)
+        });
+        let is_usable = |ip: &&IpAddr| if ip.is_ipv6() { has_v6 } else { has_v4 };
+        let nodes = self.table.nodes_at(&unnamed).map(|node| {
+            let mut usable = node.addresses.iter().filter(is_usable);
+            usable.any(|ip| is_open(&IpNet::from(*ip)))
+        });
+        let named = source.scope.nodes.intersects(&open.nodes).then_some(true);
+        let ranges = self.prefixes(source)?;
+        let results: BTreeSet<bool> = nodes
+            .chain(named)
+            .chain(ranges.iter().map(is_open))
+            .collect();
+        Some(match (results.contains(&true), results.contains(&false)) {
+            (_, false) => Allowed::All,
+            (true, true) => Allowed::Some,
+            (false, true) => Allowed::None,
+        })
     }
 
     /// Tries every rule; `None` if the effort is exhausted.

@@ -37,10 +37,10 @@ impl TestSelectors {
         Self(all.into_iter().zip((0..).map(resolved)).collect())
     }
 
-    /// Returns the selectors that match no node and no address.
-    pub(super) fn without_match(&self) -> impl Iterator<Item = &Selector> {
-        let empty = self.0.iter().filter(|(_, term)| term.scope.is_empty());
-        empty.map(|(selector, _)| selector)
+    /// Returns each selector, and whether it matches a node or an address.
+    pub(super) fn iter(&self) -> impl Iterator<Item = (&Selector, bool)> {
+        let all = self.0.iter();
+        all.map(|(selector, term)| (selector, !term.scope.is_empty()))
     }
 
     pub(super) fn resolved(&self, selector: &Selector) -> Arc<ResolvedTerm> {

@@ -1,5 +1,5 @@
-//! Stand-ins: nodes that exist only while tests run, for the tags, users and groups that have no
-//! node at present. With them, the rules alone decide such a test.
+//! Stand-ins: nodes that exist only while tests run, for the tags, users and members of groups
+//! that have no node at present. With them, the rules alone decide such a test.
 
 use std::collections::BTreeSet;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use ipnet::Ipv4Net;
 
+use super::selectors::TestSelectors;
 use crate::policy::document::{Document, Names, Text};
 use crate::policy::error::Position;
 use crate::policy::node_table::NodeTable;
@@ -26,14 +27,12 @@ const IPV6_BASE: Ipv6Addr = Ipv6Addr::new(0xfd7a, 0x115c, 0xa1e0, 0xffff, 0, 0, 
 /// Tag of the stand-in for `autogroup:tagged`; no policy can define it.
 const ANY_TAG: &str = "tag:";
 
-/// Returns the names and the nodes with stand-ins for these selectors; `None` if there are none.
-pub(super) fn with_stand_ins<'s>(
+/// Returns the names and the nodes with stand-ins for these selectors; `None` if none is needed.
+pub(super) fn with_stand_ins(
     document: &Document,
     table: &NodeTable,
-    selectors: impl Iterator<Item = &'s Selector>,
+    selectors: &TestSelectors,
 ) -> Option<(Names, NodeTable)> {
-    let mut selectors = selectors.peekable();
-    selectors.peek()?;
     let members = document.names.groups.values().flatten();
     let named = document.selectors().filter_map(|selector| match selector {
         Selector::User(token) | Selector::Tag(token) => Some(token),
@@ -55,8 +54,11 @@ pub(super) fn with_stand_ins<'s>(
         owners: BTreeSet::new(),
         tags: BTreeSet::new(),
     };
-    for selector in selectors.take(STAND_INS_MAX) {
-        stand_ins.add(selector, &table.users);
+    for (selector, has_match) in selectors.iter() {
+        stand_ins.add(selector, has_match, table);
+    }
+    if stand_ins.owners.is_empty() && stand_ins.tags.is_empty() {
+        return None;
     }
     let existing = table.iter().map(|(_, node)| node.clone());
     let nodes = existing.chain(stand_ins.nodes(table)).collect();
@@ -80,12 +82,17 @@ struct StandIns<'a> {
 }
 
 impl StandIns<'_> {
-    fn add(&mut self, selector: &Selector, existing: &PolicyUsers) {
-        let users = named_users(selector, &self.names, existing, &self.directory);
-        if !users.is_empty() {
-            return self.owners.extend(users);
-        }
+    /// Adds a stand-in for each user of a selector who has no node, or one that the selector matches.
+    fn add(&mut self, selector: &Selector, has_match: bool, table: &NodeTable) {
+        let users = named_users(selector, &self.names, &table.users, &self.directory);
+        let is_covered = has_match || !users.is_empty();
+        let idle = users.iter().filter(|user| table.owned(**user).is_empty());
+        self.owners.extend(idle);
         match selector {
+            Selector::Group(group) if self.names.provider_group(group).is_none() => {
+                self.invent_members(group);
+            }
+            _ if is_covered => {}
             Selector::Tag(tag) => {
                 if self.names.tag_owners.contains_key(tag) || self.named.contains(tag.as_str()) {
                     self.tags.insert(tag.clone());
@@ -97,7 +104,13 @@ impl StandIns<'_> {
             Selector::User(token) if self.named.contains(local_name(token)) => {
                 self.invent_named(token);
             }
-            Selector::Group(group) => self.invent_member(group),
+            Selector::Group(group) => {
+                let provided = self.names.provider_group(group).map(str::to_owned);
+                self.invent(User {
+                    groups: provided.into_iter().collect(),
+                    ..User::default()
+                });
+            }
             Selector::Domain(domain) => self.invent(User {
                 email: format!("*@{domain}"),
                 ..User::default()
@@ -116,14 +129,8 @@ impl StandIns<'_> {
         }
     }
 
-    /// Invents the members of a group of which no member exists, or one if it lists none.
-    fn invent_member(&mut self, group: &str) {
-        if let Some(provided) = self.names.provider_group(group) {
-            return self.invent(User {
-                groups: [provided.to_owned()].into(),
-                ..User::default()
-            });
-        }
+    /// Invents the members of a group of the policy who do not exist, or one if it lists none.
+    fn invent_members(&mut self, group: &str) {
         let Some(members) = self.names.groups.get_mut(group) else {
             return;
         };

@@ -4,9 +4,14 @@ use serde_json::{Value, json};
 
 use super::tailnet::Tailnet;
 
-/// Returns the error of a policy with these grants and this test; empty if it passes. Node 1
-/// belongs to ada and 2 has `tag:web`; bob has no node, and carol has never logged in.
+/// Returns the error of a policy with these grants and this test; empty if it passes.
 fn failure(grants: &Value, test: &Value) -> String {
+    let (tailnet, policy) = tailnet_and_policy(grants, test);
+    tailnet.try_engine(&policy).err().unwrap_or_default()
+}
+
+/// Node 1 belongs to ada and 2 has `tag:web`; bob has no node, and carol has never logged in.
+fn tailnet_and_policy(grants: &Value, test: &Value) -> (Tailnet, String) {
     let mut tailnet = Tailnet::of(&["ada", "bob"]);
     tailnet.node(1, "ada");
     tailnet.node(2, "");
@@ -18,16 +23,14 @@ fn failure(grants: &Value, test: &Value) -> String {
     };
     let policy = json!({
         "tagOwners": {"tag:ci": [], "tag:db": [], "tag:web": []},
-        "groups": {"group:idle": ["bob@"], "group:new": ["carol@example.com"], "group:none": []},
+        "groups": {"group:idle": ["bob@"], "group:new": ["carol@example.com"], "group:none": [],
+            "group:all": ["ada@", "bob@", "carol@example.com"]},
         "postures": {"posture:linux": ["node:os == 'linux'"]},
         "grants": grants,
         "ssh": [{"action": "accept", "src": ["tag:ci"], "dst": ["tag:db"], "users": ["ci"]}],
         section: [test],
     });
-    tailnet
-        .try_engine(&policy.to_string())
-        .err()
-        .unwrap_or_default()
+    (tailnet, policy.to_string())
 }
 
 fn grant(src: &str, dst: &str, ip: &str) -> Value {
@@ -72,6 +75,47 @@ fn a_test_of_a_name_without_nodes_is_judged_by_the_rules() {
         let (test, dst) = (json!({"src": "ada@"}), format!("{name}:22"));
         assert_judged(&grant("ada@", name, "22"), &test, &dst, true);
         assert_judged(&grant("ada@", "tag:web", "22"), &test, &dst, false);
+    }
+}
+
+#[test]
+fn a_test_of_a_group_includes_the_members_without_nodes() {
+    let allow = |src: &[&str]| json!([{"src": src, "dst": ["tag:db"], "ip": ["22"]}]);
+    let members = ["ada@", "bob@", "carol@example.com"];
+    let accept = json!({"src": "group:all", "accept": ["tag:db:22"]});
+    let deny = json!({"src": "group:all", "deny": ["tag:db:22"]});
+    assert_judged(
+        &allow(&members),
+        &json!({"src": "group:all"}),
+        "tag:db:22",
+        true,
+    );
+    for member in members {
+        let others: Vec<_> = members.into_iter().filter(|it| *it != member).collect();
+        let failed = failure(&allow(&others), &accept);
+        assert!(failed.contains("expected ALLOWED"), "{member}: {failed}");
+        let (tailnet, policy) = tailnet_and_policy(&allow(&[member]), &deny);
+        let warnings = tailnet.warnings(&policy);
+        assert!(
+            warnings.contains("a part of the source is allowed"),
+            "{member}: {warnings}"
+        );
+    }
+    let (tailnet, policy) = tailnet_and_policy(&json!([]), &deny);
+    assert!(!tailnet.warnings(&policy).contains("a part of the source"));
+}
+
+#[test]
+fn a_node_is_allowed_if_its_address_of_the_destinations_ip_version_is() {
+    for src in ["ada@", "bob@", "tag:ci"] {
+        for (dst, tested, is_allowed) in [
+            ("tag:db", "tag:db:22", true),
+            ("10.1.0.0/24", "10.1.0.5:22", true),
+            ("fd00::/64", "[fd00::5]:22", false),
+        ] {
+            let grants = grant("100.64.0.0/10", dst, "22");
+            assert_judged(&grants, &json!({"src": src}), tested, is_allowed);
+        }
     }
 }
 

@@ -67,3 +67,23 @@ fn a_name_that_cannot_work_causes_a_warning_with_its_place() {
     let sound = r#"{"tagOwners": {"tag:k8s-operator": []}, "hosts": {"db_1.lan": "10.0.0.1"}}"#;
     assert_eq!(Tailnet::default().warnings(sound), "");
 }
+
+#[test]
+fn rules_that_are_null_and_therefore_allow_everything_cause_a_warning() {
+    let tailnet = Tailnet::of(&["ada"]);
+    for policy in [r#"{"acls": null}"#, r#"{"Grants": null}"#, "acls:\n"] {
+        let warnings = tailnet.warnings(policy);
+        assert!(warnings.contains("allows everything"), "{policy}");
+    }
+    for policy in ["{}", r#"{"acls": [], "grants": null}"#] {
+        assert_eq!(tailnet.warnings(policy), "");
+    }
+}
+
+#[test]
+fn a_rule_with_the_old_and_the_new_name_of_a_field_causes_a_warning() {
+    let policy = r#"{"acls": [{"action": "accept", "users": ["*"], "src": ["ada@"],
+        "dst": ["*:22"]}]}"#;
+    let warnings = Tailnet::of(&["ada"]).warnings(policy);
+    assert!(warnings.contains(r#""users" is the former name of "src""#));
+}
