@@ -150,6 +150,9 @@ pub struct MemberStatus {
     pub state_differs: bool,
     /// True if it has stopped serving because its state differs from the state of a majority.
     pub halted: bool,
+    /// True if it responds, but has been behind without applying anything for 10 s times the timing
+    /// multiplier.
+    pub stalled: bool,
     /// True if it is not reachable and its last start was refused, because its data folder went
     /// back in time.
     pub went_back: bool,

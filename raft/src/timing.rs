@@ -101,6 +101,11 @@ impl Timing {
         self.ms(3000)
     }
 
+    /// Time after which a replica that is behind and applies nothing counts as stalled.
+    pub(crate) fn stalled_after(self) -> Duration {
+        self.ms(10_000)
+    }
+
     /// Interval between the leader's checks of memberships and clocks.
     pub(crate) fn reconcile(self) -> Duration {
         self.ms(200)

@@ -7,7 +7,7 @@ const CLOCK_OFFSET_WARNING_MS: u64 = 2000;
 
 /// Returns the warnings, the most urgent first.
 pub(super) fn warnings(status: &Status) -> Vec<String> {
-    let checks = [state, folder, conflict, clock, round_trip, disk];
+    let checks = [state, stall, folder, conflict, clock, round_trip, disk];
     let of_members = checks.into_iter().flat_map(|check| {
         let members = status.members.iter();
         members.filter_map(move |member| check(status, member))
@@ -52,6 +52,17 @@ fn state(status: &Status, member: &MemberStatus) -> Option<String> {
             )
         })
     }
+}
+
+fn stall(_: &Status, member: &MemberStatus) -> Option<String> {
+    let MemberStatus { id, name, .. } = member;
+    (member.stalled && !member.halted).then(|| {
+        format!(
+            "replica {id} ({name}) answers, but applies no changes, so it is not ready: unless it \
+             is receiving a snapshot, check its disk and whether large packets of the leader reach \
+             it, or restart it"
+        )
+    })
 }
 
 fn folder(_: &Status, member: &MemberStatus) -> Option<String> {
@@ -168,6 +179,7 @@ mod tests {
                 "keeps its name",
                 warnings_of(|it| it.conflict = Some("keeps its name".into())),
             ),
+            ("applies no changes", warnings_of(|it| it.stalled = true)),
             ("went back", warnings_of(|it| it.went_back = true)),
         ];
         for (text, warnings) in cases {

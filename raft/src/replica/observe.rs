@@ -211,6 +211,7 @@ impl Core {
             disk_size_bytes: disk.map(|disk| disk.total),
             state_differs: self.divergence.differs(id),
             halted: answer.is_some_and(|answer| answer.halted),
+            stalled: self.stalled_for(id).is_some(),
             went_back: recent.is_none() && self.lanes.incarnations().is_rejected(id),
             ..MemberStatus::default()
         }

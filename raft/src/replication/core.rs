@@ -9,6 +9,7 @@ pub(crate) mod probe;
 pub(crate) mod propose;
 pub(crate) mod read;
 mod search;
+mod stalls;
 mod window;
 
 use std::sync::{Arc, OnceLock};
@@ -202,11 +203,12 @@ impl Core {
     }
 
     /// Returns the time since the last proof of a working leader if it exceeds the duration of an
-    /// election.
+    /// election. A leader whose entries this replica does not apply is not a working one.
     pub(crate) fn lacks_leader(&self) -> Option<Duration> {
         let without = self.time_without_leader();
         let is_halted = self.divergence.halted().is_some();
-        (without > self.timing.leaderless_after() || is_halted).then_some(without)
+        let lacks = (without > self.timing.leaderless_after() || is_halted).then_some(without);
+        lacks.max(self.stalled_for(self.id()))
     }
 
     /// Returns the reason for which requests that need a leader fail at once, so that the caller
@@ -214,6 +216,12 @@ impl Core {
     pub(crate) fn no_leader(&self) -> Option<String> {
         if let Some(reason) = self.divergence.halted() {
             return Some(reason.to_owned());
+        }
+        if let Some(time) = self.stalled_for(self.id()) {
+            return Some(format!(
+                "this replica has applied none of the leader's changes for {} s",
+                time.as_secs()
+            ));
         }
         let without = self.lacks_leader()?;
         Some(format!(

@@ -13,6 +13,7 @@ use tokio::time::{MissedTickBehavior, interval};
 
 use super::Core;
 use super::outages::Outages;
+use super::stalls::Stalls;
 use crate::cluster_time::{Reading, ReplicatedTime};
 use crate::log::type_config::Member;
 use crate::replication::network::CallError;
@@ -27,7 +28,10 @@ const SNAPSHOT_INTERVAL: Duration = Duration::from_secs(15 * 60);
 
 /// Last response of each other replica.
 #[derive(Debug, Default)]
-pub(crate) struct Probes(Mutex<BTreeMap<u64, ProbeAnswer>>);
+pub(crate) struct Probes {
+    answers: Mutex<BTreeMap<u64, ProbeAnswer>>,
+    stalls: Mutex<Stalls>,
+}
 
 /// Response to a probe.
 #[derive(Clone, Debug)]
@@ -124,12 +128,12 @@ pub(crate) struct CertificateState {
 impl Probes {
     /// Returns the last response of a replica.
     pub(crate) fn last(&self, replica: u64) -> Option<ProbeAnswer> {
-        self.0.lock().get(&replica).cloned()
+        self.answers.lock().get(&replica).cloned()
     }
 
     /// Returns the last responses of the replicas that responded `within` that time.
     pub(crate) fn recent(&self, within: Duration) -> Vec<(u64, ProbeAnswer)> {
-        let answers = self.0.lock();
+        let answers = self.answers.lock();
         let recent = answers
             .iter()
             .filter(|(_, last)| now().saturating_duration_since(last.at) < within);
@@ -137,7 +141,7 @@ impl Probes {
     }
 
     fn note(&self, replica: u64, mut answer: ProbeAnswer) {
-        let mut answers = self.0.lock();
+        let mut answers = self.answers.lock();
         if let Some(before) = answers.get(&replica) {
             let older = answer.round_trips.iter_mut().skip(1);
             older.zip(before.round_trips).for_each(|(to, it)| *to = it);
@@ -146,7 +150,7 @@ impl Probes {
     }
 
     fn retain(&self, known: impl Fn(u64) -> bool) {
-        self.0.lock().retain(|replica, _| known(*replica));
+        self.answers.lock().retain(|replica, _| known(*replica));
     }
 }
 
@@ -166,6 +170,7 @@ pub(crate) async fn probe(core: Arc<Core>) {
         let results = join_all(others.iter().map(probe)).await;
         let results: BTreeMap<_, _> = others.into_iter().zip(results).collect();
         outages.log(&results, now());
+        core.note_stalls(&results);
         core.compare_digests(digest, &results).await;
         if now() >= snapshot_due {
             snapshot_due = now() + SNAPSHOT_INTERVAL;
@@ -189,6 +194,25 @@ impl Core {
         }
         others.retain(|id| *id != self.id());
         others
+    }
+
+    /// Returns the time for which a replica has been behind without applying anything, once that
+    /// is longer than a slow disk explains.
+    pub(crate) fn stalled_for(&self, replica: u64) -> Option<Duration> {
+        let time = self.probes.stalls.lock().of(replica, now());
+        time.filter(|time| *time > self.timing.stalled_after())
+    }
+
+    fn note_stalls(&self, results: &BTreeMap<u64, ProbeResult>) {
+        let own = (self.id(), *self.applied.borrow());
+        let answered = results.iter();
+        let answered = answered.filter_map(|(id, it)| Some((*id, it.as_ref().ok()?.applied_index)));
+        // Without a leader no replica can catch up.
+        let applied = match self.time_without_leader() > self.timing.leaderless_after() {
+            true => Vec::new(),
+            false => answered.chain([own]).collect(),
+        };
+        self.probes.stalls.lock().observe(&applied, now());
     }
 
     /// Probes replicas concurrently; each has `timeout` to respond.
