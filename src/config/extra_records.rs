@@ -15,13 +15,15 @@ pub struct ExtraRecordsFile {
     pub records: Vec<ExtraRecord>,
     /// Number of records that were left out, because clients ignore their types.
     pub ignored: usize,
+    /// Errors of the invalid records, which were left out as well.
+    pub invalid: Vec<String>,
 }
 
 impl ExtraRecordsFile {
     /// Parses a JSON list of records with `name`, `type` and `value`.
     ///
     /// # Errors
-    /// See [`ExtraRecordsError`].
+    /// See [`ExtraRecordsError`]. An invalid record is an error only if no valid one remains.
     pub fn parse(text: &str) -> Result<Self, ExtraRecordsError> {
         // An empty file was not written completely, and `null` is the output of a failed query.
         if !text.trim_start().starts_with('[') {
@@ -34,15 +36,22 @@ impl ExtraRecordsFile {
         let mut file = Self {
             records: Vec::new(),
             ignored: 0,
+            invalid: Vec::new(),
         };
+        let mut errors = Vec::new();
         for record in &listed {
-            match check_record(record)? {
-                Some(record) if file.records.contains(&record) => {}
-                Some(record) => file.records.push(record),
-                None => file.ignored += 1,
+            match check_record(record) {
+                Ok(Some(record)) if file.records.contains(&record) => {}
+                Ok(Some(record)) => file.records.push(record),
+                Ok(None) => file.ignored += 1,
+                Err(error) => errors.push(error),
             }
         }
-        Ok(file)
+        file.invalid = errors.iter().map(ToString::to_string).collect();
+        match errors.into_iter().next() {
+            Some(error) if file.records.is_empty() => Err(error),
+            Some(_) | None => Ok(file),
+        }
     }
 }
 
@@ -140,8 +149,17 @@ mod tests {
                 record("AAAA", "fd7a:115c:a1e0::9"),
             ],
             ignored: 1,
+            invalid: Vec::new(),
         };
         assert_eq!(ExtraRecordsFile::parse(text).unwrap(), expected);
+    }
+
+    #[test]
+    fn one_invalid_record_does_not_remove_the_others() {
+        let text = r#"[{"name": "a.b", "value": "wiki"}, {"name": "c.d", "value": "10.0.0.1"}]"#;
+        let file = ExtraRecordsFile::parse(text).unwrap();
+        assert_eq!(file.records.len(), 1);
+        assert!(matches!(&file.invalid[..], [error] if error.contains("a.b")));
     }
 
     #[test]

@@ -110,6 +110,10 @@ impl Follower {
         }
         let file = ExtraRecordsFile::parse(&text).map_err(|error| self.unusable(&error))?;
         let ignored = file.ignored;
+        if let Some(error) = file.invalid.first() {
+            let (path, invalid) = (self.path.display(), file.invalid.len());
+            tracing::warn!(%path, invalid, error, "invalid DNS records left out");
+        }
         self.apply(cluster, file).await?;
         if ignored > 0 {
             let path = self.path.display();
@@ -207,11 +211,14 @@ async fn follow(path: Option<PathBuf>, data_dir: PathBuf, cluster: Cluster) {
     }
 }
 
-/// Returns a warning if a file is configured that cannot be used.
+/// Returns a warning if a file is configured that cannot be used, or has an invalid record.
 pub(super) async fn check(config: &Config) -> Option<String> {
     let path = config.extra_records_path.as_ref()?;
     let reason = match read_text(path, FILE_BYTES_MAX).await {
-        Ok(text) => ExtraRecordsFile::parse(&text).err()?.to_string(),
+        Ok(text) => match ExtraRecordsFile::parse(&text) {
+            Ok(file) => format!("{}; it is left out", file.invalid.first()?),
+            Err(error) => error.to_string(),
+        },
         Err(error) => error.to_string(),
     };
     Some(format!(
