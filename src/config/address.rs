@@ -76,7 +76,12 @@ impl ServerUrl {
 
     pub(super) fn read(reader: &mut Reader<'_>) -> Self {
         match reader.parse("server_url", Self::parse) {
-            Some(url) => url,
+            Some(url) => {
+                if let Some(doubt) = url.doubt() {
+                    reader.notice(format!("server_url: {doubt}"));
+                }
+                url
+            }
             None => {
                 if reader
                     .setting("server_url")
@@ -91,6 +96,24 @@ impl ServerUrl {
                     port: 0,
                 }
             }
+        }
+    }
+
+    /// Returns the reason for which clients probably cannot use the URL.
+    fn doubt(&self) -> Option<&'static str> {
+        let after_scheme = self.text.split_once("://")?.1;
+        if self
+            .host
+            .parse()
+            .is_ok_and(|ip: IpAddr| ip.is_unspecified())
+        {
+            Some("other hosts cannot connect to this address; write the name that clients use")
+        } else if after_scheme.contains(['/', '?', '#']) {
+            Some(
+                "clients connect to /ts2021 and /derp of the host whatever follows it; remove that",
+            )
+        } else {
+            None
         }
     }
 
@@ -344,6 +367,19 @@ pub enum DomainError {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_url_that_clients_cannot_use_is_noticed() {
+        let doubt = |text| ServerUrl::parse(text).unwrap().doubt();
+        for text in [
+            "https://0.0.0.0",
+            "http://[::]:8080",
+            "https://a.example/sub/",
+        ] {
+            assert!(doubt(text).is_some(), "{text}");
+        }
+        assert_eq!(doubt("https://a.example:8443/"), None);
+    }
 
     #[test]
     fn a_server_url_gives_scheme_host_and_port() {
