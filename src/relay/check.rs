@@ -170,7 +170,11 @@ type Answer = Result<Option<Identity>, ProbeError>;
 pub async fn once(relays: &[Announced], server: Server<'_>) -> Vec<String> {
     let mut history = History::default();
     history.update(relays, server, Target::probe).await;
-    let failures = history.warnings(1);
+    // A balancer can send one attempt to a replica whose failure it has not noticed yet.
+    let failed = history.0.values_mut().filter(|it| it.failures > 0);
+    failed.for_each(|it| it.due = Instant::now());
+    history.update(relays, server, Target::probe).await;
+    let failures = history.warnings(2);
     duplicates(relays, server)
         .into_iter()
         .chain(failures)
