@@ -26,7 +26,44 @@ pub(super) fn feed_watchdog() -> Option<AbortOnDropHandle<()>> {
 }
 
 fn notify(states: &[NotifyState<'_>]) {
-    if let Err(error) = sd_notify::notify(states) {
+    let socket = std::env::var("NOTIFY_SOCKET").unwrap_or_default();
+    let sent = match socket.strip_prefix('@') {
+        #[cfg(target_os = "linux")]
+        Some(name) => notify_abstract(name, states),
+        _ => sd_notify::notify(states),
+    };
+    if let Err(error) = sent {
         tracing::warn!(%error, "cannot notify systemd through NOTIFY_SOCKET");
+    }
+}
+
+/// Sends to a socket in the abstract namespace, whose name sd-notify 0.5 takes for a path.
+#[cfg(target_os = "linux")]
+fn notify_abstract(name: &str, states: &[NotifyState<'_>]) -> std::io::Result<()> {
+    use std::os::linux::net::SocketAddrExt as _;
+    use std::os::unix::net::{SocketAddr, UnixDatagram};
+
+    let lines: Vec<String> = states.iter().map(ToString::to_string).collect();
+    let address = SocketAddr::from_abstract_name(name)?;
+    UnixDatagram::unbound()?.send_to_addr(lines.join("\n").as_bytes(), &address)?;
+    Ok(())
+}
+
+#[cfg(all(test, target_os = "linux"))]
+mod tests {
+    use std::os::linux::net::SocketAddrExt as _;
+    use std::os::unix::net::{SocketAddr, UnixDatagram};
+
+    use super::*;
+
+    #[test]
+    fn readiness_reaches_an_abstract_socket() {
+        let name = format!("hydrascale-notify-{}", std::process::id());
+        let address = SocketAddr::from_abstract_name(&name).unwrap();
+        let socket = UnixDatagram::bind_addr(&address).unwrap();
+        notify_abstract(&name, &[NotifyState::Ready, NotifyState::Watchdog]).unwrap();
+        let mut received = [0; 64];
+        let len = socket.recv(&mut received).unwrap();
+        assert_eq!(&received[..len], b"READY=1\nWATCHDOG=1");
     }
 }
