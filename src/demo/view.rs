@@ -33,7 +33,8 @@ Connect this host (the key is valid for 24 hours and for any number of devices):
 
     tailscale up --login-server {server_url} --auth-key {key}
 
-Open the console. The link signs in once, within an hour; the command prints a new link:
+Open the console. The link contains an API key that ends when the link is opened, or after an hour.
+The command prints a new link:
 
     {link}
     {console}
