@@ -6,9 +6,13 @@
 //! taken before; then backtrack. A pair of (operations taken, state) is searched only once.
 //!
 //! An operation without an end may take effect at any time after its invocation, or never. The
-//! search tries these operations last, because most of them never took effect.
+//! search tries these operations last, because most of them never took effect. It also skips a pair
+//! that it has reached before with a subset of them: the earlier visit had all of its choices.
 
-use std::{collections::HashSet, hash::Hash};
+use std::{
+    collections::{BTreeSet, HashMap},
+    hash::Hash,
+};
 
 /// Sequential specification of the operations.
 pub trait Model {
@@ -77,11 +81,16 @@ struct Searching<'a, M: Model> {
     events: Events,
     /// Operations without an end, ordered by call.
     open: Vec<usize>,
+    /// Operations taken that have an end.
     taken: Bits,
+    /// Operations taken that have no end.
+    taken_open: BTreeSet<usize>,
     state: M::State,
     /// Operations taken, each with the state before it.
     trail: Vec<(usize, M::State)>,
-    seen: HashSet<(Bits, M::State)>,
+    /// For each pair of `taken` and `state`, the values of `taken_open` with which it was reached.
+    seen: HashMap<(Bits, M::State), Vec<BTreeSet<usize>>>,
+    visited: usize,
     /// Number of operations with an end that are not taken.
     left: usize,
     deepest: (usize, usize),
@@ -108,9 +117,11 @@ impl<'a, M: Model> Searching<'a, M> {
             left: operations.len() - open.len(),
             open,
             taken: Bits::new(operations.len()),
+            taken_open: BTreeSet::new(),
             state: model.initial(),
             trail: Vec::new(),
-            seen: HashSet::new(),
+            seen: HashMap::new(),
+            visited: 0,
             deepest: (0, 0),
         }
     }
@@ -118,8 +129,8 @@ impl<'a, M: Model> Searching<'a, M> {
     fn run(mut self, states_max: usize) -> Search {
         let mut cursor = Cursor::Event(self.events.after(HEAD));
         while self.left > 0 {
-            if self.seen.len() >= states_max {
-                let states = self.seen.len();
+            if self.visited >= states_max {
+                let states = self.visited;
                 return Search::GaveUp { states };
             }
             let next = match cursor {
@@ -158,7 +169,7 @@ impl<'a, M: Model> Searching<'a, M> {
     fn look_open(&mut self, place: usize) -> Option<Cursor> {
         let index = *self.open.get(place)?;
         let begun = self.operations.get(index)?.call <= self.events.first_end(self.operations);
-        if begun && !self.taken.has(index) && self.take(index) {
+        if begun && !self.taken_open.contains(&index) && self.take(index) {
             return Some(Cursor::Event(self.events.after(HEAD)));
         }
         Some(Cursor::Open(place + 1))
@@ -171,21 +182,40 @@ impl<'a, M: Model> Searching<'a, M> {
         let Some(state) = step.and_then(|step| self.model.apply(&self.state, step)) else {
             return false;
         };
-        self.taken.set(index, true);
-        if !self.seen.insert((self.taken.clone(), state.clone())) {
-            self.taken.set(index, false);
+        self.mark(index, true);
+        let visits = self.seen.entry((self.taken.clone(), state.clone()));
+        let visits = visits.or_default();
+        if visits.iter().any(|open| open.is_subset(&self.taken_open)) {
+            self.mark(index, false);
             return false;
         }
+        visits.retain(|open| !open.is_superset(&self.taken_open));
+        visits.push(self.taken_open.clone());
+        self.visited += 1;
         let before = std::mem::replace(&mut self.state, state);
         self.trail.push((index, before));
         true
+    }
+
+    fn mark(&mut self, index: usize, is_taken: bool) {
+        if self
+            .operations
+            .get(index)
+            .is_some_and(|one| one.end.is_some())
+        {
+            self.taken.set(index, is_taken);
+        } else if is_taken {
+            self.taken_open.insert(index);
+        } else {
+            self.taken_open.remove(&index);
+        }
     }
 
     /// Backtracks: undoes the last operation and continues after it.
     fn go_back(&mut self) -> Option<Cursor> {
         let (index, before) = self.trail.pop()?;
         self.state = before;
-        self.taken.set(index, false);
+        self.mark(index, false);
         if let Ok(place) = self
             .open
             .binary_search_by_key(&self.order(index), |one| self.order(*one))
@@ -318,11 +348,6 @@ struct Bits(Vec<u64>);
 impl Bits {
     fn new(len: usize) -> Self {
         Self(vec![0; len.div_ceil(64)])
-    }
-
-    fn has(&self, index: usize) -> bool {
-        let word = self.0.get(index / 64).copied().unwrap_or_default();
-        word & (1 << (index % 64)) != 0
     }
 
     fn set(&mut self, index: usize, on: bool) {

@@ -131,8 +131,34 @@ fn order(mut intervals: Vec<(usize, Interval<Step>)>, states_max: usize) -> (Sea
     if found.0 == Search::Linearizable || unseen.is_empty() {
         return found;
     }
+    let unseen = merge_values(unseen, &intervals);
     intervals.extend(unseen);
     look(&intervals)
+}
+
+/// Gives one value to the operations whose values nothing else mentions, since no result can tell
+/// these values apart. The search would otherwise try every subset of these operations.
+fn merge_values(
+    mut unseen: Vec<(usize, Interval<Step>)>,
+    others: &[(usize, Interval<Step>)],
+) -> Vec<(usize, Interval<Step>)> {
+    let mentioned = others
+        .iter()
+        .chain(&unseen)
+        .filter_map(|(_, one)| match one.step {
+            Step::Read(value) | Step::Swap(value, _) | Step::Mismatch(value) => Some(value),
+            Step::Write(_) => None,
+        });
+    let mentioned: BTreeSet<u64> = mentioned.collect();
+    let mut merged = None;
+    for (_, one) in &mut unseen {
+        if let Step::Write(value) | Step::Swap(_, value) = &mut one.step
+            && !mentioned.contains(value)
+        {
+            *value = *merged.get_or_insert(*value);
+        }
+    }
+    unseen
 }
 
 /// Returns the register and the interval of an operation, if it constrains the order.

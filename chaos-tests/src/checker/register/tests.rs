@@ -233,3 +233,29 @@ fn many_unknown_writes_take_no_long_search() {
         Verdict::Holds(1800)
     );
 }
+
+#[test]
+fn a_mismatch_that_only_an_unknown_write_explains_takes_no_long_search() {
+    let write = |value| Op::Write { key: key(0), value };
+    let written = |value, times| done(value, write(value), times, Answer::Nothing);
+    let mut operations: Vec<_> = (101..140).map(|it| unknown(written(it, (0, 1)))).collect();
+    let (from, to) = (1, 4);
+    let swap = Op::Swap {
+        key: key(0),
+        from,
+        to,
+    };
+    let read = Answer::Value { value: 1 };
+    operations.extend([
+        // The search tries the wrong order of these two first.
+        written(1, (2, 5)),
+        written(2, (3, 5)),
+        done(3, Op::Read { key: key(0) }, (6, 7), read),
+        Operation {
+            answer: Answer::Mismatch,
+            ..failed(done(4, swap, (8, 9), Answer::Nothing))
+        },
+    ]);
+    let verdict = check_within(&history(operations), 5_000);
+    assert_eq!(verdict, Verdict::Holds(43));
+}
