@@ -63,6 +63,12 @@ pub(super) fn not_ready(control: &Control) -> Option<String> {
             describe_offset(offset_ms)
         ));
     }
+    if status
+        .member(status.replica_id)
+        .is_some_and(|own| own.stalled)
+    {
+        return Some("this replica hears the leader, but applies none of its changes".to_owned());
+    }
     if let Some(without) = control.cluster().lacks_leader() {
         return Some(format!(
             "no leader for {:.1} s: too few replicas are running, or this one cannot reach them",
