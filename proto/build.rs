@@ -25,7 +25,10 @@ fn main() -> Result<(), Box<dyn Error>> {
         // Every command would have the size of this rare one.
         .boxed(".hydrascale.state.v1.SetAcmeProgress.progress")
         .compile_fds(descriptors)?;
-    describe_headscale()
+    describe("hydrascale/state/v1/command.proto", "command.bin")?;
+    // No types are generated for headscale's API.
+    println!("cargo:rerun-if-changed=headscale");
+    describe("headscale/v1/headscale.proto", "headscale.bin")
 }
 
 /// Writes `Op::name`, given the fields of `Command`.
@@ -45,17 +48,13 @@ fn name_commands<'a>(fields: impl Iterator<Item = &'a str>) -> Result<(), Box<dy
     Ok(fs::write(file, code)?)
 }
 
-/// Writes the descriptors of headscale's API, for which no types are generated.
-fn describe_headscale() -> Result<(), Box<dyn Error>> {
-    println!("cargo:rerun-if-changed=headscale");
+/// Writes the descriptors of a file and its imports.
+fn describe(file: &str, output: &str) -> Result<(), Box<dyn Error>> {
     let descriptors = protox::Compiler::new(["."])?
         .include_imports(true)
-        .open_file("headscale/v1/headscale.proto")?
+        .open_file(file)?
         .encode_file_descriptor_set();
-    fs::write(
-        Path::new(&env::var("OUT_DIR")?).join("headscale.bin"),
-        descriptors,
-    )?;
+    fs::write(Path::new(&env::var("OUT_DIR")?).join(output), descriptors)?;
     Ok(())
 }
 

@@ -17,6 +17,10 @@
 /// Encoded `FileDescriptorSet` of the gRPC API `headscale.v1`.
 pub const HEADSCALE_DESCRIPTORS: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/headscale.bin"));
 
+/// Encoded `FileDescriptorSet` of [`state::v1::Command`], with which tests read and write commands
+/// as text.
+pub const COMMAND_DESCRIPTORS: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/command.bin"));
+
 /// Messages between replicas about requests to clients.
 pub mod c2n {
     /// Version 1.
