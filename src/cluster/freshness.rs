@@ -1,11 +1,14 @@
 //! Bound on the age of the local state, for requests that a revoked credential must not make.
 
 use std::future::pending;
+use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use tokio::time::{Instant, timeout};
+use tokio::task::JoinSet;
+use tokio::time::{Instant, sleep, timeout};
 
+use super::consensus::Consensus;
 use super::error::ReadError;
 use super::handle::Cluster;
 
@@ -15,16 +18,57 @@ const CONFIRMATION_AGE_MAX: Duration = Duration::from_millis(500);
 const CONFIRMATION_TIMEOUT: Duration = Duration::from_secs(2);
 /// Time without a message of a leader after which none is asked.
 const CONTACT_LOST: Duration = Duration::from_millis(500);
-/// Time without a leader after which the local state no longer counts: longer than an election.
-const LEADERLESS_MAX: Duration = Duration::from_secs(10);
+/// Age after which the local state no longer counts: longer than an election.
+const STATE_AGE_MAX: Duration = Duration::from_secs(10);
+/// Interval of the reads of a replica that gets no requests.
+const READ_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Start of the latest read that the leader has confirmed.
-#[derive(Debug, Default)]
-pub(super) struct Freshness(Mutex<Option<Instant>>);
+#[derive(Clone, Debug, Default)]
+pub(super) struct Freshness(Arc<Mutex<Option<Instant>>>);
+
+impl Freshness {
+    /// Starts a task that reads whenever no request does. A message of the leader cannot replace
+    /// the read: a replica also gets messages while it lags.
+    pub(super) fn spawn(consensus: Arc<dyn Consensus>, tasks: &mut JoinSet<()>) -> Self {
+        let freshness = Self::default();
+        let this = freshness.clone();
+        tasks.spawn(async move {
+            loop {
+                let (start, age) = (Instant::now(), this.age().unwrap_or(READ_INTERVAL));
+                if age < READ_INTERVAL {
+                    sleep(READ_INTERVAL.saturating_sub(age)).await;
+                } else if consensus.read_index().await.is_ok() {
+                    this.confirm(start);
+                } else {
+                    sleep(READ_INTERVAL).await;
+                }
+            }
+        });
+        freshness
+    }
+
+    /// Records the start of a read that the leader has confirmed.
+    pub(super) fn confirm(&self, start: Instant) {
+        let mut latest = self.0.lock();
+        *latest = latest.max(Some(start));
+    }
+
+    fn age(&self) -> Option<Duration> {
+        self.0.lock().map(|start| start.elapsed())
+    }
+}
 
 impl Cluster {
+    /// Returns the time for which [`Self::state`] may have missed changes. It has a meaning only
+    /// if [`Self::has_caught_up`].
+    pub fn state_age(&self) -> Duration {
+        let leaderless = Duration::from_millis(self.status().leaderless_ms);
+        leaderless.max(self.inner.freshness.age().unwrap_or_default())
+    }
+
     /// Succeeds if [`Self::state`] contains all changes that are older than half a second, or if this
-    /// replica has lost its leader less than ten seconds ago.
+    /// replica has no leader and its state is at most ten seconds old.
     ///
     /// # Errors
     /// This replica lags behind an active leader, or has been cut off for longer.
@@ -33,12 +77,11 @@ impl Cluster {
             let reason = reason.to_owned();
             return Err(ReadError { reason });
         }
-        let (confirmed_at, start) = (&self.inner.freshness.0, Instant::now());
-        let confirmed = *confirmed_at.lock();
-        if confirmed.is_some_and(|at| start - at < CONFIRMATION_AGE_MAX) {
+        let leaderless = || Duration::from_millis(self.status().leaderless_ms);
+        let age = self.inner.freshness.age();
+        if leaderless() < CONTACT_LOST && age.is_some_and(|age| age < CONFIRMATION_AGE_MAX) {
             return Ok(());
         }
-        let leaderless = || Duration::from_millis(self.status().leaderless_ms);
         let confirming = async {
             if self.linearizable().await.is_err() {
                 // Only the rest of the timeout shows whether the leader is still active.
@@ -46,19 +89,18 @@ impl Cluster {
             }
         };
         if leaderless() < CONTACT_LOST && timeout(CONFIRMATION_TIMEOUT, confirming).await.is_ok() {
-            *confirmed_at.lock() = Some(start);
             return Ok(());
         }
-        let reason = match leaderless() {
-            time if time < CONTACT_LOST => "it lags behind the leader".to_owned(),
+        let reason = match self.state_age() {
+            _ if leaderless() < CONTACT_LOST => "it lags behind the leader".to_owned(),
             // The state on disk can be of any age.
             _ if !self.has_caught_up() => {
                 "it has had no leader since it started or resumed".to_owned()
             }
-            time if time <= LEADERLESS_MAX => return Ok(()),
+            time if time <= STATE_AGE_MAX => return Ok(()),
             time => format!(
-                "it has had no leader for {} s and accepts no API keys; its local socket still \
-                 answers `cluster status`",
+                "it has had no leader, or has lagged, for {} s and accepts no API keys; its local \
+                 socket still answers `cluster status`",
                 time.as_secs()
             ),
         };

@@ -84,6 +84,7 @@ impl Cluster {
         let proposals = Proposals::spawn(Arc::clone(&consensus), metrics, &mut tasks);
         let soft = SoftState::spawn(proposals.clone(), Arc::clone(&machine), replica, &mut tasks);
         let caught_up = CaughtUp::spawn(Arc::clone(&consensus), &mut tasks);
+        let freshness = Freshness::spawn(Arc::clone(&consensus), &mut tasks);
         let audit_queues = AuditQueues::spawn(&proposals, &mut tasks);
         let key_uses = KeyUses::spawn(proposals.clone(), &mut tasks);
         let inner = Inner {
@@ -92,7 +93,7 @@ impl Cluster {
             proposals,
             audit_queues,
             key_uses,
-            freshness: Freshness::default(),
+            freshness,
             soft,
             caught_up,
             policy: PolicyReader::default(),
@@ -210,6 +211,7 @@ impl Cluster {
         let start = Instant::now();
         self.inner.consensus.read_index().await?;
         self.inner.caught_up.confirm(start);
+        self.inner.freshness.confirm(start);
         Ok(self.state())
     }
 

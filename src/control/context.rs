@@ -230,11 +230,6 @@ impl Control {
         status.leader.is_some() && heard && others.any(|other| other.reachable)
     }
 
-    /// Returns the time since the last proof of a working leader; near zero in a healthy cluster.
-    pub(super) fn leaderless(&self) -> Duration {
-        Duration::from_millis(self.inner.cluster.status().leaderless_ms)
-    }
-
     /// Returns the node with this key in the current state.
     pub(super) async fn find_node(&self, key: &NodeKey) -> Result<Option<Arc<Node>>, ReadError> {
         let find = |state: &State| state.node_by_node_key(key).cloned();

@@ -171,7 +171,7 @@ impl Session {
             "the state of this replica differs from the state of the cluster"
         } else if !cluster.has_caught_up() {
             "this replica has not caught up with the cluster since it started or resumed"
-        } else if self.control.leaderless() > STALE_SERVICE_MAX {
+        } else if cluster.state_age() > STALE_SERVICE_MAX {
             // The session stays, because it may carry an open map stream.
             self.control.metrics().limit_hit(Limit::StaleService);
             let reason = "this replica has been cut off from the cluster for too long";

@@ -32,6 +32,20 @@ async fn a_replica_that_lags_does_not_accept_a_key_that_may_be_revoked() {
     assert_eq!(stale(&tailnet, &key, "GET", "/node").await, 503);
 }
 
+#[tokio::test(start_paused = true)]
+async fn a_message_of_the_leader_does_not_make_an_old_state_accept_keys_again() {
+    let tailnet = TestTailnet::new().await;
+    let key = tailnet.api_key(1, None).await;
+    for (behind, status) in [(0, 400), (1, 503)] {
+        tailnet.control.set_available(true);
+        tailnet.control.set_behind(behind);
+        tokio::time::sleep(Duration::from_secs(60)).await;
+        tailnet.control.set_available(false);
+        tailnet.control.advance(Duration::from_secs(1));
+        assert_eq!(stale(&tailnet, &key, "GET", "/node/x").await, status);
+    }
+}
+
 async fn stale(tailnet: &TestTailnet, key: &str, method: &str, path: &str) -> u16 {
     let (bearer, path) = (format!("Bearer {key}"), format!("{path}?consistency=stale"));
     let headers = [("authorization", bearer.as_str())];

@@ -55,7 +55,7 @@ pub(crate) async fn keys(
     };
     let keys = published(&control);
     match ready {
-        Err(reply) if keys.is_empty() || control.leaderless() > STALE_SERVICE_MAX => {
+        Err(reply) if keys.is_empty() || control.cluster().state_age() > STALE_SERVICE_MAX => {
             let reason = reply.refusal().unwrap_or_default();
             Err((reply.status(), reason.to_owned()))
         }
