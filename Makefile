@@ -15,6 +15,7 @@
 # make chaos           inject faults into real clusters for some minutes and check their histories
 # make chaos-long      inject faults for hours; resumes after an interruption and writes the report
 # make planted         prove that the tests detect known bugs
+# make report          generate chaos-tests/REPORT.md from the newest results; the long commands also do this
 # make crash-loop      kill replicas for CRASH_ROUNDS rounds and check that no registration is lost
 # make audit-kills     check the audit log over 100 kills of the leader
 # make frozen          measure a frozen replica and a dead host behind each balancer; resumes; needs micromamba
@@ -76,7 +77,7 @@ CARGO_TEST := cargo test --locked --workspace
 .PHONY: help run unit test check console simulate bench dist integration gate chaos chaos-long planted crash-loop \
   audit-kills frozen attack fuzz scenarios conformance test-operator test-keycloak test-upgrade advisories reproducible \
   packages test-packages first-run bench-failover bench-snapshot bench-logins bench-api bench-console bench-policy \
-  build test-build setup-build setup-tools
+  report build test-build setup-build setup-tools
 
 help:
 	@sed -n '/^$$/q;s/^# \{0,1\}//p' Makefile
@@ -151,6 +152,10 @@ chaos-long: setup-build
 	@$(STAGE) chaos-long $(CARGO_TARGET_DIR)/debug/chaos long --report chaos-tests/REPORT.md \
 	  --folder $(HYDRASCALE_TEST_CACHE)/chaos-long $(if $(RUNS),--runs $(RUNS)) $(if $(SEED),--seed $(SEED))
 
+report:
+	@.ci/packages python
+	@.ci/report
+
 frozen: test-build
 	@$(STAGE) programs .ci/scenario-programs --include-ignored "frozen::clients leave"
 	@$(STAGE) frozen .ci/frozen
@@ -168,7 +173,7 @@ audit-kills:
 # TARGET="stun derp" chooses targets.
 fuzz: setup-build
 	@RUSTC_WORKSPACE_WRAPPER=$(CURDIR)/.ci/instrument $(STAGE) fuzz-build cargo build --locked --workspace --features hydrascale/fuzz --bin fuzz
-	@$(STAGE) fuzz .ci/fuzz $(CARGO_TARGET_DIR)/debug/fuzz $(or $(TIME),900) $(TARGET)
+	@$(STAGE) fuzz .ci/report .ci/fuzz $(CARGO_TARGET_DIR)/debug/fuzz $(or $(TIME),900) $(TARGET)
 
 advisories: setup-tools
 	@$(CARGO_DENY) --locked fetch db || { \
