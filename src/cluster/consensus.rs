@@ -22,6 +22,11 @@ pub trait Consensus: Send + Sync + 'static {
     /// Waits until everything acknowledged before the call is applied on this replica.
     fn read_index(&self) -> BoxFuture<'_, Result<u64, ReadError>>;
 
+    /// Like [`Self::read_index`], for a read that no request waits for. Returns true on success.
+    fn refresh(&self) -> BoxFuture<'_, bool> {
+        Box::pin(async { self.read_index().await.is_ok() })
+    }
+
     /// Returns the cluster status as seen by this replica.
     fn status(&self) -> Status;
 

@@ -38,7 +38,7 @@ impl Freshness {
                 let (start, age) = (Instant::now(), this.age().unwrap_or(READ_INTERVAL));
                 if age < READ_INTERVAL {
                     sleep(READ_INTERVAL.saturating_sub(age)).await;
-                } else if consensus.read_index().await.is_ok() {
+                } else if consensus.refresh().await {
                     this.confirm(start);
                 } else {
                     sleep(READ_INTERVAL).await;

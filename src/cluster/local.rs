@@ -356,6 +356,12 @@ impl Consensus for LocalConsensus {
         async move { self.read() }.boxed()
     }
 
+    fn refresh(&self) -> BoxFuture<'_, bool> {
+        // A lagging replica keeps lagging, however long a test takes.
+        let is_lagging = !Arc::ptr_eq(&self.machine, &self.control.machine);
+        async move { !is_lagging && self.read().is_ok() }.boxed()
+    }
+
     fn status(&self) -> Status {
         let log = self.control.log.lock();
         let applied_index = self.machine.applied_index();
