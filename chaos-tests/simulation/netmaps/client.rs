@@ -1,0 +1,290 @@
+//! Client that holds map streams, reports its paths, and moves between replicas.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use hydrascale_core::state::State;
+use hydrascale_core::tailcfg::{CURRENT_CAPVER, MapResponse};
+use hydrascale_core::types::{DiscoKey, Timestamp};
+use parking_lot::Mutex;
+use serde_json::{Value, json};
+use tokio::time::{sleep, timeout};
+
+use super::committed::announced;
+use super::credentials::Credential;
+use super::netmap::{Grant, Netmap, Paths, Viewer};
+use super::session::{Body, Session, WIDE_WINDOW};
+use super::{POLL, Shared, pick};
+use crate::cluster::world;
+
+/// Flow-control window of a slow client, in bytes: less than most frames.
+const NARROW_WINDOW: u32 = 700;
+/// Number of intervals of [`POLL`] in which a running replica must send a change that it has applied.
+const DELIVERY_POLLS: u32 = 10;
+/// Number of comparisons that must fail in a row: one can fall between the frames of a delta.
+const COMPARISONS: u32 = 3;
+/// Time after which a client gives up a report.
+const REPORT_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// Opens one map stream after the other.
+pub(super) async fn run(shared: Arc<Shared>, number: usize) {
+    let mut viewer = None;
+    loop {
+        sleep(world::millis(10..400)).await;
+        // A client whose node is gone keeps trying for a while.
+        if viewer.is_none() || shared.is_quiet() || world::chance(25) {
+            viewer = choose_node(&shared, number);
+        }
+        let Some(viewer) = viewer else { continue };
+        let visit = Visit {
+            shared: &shared,
+            number,
+            viewer,
+            replica: shared.any_replica(),
+            is_slow: world::chance(25),
+            floor: Mutex::new(0),
+        };
+        Box::pin(visit.run()).await;
+        shared.netmaps.lock()[number] = None;
+    }
+}
+
+/// Returns a node that no other client uses, mostly one with access.
+fn choose_node(shared: &Shared, number: usize) -> Option<Viewer> {
+    let (_, state) = shared.committed.newest();
+    let mut nodes = shared.nodes.lock();
+    nodes[number] = None;
+    let free = || state.nodes().filter(|node| !nodes.contains(&Some(node.id)));
+    let needs_access = world::chance(80);
+    let preferred = pick(free().filter(|node| needs_access && node.has_access(announced(&state))));
+    let viewer = Viewer::of(preferred.or_else(|| pick(free()))?);
+    nodes[number] = Some(viewer.id);
+    Some(viewer)
+}
+
+/// One session with one map stream.
+struct Visit<'a> {
+    shared: &'a Shared,
+    number: usize,
+    viewer: Viewer,
+    replica: u64,
+    is_slow: bool,
+    /// Log index of the oldest state from which further messages may come.
+    floor: Mutex<u64>,
+}
+
+impl Visit<'_> {
+    async fn run(&self) {
+        let stay = async {
+            let longest = if world::chance(50) { 3_000 } else { 30_000 };
+            sleep(world::millis(200..longest)).await;
+            while self.shared.is_quiet() {
+                sleep(POLL).await;
+            }
+        };
+        tokio::select! {
+            biased;
+            _ = self.hold_stream() => {}
+            () = stay => self.shared.count("moves of clients"),
+        }
+    }
+
+    async fn hold_stream(&self) -> Option<()> {
+        let (shared, viewer) = (self.shared, self.viewer);
+        let window = match self.is_slow {
+            true => NARROW_WINDOW,
+            false => WIDE_WINDOW,
+        };
+        let session = Session::open(&shared.replicas, self.replica, viewer.machine_key, window);
+        let session = session.await?;
+        let (body, netmap, floor) = open_stream(shared, &session, self.replica, viewer).await?;
+        *self.floor.lock() = floor;
+        shared.netmaps.lock()[self.number] = Some(netmap);
+        tokio::select! {
+            biased;
+            () = self.read(body) => shared.count("map streams that a replica ended"),
+            () = self.report(&session) => {}
+            _ = self.check_delivery(), if !self.is_slow => {}
+        }
+        Some(())
+    }
+
+    async fn read(&self, mut body: Body) {
+        let shared = self.shared;
+        while let Some(message) = body.next_message().await {
+            if let Some(netmap) = &mut shared.netmaps.lock()[self.number] {
+                take(shared, netmap, message, self.replica, *self.floor.lock());
+            }
+            if self.is_slow && !shared.is_quiet() {
+                sleep(world::millis(0..1_500)).await;
+            }
+        }
+    }
+
+    async fn report(&self, session: &Session) {
+        loop {
+            sleep(world::millis(100..4_000)).await;
+            if !self.shared.is_quiet() {
+                let report = report(self.viewer);
+                let _ = timeout(REPORT_TIMEOUT, session.post("/machine/map", &report)).await;
+            }
+        }
+    }
+
+    /// Checks again and again that the netmap is the full map of a state which the replica has had in
+    /// the last second of its running time.
+    async fn check_delivery(&self) -> Option<()> {
+        loop {
+            let mut paths = Paths::Compared;
+            let (floor, _) = self.wait(1, &mut paths).await?;
+            let mut result = Ok(());
+            for attempt in 0..COMPARISONS {
+                let polls = if attempt == 0 { DELIVERY_POLLS } else { 1 };
+                let (applied, now) = self.wait(polls, &mut paths).await?;
+                result = self.compare(floor, applied, now, paths);
+                if result.is_ok() {
+                    break;
+                }
+            }
+            match result {
+                Ok(()) => *self.floor.lock() = floor,
+                Err(difference) => world::violation(format!(
+                    "delivery: a second after replica {} applied index {floor}, {difference}",
+                    self.replica
+                )),
+            }
+        }
+    }
+
+    /// Waits while the replica runs for `polls` intervals; returns its applied index and its time.
+    async fn wait(&self, polls: u32, paths: &mut Paths) -> Option<(u64, Timestamp)> {
+        let replicas = &self.shared.replicas;
+        let waiting = replicas.ask(self.replica, move |running| async move {
+            let (cluster, mut has_reports) = (running.cluster, false);
+            for _ in 0..polls {
+                has_reports |= !cluster.pending_reports().is_empty();
+                sleep(POLL).await;
+            }
+            (has_reports, cluster.applied_index(), cluster.now())
+        });
+        let (has_reports, applied, now) = waiting.await?;
+        if has_reports {
+            *paths = Paths::Ignored;
+        }
+        Some((applied, now))
+    }
+
+    fn compare(&self, floor: u64, last: u64, now: Timestamp, paths: Paths) -> Result<(), String> {
+        let (committed, netmaps) = (&self.shared.committed, self.shared.netmaps.lock());
+        let Some(netmap) = &netmaps[self.number] else {
+            return Ok(());
+        };
+        let states = committed.between(floor..=last);
+        let mut newest_difference = None;
+        for (index, state) in &states {
+            let expected = committed.netmap(*index, state, self.viewer);
+            let Err(difference) = netmap.compare(expected.as_ref(), paths) else {
+                self.shared.count("netmaps compared during the run");
+                return Ok(());
+            };
+            newest_difference.get_or_insert(difference);
+        }
+        let is_open = states.iter().any(|(_, state)| has_due_expiry(state, now));
+        newest_difference.filter(|_| !is_open).map_or(Ok(()), Err)
+    }
+}
+
+/// Returns true if a node has expired by the clock, which only messages after that moment show.
+fn has_due_expiry(state: &State, now: Timestamp) -> bool {
+    let mut nodes = state.nodes();
+    nodes.any(|node| node.is_expired(now) && !node.is_expired(announced(state)))
+}
+
+/// Opens a map stream and checks its first message. Returns the rest of the stream, the netmap, and
+/// the log index of the oldest state that it may show.
+pub(super) async fn open_stream(
+    shared: &Shared,
+    session: &Session,
+    replica: u64,
+    viewer: Viewer,
+) -> Option<(Body, Netmap, u64)> {
+    let (started, (newest, _)) = (world::passed(), shared.committed.newest());
+    let request = json!({
+        "Version": CURRENT_CAPVER,
+        "NodeKey": viewer.node_key,
+        "Stream": true,
+        "Compress": if world::chance(20) { "zstd" } else { "" },
+    });
+    let mut body = session.post("/machine/map", &request).await?;
+    let mut message = body.next_message().await?;
+    while message.keep_alive {
+        message = body.next_message().await?;
+    }
+    let mut netmap = Netmap::new(viewer);
+    netmap.take(message);
+    let is_stale = netmap.is_degraded();
+    let floor = if is_stale { 0 } else { newest };
+    shared.count(match is_stale {
+        true => "map streams without a leader",
+        false => "map streams",
+    });
+    let grants = netmap.grants();
+    if !grants.is_empty() {
+        let credential = Credential::Node(viewer);
+        shared.uses.lock().add(credential, started, is_stale);
+    }
+    check_grants(shared, viewer, grants, replica, floor);
+    Some((body, netmap, floor))
+}
+
+/// Merges a message, and checks the access that it adds.
+fn take(shared: &Shared, netmap: &mut Netmap, message: MapResponse, replica: u64, floor: u64) {
+    let before = netmap.grants();
+    netmap.take(message);
+    let mut added = netmap.grants();
+    added.retain(|grant| !before.contains(grant));
+    shared.count("messages in map streams");
+    check_grants(shared, netmap.viewer, added, replica, floor);
+}
+
+/// Checks that each grant is in the full map of a committed state from `floor` on.
+fn check_grants(shared: &Shared, viewer: Viewer, mut grants: Vec<Grant>, replica: u64, floor: u64) {
+    world::note(&[replica, viewer.id.0, grants.len() as u64]);
+    if grants.is_empty() {
+        return;
+    }
+    for (index, state) in shared.committed.between(floor..=u64::MAX) {
+        let given = shared.committed.netmap(index, &state, viewer);
+        let given = given.map(|netmap| netmap.grants()).unwrap_or_default();
+        grants.retain(|grant| !given.contains(grant));
+        if grants.is_empty() {
+            return;
+        }
+    }
+    world::violation(format!(
+        "grant: replica {replica} gave node {} what no state since index {floor} gives it: \
+         {grants:?}",
+        viewer.id
+    ));
+}
+
+/// Returns a report of new endpoints, and sometimes of another home relay and other routes.
+fn report(viewer: Viewer) -> Value {
+    let endpoint = |_| format!("192.0.2.{}:41641", world::random(1..4));
+    let mut report = json!({
+        "Version": CURRENT_CAPVER,
+        "NodeKey": viewer.node_key,
+        "OmitPeers": true,
+        "Endpoints": (0..world::random(0..3)).map(endpoint).collect::<Vec<_>>(),
+        "DiscoKey": DiscoKey::from_bytes([1 + u8::from(world::chance(10)); 32]),
+    });
+    if world::chance(30) {
+        let routes = ["10.1.0.0/16", "0.0.0.0/0", "::/0"];
+        report["Hostinfo"] = json!({
+            "OS": "linux",
+            "RoutableIPs": routes[..world::choose(&[0, 1, 3]).unwrap_or(0)],
+            "NetInfo": { "PreferredDERP": world::random(900..903) },
+        });
+    }
+    report
+}

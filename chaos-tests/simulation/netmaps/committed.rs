@@ -1,0 +1,109 @@
+//! Committed states, and the netmaps that they give.
+
+use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
+use std::sync::Arc;
+use std::time::Duration;
+
+use hydrascale_core::netmap::testing::full_map;
+use hydrascale_core::netmap::{Basis, Encoding, FullMapBuilder};
+use hydrascale_core::state::State;
+use hydrascale_core::types::Timestamp;
+use parking_lot::Mutex;
+
+use super::netmap::{Grant, Netmap, Viewer};
+use super::services::config;
+use crate::cluster::{Replicas, world};
+
+/// Number of bases that are kept: several clients ask for the same recent states.
+const BASES_KEPT: usize = 64;
+
+/// View of the ledger.
+pub(super) struct Committed {
+    replicas: Arc<Replicas>,
+    /// Computed from their state alone, whereas a replica derives each from the previous one.
+    bases: Mutex<BTreeMap<u64, Arc<Basis>>>,
+}
+
+impl Committed {
+    pub(super) fn new(replicas: Arc<Replicas>) -> Self {
+        Self {
+            replicas,
+            bases: Mutex::default(),
+        }
+    }
+
+    pub(super) fn newest(&self) -> (u64, Arc<State>) {
+        self.replicas.ledger.lock().newest()
+    }
+
+    /// Returns the states that a replica has while its applied index is in `range`, the newest first.
+    pub(super) fn between(&self, range: RangeInclusive<u64>) -> Vec<(u64, Arc<State>)> {
+        let ledger = self.replicas.ledger.lock();
+        let mut states = Vec::new();
+        for (index, state) in ledger.states().rev() {
+            if index <= *range.end() {
+                states.push((index, Arc::clone(state)));
+            }
+            if index <= *range.start() {
+                break;
+            }
+        }
+        states
+    }
+
+    /// Returns all states, each with the time at which the first replica applied it.
+    pub(super) fn timeline(&self) -> Vec<(Duration, Arc<State>)> {
+        let ledger = self.replicas.ledger.lock();
+        let states = ledger.states();
+        let timed = states.map(|(index, state)| (ledger.applied_at(index), Arc::clone(state)));
+        timed.collect()
+    }
+
+    /// Returns the full map of a viewer; `None` if the state lacks its node or its key.
+    pub(super) fn netmap(&self, index: u64, state: &Arc<State>, viewer: Viewer) -> Option<Netmap> {
+        let node = state.node(viewer.id);
+        let node = node.filter(|node| node.node_key == viewer.node_key)?;
+        let (basis, now) = (self.basis(index, state), announced(state));
+        let message = match node.is_expired(now) {
+            true => FullMapBuilder::new(basis, now).expired_message(&config(), node),
+            false => full_map(&basis, &config(), viewer.id, now, Encoding::Raw),
+        };
+        let mut netmap = Netmap::new(viewer);
+        netmap.take(message);
+        check_access(index, state, &netmap);
+        Some(netmap)
+    }
+
+    fn basis(&self, index: u64, state: &Arc<State>) -> Arc<Basis> {
+        let mut bases = self.bases.lock();
+        if bases.len() > BASES_KEPT {
+            bases.pop_first();
+        }
+        let compute = || Arc::new(Basis::of(index, Arc::clone(state)));
+        Arc::clone(bases.entry(index).or_insert_with(compute))
+    }
+}
+
+/// Returns the time up to which the state has applied expiries.
+pub(super) fn announced(state: &State) -> Timestamp {
+    state.effective_now(Timestamp::default())
+}
+
+/// Checks the full map itself, which the product computes: a node without access gets nothing, and
+/// a node that is not authorized is no peer.
+fn check_access(index: u64, state: &State, netmap: &Netmap) {
+    let id = netmap.viewer.id;
+    let viewer = state.node(id);
+    let has_access = viewer.is_some_and(|node| node.has_access(announced(state)));
+    let is_wrong = |grant: &Grant| match grant {
+        _ if !has_access => true,
+        Grant::Peer(peer, ..) => state.node(*peer).is_none_or(|peer| !peer.is_authorized()),
+        Grant::Filter(_) | Grant::Ssh(_) => false,
+    };
+    if let Some(grant) = netmap.grants().into_iter().find(is_wrong) {
+        world::violation(format!(
+            "access: the full map of node {id} at index {index} has {grant:?}"
+        ));
+    }
+}

@@ -1,0 +1,122 @@
+//! Successful uses of credentials, and their revocations as the committed states show them.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use hydrascale_core::state::State;
+use hydrascale_core::state::secret::{SecretKind, SecretText};
+use hydrascale_core::types::UserId;
+use hydrascale_invariants::revocation::{self, Kind, LateUse, Revocation, Use};
+
+use super::committed::{Committed, announced};
+use super::netmap::Viewer;
+use crate::cluster::world;
+
+/// Something that gives access until it is revoked.
+#[derive(Clone)]
+pub(super) enum Credential {
+    Secret(SecretText),
+    Node(Viewer),
+    User(UserId),
+}
+
+impl Credential {
+    pub(super) fn kind(&self) -> Kind {
+        match self {
+            Self::Secret(secret) => match secret.kind() {
+                SecretKind::ApiKey => Kind::ApiKey,
+                SecretKind::PreAuthKey => Kind::PreAuthKey,
+                SecretKind::OauthClient => Kind::OauthClient,
+                SecretKind::OauthToken => Kind::OauthToken,
+            },
+            Self::Node(_) => Kind::NodeKey,
+            Self::User(_) => Kind::User,
+        }
+    }
+
+    fn name(&self) -> String {
+        match self {
+            Self::Secret(secret) => secret.expose().to_string(),
+            Self::Node(viewer) => format!("{} of node {}", viewer.node_key, viewer.id),
+            Self::User(id) => id.to_string(),
+        }
+    }
+
+    /// Returns false if the state says that the credential must not work.
+    pub(super) fn is_valid(&self, state: &State) -> bool {
+        match self {
+            Self::Secret(secret) => is_active(secret, state) && state.has_secret(secret),
+            Self::Node(viewer) => state.node(viewer.id).is_some_and(|node| {
+                node.node_key == viewer.node_key && node.has_access(announced(state))
+            }),
+            Self::User(id) => state.user(*id).is_some_and(|user| !user.is_suspended()),
+        }
+    }
+
+    /// Returns the periods in which the credential was not valid.
+    fn revocations(&self, timeline: &[(Duration, Arc<State>)]) -> Vec<Revocation> {
+        let mut revocations: Vec<Revocation> = Vec::new();
+        for (at, state) in timeline {
+            let open = revocations.last_mut().filter(|it| it.restored.is_none());
+            match (open, self.is_valid(state)) {
+                (Some(open), true) => open.restored = Some(*at),
+                (None, false) => revocations.push(Revocation {
+                    kind: self.kind(),
+                    credential: self.name(),
+                    acknowledged: *at,
+                    restored: None,
+                }),
+                (Some(_), false) | (None, true) => {}
+            }
+        }
+        revocations
+    }
+}
+
+fn is_active(secret: &SecretText, state: &State) -> bool {
+    let prefix = secret.prefix();
+    match secret.kind() {
+        SecretKind::ApiKey => state
+            .api_key_by_prefix(prefix)
+            .is_some_and(|key| !key.expired_on_request),
+        SecretKind::PreAuthKey => state.pre_auth_key_by_prefix(prefix).is_some_and(|key| {
+            let has_ended = key.revoked || key.expired_on_request || key.used && !key.reusable;
+            !has_ended && !state.is_suspended(key.user_id)
+        }),
+        SecretKind::OauthClient => state.oauth_client(prefix).is_some(),
+        SecretKind::OauthToken => state
+            .oauth_token(prefix)
+            .is_some_and(|token| state.oauth_client(&token.client_id).is_some()),
+    }
+}
+
+/// Successful uses of credentials.
+#[derive(Default)]
+pub(super) struct Uses {
+    credentials: BTreeMap<String, Credential>,
+    uses: Vec<Use>,
+}
+
+impl Uses {
+    /// Records a use that has ended now.
+    pub(super) fn add(&mut self, credential: Credential, started: Duration, stale: bool) {
+        self.uses.push(Use {
+            kind: credential.kind(),
+            credential: credential.name(),
+            started,
+            ended: world::passed(),
+            stale,
+        });
+        self.credentials.insert(credential.name(), credential);
+    }
+
+    /// Returns the uses that a revocation should have prevented. A revocation counts from the
+    /// moment at which the first replica applied it, because that replica may acknowledge it.
+    pub(super) fn late(&self, committed: &Committed) -> Vec<LateUse> {
+        let timeline = committed.timeline();
+        let credentials = self.credentials.values();
+        let revocations = credentials.flat_map(|credential| credential.revocations(&timeline));
+        revocation::check(&revocations.collect::<Vec<_>>(), &self.uses)
+    }
+}

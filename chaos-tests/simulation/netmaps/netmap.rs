@@ -1,0 +1,163 @@
+//! Netmap of a client, and its comparison with the netmap of a committed state.
+
+use std::fmt::Debug;
+
+use hydrascale_core::netmap::testing::client::Client;
+use hydrascale_core::state;
+use hydrascale_core::tailcfg::{FilterRule, MapResponse, Node, SshRule, TkaInfo};
+use hydrascale_core::types::{MachineKey, NodeId, NodeKey, RegionId};
+
+/// Node with the keys that its client uses.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Viewer {
+    pub(super) id: NodeId,
+    pub(super) machine_key: MachineKey,
+    pub(super) node_key: NodeKey,
+}
+
+impl Viewer {
+    pub(super) fn of(node: &state::Node) -> Self {
+        Self {
+            id: node.id,
+            machine_key: node.machine_key,
+            node_key: node.node_key,
+        }
+    }
+}
+
+/// Part of a netmap that gives access.
+#[derive(Clone, Debug, PartialEq)]
+pub(super) enum Grant {
+    /// A peer's key, and the addresses that it may use.
+    Peer(NodeId, NodeKey, Vec<String>),
+    Filter(FilterRule),
+    Ssh(SshRule),
+}
+
+/// Treatment of endpoints, disco keys and relays in a comparison. A replica without a leader sends
+/// them before they are committed.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Paths {
+    Compared,
+    Ignored,
+}
+
+/// Result of the messages of one map stream.
+#[derive(Clone, Debug)]
+pub(super) struct Netmap {
+    pub(super) viewer: Viewer,
+    client: Client,
+    lock: Option<TkaInfo>,
+}
+
+impl Netmap {
+    pub(super) fn new(viewer: Viewer) -> Self {
+        Self {
+            viewer,
+            client: Client::default(),
+            lock: None,
+        }
+    }
+
+    /// Merges a message as the official client does.
+    pub(super) fn take(&mut self, message: MapResponse) {
+        if message.tka_info.is_some() {
+            self.lock.clone_from(&message.tka_info);
+        }
+        self.client.take(message);
+    }
+
+    /// Returns true if the client shows that its replica may be outdated.
+    pub(super) fn is_degraded(&self) -> bool {
+        let warnings = &self.client.messages;
+        warnings.contains_key("hydrascale-control-degraded")
+    }
+
+    pub(super) fn grants(&self) -> Vec<Grant> {
+        let peers = self.client.peers.values().map(|peer| {
+            let allowed = peer.allowed_ips.iter().flatten().map(ToString::to_string);
+            Grant::Peer(peer.id, peer.key, allowed.collect())
+        });
+        let filters = self.client.filters.values().flatten().cloned();
+        let ssh = self.client.ssh.iter().flat_map(|ssh| &ssh.rules).cloned();
+        let rules = filters.map(Grant::Filter).chain(ssh.map(Grant::Ssh));
+        peers.chain(rules).collect()
+    }
+
+    /// Compares with the full map of a state, which is `None` if the state lacks the viewer.
+    ///
+    /// # Errors
+    /// Describes the first difference.
+    pub(super) fn compare(&self, expected: Option<&Self>, paths: Paths) -> Result<(), String> {
+        let id = self.viewer.id;
+        let Some(expected) = expected else {
+            return Err(format!("node {id} or its key is gone, but not its stream"));
+        };
+        let compared = self.compare_parts(expected, paths);
+        compared.map_err(|difference| format!("node {id} has {difference}"))
+    }
+
+    fn compare_parts(&self, expected: &Self, paths: Paths) -> Result<(), String> {
+        let (has, due) = (&self.client, &expected.client);
+        let is_expired = |client: &Client| client.node.as_ref().map(|node| node.expired);
+        same("the expired flag", is_expired(has), is_expired(due))?;
+        let ids = |client: &Client| client.peers.keys().map(|id| id.0).collect::<Vec<_>>();
+        same("the peers", ids(has), ids(due))?;
+        same("the packet filter", &has.filters, &due.filters)?;
+        same("the SSH policy", &has.ssh, &due.ssh)?;
+        same("the DNS configuration", &has.dns, &due.dns)?;
+        if is_expired(due) == Some(true) {
+            // An expired node gets no deltas.
+            return Ok(());
+        }
+        for (has, due) in has.peers.values().zip(due.peers.values()) {
+            same("the peer", peer(has, paths), peer(due, paths))?;
+        }
+        let own = |client: &Client| client.node.as_ref().map(own);
+        same("the own node", own(has), own(due))?;
+        // Clients never remove a profile.
+        for (id, profile) in &due.profiles {
+            same("the profile", has.profiles.get(id), Some(profile))?;
+        }
+        if paths == Paths::Compared {
+            same("the DERP map", &has.derp_map, &due.derp_map)?;
+        }
+        same("the dial plan", &has.dial_plan, &due.dial_plan)?;
+        same("the lock", &self.lock, &expected.lock)
+    }
+}
+
+fn same<T: Debug + PartialEq>(part: &str, has: T, due: T) -> Result<(), String> {
+    let difference = || format!("{part} {has:?} instead of {due:?}");
+    (has == due).then_some(()).ok_or_else(difference)
+}
+
+/// Returns a peer without the `LastSeen` that deltas do not remove when it is online again.
+fn peer(node: &Node, paths: Paths) -> Node {
+    let mut node = match paths {
+        Paths::Compared => node.clone(),
+        Paths::Ignored => without_paths(node),
+    };
+    node.last_seen = node.last_seen.filter(|_| node.online != Some(true));
+    node
+}
+
+/// Returns the viewer without the values that it reported itself, which deltas omit.
+fn own(node: &Node) -> Node {
+    Node {
+        hostinfo: None,
+        cap: 0,
+        last_seen: None,
+        online: None,
+        ..without_paths(node)
+    }
+}
+
+fn without_paths(node: &Node) -> Node {
+    Node {
+        disco_key: None,
+        endpoints: None,
+        home_derp: RegionId(0),
+        ..node.clone()
+    }
+}
