@@ -1,3 +1,26 @@
 //! Invariants of the product, which the simulation and the runs with real processes both check.
+//!
+//! [`check_state`], [`check_rows`] and [`check_stored`] need one state. A [`Monitor`] needs each
+//! command of a log. [`revocation`] needs what clients have observed.
 
+mod audit;
+mod bounds;
+mod change;
+mod credentials;
+mod events;
+mod ids;
+mod monitor;
+mod operation;
 pub mod revocation;
+mod rows;
+mod state;
+mod violation;
+
+#[cfg(test)]
+mod testing;
+
+pub use self::bounds::{TableSize, table_sizes};
+pub use self::monitor::{Monitor, Step};
+pub use self::rows::{check_rows, check_stored};
+pub use self::state::check_state;
+pub use self::violation::{Invariant, Violation};

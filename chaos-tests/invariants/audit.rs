@@ -1,0 +1,209 @@
+//! Each audited command has one record, which stays unchanged until its retention ends.
+
+use std::collections::BTreeMap;
+
+use hydrascale_core::state::{AUDIT_TRIM_ACTION, AuditChain, State, audit_hash, table_name};
+use hydrascale_machine::RowWrite;
+use hydrascale_proto::state::v1::command::Op;
+use hydrascale_proto::state::v1::{AuditEntry, TrimAudit};
+use prost::Message;
+
+use crate::Invariant::Audit;
+use crate::operation::Operation;
+use crate::violation::require;
+use crate::{Step, Violation};
+
+/// Actor of the records that apply adds for each user whose grace period ends.
+const GRACE_ACTOR: &str = "grace period";
+
+fn last_id(state: &State) -> u64 {
+    state
+        .audit_log()
+        .before(u64::MAX)
+        .next()
+        .map_or(0, |record| record.id)
+}
+
+/// Returns the entries that a proposer has written. Apply can complete the target.
+fn proposed<'a>(entries: impl Iterator<Item = &'a AuditEntry>) -> Vec<AuditEntry> {
+    let entries = entries.filter(|it| it.actor != GRACE_ACTOR && it.action != AUDIT_TRIM_ACTION);
+    let without_target = |entry: &AuditEntry| AuditEntry {
+        target: String::new(),
+        ..entry.clone()
+    };
+    entries.map(without_target).collect()
+}
+
+/// Checks the records that an accepted operation has added and deleted.
+pub(crate) fn check_records(it: &Operation<'_>, found: &mut Vec<Violation>) {
+    let added = || {
+        it.after
+            .audit_log()
+            .after(last_id(&it.before))
+            .filter_map(|record| record.entry.as_ref())
+    };
+    let own = if let Op::RecordAudit(op) = it.op {
+        &op.entries[..]
+    } else {
+        &[]
+    };
+    let expected = proposed(own.iter().chain(it.entries.iter().copied()));
+    let recorded = proposed(added());
+    require!(
+        found,
+        Audit,
+        recorded == expected,
+        "the command has the entries {expected:?}, but recorded {recorded:?}"
+    );
+    for user in it
+        .after
+        .users()
+        .filter(|user| user.is_suspended_by_provider())
+    {
+        let had_grace = it
+            .before
+            .user(user.id)
+            .is_some_and(|old| old.must_log_in_by().is_some());
+        let target = format!("user {} ", user.id);
+        let is_recorded =
+            || added().any(|it| it.actor == GRACE_ACTOR && it.target.starts_with(&target));
+        let is_by_grace = had_grace && matches!(it.op, Op::Tick(_) | Op::DecideGrace(_));
+        require!(
+            found,
+            Audit,
+            !is_by_grace || is_recorded(),
+            "the suspension of {target}has no record"
+        );
+    }
+    if let Op::TrimAudit(limits) = it.op {
+        let deleted = check_trim(it, limits, found);
+        let is_recorded = added().any(|entry| entry.action == AUDIT_TRIM_ACTION);
+        require!(
+            found,
+            Audit,
+            deleted == 0 || is_recorded,
+            "the deletion of {deleted} records has no record"
+        );
+    }
+}
+
+/// Checks that only old records and those beyond the size of their chain were deleted, and returns
+/// their number.
+fn check_trim(it: &Operation<'_>, limits: &TrimAudit, found: &mut Vec<Violation>) -> usize {
+    let (mut sizes, mut deleted) = (BTreeMap::<_, u64>::new(), 0);
+    for record in it.before.audit_log().before(u64::MAX) {
+        let (id, chain) = (record.id, AuditChain::of(record));
+        let size = sizes.entry(chain).or_default();
+        *size += record.encoded_len() as u64;
+        if it
+            .after
+            .audit_log()
+            .before(id + 1)
+            .next()
+            .is_some_and(|kept| kept.id == id)
+        {
+            continue;
+        }
+        let bytes_max = match chain {
+            AuditChain::Changes | AuditChain::Logins => limits.bytes_max,
+            AuditChain::Refusals | AuditChain::Anonymous => limits.bytes_max / 4,
+        };
+        let is_due = record.at_ms < limits.before_ms || *size > bytes_max;
+        require!(
+            found,
+            Audit,
+            is_due,
+            "record {id} was deleted within its retention"
+        );
+        deleted += 1;
+    }
+    deleted
+}
+
+/// Checks that no record was replaced, and that only a command for this purpose deleted one.
+pub(crate) fn check_writes(
+    step: &Step<'_>,
+    operations: &[Operation<'_>],
+    found: &mut Vec<Violation>,
+) {
+    let may_delete = operations
+        .iter()
+        .any(|it| matches!(it.op, Op::TrimAudit(_)));
+    for write in &step.applied.writes {
+        let (key, is_put) = match write {
+            RowWrite::Put(row) => (&row.key, true),
+            RowWrite::Delete(key) => (key, false),
+        };
+        if table_name(key) == Some("audit") {
+            let id = key[1..].try_into().map_or(0, u64::from_be_bytes);
+            let is_allowed = if is_put {
+                id > last_id(step.before)
+            } else {
+                may_delete
+            };
+            require!(
+                found,
+                Audit,
+                is_allowed,
+                "record {id} was replaced or deleted"
+            );
+        }
+    }
+}
+
+/// Checks the hashes, so that a chain has no gap and no edited record.
+pub(crate) fn check_chains(state: &State, found: &mut Vec<Violation>) {
+    let mut previous = BTreeMap::new();
+    for record in state.audit_log().after(0) {
+        let previous = previous.insert(AuditChain::of(record), &record.hash);
+        let is_linked = previous.is_none_or(|hash| *hash == record.previous_hash);
+        require!(
+            found,
+            Audit,
+            is_linked && record.hash == audit_hash(record),
+            "record {} does not continue its chain",
+            record.id
+        );
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use hydrascale_proto::state::v1::{AuditRow, Audited, Command, Tick};
+
+    use super::*;
+    use crate::check_stored;
+    use crate::testing::{World, edited, invariants};
+
+    fn audited(op: Op) -> Op {
+        Op::Audited(Box::new(Audited {
+            command: Some(Box::new(Command { op: Some(op) })),
+            entry: Some(AuditEntry::default()),
+            limit: None,
+        }))
+    }
+
+    #[test]
+    fn a_missing_and_a_second_record_are_reported() {
+        let (tick, once) = (Op::Tick(Tick {}), audited(Op::Tick(Tick {})));
+        assert_eq!(World::new().pretend(once.clone(), tick), [Audit]);
+        assert_eq!(World::new().pretend(once.clone(), audited(once)), [Audit]);
+    }
+
+    #[test]
+    fn records_that_are_deleted_early_or_edited_are_reported() {
+        let record = || audited(Op::Tick(Tick {}));
+        let world = World::new().with(record()).with(record());
+        let trim = |bytes_max| {
+            Op::TrimAudit(TrimAudit {
+                bytes_max,
+                ..TrimAudit::default()
+            })
+        };
+        world.clone().apply(trim(0));
+        assert_eq!(world.clone().pretend(trim(10_000), trim(0)), [Audit]);
+        assert_eq!(world.clone().pretend(Op::Tick(Tick {}), trim(0)), [Audit]);
+        let state = edited(&world.state, "audit", |it: &mut AuditRow| it.at_ms = 1);
+        assert_eq!(invariants(check_stored(state.rows().collect())), [Audit]);
+    }
+}

@@ -1,0 +1,189 @@
+//! Every table is bounded: by a limit, by a deadline, or by a decision of an administrator.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use hydrascale_core::state::{State, table_name};
+use hydrascale_core::types::Timestamp;
+use hydrascale_machine::Row;
+
+use crate::Invariant::Bounded;
+use crate::Violation;
+use crate::violation::require;
+
+/// Longest time for which a policy can accept the approval of an SSH login.
+const SSH_APPROVAL_LIFE: Duration = Duration::from_hours(168);
+const WEBHOOKS_MAX: usize = 16;
+/// Maximum length of the queue of a webhook.
+pub(crate) const QUEUED_EVENTS_MAX: usize = 20_000;
+
+/// Size of a table.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct TableSize {
+    /// Number of rows.
+    pub rows: usize,
+    /// Size of all keys and values.
+    pub bytes: usize,
+}
+
+/// Returns the sizes of the tables that have rows, by name.
+pub fn table_sizes(rows: impl IntoIterator<Item = Row>) -> BTreeMap<&'static str, TableSize> {
+    let mut sizes = BTreeMap::<_, TableSize>::new();
+    for row in rows {
+        let size = sizes
+            .entry(table_name(&row.key).unwrap_or("unknown"))
+            .or_default();
+        size.rows += 1;
+        size.bytes += row.key.len() + row.value.len();
+    }
+    sizes
+}
+
+/// Returns the maximum number of rows of a table. A new table has none until it is listed here.
+fn rows_max(state: &State, table: &str) -> usize {
+    let providers = state.scim().iter().count();
+    match table {
+        "tailnet" | "acme" | "derp_sources" | "extra_records" | "overrides" | "pending_lock"
+        | "token_keys" => 1,
+        "map_streams" | "node_locks" | "node_marks" | "routers" => state.node_count(),
+        // A subnet has this row only if it has two routers.
+        "primaries" => {
+            state
+                .nodes()
+                .map(|it| it.approved_routes.len())
+                .sum::<usize>()
+                / 2
+        }
+        "refresh_tokens" => state.users().count(),
+        "disabled_locks" => 16,
+        "alarms" => 64,
+        "policies" => 100,
+        "oauth_clients" => 512,
+        "oauth_tokens" => 512 * state.oauth_clients().count(),
+        "pending_logins" | "ssh_checks" => 1024,
+        "lock_updates" => 1950,
+        "sign_ins" => 2048,
+        "ssh_approvals" => 4096,
+        "dns_challenges" => 16_384,
+        // One row has the counters.
+        "webhooks" => WEBHOOKS_MAX + 1,
+        "events" => QUEUED_EVENTS_MAX * state.webhooks().iter().count(),
+        "scim_groups" => 20_000 * providers,
+        "scim_users" => 100_000 * providers,
+        "scim_members" => 1_000_000 * providers,
+        // These have a retention, which the simulated year checks.
+        "audit" | "pre_auth_keys" | "cli_logins" => usize::MAX,
+        // These stay until an administrator deletes them, or record what one has done.
+        "users" | "nodes" | "api_keys" | "replicas" | "origins" | "scim_logins" => usize::MAX,
+        _ => 0,
+    }
+}
+
+pub(crate) fn check_tables(state: &State, rows: &[Row], found: &mut Vec<Violation>) {
+    for (table, TableSize { rows, .. }) in table_sizes(rows.iter().cloned()) {
+        let max = rows_max(state, table);
+        require!(
+            found,
+            Bounded,
+            rows <= max,
+            "table {table} has {rows} rows, but its limit is {max}"
+        );
+    }
+}
+
+/// Returns true if due deadlines are left, because one command processes only a limited number.
+pub(crate) fn has_backlog(state: &State, now: Timestamp) -> bool {
+    state.next_deadline().is_some_and(|at| at <= now)
+}
+
+/// Checks that the leader will propose a tick no later than any row must be deleted.
+pub(crate) fn check_deadlines(state: &State, now: Timestamp, found: &mut Vec<Violation>) {
+    let Some(settings) = state.settings().filter(|_| !has_backlog(state, now)) else {
+        return;
+    };
+    let next = state.next_deadline();
+    let mut check = |what: &str, end: Timestamp| {
+        require!(
+            found,
+            Bounded,
+            next.is_some_and(|next| next <= end),
+            "{what} must be deleted at {end}, but the next deadline is {next:?}"
+        );
+    };
+    for login in state.pending_logins() {
+        check(
+            "a login",
+            login.created_at.saturating_add(settings.login_ttl),
+        );
+    }
+    for login in state.ssh_checks() {
+        check(
+            "an SSH login",
+            login.created_at.saturating_add(settings.login_ttl),
+        );
+    }
+    for approval in state.ssh_approvals() {
+        check(
+            "an SSH approval",
+            approval.approved_at.saturating_add(SSH_APPROVAL_LIFE),
+        );
+    }
+    for sign_in in state.sign_ins() {
+        check("a sign-in", Timestamp::from_unix_ms(sign_in.expires_at_ms));
+    }
+    for closed_at in state.map_streams().filter_map(|it| it.closed_at) {
+        check(
+            "a map stream",
+            closed_at.saturating_add(settings.stream_grace),
+        );
+    }
+    for node in state
+        .nodes()
+        .filter(|it| it.ephemeral && !state.is_online(it.id))
+    {
+        let since = node
+            .last_seen
+            .unwrap_or(node.created_at)
+            .max(node.created_at);
+        check(
+            "an ephemeral node",
+            since.saturating_add(settings.ephemeral_inactivity),
+        );
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use hydrascale_proto::state::v1::SetPolicy;
+    use hydrascale_proto::state::v1::command::Op;
+
+    use super::*;
+    use crate::check_stored;
+    use crate::testing::{World, invariants};
+
+    #[test]
+    fn a_table_above_its_limit_is_reported() {
+        let (mut world, mut rows) = (World::new(), BTreeMap::new());
+        for version in 0..=100 {
+            world.apply(Op::SetPolicy(SetPolicy {
+                text: version.to_string(),
+                ..SetPolicy::default()
+            }));
+            rows.extend(world.state.rows().map(|row| (row.key.clone(), row)));
+        }
+        assert_eq!(check_stored(world.state.rows().collect()), []);
+        assert_eq!(
+            invariants(check_stored(rows.into_values().collect())),
+            [Bounded]
+        );
+    }
+
+    #[test]
+    fn a_row_without_a_deadline_is_reported() {
+        let mut world = World::new().with(crate::testing::start_login());
+        let found = crate::testing::planted(hydrascale_machine::Bug::LoginNeverRemoved, || {
+            world.forge(crate::testing::reject_login(), |_, _| {})
+        });
+        assert_eq!(found, [Bounded]);
+    }
+}

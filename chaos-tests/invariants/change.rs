@@ -1,0 +1,249 @@
+//! The change of a command lists every difference that readers can see. It may list more.
+
+use std::sync::Arc;
+
+use hydrascale_core::state::{Node, NodeChange, State};
+use hydrascale_core::types::Timestamp;
+
+use crate::Invariant::Change;
+use crate::bounds::has_backlog;
+use crate::violation::require;
+use crate::{Step, Violation};
+
+/// Checks the change of a step that moved the time from `earlier` to `now`.
+pub(crate) fn check(
+    step: &Step<'_>,
+    earlier: Timestamp,
+    now: Timestamp,
+    found: &mut Vec<Violation>,
+) {
+    let Step { before, after, .. } = *step;
+    let change = &step.applied.change;
+    let is_in_time = !has_backlog(before, earlier) && !has_backlog(after, now);
+    for old in before.nodes() {
+        let (id, new) = (old.id, after.node(old.id));
+        let listed = change.nodes.get(&id).copied().unwrap_or_default();
+        let keeps_key = new.is_some_and(|new| new.node_key == old.node_key);
+        require!(
+            found,
+            Change,
+            keeps_key || change.retired_node_keys.contains(&old.node_key),
+            "the former key of node {id} is not listed"
+        );
+        require!(
+            found,
+            Change,
+            listed.removed == new.is_none(),
+            "node {id} is wrongly listed as removed or as existing"
+        );
+        let Some(new) = new else { continue };
+        let has_other_access = is_in_time && old.has_access(earlier) != new.has_access(now);
+        require!(
+            found,
+            Change,
+            listed.expiry || !has_other_access,
+            "the access of node {id} is not listed"
+        );
+        let fields = (!Arc::ptr_eq(old, new)).then(|| unlisted_field(old, new, listed));
+        let unlisted = fields
+            .flatten()
+            .or_else(|| unlisted_status(step, old, new, listed));
+        require!(
+            found,
+            Change,
+            unlisted.is_none(),
+            "{unlisted:?} of node {id} is not listed"
+        );
+    }
+    for new in after.nodes().filter(|new| before.node(new.id).is_none()) {
+        let is_listed = change.nodes.get(&new.id).is_some_and(|it| it.added);
+        require!(
+            found,
+            Change,
+            is_listed,
+            "new node {} is not listed",
+            new.id
+        );
+    }
+    let unlisted = unlisted_row(step).or_else(|| unlisted_flag(step));
+    require!(
+        found,
+        Change,
+        unlisted.is_none(),
+        "a change of {unlisted:?} is not listed"
+    );
+}
+
+/// Returns the first name whose condition is false.
+fn first_false<const N: usize>(conditions: [(&'static str, bool); N]) -> Option<&'static str> {
+    conditions
+        .into_iter()
+        .find_map(|(name, holds)| (!holds).then_some(name))
+}
+
+fn unlisted_field(old: &Node, new: &Node, it: NodeChange) -> Option<&'static str> {
+    first_false([
+        (
+            "owner",
+            it.full || (old.user_id, &old.tags) == (new.user_id, &new.tags),
+        ),
+        ("label", it.full || old.given_name == new.given_name),
+        (
+            "addresses",
+            it.full || (old.ipv4, old.ipv6) == (new.ipv4, new.ipv6),
+        ),
+        (
+            "approved routes",
+            it.routes || old.approved_routes == new.approved_routes,
+        ),
+        (
+            "advertised routes",
+            it.routes || old.hostinfo.routable_ips == new.hostinfo.routable_ips,
+        ),
+        (
+            "Hostinfo",
+            it.hostinfo || it.net_info || old.hostinfo == new.hostinfo,
+        ),
+        (
+            "attributes",
+            it.attributes || old.attributes == new.attributes,
+        ),
+        ("node key", it.node_key || old.node_key == new.node_key),
+        ("disco key", it.disco_key || old.disco_key == new.disco_key),
+        ("endpoints", it.endpoints || old.endpoints == new.endpoints),
+        (
+            "home region",
+            it.home_derp || old.home_derp == new.home_derp,
+        ),
+        ("capability version", it.capver || old.capver == new.capver),
+        (
+            "last-seen time",
+            it.last_seen || old.last_seen == new.last_seen,
+        ),
+        ("expiry", it.expiry || old.expires_at == new.expires_at),
+        (
+            "authorization",
+            it.expiry || old.is_authorized() == new.is_authorized(),
+        ),
+    ])
+}
+
+/// Checks what other rows say about a node.
+fn unlisted_status(
+    step: &Step<'_>,
+    old: &Node,
+    new: &Node,
+    it: NodeChange,
+) -> Option<&'static str> {
+    let (Step { before, after, .. }, id) = (*step, old.id);
+    let change = &step.applied.change;
+    let is_primary = |state: &State, route| state.primary_router(route) == Some(id);
+    let mut routes = new.approved_routes.iter();
+    let keeps_primaries =
+        routes.all(|route| is_primary(before, *route) == is_primary(after, *route));
+    let lists_signature = it.full || it.node_key || change.signatures;
+    first_false([
+        (
+            "presence",
+            it.online || before.is_online(id) == after.is_online(id),
+        ),
+        ("primary routes", it.routes || keeps_primaries),
+        (
+            "duplication",
+            change.duplicates || before.is_duplicated(id) == after.is_duplicated(id),
+        ),
+        (
+            "signature",
+            lists_signature || before.lock().locks_out(old) == after.lock().locks_out(new),
+        ),
+    ])
+}
+
+fn unlisted_row(step: &Step<'_>) -> Option<&'static str> {
+    let Step { before, after, .. } = *step;
+    let change = &step.applied.change;
+    let both = || [before, after].into_iter();
+    let mut users = both().flat_map(State::users).map(|it| it.id);
+    let mut logins = both().flat_map(State::pending_logins).map(|it| &it.auth_id);
+    let mut checks = both().flat_map(State::ssh_checks).map(|it| &it.auth_id);
+    let mut replicas = both().flat_map(State::replicas).map(|it| it.id);
+    first_false([
+        (
+            "a user",
+            users.all(|id| change.users.contains(&id) || before.user(id) == after.user(id)),
+        ),
+        (
+            "a login",
+            logins.all(|id| {
+                change.pending_logins.contains(id)
+                    || before.pending_login(id) == after.pending_login(id)
+            }),
+        ),
+        (
+            "an SSH login",
+            checks.all(|id| {
+                change.ssh_checks.contains(id) || before.ssh_check(id) == after.ssh_check(id)
+            }),
+        ),
+        (
+            "a replica",
+            replicas
+                .all(|id| change.replicas.contains(&id) || before.replica(id) == after.replica(id)),
+        ),
+    ])
+}
+
+#[rustfmt::skip]
+fn unlisted_flag(step: &Step<'_>) -> Option<&'static str> {
+    let Step { before: old, after: new, .. } = *step;
+    let it = &step.applied.change;
+    first_false([
+        ("pre-auth keys", it.keys || old.pre_auth_keys().eq(new.pre_auth_keys())),
+        ("API keys", it.keys || old.api_keys().eq(new.api_keys())),
+        ("token keys", it.keys || old.token_keys() == new.token_keys()),
+        ("SCIM", it.scim || old.scim() == new.scim()),
+        ("SSH approvals", it.ssh_approvals || old.ssh_approvals().eq(new.ssh_approvals())),
+        ("the DERP map", it.derp_map || old.derp_map() == new.derp_map()),
+        ("DERP sources", it.derp_sources || old.derp_sources() == new.derp_sources()),
+        ("ACME", it.acme || old.acme() == new.acme()),
+        ("settings", it.settings || old.settings() == new.settings()),
+        ("auto-update", it.settings || old.auto_update(false) == new.auto_update(false)),
+        ("the policy", it.policy || old.policy() == new.policy()),
+        ("Tailnet Lock", it.lock || old.lock().info() == new.lock().info()),
+        ("DNS records", it.extra_records || old.extra_records() == new.extra_records()),
+        ("added records", it.extra_records || old.added_dns_records() == new.added_dns_records()),
+        ("DNS overrides", it.dns_overrides || old.dns_overrides() == new.dns_overrides()),
+        ("DNS challenges", it.dns_challenges || old.dns_challenges().eq(new.dns_challenges())),
+        ("alarms", it.alarms || old.alarms().eq(new.alarms())),
+    ])
+}
+
+#[cfg(test)]
+mod tests {
+    use hydrascale_proto::state::v1::command::Op;
+    use hydrascale_proto::state::v1::{DeleteNode, RenameNode};
+
+    use super::*;
+    use crate::testing::{World, create_api_key, create_user, registration, start_login};
+
+    #[test]
+    fn a_difference_that_the_change_omits_is_reported() {
+        let rename = Op::RenameNode(RenameNode {
+            node_id: 1,
+            given_name: "other".into(),
+        });
+        let delete = Op::DeleteNode(DeleteNode { node_id: 1 });
+        for op in [
+            rename,
+            delete,
+            registration(2),
+            create_user("bob"),
+            create_api_key(),
+            start_login(),
+        ] {
+            World::new().apply(op.clone());
+            let found = World::new().forge(op, |_, applied| applied.change = Default::default());
+            assert_eq!(found, [Change]);
+        }
+    }
+}

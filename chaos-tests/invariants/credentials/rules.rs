@@ -1,0 +1,360 @@
+//! The credentials that an accepted operation uses, ends or may restore, according to its
+//! documentation.
+
+#![allow(
+    clippy::wildcard_enum_match_arm,
+    reason = "few commands concern a credential"
+)]
+
+use std::time::Duration;
+
+use hydrascale_core::state::{Node, PreAuthKey, RefreshDenial, RegisterMethod, SuspendedBy};
+use hydrascale_core::types::{NodeId, NodeKey, UserId};
+use hydrascale_proto::state::v1::command::Op;
+use hydrascale_proto::state::v1::finish_sign_in::Decision;
+use hydrascale_proto::state::v1::import_step::Change;
+use hydrascale_proto::state::v1::refresh_user::Answer;
+use hydrascale_proto::state::v1::{ApproveLogin, NodeRow, RegisterNode};
+use prost::Message;
+
+use super::{Credential, SUSPENDERS};
+use crate::Invariant::{Revocation, SingleUse};
+use crate::Violation;
+use crate::operation::Operation;
+use crate::violation::require;
+
+/// Time in which the node that used a single-use key may send it again (`core/state/DESIGN.md`).
+const REPEAT_WINDOW: Duration = Duration::from_secs(60);
+
+/// Returns the credentials on which the operation relied, and checks their secrets and expiries.
+pub(super) fn used(it: &Operation<'_>, found: &mut Vec<Violation>) -> Vec<Credential> {
+    let mut used = Vec::new();
+    if let Some(approval) = it.approval() {
+        used.push(Credential::Login(approval.auth_id.clone()));
+        used.extend(accounts(it.approver()));
+    }
+    match it.op {
+        Op::RegisterNode(op) => used.extend(used_by_registration(it, op, found)),
+        Op::CreateOauthToken(op) => used.push(Credential::OauthClient(op.client_id.clone())),
+        Op::FinishSignIn(op) => used.push(Credential::SignIn(op.id.clone())),
+        Op::DecideCliLogin(op) => used.push(Credential::CliLogin(op.id.clone())),
+        Op::RedeemCliLogin(op) => {
+            let login = it.before.cli_login(&op.id, it.earlier);
+            let is_approved = login.is_some_and(|login| login.user_id.is_some());
+            require!(
+                found,
+                SingleUse,
+                is_approved,
+                "CLI login {} gave a key, but is not approved or has expired",
+                op.id
+            );
+            used.push(Credential::CliLogin(op.id.clone()));
+        }
+        _ => {}
+    }
+    used
+}
+
+fn used_by_registration(
+    it: &Operation<'_>,
+    op: &RegisterNode,
+    found: &mut Vec<Violation>,
+) -> Vec<Credential> {
+    let (old, new) = (it.before.node(it.node_id()), it.after.node(it.node_id()));
+    if !new.is_some_and(|new| old.is_none_or(|old| has_gained(it, old, new))) {
+        // A node that is logged in needs only its node key to restart.
+        return Vec::new();
+    }
+    let Some(key) = it.valid_key(op) else {
+        require!(
+            found,
+            Revocation,
+            false,
+            "node {} was admitted without a valid pre-auth key",
+            it.node_id()
+        );
+        return Vec::new();
+    };
+    let mut used = vec![Credential::PreAuthKey(key.id)];
+    used.extend(accounts(key.user_id));
+    let is_recent = |at| it.earlier.saturating_since(at) < REPEAT_WINDOW;
+    let is_repeated = old.is_some_and(|old| {
+        old.pre_auth_key_id == Some(key.id)
+            && !old.is_expired(it.earlier)
+            && key.ended_at.is_some_and(is_recent)
+    });
+    if !key.reusable && !is_repeated {
+        used.push(Credential::UseOfKey(key.id));
+    }
+    used
+}
+
+/// Returns true if the node has something that only a login can give it.
+fn has_gained(it: &Operation<'_>, old: &Node, new: &Node) -> bool {
+    let is_extended = old
+        .expires_at
+        .is_some_and(|at| new.expires_at.is_none_or(|new| new > at));
+    (old.node_key, old.user_id, &old.tags) != (new.node_key, new.user_id, &new.tags)
+        || old.is_expired(it.earlier)
+        || old.awaits_approval && !new.awaits_approval
+        || is_extended
+}
+
+fn accounts(user: Option<UserId>) -> impl Iterator<Item = Credential> {
+    user.into_iter()
+        .flat_map(|id| SUSPENDERS.map(|by| Credential::Account(id, by)))
+}
+
+/// Returns the credentials that must not work after the operation, each with true if the operation
+/// asked for its end.
+pub(super) fn ended(it: &Operation<'_>) -> Vec<(Credential, bool)> {
+    let requested = ended_keys(it)
+        .into_iter()
+        .chain(ended_access(it))
+        .chain(ended_logins(it));
+    let mut ended: Vec<_> = requested.map(|credential| (credential, true)).collect();
+    if let Op::RefreshUser(op) = it.op
+        && let (Some(read), Some(Answer::Denial(denial))) = (&op.read, &op.answer)
+    {
+        let user = UserId(read.user_id);
+        ended.push((Credential::Account(user, SuspendedBy::Provider), true));
+        if *denial == i32::from(RefreshDenial::Token) {
+            let valid = it
+                .before
+                .nodes_by_user(user)
+                .filter(|node| !node.is_expired(it.earlier));
+            ended.extend(valid.map(|node| (Credential::NodeKey(node.node_key), false)));
+        }
+    }
+    ended
+}
+
+fn ended_keys(it: &Operation<'_>) -> Vec<Credential> {
+    let before = &it.before;
+    match it.op {
+        Op::ExpireApiKey(op) => vec![Credential::ApiKey(op.key_id)],
+        Op::DeleteApiKey(op) => vec![Credential::ApiKey(op.key_id)],
+        Op::ExpirePreAuthKey(op) => vec![Credential::PreAuthKey(op.key_id)],
+        Op::DeletePreAuthKey(op) => vec![Credential::PreAuthKey(op.key_id)],
+        Op::RegisterNode(op) if before.node(it.node_id()).is_none() => {
+            let key = it.valid_key(op).filter(|key| !key.reusable);
+            Vec::from_iter(key.map(|key| Credential::UseOfKey(key.id)))
+        }
+        Op::DeleteOauthClient(op) => {
+            let tokens = before
+                .oauth_tokens()
+                .filter(|token| token.client_id == op.id);
+            let tokens = tokens.map(|token| Credential::OauthToken(token.prefix.clone()));
+            tokens
+                .chain([Credential::OauthClient(op.id.clone())])
+                .collect()
+        }
+        Op::DestroyUser(op) => {
+            let user = Some(UserId(op.user_id));
+            let api = before.api_keys().filter(|key| key.user_id == user);
+            let pre_auth = before.pre_auth_keys().filter(|key| key.user_id == user);
+            let api = api.map(|key| Credential::ApiKey(key.id));
+            api.chain(pre_auth.map(|key| Credential::PreAuthKey(key.id)))
+                .collect()
+        }
+        _ => Vec::new(),
+    }
+}
+
+fn ended_access(it: &Operation<'_>) -> Vec<Credential> {
+    let key_of = |id| {
+        let node = it.before.node(NodeId(id));
+        Vec::from_iter(node.map(|node| Credential::NodeKey(node.node_key)))
+    };
+    match it.op {
+        Op::DeleteNode(op) => key_of(op.node_id),
+        Op::SetNodeExpiry(op) if it.is_past(op.expires_at_ms) => key_of(op.node_id),
+        Op::LogoutNode(op) => {
+            Vec::from_iter(NodeKey::from_slice(&op.node_key).map(Credential::NodeKey))
+        }
+        Op::RevokeNodeApproval(op) => vec![Credential::DeviceApproval(NodeId(op.node_id))],
+        Op::SetUserSuspended(op) if op.suspended => {
+            vec![Credential::Account(UserId(op.user_id), op.by())]
+        }
+        Op::PutScimUser(op) => {
+            let inactive = op.user.as_ref().filter(|user| !user.active || user.deleted);
+            let Some((inactive, provider)) = inactive.zip(op.provider.as_ref()) else {
+                return Vec::new();
+            };
+            let directory = it.after.scim().of(&provider.name);
+            let linked = it.after.users().filter(|user| {
+                let login = directory.login(&user.provider_id);
+                login.is_some_and(|login| login.user_id == inactive.id)
+            });
+            linked
+                .map(|user| Credential::Account(user.id, SuspendedBy::Scim))
+                .collect()
+        }
+        _ => Vec::new(),
+    }
+}
+
+fn ended_logins(it: &Operation<'_>) -> Vec<Credential> {
+    match it.op {
+        Op::ApproveLogin(op) => vec![Credential::Login(op.auth_id.clone())],
+        Op::RejectLogin(op) => vec![Credential::Login(op.auth_id.clone())],
+        Op::DecideSshCheck(op) => vec![Credential::SshLogin(op.auth_id.clone())],
+        Op::FinishSignIn(op) => {
+            let decided = op.decision.as_ref().map(|decision| match decision {
+                Decision::ApproveLogin(op) => Credential::Login(op.auth_id.clone()),
+                Decision::RejectLogin(op) => Credential::Login(op.auth_id.clone()),
+                Decision::DecideSshCheck(op) => Credential::SshLogin(op.auth_id.clone()),
+            });
+            decided
+                .into_iter()
+                .chain([Credential::SignIn(op.id.clone())])
+                .collect()
+        }
+        Op::RedeemCliLogin(op) => vec![Credential::CliLogin(op.id.clone())],
+        Op::DecideCliLogin(op) if op.user_id.is_none() => vec![Credential::CliLogin(op.id.clone())],
+        _ => Vec::new(),
+    }
+}
+
+/// Returns true if the operation may make a credential work that has ended. The random ID of a
+/// login, client or token names a new credential if its row no longer exists.
+pub(super) fn may_restore(it: &Operation<'_>, credential: &Credential, is_requested: bool) -> bool {
+    let before = &it.before;
+    match (credential, it.op) {
+        (Credential::NodeKey(key), _) => {
+            let node = it.after.node_by_node_key(key);
+            node.is_some_and(|node| may_restore_node_key(it, node, is_requested))
+        }
+        (Credential::DeviceApproval(id), Op::ApproveNode(op)) => id.0 == op.node_id,
+        (Credential::DeviceApproval(id), _) => {
+            let by_administrator = it
+                .approval()
+                .is_some_and(|op| op.method() == RegisterMethod::Cli);
+            it.imports_node(*id) || it.logs_in(*id) && (by_administrator || !is_requested)
+        }
+        (Credential::Account(id, by), Op::SetUserSuspended(op)) => {
+            (id.0, *by, false) == (op.user_id, op.by(), op.suspended)
+        }
+        (Credential::Account(id, SuspendedBy::Provider), _) => it.provider_confirms(*id),
+        (
+            Credential::Account(_, SuspendedBy::Scim),
+            Op::PutScimUser(_)
+            | Op::PutScimGroup(_)
+            | Op::DeleteScimGroup(_)
+            | Op::SyncUser(_)
+            | Op::FinishSignIn(_)
+            | Op::RefreshUser(_),
+        ) => true,
+        (Credential::OauthClient(id), Op::CreateOauthClient(op)) => *id == op.id,
+        (Credential::OauthClient(id), _) => {
+            it.imports(|change| matches!(change, Change::OauthClient(row) if row.id == *id))
+        }
+        (Credential::OauthToken(prefix), Op::CreateOauthToken(op)) => *prefix == op.prefix,
+        (Credential::OauthToken(id), _) => {
+            it.imports(|change| matches!(change, Change::OauthToken(row) if row.prefix == *id))
+        }
+        (Credential::Login(id), Op::StartLogin(_)) => before.pending_login(id).is_none(),
+        (Credential::SshLogin(id), Op::StartSshCheck(_) | Op::StartWebClientCheck(_)) => {
+            before.ssh_check(id).is_none()
+        }
+        (Credential::SignIn(id), Op::StartSignIn(_)) => before.sign_in(id).is_none(),
+        (Credential::CliLogin(id), Op::StartCliLogin(_)) => {
+            before.cli_login(id, it.earlier).is_none()
+        }
+        _ => false,
+    }
+}
+
+/// A login needs a credential of its own, which [`used`] returns.
+fn may_restore_node_key(it: &Operation<'_>, node: &Node, is_requested: bool) -> bool {
+    let is_extended = matches!(it.op, Op::SetNodeExpiry(op) if op.node_id == node.id.0 && !it.is_past(op.expires_at_ms));
+    let is_confirmed = node.user_id.is_some_and(|user| it.provider_confirms(user));
+    is_extended || it.logs_in(node.id) || it.imports_node(node.id) || is_confirmed && !is_requested
+}
+
+impl Operation<'_> {
+    fn node_id(&self) -> NodeId {
+        NodeId(self.done.unwrap_or_default())
+    }
+
+    fn is_past(&self, time_ms: Option<i64>) -> bool {
+        time_ms.is_some_and(|ms| ms <= self.earlier.unix_ms())
+    }
+
+    /// Returns the pre-auth key whose secret the client has proved, unless it has expired.
+    fn valid_key(&self, op: &RegisterNode) -> Option<&PreAuthKey> {
+        let proof = op.auth_key.as_ref()?;
+        let key = self
+            .before
+            .pre_auth_keys()
+            .find(|key| key.prefix == proof.prefix)?;
+        let is_valid = *proof.secret_hash == key.secret_hash && key.expires_at > Some(self.earlier);
+        is_valid.then_some(key)
+    }
+
+    const fn approval(&self) -> Option<&ApproveLogin> {
+        match self.op {
+            Op::ApproveLogin(op) => Some(op),
+            Op::FinishSignIn(op) => match &op.decision {
+                Some(Decision::ApproveLogin(op)) => Some(op),
+                _ => None,
+            },
+            _ => None,
+        }
+    }
+
+    fn approver(&self) -> Option<UserId> {
+        match self.op {
+            Op::ApproveLogin(op) => Some(UserId(op.user_id)),
+            Op::FinishSignIn(op) => Some(
+                self.after
+                    .user_by_provider_id(&op.user.as_ref()?.provider_id)?
+                    .id,
+            ),
+            _ => None,
+        }
+    }
+
+    fn logs_in(&self, node: NodeId) -> bool {
+        let is_login = matches!(self.op, Op::RegisterNode(_)) || self.approval().is_some();
+        is_login && self.node_id() == node
+    }
+
+    /// Returns true if the provider vouches for the user again, or an administrator overrules it.
+    fn provider_confirms(&self, user: UserId) -> bool {
+        match self.op {
+            Op::FinishSignIn(op) => {
+                !matches!(op.decision, Some(Decision::DecideSshCheck(_)))
+                    && self.approver() == Some(user)
+            }
+            Op::RefreshUser(op) => {
+                matches!(op.answer, Some(Answer::Profile(_)))
+                    && op.read.as_ref().is_some_and(|read| read.user_id == user.0)
+            }
+            Op::DecideGrace(op) => {
+                op.lift
+                    && self
+                        .before
+                        .user(user)
+                        .is_some_and(|user| user.grace_until.is_some())
+            }
+            _ => false,
+        }
+    }
+
+    fn imports(&self, is_wanted: impl Fn(&Change) -> bool) -> bool {
+        let Op::ImportRows(op) = self.op else {
+            return false;
+        };
+        op.steps
+            .iter()
+            .filter_map(|step| step.change.as_ref())
+            .any(is_wanted)
+    }
+
+    /// An import copies a login that took place in headscale.
+    fn imports_node(&self, id: NodeId) -> bool {
+        let has_id = |row: &[u8]| NodeRow::decode(row).is_ok_and(|row| row.id == id.0);
+        self.imports(|change| matches!(change, Change::Node(row) if has_id(row)))
+    }
+}

@@ -1,0 +1,151 @@
+use hydrascale_proto::state::v1;
+use hydrascale_proto::state::v1::command::Op;
+
+use crate::Invariant::{self, Revocation, SingleUse};
+use crate::testing::{
+    AUTH_ID, PREFIX, World, create_api_key, registration, registration_with, reject_login,
+    start_login,
+};
+
+const OTHER_PREFIX: &str = "ba9876543210";
+
+fn suspension(by: v1::SuspendedBy, suspended: bool) -> Op {
+    Op::SetUserSuspended(v1::SetUserSuspended {
+        user_id: 1,
+        by: by.into(),
+        suspended,
+    })
+}
+
+fn expire_key(revoke: bool) -> Op {
+    Op::ExpirePreAuthKey(v1::ExpirePreAuthKey { key_id: 1, revoke })
+}
+
+/// Returns a tailnet with credentials of all kinds.
+fn world() -> World {
+    let client = Op::CreateOauthClient(v1::CreateOauthClient {
+        id: PREFIX.into(),
+        secret_hash: vec![5; 32].into(),
+        ..Default::default()
+    });
+    let single_use = Op::CreatePreAuthKey(v1::CreatePreAuthKey {
+        prefix: OTHER_PREFIX.into(),
+        secret_hash: vec![3; 32].into(),
+        user_id: Some(1),
+        expires_at_ms: Some(i64::MAX),
+        ..Default::default()
+    });
+    let cli_login = Op::StartCliLogin(v1::StartCliLogin {
+        user_id: Some(1),
+        ..Default::default()
+    });
+    let sign_in = Op::StartSignIn(v1::StartSignIn {
+        details: "details".into(),
+        ..Default::default()
+    });
+    let ops = [
+        create_api_key(),
+        client,
+        single_use,
+        start_login(),
+        cli_login,
+        sign_in,
+    ];
+    ops.into_iter().fold(World::new(), World::with)
+}
+
+/// Returns commands that end a credential of [`world`].
+fn ends() -> Vec<(Op, Invariant)> {
+    let expiry = v1::SetNodeExpiry {
+        node_id: 1,
+        expires_at_ms: Some(0),
+    };
+    let redeem = v1::RedeemCliLogin {
+        prefix: OTHER_PREFIX.into(),
+        secret_hash: vec![6; 32].into(),
+        ..Default::default()
+    };
+    vec![
+        (Op::ExpireApiKey(v1::ExpireApiKey { key_id: 1 }), Revocation),
+        (Op::DeleteApiKey(v1::DeleteApiKey { key_id: 1 }), Revocation),
+        (expire_key(false), Revocation),
+        (expire_key(true), Revocation),
+        (
+            Op::DeleteOauthClient(v1::DeleteOauthClient { id: PREFIX.into() }),
+            Revocation,
+        ),
+        (Op::SetNodeExpiry(expiry), Revocation),
+        (Op::DeleteNode(v1::DeleteNode { node_id: 1 }), Revocation),
+        (
+            Op::RevokeNodeApproval(v1::RevokeNodeApproval { node_id: 1 }),
+            Revocation,
+        ),
+        (suspension(v1::SuspendedBy::Admin, true), Revocation),
+        (registration_with(2, OTHER_PREFIX), SingleUse),
+        (reject_login(), SingleUse),
+        (Op::RedeemCliLogin(redeem), SingleUse),
+        (Op::FinishSignIn(v1::FinishSignIn::default()), SingleUse),
+    ]
+}
+
+#[test]
+fn a_credential_that_survives_its_end_is_reported() {
+    for (end, invariant) in ends() {
+        let found = world().pretend(end.clone(), Op::Tick(v1::Tick {}));
+        assert!(found.contains(&invariant), "{end:?}: {found:?}");
+    }
+}
+
+#[test]
+fn a_credential_that_returns_later_is_reported() {
+    for (end, invariant) in ends() {
+        let mut ended = world().with(end.clone()).with(Op::Tick(v1::Tick {}));
+        let reset = Op::ResetTime(v1::ResetTime { time_ms: 0 });
+        ended.clone().apply(reset.clone());
+        let found = ended.forge(reset, |after, _| *after = world().state);
+        assert!(found.contains(&invariant), "{end:?}: {found:?}");
+    }
+}
+
+#[test]
+fn a_node_that_an_ended_credential_admits_is_reported() {
+    let approval = Op::ApproveLogin(v1::ApproveLogin {
+        auth_id: AUTH_ID.into(),
+        user_id: 1,
+        ..Default::default()
+    });
+    let suspend = suspension(v1::SuspendedBy::Scim, true);
+    for (end, login, invariant) in [
+        (expire_key(true), registration(2), Revocation),
+        (suspend.clone(), registration(2), Revocation),
+        (suspend, approval.clone(), Revocation),
+        (reject_login(), approval, SingleUse),
+        (
+            registration_with(3, OTHER_PREFIX),
+            registration_with(2, OTHER_PREFIX),
+            SingleUse,
+        ),
+    ] {
+        let mut ended = world().with(end.clone());
+        // A tailnet in which the login is accepted, with the same number of nodes as `ended`.
+        let mut valid = match ended.state.node_count() {
+            1 => world(),
+            _ => world().with(registration(3)),
+        };
+        let accepted = valid.apply(login.clone());
+        let found = ended.forge(login, |after, applied| {
+            *applied = accepted;
+            *after = valid.with(end.clone()).state;
+        });
+        assert!(found.contains(&invariant), "{end:?}: {found:?}");
+    }
+}
+
+#[test]
+fn only_the_source_of_a_suspension_ends_it() {
+    let mut world = World::new().with(suspension(v1::SuspendedBy::Admin, true));
+    let [by_admin, by_scim] =
+        [v1::SuspendedBy::Admin, v1::SuspendedBy::Scim].map(|by| suspension(by, false));
+    world.clone().apply(by_admin.clone());
+    assert_eq!(world.pretend(by_scim, by_admin), [Revocation]);
+}

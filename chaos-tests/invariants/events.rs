@@ -1,0 +1,234 @@
+//! Each subscribed event is queued once, and stays until it is delivered or dropped.
+//!
+//! The two events about IP forwarding are only checked to stay: no reader can see their cause.
+
+use std::time::Duration;
+
+use hydrascale_core::state::{Node, State, event_name};
+use hydrascale_core::types::Timestamp;
+use hydrascale_proto::state::v1::EventKind::{self, *};
+use hydrascale_proto::state::v1::command::Op;
+use hydrascale_proto::state::v1::{EventRow, WebhookRow};
+
+use crate::Invariant::Events;
+use crate::Violation;
+use crate::bounds::{QUEUED_EVENTS_MAX, has_backlog};
+use crate::operation::Operation;
+use crate::violation::require;
+
+const DAY: Duration = Duration::from_hours(24);
+
+/// Kind of an event and ID of its object.
+type Event = (EventKind, u64);
+
+/// Checks the queues after an accepted operation.
+pub(crate) fn check(it: &Operation<'_>, found: &mut Vec<Violation>) {
+    if it.after.webhooks().iter().next().is_none() {
+        return;
+    }
+    let occurred = [node_events(it), user_events(it), other_events(it)].concat();
+    for webhook in it.after.webhooks().iter() {
+        let id = webhook.id;
+        let mut added = added_events(it, id, found);
+        let test = matches!(it.op, Op::TestWebhook(op) if op.id == id).then_some((Test, 0));
+        for event in occurred
+            .iter()
+            .chain(&test)
+            .filter(|event| is_subscribed(webhook, event.0))
+        {
+            let place = added.iter().position(|other| other == event);
+            require!(
+                found,
+                Events,
+                place.is_some(),
+                "webhook {id} did not get {event:?}"
+            );
+            if let Some(place) = place {
+                added.remove(place);
+            }
+        }
+        for event in added {
+            // These also occur if a command changes an expiry, subscribes, or reports Hostinfo.
+            let has_other_causes = matches!(
+                event.0,
+                NodeKeyExpiring | NodeKeyExpired | SubnetForwardingOff | ExitForwardingOff
+            );
+            let is_possible = has_other_causes && is_subscribed(webhook, event.0);
+            require!(
+                found,
+                Events,
+                is_possible,
+                "webhook {id} got {event:?} without a cause"
+            );
+        }
+    }
+}
+
+/// Returns the new events of a queue, and checks that it has lost none.
+fn added_events(it: &Operation<'_>, id: u64, found: &mut Vec<Violation>) -> Vec<Event> {
+    let (old, new) = (it.before.webhooks(), it.after.webhooks());
+    let mut queue = new.queue(id).peekable();
+    let mut lost = 0;
+    for event in old.queue(id) {
+        let is_same = |kept: &&EventRow| std::ptr::eq(*kept, event) || *kept == event;
+        let is_dequeued = matches!(it.op, Op::DequeueEvents(op) if op.webhook_id == id && event.number <= op.last_number);
+        lost += u64::from(queue.next_if(is_same).is_none() && !is_dequeued);
+    }
+    let dropped = new.dropped_events().saturating_sub(old.dropped_events());
+    let is_allowed = lost == 0 || new.queue_len(id) == QUEUED_EVENTS_MAX && lost <= dropped;
+    require!(
+        found,
+        Events,
+        is_allowed,
+        "webhook {id} lost {lost} events that were not delivered"
+    );
+    queue.map(|event| (event.kind(), event.object_id)).collect()
+}
+
+fn is_subscribed(webhook: &WebhookRow, kind: EventKind) -> bool {
+    if matches!(kind, Test | WebhookUpdated | WebhookDeleted) {
+        return true;
+    }
+    let category = match matches!(kind, SubnetForwardingOff | ExitForwardingOff) {
+        true => "categoryDeviceMisconfigurations",
+        false => "categoryTailnetManagement",
+    };
+    webhook
+        .subscriptions
+        .iter()
+        .any(|name| name == category || name == event_name(kind))
+}
+
+fn occurred<const N: usize>(id: u64, kinds: [(EventKind, bool); N]) -> impl Iterator<Item = Event> {
+    kinds
+        .into_iter()
+        .filter_map(move |(kind, has_occurred)| has_occurred.then_some((kind, id)))
+}
+
+fn node_events(it: &Operation<'_>) -> Vec<Event> {
+    let (before, after) = (&it.before, &it.after);
+    let deleted = before.nodes().filter(|node| after.node(node.id).is_none());
+    let mut events: Vec<Event> = deleted.map(|node| (NodeDeleted, node.id.0)).collect();
+    let is_in_time = !has_backlog(before, it.earlier) && !has_backlog(after, it.now);
+    for new in after.nodes() {
+        let old = before.node(new.id).map(|old| &**old);
+        let waited = old.is_some_and(|old| old.awaits_approval);
+        let was_locked_out = old.is_some_and(|old| before.lock().locks_out(old));
+        let was_valid = is_in_time && old.is_some_and(|old| !old.is_expired(it.earlier));
+        let is_import = matches!(it.op, Op::ImportRows(_));
+        let is_expired = new.is_expired(it.now);
+        events.extend(occurred(
+            new.id.0,
+            [
+                (NodeCreated, old.is_none()),
+                (NodeNeedsApproval, !waited && new.awaits_approval),
+                (NodeApproved, waited && !new.awaits_approval),
+                (
+                    NodeNeedsSignature,
+                    !was_locked_out && after.lock().locks_out(new),
+                ),
+                (
+                    NodeSigned,
+                    was_locked_out && after.lock().signature(new).is_some(),
+                ),
+                // An import brings expiries of the past, which are no events.
+                (NodeKeyExpired, was_valid && is_expired && !is_import),
+                (
+                    NodeKeyExpiring,
+                    was_valid
+                        && !is_expired
+                        && old.is_some_and(|old| begins_last_day(it, old, new)),
+                ),
+            ],
+        ));
+    }
+    events
+}
+
+fn begins_last_day(it: &Operation<'_>, old: &Node, new: &Node) -> bool {
+    let begins = |at: Timestamp| it.earlier < at && at <= it.now;
+    old.expires_at == new.expires_at
+        && new
+            .expires_at
+            .is_some_and(|at| begins(at.saturating_sub(DAY)))
+}
+
+fn user_events(it: &Operation<'_>) -> Vec<Event> {
+    let deleted = it
+        .before
+        .users()
+        .filter(|user| it.after.user(user.id).is_none());
+    let mut events: Vec<Event> = deleted.map(|user| (UserDeleted, user.id.0)).collect();
+    for new in it.after.users() {
+        let old = it.before.user(new.id);
+        let was_suspended = old.is_some_and(|old| old.is_suspended());
+        events.extend(occurred(
+            new.id.0,
+            [
+                (UserCreated, old.is_none()),
+                (UserSuspended, !was_suspended && new.is_suspended()),
+                (UserRestored, was_suspended && !new.is_suspended()),
+                (UserRoleUpdated, old.is_some_and(|old| old.role != new.role)),
+            ],
+        ));
+    }
+    events
+}
+
+fn other_events(it: &Operation<'_>) -> Vec<Event> {
+    let [old, new] = [&it.before, &it.after].map(State::current_policy_version);
+    let mut events: Vec<Event> = occurred(new, [(PolicyUpdate, old != new)]).collect();
+    for old in it.before.webhooks().iter() {
+        let new = it.after.webhooks().get(old.id);
+        let differs = |new: &WebhookRow| {
+            (&old.subscriptions, &old.encrypted_secret)
+                != (&new.subscriptions, &new.encrypted_secret)
+        };
+        let kinds = [
+            (WebhookDeleted, new.is_none()),
+            (WebhookUpdated, new.is_some_and(differs)),
+        ];
+        events.extend(occurred(old.id, kinds));
+    }
+    events
+}
+
+#[cfg(test)]
+mod tests {
+    use hydrascale_proto::state::v1::{CreateWebhook, DequeueEvents, TestWebhook, Tick};
+
+    use super::*;
+    use crate::testing::{World, create_user, edited};
+
+    fn world() -> World {
+        World::new().with(Op::CreateWebhook(CreateWebhook {
+            subscriptions: vec!["userCreated".into()],
+            ..CreateWebhook::default()
+        }))
+    }
+
+    #[test]
+    fn an_event_that_is_missing_or_has_no_cause_is_reported() {
+        let found = world().forge(create_user("bob"), |after, _| {
+            *after = edited(after, "events", |it: &mut EventRow| it.object_id = 9);
+        });
+        assert_eq!(found, [Events]);
+        let (tick, test) = (Op::Tick(Tick {}), Op::TestWebhook(TestWebhook { id: 1 }));
+        assert_eq!(world().pretend(test.clone(), tick.clone()), [Events]);
+        assert_eq!(world().pretend(tick, test), [Events]);
+    }
+
+    #[test]
+    fn an_event_that_leaves_its_queue_undelivered_is_reported() {
+        let mut world = world().with(create_user("bob")).with(create_user("eve"));
+        let dequeue = |last_number| {
+            Op::DequeueEvents(DequeueEvents {
+                webhook_id: 1,
+                last_number,
+                dropped: false,
+            })
+        };
+        world.clone().apply(dequeue(1));
+        assert_eq!(world.pretend(dequeue(1), dequeue(2)), [Events]);
+    }
+}

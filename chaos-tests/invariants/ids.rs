@@ -1,0 +1,81 @@
+//! IDs are never reused.
+
+use std::collections::BTreeSet;
+
+use hydrascale_core::state::State;
+use hydrascale_core::types::ReplicaId;
+
+use crate::Invariant::Unique;
+use crate::Violation;
+use crate::operation::Operation;
+use crate::violation::require;
+
+/// Returns the IDs of one kind in ascending order.
+type List = fn(&State) -> Vec<u64>;
+
+const KINDS: [(&str, List); 6] = [
+    ("user", |it| it.users().map(|row| row.id.0).collect()),
+    ("node", |it| it.nodes().map(|row| row.id.0).collect()),
+    ("pre-auth key", |it| {
+        it.pre_auth_keys().map(|row| row.id).collect()
+    }),
+    ("API key", |it| it.api_keys().map(|row| row.id).collect()),
+    ("webhook", |it| {
+        it.webhooks().iter().map(|row| row.id).collect()
+    }),
+    ("policy version", |it| {
+        it.policy_versions().map(|row| row.version).collect()
+    }),
+];
+
+/// IDs that a log has assigned.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Ids {
+    greatest: [u64; KINDS.len()],
+    /// Replicas get their IDs outside the state, in any order.
+    replicas: BTreeSet<ReplicaId>,
+}
+
+impl Ids {
+    pub(crate) fn observe(&mut self, it: &Operation<'_>, found: &mut Vec<Violation>) {
+        for ((kind, list), greatest) in KINDS.into_iter().zip(&mut self.greatest) {
+            let (old, new) = (list(&it.before), list(&it.after));
+            for id in new.iter().filter(|id| old.binary_search(id).is_err()) {
+                require!(
+                    found,
+                    Unique,
+                    id > greatest,
+                    "a new {kind} has the ID {id}, but {greatest} was assigned before"
+                );
+            }
+            *greatest = new.last().map_or(*greatest, |last| *last.max(greatest));
+        }
+        for id in it.after.replicas().map(|replica| replica.id) {
+            let is_reused = !self.replicas.insert(id) && it.before.replica(id).is_none();
+            require!(
+                found,
+                Unique,
+                !is_reused,
+                "removed replica {id} has returned"
+            );
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use hydrascale_proto::state::v1::DestroyUser;
+    use hydrascale_proto::state::v1::command::Op;
+
+    use super::*;
+    use crate::testing::{World, create_user};
+
+    #[test]
+    fn a_user_with_the_id_of_a_deleted_one_is_reported() {
+        let mut world = World::new().with(create_user("bob"));
+        let with_bob = world.state.clone();
+        world.apply(Op::DestroyUser(DestroyUser { user_id: 2 }));
+        let found = world.forge(create_user("bob"), |after, _| *after = with_bob);
+        assert!(found.contains(&Unique), "{found:?}");
+    }
+}

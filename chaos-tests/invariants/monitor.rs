@@ -1,0 +1,114 @@
+//! Invariants of a log of commands.
+
+use hydrascale_core::state::{Applied, ApplyContext, State};
+use hydrascale_core::types::Timestamp;
+use hydrascale_proto::state::v1::{Command, outcome};
+
+use crate::Invariant::Atomic;
+use crate::credentials::Credentials;
+use crate::ids::Ids;
+use crate::violation::require;
+use crate::{Violation, audit, bounds, change, check_state, events};
+
+/// Command with its effect.
+#[derive(Clone, Copy, Debug)]
+pub struct Step<'a> {
+    /// Position and time of the command.
+    pub ctx: &'a ApplyContext,
+    /// Command of the log.
+    pub command: &'a Command,
+    /// State to which the command was applied.
+    pub before: &'a State,
+    /// State that resulted.
+    pub after: &'a State,
+    /// Result of apply.
+    pub applied: &'a Applied,
+}
+
+/// Checks the commands of one log, and remembers what later commands must not undo.
+#[derive(Clone, Debug, Default)]
+pub struct Monitor {
+    credentials: Credentials,
+    ids: Ids,
+    /// Time after the previous command.
+    now: Option<Timestamp>,
+}
+
+impl Monitor {
+    /// Checks the next command of the log, and the state after it with [`check_state`].
+    pub fn observe(&mut self, step: &Step<'_>) -> Vec<Violation> {
+        let mut found = Vec::new();
+        let now = step.applied.set_time.unwrap_or(step.ctx.now);
+        let earlier = self.now.replace(now).unwrap_or(step.ctx.now);
+        let Some((ticked, deadlines)) = step.replay(&[]) else {
+            return found;
+        };
+        if let Some(outcome::Result::Refusal(refusal)) = &step.applied.outcome.result {
+            let (reason, applied) = (&refusal.reason, step.applied);
+            let is_same = (&applied.writes, &applied.change, applied.set_time)
+                == (&deadlines.writes, &deadlines.change, None);
+            require!(
+                found,
+                Atomic,
+                is_same,
+                "the refusal {reason} has writes or a change"
+            );
+        }
+        let operations = step.operations(ticked, earlier);
+        for (position, it) in operations.iter().enumerate() {
+            if it.done.is_none() {
+                let is_same = it.before == it.after;
+                require!(
+                    found,
+                    Atomic,
+                    is_same,
+                    "refused operation {position} changed the state"
+                );
+                continue;
+            }
+            events::check(it, &mut found);
+            // Most commands find no deadline due.
+            if position > 0 || !deadlines.writes.is_empty() {
+                self.credentials.observe(it, step.ctx.index, &mut found);
+                self.ids.observe(it, &mut found);
+                audit::check_records(it, &mut found);
+            }
+        }
+        audit::check_writes(step, &operations, &mut found);
+        change::check(step, earlier, now, &mut found);
+        bounds::check_deadlines(step.after, now, &mut found);
+        found.extend(check_state(step.after));
+        found
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use hydrascale_proto::state::v1::command::Op;
+    use hydrascale_proto::state::v1::{Batch, DeleteNode};
+
+    use super::*;
+    use crate::testing::{World, create_user};
+
+    #[test]
+    fn a_refusal_that_changes_the_state_is_reported_also_in_a_batch() {
+        let refused = Op::DeleteNode(DeleteNode { node_id: 9 });
+        let commands = [refused.clone(), create_user("bob"), refused.clone()];
+        let commands = commands.map(|op| Command { op: Some(op) }).to_vec();
+        for op in [refused, Op::Batch(Batch { commands })] {
+            World::new().apply(op.clone());
+            let found = World::new().forge(op, |after, _| {
+                *after = World::new().with(create_user("eve")).state;
+            });
+            assert!(found.contains(&Atomic), "{found:?}");
+        }
+    }
+
+    #[test]
+    fn a_refusal_that_writes_a_row_is_reported() {
+        let writes = World::new().apply(create_user("bob")).writes;
+        let refused = Op::DeleteNode(DeleteNode { node_id: 9 });
+        let found = World::new().forge(refused, |_, applied| applied.writes = writes);
+        assert_eq!(found, [Atomic]);
+    }
+}

@@ -1,0 +1,100 @@
+//! Division of a command into its operations, each with the states before and after it.
+
+use hydrascale_core::state::{Applied, State};
+use hydrascale_core::types::Timestamp;
+use hydrascale_proto::state::v1::command::Op;
+use hydrascale_proto::state::v1::{AuditEntry, Batch, Command, Outcome, Tick, outcome};
+
+use crate::Step;
+
+/// Stands for the deadlines that are due before the first operation of a command.
+const DEADLINES: &Op = &Op::Tick(Tick {});
+
+/// Operation that is neither a batch nor audited, with its effect.
+pub(crate) struct Operation<'a> {
+    pub(crate) op: &'a Op,
+    /// Entries of the audited commands around the operation, the innermost first.
+    pub(crate) entries: Vec<&'a AuditEntry>,
+    /// ID in the outcome; `None` if the operation was refused.
+    pub(crate) done: Option<u64>,
+    pub(crate) before: State,
+    pub(crate) after: State,
+    /// Time up to which the deadlines of `before` were processed.
+    pub(crate) earlier: Timestamp,
+    /// Time of `after`.
+    pub(crate) now: Timestamp,
+}
+
+impl Step<'_> {
+    /// Applies these commands as a batch in place of the step's command. An empty batch only
+    /// processes the deadlines.
+    pub(crate) fn replay(&self, commands: &[Command]) -> Option<(State, Applied)> {
+        let op = Some(Op::Batch(Batch {
+            commands: commands.to_vec(),
+        }));
+        let mut state = self.before.clone();
+        let applied = state.apply(self.ctx, &Command { op }).ok()?;
+        Some((state, applied))
+    }
+
+    /// Returns the deadlines and then the operations of the command. The states between them come
+    /// from applying the first operations again; the last state is always that of the step.
+    pub(crate) fn operations(&self, ticked: State, earlier: Timestamp) -> Vec<Operation<'_>> {
+        let (commands, outcomes) = match (&self.command.op, &self.applied.outcome.result) {
+            (Some(Op::Batch(batch)), Some(outcome::Result::Batch(answer))) => {
+                (&batch.commands[..], &answer.outcomes[..])
+            }
+            _ => (
+                std::slice::from_ref(self.command),
+                std::slice::from_ref(&self.applied.outcome),
+            ),
+        };
+        let (mut state, mut now) = (ticked.clone(), self.ctx.now);
+        let mut all = vec![Operation {
+            op: DEADLINES,
+            entries: Vec::new(),
+            done: Some(0),
+            before: self.before.clone(),
+            after: ticked,
+            earlier,
+            now,
+        }];
+        for (count, (command, outcome)) in (1..).zip(commands.iter().zip(outcomes)) {
+            let replayed = (count < commands.len()).then(|| self.replay(&commands[..count]));
+            let (after, set_time) = match replayed.flatten() {
+                Some((after, applied)) => (after, applied.set_time),
+                None => (self.after.clone(), self.applied.set_time),
+            };
+            let (op, entries) = unwrap_audited(command);
+            all.push(Operation {
+                op,
+                entries,
+                done: done_id(outcome),
+                before: std::mem::replace(&mut state, after.clone()),
+                after,
+                earlier: std::mem::replace(&mut now, set_time.unwrap_or(self.ctx.now)),
+                now,
+            });
+        }
+        all
+    }
+}
+
+fn unwrap_audited(command: &Command) -> (&Op, Vec<&AuditEntry>) {
+    let op = command.op.as_ref().unwrap_or(DEADLINES);
+    if let Op::Audited(audited) = op
+        && let Some(inner) = &audited.command
+    {
+        let (op, mut entries) = unwrap_audited(inner);
+        entries.extend(&audited.entry);
+        return (op, entries);
+    }
+    (op, Vec::new())
+}
+
+const fn done_id(outcome: &Outcome) -> Option<u64> {
+    match &outcome.result {
+        Some(outcome::Result::Done(done)) => Some(done.id),
+        Some(outcome::Result::Refusal(_) | outcome::Result::Batch(_)) | None => None,
+    }
+}

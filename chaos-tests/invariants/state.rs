@@ -1,0 +1,280 @@
+//! Invariants of one state: unique values and references. They use the rows, not the indexes.
+
+use std::fmt::Debug;
+use std::net::IpAddr;
+
+use hydrascale_core::rights::Rights;
+use hydrascale_core::state::{Node, State};
+
+use crate::Invariant::{References, Reload, Revocation, Unique};
+use crate::Violation;
+use crate::violation::require;
+
+/// Checks that values are unique, that references have a target, and that suspended users have no
+/// access.
+pub fn check_state(state: &State) -> Vec<Violation> {
+    let mut found = Vec::new();
+    check_unique(state, &mut found);
+    check_references(state, &mut found);
+    for node in state.nodes() {
+        check_node(state, node, &mut found);
+    }
+    for key in state
+        .api_keys()
+        .filter(|key| state.is_suspended(key.user_id))
+    {
+        let has_rights = Rights::of_key(key, state) != Rights::NONE;
+        require!(
+            found,
+            Revocation,
+            !has_rights,
+            "API key {} of a suspended user has rights",
+            key.id
+        );
+    }
+    found
+}
+
+fn addresses(node: &Node) -> impl Iterator<Item = IpAddr> {
+    node.ipv4
+        .map(IpAddr::V4)
+        .into_iter()
+        .chain(node.ipv6.map(IpAddr::V6))
+}
+
+fn unique<T: Debug + Ord>(what: &str, values: impl Iterator<Item = T>, found: &mut Vec<Violation>) {
+    let mut values: Vec<T> = values.collect();
+    values.sort_unstable();
+    for pair in values.windows(2) {
+        require!(
+            found,
+            Unique,
+            pair[0] != pair[1],
+            "{what} {:?} exists twice",
+            pair[0]
+        );
+    }
+}
+
+fn check_unique(state: &State, found: &mut Vec<Violation>) {
+    unique("node key", state.nodes().map(|it| it.node_key), found);
+    unique("address", state.nodes().flat_map(|it| addresses(it)), found);
+    unique(
+        "label",
+        state.nodes().map(|it| it.given_name.to_ascii_lowercase()),
+        found,
+    );
+    let devices = state
+        .nodes()
+        .filter_map(|it| Some((it.machine_key, it.user_id?)));
+    unique("device of a user", devices, found);
+    let local = state.users().filter(|it| it.provider.is_empty());
+    unique("name of a local user", local.map(|it| &it.name), found);
+    let provided = state.users().filter(|it| !it.provider.is_empty());
+    unique("provider ID", provided.map(|it| &it.provider_id), found);
+    unique(
+        "prefix of a pre-auth key",
+        state.pre_auth_keys().map(|it| &it.prefix),
+        found,
+    );
+    unique(
+        "prefix of an API key",
+        state.api_keys().map(|it| &it.prefix),
+        found,
+    );
+    let logins = state.pending_logins().map(|it| &it.auth_id);
+    unique(
+        "auth ID",
+        logins.chain(state.ssh_checks().map(|it| &it.auth_id)),
+        found,
+    );
+    unique(
+        "region of a replica",
+        state.replicas().filter_map(|it| it.region_id),
+        found,
+    );
+    for (_, directory) in state.scim().iter() {
+        unique(
+            "name of a SCIM user",
+            directory.users().map(|it| &it.name),
+            found,
+        );
+        unique(
+            "name of a SCIM group",
+            directory.groups().map(|it| &it.name),
+            found,
+        );
+    }
+    let last = state.last_ids();
+    for (kind, greatest, last) in [
+        ("user", state.users().map(|it| it.id.0).max(), last.user),
+        ("node", state.nodes().map(|it| it.id.0).max(), last.node),
+        (
+            "pre-auth key",
+            state.pre_auth_keys().map(|it| it.id).max(),
+            last.pre_auth_key,
+        ),
+        (
+            "API key",
+            state.api_keys().map(|it| it.id).max(),
+            last.api_key,
+        ),
+    ] {
+        require!(
+            found,
+            Unique,
+            greatest <= Some(last),
+            "a {kind} has an ID above the counter {last}"
+        );
+    }
+}
+
+fn check_node(state: &State, node: &Node, found: &mut Vec<Violation>) {
+    let id = node.id;
+    let has_one_owner = node.user_id.is_some() == node.tags.is_empty();
+    require!(
+        found,
+        Unique,
+        has_one_owner,
+        "node {id} has both a user and tags, or neither"
+    );
+    let is_suspended = state.is_suspended(node.user_id);
+    require!(
+        found,
+        Revocation,
+        !(is_suspended && node.is_authorized()),
+        "node {id} of a suspended user is authorized"
+    );
+    require!(
+        found,
+        References,
+        is_suspended || !node.owner_suspended,
+        "node {id} is cut off, but its user is not suspended"
+    );
+    let by_text = [
+        state.node_by_node_key(&node.node_key),
+        state.node_by_given_name(&node.given_name),
+    ];
+    let mut lookups = by_text
+        .into_iter()
+        .chain(addresses(node).map(|ip| state.node_by_ip(ip)));
+    let is_indexed = lookups.all(|it| it.is_some_and(|it| it.id == id));
+    require!(
+        found,
+        Reload,
+        is_indexed,
+        "an index does not return node {id}"
+    );
+}
+
+fn check_references(state: &State, found: &mut Vec<Violation>) {
+    let nodes = state.nodes().map(|it| ("node", it.user_id));
+    let pre_auth = state.pre_auth_keys().map(|it| ("pre-auth key", it.user_id));
+    let api = state.api_keys().map(|it| ("API key", it.user_id));
+    for (kind, user) in nodes.chain(pre_auth).chain(api) {
+        let exists = user.is_none_or(|id| state.user(id).is_some());
+        require!(
+            found,
+            References,
+            exists,
+            "a {kind} refers to the missing {user:?}"
+        );
+    }
+    let streams = state.map_streams().map(|it| ("a map stream", it.node_id));
+    let checks = state.ssh_checks().flat_map(|it| [it.src, it.dst]);
+    let approvals = state.ssh_approvals().map(|it| it.login.src);
+    for (kind, id) in streams.chain(checks.chain(approvals).map(|id| ("an SSH login", id))) {
+        require!(
+            found,
+            References,
+            state.node(id).is_some(),
+            "{kind} refers to the missing node {id}"
+        );
+    }
+    for token in state.oauth_tokens() {
+        let exists = state.oauth_client(&token.client_id).is_some();
+        require!(
+            found,
+            References,
+            exists,
+            "OAuth token {} has no client",
+            token.prefix
+        );
+    }
+    for (provider, directory) in state.scim().iter() {
+        for user in directory
+            .groups()
+            .flat_map(|group| directory.members(group.id))
+        {
+            let exists = directory.user(user).is_some();
+            require!(
+                found,
+                References,
+                exists,
+                "a SCIM group of {provider} has the missing member {user}"
+            );
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use hydrascale_proto::state::v1::command::Op;
+    use hydrascale_proto::state::v1::{
+        ApiKeyRow, NodeRow, SetUserSuspended, SuspendedBy, TailnetRow, UserRow,
+    };
+
+    use super::*;
+    use crate::Invariant;
+    use crate::testing::{World, create_api_key, create_user, edited, invariants, registration};
+
+    fn after_edit<M: prost::Message + Default>(
+        world: &World,
+        table: &str,
+        edit: fn(&mut M),
+    ) -> Vec<Invariant> {
+        invariants(check_state(&edited(&world.state, table, edit)))
+    }
+
+    #[test]
+    fn equal_names_two_nodes_of_a_device_and_a_low_counter_are_reported() {
+        let world = World::new().with(create_user("bob")).with(registration(2));
+        assert_eq!(
+            after_edit(&world, "users", |it: &mut UserRow| it.name = "ann".into()),
+            [Unique]
+        );
+        assert_eq!(
+            after_edit(&world, "nodes", |it: &mut NodeRow| it.machine_key =
+                vec![1; 32].into()),
+            [Unique]
+        );
+        assert_eq!(
+            after_edit(&world, "tailnet", |it: &mut TailnetRow| it.last_node_id = 1),
+            [Unique]
+        );
+    }
+
+    #[test]
+    fn a_key_of_a_missing_user_is_reported() {
+        let world = World::new().with(create_api_key());
+        assert_eq!(
+            after_edit(&world, "api_keys", |it: &mut ApiKeyRow| it.user_id =
+                Some(7)),
+            [References]
+        );
+    }
+
+    #[test]
+    fn an_authorized_node_of_a_suspended_user_is_reported() {
+        let world = World::new().with(Op::SetUserSuspended(SetUserSuspended {
+            user_id: 1,
+            by: SuspendedBy::Admin.into(),
+            suspended: true,
+        }));
+        assert_eq!(
+            after_edit(&world, "nodes", |it: &mut NodeRow| it.owner_suspended =
+                false),
+            [Revocation]
+        );
+    }
+}

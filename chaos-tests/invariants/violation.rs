@@ -1,0 +1,75 @@
+//! Names of the invariants, and reports about them.
+
+use std::fmt;
+
+/// Invariant of the state machine.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Invariant {
+    /// A credential that has ended works again only through a command that may restore it.
+    Revocation,
+    /// A single-use key or a login is used once.
+    SingleUse,
+    /// Addresses, names and keys are unique, and IDs are never reused.
+    Unique,
+    /// No row refers to one that does not exist.
+    References,
+    /// A refused command changes nothing.
+    Atomic,
+    /// The state that apply has built equals the state that is loaded from its rows.
+    Reload,
+    /// The change of a command lists every difference that readers can see.
+    Change,
+    /// Each audited command has one record, which stays until its retention ends.
+    Audit,
+    /// Each subscribed event is queued once, and stays until it is delivered or dropped.
+    Events,
+    /// No table grows beyond its limit, and no row outlives its deadline.
+    Bounded,
+}
+
+impl fmt::Display for Invariant {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Revocation => "revocation",
+            Self::SingleUse => "single use",
+            Self::Unique => "uniqueness",
+            Self::References => "references",
+            Self::Atomic => "atomicity",
+            Self::Reload => "reload",
+            Self::Change => "complete change",
+            Self::Audit => "audit log",
+            Self::Events => "events",
+            Self::Bounded => "bounded state",
+        })
+    }
+}
+
+/// Evidence that an invariant does not hold.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Violation {
+    /// Invariant that does not hold.
+    pub invariant: Invariant,
+    /// What was observed.
+    pub detail: String,
+}
+
+impl fmt::Display for Violation {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}: {}", self.invariant, self.detail)
+    }
+}
+
+/// Adds a violation to a list unless the condition holds.
+macro_rules! require {
+    ($found:expr, $invariant:expr, $condition:expr, $($detail:tt)+) => {
+        let holds: bool = $condition;
+        if !holds {
+            $found.push($crate::Violation {
+                invariant: $invariant,
+                detail: format!($($detail)+),
+            });
+        }
+    };
+}
+
+pub(crate) use require;
