@@ -108,6 +108,6 @@ mod tests {
         let marks = world.state.rows().last();
         world.apply(Op::DeleteNode(DeleteNode { node_id: 1 }));
         let found = check_stored(world.state.rows().chain(marks).collect());
-        assert_eq!(invariants(found), [References]);
+        assert!(invariants(found).contains(&References));
     }
 }

@@ -133,9 +133,10 @@ fn a_node_that_an_ended_credential_admits_is_reported() {
             _ => world().with(registration(3)),
         };
         let accepted = valid.apply(login.clone());
+        valid.apply(end.clone());
         let found = ended.forge(login, |after, applied| {
             *applied = accepted;
-            *after = valid.with(end.clone()).state;
+            *after = valid.state;
         });
         assert!(found.contains(&invariant), "{end:?}: {found:?}");
     }
