@@ -147,7 +147,8 @@ chaos: setup-build
 
 # RUNS=N SEED=N choose the runs. The cache keeps the results of each commit and the histories that failed.
 chaos-long: setup-build
-	@.ci/packages namespace faketime
+	@.ci/packages namespace faketime haproxy
+	@.ci/tailscale
 	@$(STAGE) chaos-build $(TEST_BUILD) --bin chaos
 	@$(STAGE) chaos-long $(CARGO_TARGET_DIR)/debug/chaos long --report chaos-tests/REPORT.md \
 	  --folder $(HYDRASCALE_TEST_CACHE)/chaos-long $(if $(RUNS),--runs $(RUNS)) $(if $(SEED),--seed $(SEED))

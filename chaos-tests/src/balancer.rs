@@ -27,10 +27,11 @@ const CHECK_LIMIT: Duration = Duration::from_secs(10);
 /// Time that official clients give port 80 before they try TLS.
 const PORT_80_LIMIT: Duration = Duration::from_millis(500);
 
-/// A running HAProxy in front of three replicas.
+/// A running HAProxy.
 pub struct Balancer {
     process: Process,
     socket: PathBuf,
+    replicas: usize,
 }
 
 impl Balancer {
@@ -47,9 +48,21 @@ impl Balancer {
     /// # Errors
     /// Returns an error if HAProxy rejects the configuration.
     pub async fn start_with(context: &Context, tls: Tls) -> Result<Self> {
+        Self::launch(context, tls, REPLICAS.len()).await
+    }
+
+    /// Like [`Self::start`], for three or more replicas.
+    ///
+    /// # Errors
+    /// Returns an error if HAProxy rejects the configuration.
+    pub async fn start_for(context: &Context, replicas: usize) -> Result<Self> {
+        Self::launch(context, Tls::Off, replicas).await
+    }
+
+    async fn launch(context: &Context, tls: Tls, replicas: usize) -> Result<Self> {
         let socket = context.scratch().join("haproxy.sock");
         let configuration = context.scratch().join("haproxy.cfg");
-        fs::write(&configuration, CONFIGURATION)?;
+        fs::write(&configuration, configuration_for(replicas))?;
         let mut command = Command::new(Program::Haproxy.path());
         command
             .arg("-f")
@@ -85,7 +98,11 @@ impl Balancer {
         wait::until("haproxy is listening", Duration::from_secs(5), listens)
             .await
             .with_context(|| format!("see {}", log.display()))?;
-        Ok(Self { process, socket })
+        Ok(Self {
+            process,
+            socket,
+            replicas,
+        })
     }
 
     /// Returns the control URL for clients.
@@ -105,7 +122,7 @@ impl Balancer {
             async || {
                 last = self.admin("show servers state ready").await.ok()?;
                 let passed = last.lines().filter(|line| has_passed(line)).count();
-                (passed == REPLICAS.len()).then_some(())
+                (passed == self.replicas).then_some(())
             },
         );
         checked
@@ -192,6 +209,19 @@ impl Balancer {
         );
         Ok(())
     }
+}
+
+/// Returns the shipped configuration, with a line in both backends for each further replica.
+fn configuration_for(replicas: usize) -> String {
+    let last = "    server c \"${REPLICA_C-192.0.2.13:8080}\" check\n";
+    let line = |index| {
+        format!(
+            "    server r{index} {}:{CLIENT_PORT} check\n",
+            replica_ip(index)
+        )
+    };
+    let further: String = (REPLICAS.len()..replicas).map(line).collect();
+    CONFIGURATION.replace(last, &format!("{last}{further}"))
 }
 
 /// Returns true if a line of `show servers state` describes a server that is up (2) and has passed

@@ -4,6 +4,7 @@
 //! Each of the other checkers looks for one violation.
 
 pub mod caught_up;
+pub mod connections;
 pub mod linear;
 pub mod listing;
 pub mod preauth;
@@ -31,7 +32,7 @@ use crate::{
 type Checker = (&'static str, fn(&History) -> Verdict);
 
 /// All checkers.
-const CHECKERS: [Checker; 16] = [
+const CHECKERS: [Checker; 17] = [
     ("linearizable", register::check),
     ("single-use", preauth::check),
     ("addresses", listing::addresses),
@@ -44,6 +45,7 @@ const CHECKERS: [Checker; 16] = [
     ("versions", versions::check),
     ("monotonic", watch::check),
     ("caught-up", caught_up::check),
+    ("connections", connections::check),
     ("one-leader", one_leader),
     ("cluster-time", cluster_time),
     ("progress", progress::check),

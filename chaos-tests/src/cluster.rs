@@ -5,6 +5,7 @@ mod config;
 mod folder;
 mod members;
 mod replica;
+mod slow_sync;
 mod state;
 
 use std::{
@@ -24,6 +25,7 @@ pub use config::{Options, TIMING_MULTIPLIER, Tls};
 pub use folder::{CopyOf, FolderCopy};
 pub use members::Exit;
 pub use replica::{Replica, sum_of};
+pub use slow_sync::SlowSync;
 pub use state::{Node, check_addresses, nodes_of};
 
 use crate::{address::BALANCER_IP, certificate, program::Program, runner::Context, wait};

@@ -5,10 +5,12 @@
 //! observed them. It contains everything that checkers need, so it can be checked again without a
 //! cluster. [`Recorder`] writes it; [`read`] reads it and pairs invocations with completions.
 
+mod connection;
 mod event;
 mod reader;
 mod recorder;
 
+pub use connection::{Connection, ConnectionEvent, ConnectionStep};
 pub use event::{Answer, Event, ListedNode, Op, OpId, Run, Version};
 pub use reader::{
     FaultPeriod, History, Leadership, Operation, PeerChange, ReadError, Sighting,

@@ -7,7 +7,7 @@
 use anyhow::Result;
 
 use crate::{
-    address::{STUN_PORT, replica_ip},
+    address::{REPLICAS_MAX, STUN_PORT, replica_ip},
     netns::ip,
 };
 
@@ -74,6 +74,19 @@ fn udp_forbidden(user: u32) -> String {
 pub fn forbid_direct_paths(user: u32) -> Result<()> {
     ip(&format!("rule add {}", stun_allowed(user)))?;
     ip(&format!("rule add {}", udp_forbidden(user)))
+}
+
+/// Blocks the UDP of the client of `user` to the addresses of replicas. Its peers announce every
+/// address of the namespace, and a direct path to such an address would fail with that replica's host.
+///
+/// # Errors
+/// Returns an error if the kernel rejects a rule.
+pub fn avoid_replica_addresses(user: u32) -> Result<()> {
+    (0..REPLICAS_MAX).map(replica_ip).try_for_each(|address| {
+        ip(&format!(
+            "rule add pref 30 uidrange {user}-{user} ipproto udp to {address} unreachable"
+        ))
+    })
 }
 
 /// Blocks all traffic of the client of `user` except TCP to `port`.

@@ -11,4 +11,4 @@ mod topology;
 
 pub use executor::Executor;
 pub use fault::{ChurnStep, Damage, DamageKind, Fault, FileKind, Rollback};
-pub use kind::Nemesis;
+pub use kind::{Failure, Nemesis};

@@ -34,12 +34,19 @@ const CALM: Duration = Duration::from_secs(3);
 const FAULT_MIN: Duration = Duration::from_secs(4);
 const FAULT_MAX: Duration = Duration::from_secs(6);
 /// Duration of a bridge partition: longer than the other replicas may take to elect another leader.
-const BRIDGE_MIN: Duration = GAP_MAX.saturating_add(Duration::from_secs(10));
-const BRIDGE_MAX: Duration = BRIDGE_MIN.saturating_add(Duration::from_secs(1));
+const BRIDGE: Duration = GAP_MAX.saturating_add(Duration::from_secs(10));
 /// Duration of latency between all replicas: long enough for some hundred heartbeats on each link,
 /// so that several of them are stalled.
 const LATENCY_MIN: Duration = Duration::from_secs(15);
 const LATENCY_MAX: Duration = Duration::from_secs(20);
+/// Duration of a freeze: longer than the 25 s after which the nodes of a silent replica are offline.
+const FREEZE: Duration = Duration::from_secs(30);
+/// Duration of the death of a host: longer than clients may take to leave it.
+const DEAD_HOST: Duration = Duration::from_secs(25);
+/// Duration of a long partition: longer than a replica that is cut off may keep its clients.
+const LONG_PARTITION: Duration = Duration::from_secs(56);
+/// Duration of a slow disk: long enough for several of the slowest syncs.
+const SLOW_DISK: Duration = Duration::from_secs(10);
 /// Longest pause between two faults.
 const REST_MAX: Duration = Duration::from_secs(2);
 /// Time limit after the last fault until all replicas have the same state.
@@ -92,6 +99,8 @@ impl Plan {
             proxied: true,
             snapshot_every: often.or(sometimes),
             own_clock: any(Nemesis::changes_clocks),
+            slow_sync: any(|one| one == Nemesis::SlowDisk),
+            balanced_relays: Workload::Connections.is_in(&self.workloads),
             disk_mib: any(|one| one == Nemesis::DiskFull).then_some(DISK_MIB),
             ..Options::PRODUCTION
         }
@@ -114,8 +123,15 @@ pub async fn run(context: &Context, plan: &Plan, history: &Path) -> Result<()> {
     let leaders = Leaders::watch(&targets, &recorder);
     let snapshots = Snapshots::watch(&cluster, &recorder);
     let mut times = times::spawn_watchers(&targets, &recorder);
-    let mut clients =
-        Clients::start(&plan.workloads, &targets, &api_key, &recorder, &mut random).await?;
+    let mut clients = Clients::start(
+        context,
+        &plan.workloads,
+        &targets,
+        &api_key,
+        &recorder,
+        &mut random,
+    )
+    .await?;
     context.step("clients are running");
     sleep(CALM).await;
     let phase = FaultPhase {
@@ -171,19 +187,16 @@ impl FaultPhase<'_> {
             let Some(nemesis) = waiting.pop() else {
                 break;
             };
-            // Twice the time in the first round, so that every nemesis has its turn on a slow test
-            // machine.
-            let limit = if turn < nemeses.len() {
-                *time * 2
-            } else {
-                *time
-            };
-            if begin.elapsed() + length(nemesis).start > limit {
+            // The first round is always complete, so that every nemesis has its turn.
+            if turn >= nemeses.len() && begin.elapsed() + length(nemesis).start > *time {
                 break;
             }
             clients.check()?;
-            if let Some(trouble) = self.inject(nemesis, random).await? {
+            if let Some(trouble) = self.inject(nemesis, random, clients).await? {
                 return Ok(Some(trouble));
+            }
+            if let Some(connections) = clients.connections() {
+                connections.recover().await;
             }
             sleep(random.random_range(Duration::ZERO..REST_MAX)).await;
         }
@@ -191,16 +204,26 @@ impl FaultPhase<'_> {
         Ok(None)
     }
 
-    async fn inject(&mut self, nemesis: Nemesis, random: &mut StdRng) -> Result<Option<String>> {
+    async fn inject(
+        &mut self,
+        nemesis: Nemesis,
+        random: &mut StdRng,
+        clients: &Clients,
+    ) -> Result<Option<String>> {
         let leader = self.leaders.current().await;
-        let fault = nemesis.draw(random, self.plan.voters, leader);
+        let serving = serving(self.executor.cluster(), leader, clients).await;
+        let fault = nemesis.draw(random, self.plan.voters, leader, serving.unwrap_or(leader));
         let duration = random.random_range(length(nemesis));
         let what = fault.to_string();
         self.context
             .step(&format!("{}: {what}, {duration:.1?}", nemesis.name()));
         // Recorded before the injection, because effects may be visible before it is complete.
+        let (ahead_ms, takes_majority) = (
+            fault.clock_ahead_ms(),
+            fault.takes_majority(self.plan.voters),
+        );
         self.recorder
-            .fault(nemesis.name(), what.clone(), fault.clock_ahead_ms());
+            .fault(nemesis.name(), what.clone(), ahead_ms, takes_majority);
         self.executor.inject(&fault).await?;
         let sustained = self.executor.sustain(&fault, duration).await;
         let healed = self.executor.heal(&fault).await;
@@ -223,13 +246,29 @@ impl FaultPhase<'_> {
 
 /// Returns the range of durations of a fault of this nemesis.
 fn length(nemesis: Nemesis) -> Range<Duration> {
-    if nemesis == Nemesis::Bridge {
-        BRIDGE_MIN..BRIDGE_MAX
-    } else if nemesis == Nemesis::Latency {
-        LATENCY_MIN..LATENCY_MAX
-    } else {
-        FAULT_MIN..FAULT_MAX
+    let about = |time: Duration| time..time + Duration::from_secs(1);
+    let long = [
+        (Nemesis::Bridge, about(BRIDGE)),
+        (Nemesis::Latency, LATENCY_MIN..LATENCY_MAX),
+        (Nemesis::Freeze, about(FREEZE)),
+        (Nemesis::DeadHost, about(DEAD_HOST)),
+        (Nemesis::LongPartition, about(LONG_PARTITION)),
+        (Nemesis::SlowDisk, about(SLOW_DISK)),
+    ];
+    let own = long.into_iter().find(|(one, _)| *one == nemesis);
+    own.map_or(FAULT_MIN..FAULT_MAX, |(_, length)| length)
+}
+
+/// Returns the replica that has the map stream of the most important official client.
+async fn serving(cluster: &Cluster, leader: usize, clients: &Clients) -> Option<usize> {
+    let metrics = cluster.replica(leader).ok()?.metrics_address();
+    let id = clients.connections()?.serving_replica(metrics).await?;
+    for (index, _) in cluster.running() {
+        if cluster.id_of(index).await.is_ok_and(|own| own == id) {
+            return Some(index);
+        }
     }
+    None
 }
 
 /// Checks that every replica has the planted bug that the environment names; replicas inherit the

@@ -7,7 +7,11 @@ use std::{
 };
 
 use crate::{
-    checker::{Verdict, check_all, nanos, progress},
+    checker::{
+        Verdict, check_all,
+        connections::{self, Longest},
+        nanos, progress,
+    },
     history::{FaultPeriod, History, Run},
     nemesis::Nemesis,
     outcome::Outcome,
@@ -46,6 +50,7 @@ pub struct Summary {
     terms: BTreeSet<u64>,
     snapshots: u64,
     gap: Option<Duration>,
+    connections: Vec<Longest>,
     verdicts: Vec<(&'static str, Verdict)>,
     complete: bool,
     /// Effect that a nemesis should have had and did not.
@@ -70,6 +75,7 @@ impl Summary {
             terms: history.leaders.iter().map(|one| one.term).collect(),
             snapshots: history.snapshots.iter().map(|one| one.count).sum(),
             gap: progress::longest_gap(history),
+            connections: connections::longest(history),
             verdicts: check_all(history),
             complete: history.ended && history.compared.is_some(),
             missing_effect: missing_effect(history),
@@ -135,6 +141,11 @@ impl Summary {
     /// Returns the results of all checkers.
     pub fn verdicts(&self) -> &[(&'static str, Verdict)] {
         &self.verdicts
+    }
+
+    /// Returns the longest times for which connections of official clients behaved wrongly.
+    pub fn connections(&self) -> &[Longest] {
+        &self.connections
     }
 
     /// Returns the number of injected faults by nemesis.

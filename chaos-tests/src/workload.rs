@@ -3,6 +3,7 @@
 
 mod api;
 mod client;
+mod connections;
 mod netmap;
 mod nodes;
 mod policy;
@@ -23,9 +24,11 @@ use clap::ValueEnum as _;
 use rand::{Rng as _, SeedableRng as _, rngs::StdRng};
 use tokio::task::JoinSet;
 
-use crate::history::Recorder;
+use crate::{history::Recorder, runner::Context};
 use api::Api;
 use client::Client;
+pub use connections::Connections;
+use policy::Policy;
 
 /// Workload of a fault run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, clap::ValueEnum)]
@@ -45,6 +48,9 @@ pub enum Workload {
     Presence,
     /// The same with nodes that advertise the same routes, which are approved and withdrawn.
     Routes,
+    /// Lets official clients behind HAProxy ping each other while their access is revoked and given
+    /// back. Includes `policy`.
+    Connections,
     /// All workloads at once, except `users-stale`.
     All,
 }
@@ -60,6 +66,7 @@ impl Workload {
             Self::Netmap => "netmap",
             Self::Presence => "presence",
             Self::Routes => "routes",
+            Self::Connections => "connections",
             Self::All => "all",
         }
     }
@@ -93,12 +100,13 @@ impl Workload {
             Self::Netmap => &["linearizable", "monotonic", "caught-up"],
             Self::Presence => &["presence"],
             Self::Routes => &["presence", "one-primary"],
+            Self::Connections => &["connections"],
             Self::All => &[],
         }
     }
 
     /// Returns true if `asked` includes this workload.
-    fn is_in(self, asked: &[Self]) -> bool {
+    pub fn is_in(self, asked: &[Self]) -> bool {
         let in_all = self != Self::UsersStale && asked.contains(&Self::All);
         in_all || asked.contains(&self)
     }
@@ -132,6 +140,7 @@ impl Target {
 pub struct Clients {
     stop: Arc<AtomicBool>,
     tasks: JoinSet<Result<()>>,
+    connections: Option<Connections>,
 }
 
 impl Clients {
@@ -140,6 +149,7 @@ impl Clients {
     /// # Errors
     /// Returns an error if the preparation fails.
     pub async fn start(
+        context: &Context,
         workloads: &[Workload],
         targets: &[Target],
         api_key: &str,
@@ -164,6 +174,7 @@ impl Clients {
             }
         };
         let mut tasks = JoinSet::new();
+        let connections = spawn_with_policy(context, workloads, &mut client, &mut tasks).await?;
         if Workload::Users.is_in(workloads) {
             users::spawn("linearizable", &mut client, &mut tasks)
                 .await
@@ -173,11 +184,6 @@ impl Clients {
             users::spawn("stale", &mut client, &mut tasks)
                 .await
                 .context("prepare users")?;
-        }
-        if Workload::Policy.is_in(workloads) {
-            policy::spawn(&mut client, &mut tasks)
-                .await
-                .context("prepare the policy")?;
         }
         if Workload::Nodes.is_in(workloads) {
             nodes::spawn(&mut client, &mut tasks)
@@ -199,7 +205,16 @@ impl Clients {
                 .await
                 .context("prepare routes")?;
         }
-        Ok(Self { stop, tasks })
+        Ok(Self {
+            stop,
+            tasks,
+            connections,
+        })
+    }
+
+    /// Returns the official clients, if the run has them.
+    pub const fn connections(&self) -> Option<&Connections> {
+        self.connections.as_ref()
     }
 
     /// Stops the clients and waits until each has finished its last operation and its final reads.
@@ -224,4 +239,23 @@ impl Clients {
         }
         Ok(())
     }
+}
+
+/// Starts the workloads that change the policy.
+async fn spawn_with_policy(
+    context: &Context,
+    workloads: &[Workload],
+    client: &mut impl FnMut() -> Client,
+    tasks: &mut JoinSet<Result<()>>,
+) -> Result<Option<Connections>> {
+    let has_connections = Workload::Connections.is_in(workloads);
+    if has_connections || Workload::Policy.is_in(workloads) {
+        let policy = Policy::create(client()).await?;
+        policy::spawn(&policy, has_connections, client, tasks);
+        if has_connections {
+            let started = Connections::start(context, &policy, client, tasks).await;
+            return started.context("prepare the official clients").map(Some);
+        }
+    }
+    Ok(None)
 }

@@ -152,6 +152,12 @@ fn check_history(file: &Path) -> Result<ExitCode> {
     let history =
         history::read(file).with_context(|| format!("read history {}", file.display()))?;
     let summary = Summary::of(&history);
+    for row in summary.connections() {
+        println!(
+            "     {}, {:?}: longest {} ms, limit {} ms",
+            row.nemesis, row.measure, row.longest_ms, row.bound_ms
+        );
+    }
     println!("{summary}");
     Ok(ExitCode::from(match summary.conclusion() {
         Conclusion::Green => 0,

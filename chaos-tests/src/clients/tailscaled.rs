@@ -7,11 +7,17 @@ use std::{
 };
 
 use anyhow::{Context as _, Result, bail, ensure};
+use reqwest::Method;
 use serde_json::Value;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::options::ClientOptions;
-use crate::{address::ACME_ADDRESS, process::Process, program::Program};
+use crate::{
+    address::ACME_ADDRESS,
+    http::{self, Endpoint},
+    process::Process,
+    program::Program,
+};
 
 /// Time limit for a command that must succeed.
 const COMMAND_LIMIT: Duration = Duration::from_secs(60);
@@ -174,6 +180,21 @@ impl Tailscaled {
     pub async fn reach(&self, peer: &str) -> Result<()> {
         let ping = format!("ping --tsmp --c=1 --timeout=1s {peer}");
         self.expect(&ping, "pong from").await.map(drop)
+    }
+
+    /// Returns true if `address` answers one ping through the tunnel and the packet filter within
+    /// `limit`. It uses the LocalAPI, which is cheaper than a process for each ping.
+    pub async fn ping(&self, address: &str, limit: Duration) -> bool {
+        let local = Endpoint::Local(self.home.join("tailscaled.sock"));
+        let path = format!("/localapi/v0/ping?ip={address}&type=ICMP");
+        let result = async {
+            let request = local.request(Method::POST, &path, limit).ok()?;
+            let answer = http::send(request.header("Host", "local-tailscaled.sock")).await;
+            serde_json::from_str::<Value>(&answer.ok()?.body).ok()
+        };
+        result
+            .await
+            .is_some_and(|result| result["NodeIP"] == address)
     }
 
     /// Waits until the client's resolver answers `name` with `address`.

@@ -92,6 +92,8 @@ pub struct Options {
     pub proxied: bool,
     /// True if each replica has its own wall clock. Requires `proxied`.
     pub own_clock: bool,
+    /// True if the syncs of each replica can be delayed. Requires `proxied`.
+    pub slow_sync: bool,
     /// Number of replicas that form the cluster by themselves; `None` if they join with tokens.
     pub expect: Option<usize>,
     /// Size in MiB of a separate disk for each data folder; `None` for a plain folder.
@@ -115,6 +117,7 @@ impl Options {
         dual_stack_relays: false,
         proxied: false,
         own_clock: false,
+        slow_sync: false,
         expect: None,
         disk_mib: None,
     };

@@ -15,6 +15,7 @@ use tokio::process::Command;
 use super::{
     clock::Skew,
     config::{self, Options},
+    slow_sync::SlowSync,
 };
 use crate::{
     address::{CLIENT_PORT, METRICS_PORT, replica_ip},
@@ -48,6 +49,7 @@ pub struct Replica {
     hosts: Option<PathBuf>,
     /// File that controls the replica's wall clock; `None` if it uses the system clock.
     clock: Option<PathBuf>,
+    slow_sync: Option<SlowSync>,
 }
 
 /// Names of the replicas.
@@ -100,11 +102,13 @@ impl Replica {
             fs::create_dir(&data)?;
             netns::mount_small(&data, mib)?;
         }
+        let slow_sync = options.slow_sync.then(|| SlowSync::prepare(&folder));
         let replica = Self {
             index,
             name: (*name).to_owned(),
             hosts,
             clock,
+            slow_sync: slow_sync.transpose()?,
             folder,
             executable: executable.to_owned(),
             process: None,
@@ -157,6 +161,14 @@ impl Replica {
         fs::write(&new, skew.text())?;
         // Replaced atomically: the replica may read it at any time.
         Ok(fs::rename(&new, file)?)
+    }
+
+    /// Returns the delay of the replica's syncs.
+    ///
+    /// # Errors
+    /// Returns an error without [`Options::slow_sync`].
+    pub fn slow_sync(&self) -> Result<&SlowSync> {
+        self.slow_sync.as_ref().context("set `Options::slow_sync`")
     }
 
     /// Configures the replica to join with this token when it starts without data. The first
@@ -285,15 +297,24 @@ impl Replica {
         let mut command = Command::new("unshare");
         command.args(["--mount", "sh", "-c", WITH_HOSTS, "sh"]);
         command.arg(hosts);
+        let mut libraries = Vec::new();
         if let Some(clock) = &self.clock {
             // `/dev/shm` must stay visible if it contains the data folder.
             if !self.folder.starts_with("/dev/shm") {
                 command.args(["sh", "-c", WITH_EMPTY_MEMORY, "sh"]);
             }
             command.args(["env", CLOCK_SECONDS, CLOCK_WALL_ONLY, CLOCK_FILES]);
-            command.arg(format!("LD_PRELOAD={}", Program::Faketime.path().display()));
+            libraries.push(Program::Faketime.path().display().to_string());
             command.arg(format!("FAKETIME_TIMESTAMP_FILE={}", clock.display()));
         }
+        if let Some(SlowSync { library, file }) = &self.slow_sync {
+            command.env("SLOW_SYNC_FILE", file);
+            libraries.push(library.display().to_string());
+        }
+        if self.clock.is_none() {
+            command.arg("env");
+        }
+        command.arg(format!("LD_PRELOAD={}", libraries.join(":")));
         command.arg(&self.executable);
         command
     }

@@ -4,6 +4,7 @@ use std::{collections::BTreeSet, net::IpAddr};
 
 use serde::{Deserialize, Serialize};
 
+use super::ConnectionEvent;
 use crate::outcome::Outcome;
 
 /// Identifier of an operation within its history.
@@ -70,7 +71,12 @@ pub enum Event {
         /// Largest offset by which the fault sets a wall clock ahead, in ms.
         #[serde(default)]
         clock_ahead_ms: u64,
+        /// True if the cluster may have no majority during the fault.
+        #[serde(default)]
+        takes_majority: bool,
     },
+    /// A connection between official clients was changed or tried.
+    Connection(ConnectionEvent),
     /// A replica reported for the first time that it is the leader of this term.
     Leader {
         /// Time of the event.

@@ -7,7 +7,7 @@ use std::{
     path::Path,
 };
 
-use super::{Answer, Event, Op, OpId, Run};
+use super::{Answer, ConnectionEvent, Event, Op, OpId, Run};
 use crate::outcome::Outcome;
 
 /// Parsed history of a run, the input of checkers.
@@ -21,6 +21,8 @@ pub struct History {
     pub sightings: Vec<Sighting>,
     /// Changes of the peers in open map streams, ordered by time.
     pub peers: Vec<PeerChange>,
+    /// Events of connections between official clients, ordered by time.
+    pub connections: Vec<ConnectionEvent>,
     /// Injected faults, ordered by time. They do not overlap.
     pub faults: Vec<FaultPeriod>,
     /// Terms with their leaders, ordered by the time at which they were observed.
@@ -94,6 +96,8 @@ pub struct FaultPeriod {
     pub until: Option<u64>,
     /// Largest offset by which the fault set a wall clock ahead, in ms.
     pub clock_ahead_ms: u64,
+    /// True if the cluster may have had no majority during the fault.
+    pub takes_majority: bool,
 }
 
 /// A replica that leads a term.
@@ -237,6 +241,7 @@ impl Assembly {
                 what,
                 heals,
                 clock_ahead_ms,
+                takes_majority,
             } => {
                 self.pass(at)?;
                 if heals {
@@ -248,8 +253,13 @@ impl Assembly {
                         from: at,
                         until: None,
                         clock_ahead_ms,
+                        takes_majority,
                     });
                 }
+            }
+            Event::Connection(event) => {
+                self.pass(event.at)?;
+                self.history.connections.push(event);
             }
             Event::Installed { at, count, .. } => {
                 self.pass(at)?;

@@ -10,7 +10,7 @@ use std::{
 
 use anyhow::{Context as _, Result};
 
-use super::{Answer, Event, Op, OpId, Run};
+use super::{Answer, Connection, ConnectionEvent, ConnectionStep, Event, Op, OpId, Run};
 use crate::outcome::Outcome;
 
 /// Appends events to a history. Clones write to the same history.
@@ -85,14 +85,27 @@ impl Recorder {
         self.record(|at, _| Event::Peers { at, id, came, left });
     }
 
-    /// Records that a fault is about to be injected, and by how many ms it sets a wall clock ahead.
-    pub fn fault(&self, nemesis: &str, what: String, clock_ahead_ms: u64) {
+    /// Records an event of a connection between official clients.
+    pub fn connection(&self, connection: Connection, step: ConnectionStep) {
+        self.record(|at, _| {
+            Event::Connection(ConnectionEvent {
+                at,
+                connection,
+                step,
+            })
+        });
+    }
+
+    /// Records that a fault is about to be injected, by how many ms it sets a wall clock ahead, and
+    /// if it may take the majority away.
+    pub fn fault(&self, nemesis: &str, what: String, clock_ahead_ms: u64, takes_majority: bool) {
         self.record(|at, _| Event::Fault {
             at,
             nemesis: nemesis.to_owned(),
             what,
             heals: false,
             clock_ahead_ms,
+            takes_majority,
         });
     }
 
@@ -104,6 +117,7 @@ impl Recorder {
             what,
             heals: true,
             clock_ahead_ms: 0,
+            takes_majority: false,
         });
     }
 

@@ -11,7 +11,9 @@ use anyhow::{Context as _, Result, bail};
 use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 
 use super::fault::Fault;
-use crate::{cluster::Cluster, links::Links, process::Signal, wait};
+use crate::{
+    address::replica_ip, blocked::Blocked, cluster::Cluster, links::Links, process::Signal, wait,
+};
 
 /// Interval between two leadership transfers, and between two attempts of a membership change.
 const TRANSFER_EVERY: Duration = Duration::from_millis(500);
@@ -27,11 +29,13 @@ pub struct Executor<'a> {
     damaged: BTreeMap<usize, String>,
     /// File that fills the disk of a replica.
     filler: Option<PathBuf>,
+    /// Routing rules that drop the packets of a dead host.
+    blocked: Blocked,
 }
 
 impl<'a> Executor<'a> {
     /// Creates an executor for this cluster and its links.
-    pub const fn new(cluster: &'a mut Cluster, links: &'a Links) -> Self {
+    pub fn new(cluster: &'a mut Cluster, links: &'a Links) -> Self {
         let voters = cluster.size();
         Self {
             cluster,
@@ -39,7 +43,13 @@ impl<'a> Executor<'a> {
             voters,
             damaged: BTreeMap::new(),
             filler: None,
+            blocked: Blocked::default(),
         }
+    }
+
+    /// Returns the cluster.
+    pub const fn cluster(&self) -> &Cluster {
+        self.cluster
     }
 
     /// Injects a fault. Faults that consist of steps are performed by [`Self::sustain`].
@@ -55,6 +65,14 @@ impl<'a> Executor<'a> {
                     }
                 }
                 Fault::Pause(victim) => self.signal(*victim, Signal::Stop).await?,
+                Fault::DeadHost(victim) => {
+                    self.blocked.drop_packets(replica_ip(*victim))?;
+                    self.signal(*victim, Signal::Stop).await?;
+                }
+                Fault::SlowDisk(victim, delay) => {
+                    let disk = self.cluster.replica(*victim)?.slow_sync()?;
+                    disk.begin(*delay).await?;
+                }
                 Fault::Partition(blocked) => self.links.block(blocked),
                 Fault::Link(replica, modes) => self.links.set(*replica, *modes),
                 Fault::AllLinks(modes) => self.links.set_all(*modes),
@@ -96,6 +114,8 @@ impl<'a> Executor<'a> {
             }
             Fault::Kill(_)
             | Fault::Pause(_)
+            | Fault::DeadHost(_)
+            | Fault::SlowDisk(_, _)
             | Fault::Partition(_)
             | Fault::Link(_, _)
             | Fault::AllLinks(_)
@@ -126,6 +146,15 @@ impl<'a> Executor<'a> {
                     }
                 }
                 Fault::Pause(victim) => self.signal(*victim, Signal::Continue).await?,
+                Fault::DeadHost(victim) => {
+                    self.cluster.kill(*victim).await?;
+                    self.blocked = Blocked::default();
+                    self.cluster.up(*victim).await?;
+                }
+                Fault::SlowDisk(victim, _) => {
+                    let count = self.cluster.replica(*victim)?.slow_sync()?.end()?;
+                    note = Some(format!("{count} syncs were delayed"));
+                }
                 Fault::Partition(_)
                 | Fault::Link(_, _)
                 | Fault::AllLinks(_)

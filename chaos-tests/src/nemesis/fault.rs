@@ -19,6 +19,10 @@ pub enum Fault {
     Kill(Vec<usize>),
     /// This replica is paused with SIGSTOP.
     Pause(usize),
+    /// The host of this replica is silent, and then starts again.
+    DeadHost(usize),
+    /// Every sync of this replica takes this much longer.
+    SlowDisk(usize, Duration),
     /// The network between these ordered pairs is blocked.
     Partition(BlockedPairs),
     /// All links of this replica to other replicas have these modes.
@@ -109,8 +113,9 @@ pub enum DamageKind {
 }
 
 impl Nemesis {
-    /// Chooses a fault at random for a cluster of `size` replicas with this leader.
-    pub fn draw(self, random: &mut StdRng, size: usize, leader: usize) -> Fault {
+    /// Chooses a fault at random for a cluster of `size` replicas with this leader. `serving` is a
+    /// replica whose clients are observed.
+    pub fn draw(self, random: &mut StdRng, size: usize, leader: usize, serving: usize) -> Fault {
         let mut order: Vec<usize> = (0..size).collect();
         order.shuffle(random);
         let one = order.first().copied().unwrap_or_default();
@@ -151,6 +156,22 @@ impl Nemesis {
             Self::ClockStep => Fault::ClockSteps(one, steps(random)),
             Self::Rollback => Fault::Rollback(one, rollback(random)),
             Self::Latency => Fault::AllLinks(Modes::both(Flow::Distant(Latency::REGIONS))),
+            Self::Freeze => Fault::Pause(serving),
+            Self::DeadHost => Fault::DeadHost(serving),
+            Self::LongPartition if serving != leader && random.random() => {
+                Fault::Partition(topology::separate(&[serving], &[leader]))
+            }
+            Self::LongPartition => {
+                order.sort_by_key(|index| *index != serving);
+                Fault::Partition(topology::halves(&order))
+            }
+            Self::SlowDisk => {
+                let victim = if random.random() { leader } else { serving };
+                Fault::SlowDisk(
+                    victim,
+                    Duration::from_millis(random.random_range(100..2000)),
+                )
+            }
         }
     }
 }
@@ -179,7 +200,7 @@ fn combined(random: &mut StdRng, size: usize, leader: usize) -> Fault {
     let mut part = |of: &[Nemesis]| {
         let place = random.random_range(0..of.len());
         let nemesis = of.get(place).copied().unwrap_or(Nemesis::Pause);
-        nemesis.draw(random, size, leader)
+        nemesis.draw(random, size, leader, leader)
     };
     Fault::All(vec![
         part(&links),
@@ -282,6 +303,14 @@ impl Fault {
         slice::from_ref(self)
     }
 
+    /// Returns true if a cluster of `size` voters may have no majority during the fault.
+    pub fn takes_majority(&self, size: usize) -> bool {
+        let tolerated = size.saturating_sub(1) / 2;
+        // A combination affects the links of one replica and the process of another.
+        matches!(self, Self::Kill(victims) if victims.len() > tolerated)
+            || matches!(self, Self::All(_) if tolerated < 2)
+    }
+
     /// Returns the largest offset by which the fault sets a wall clock ahead, in ms.
     pub fn clock_ahead_ms(&self) -> u64 {
         let offsets = self.parts().iter().map(|part| {
@@ -302,6 +331,8 @@ impl fmt::Display for Fault {
         match self {
             Self::Kill(victims) => write!(f, "kill {victims:?}"),
             Self::Pause(victim) => write!(f, "pause {victim}"),
+            Self::DeadHost(victim) => write!(f, "the host of {victim} is dead"),
+            Self::SlowDisk(victim, delay) => write!(f, "delay each sync of {victim} by {delay:?}"),
             Self::Partition(blocked) => write!(f, "network blocked between {blocked:?}"),
             Self::Link(replica, modes) => write!(f, "links of {replica}: {}", text(modes)),
             Self::AllLinks(modes) => write!(f, "all links: {}", text(modes)),
@@ -368,7 +399,7 @@ mod tests {
     fn a_seed_draws_the_same_faults_again() {
         let draw = |seed| {
             let mut random = StdRng::seed_from_u64(seed);
-            let draws = Nemesis::ALL.map(|one| one.draw(&mut random, 5, 2));
+            let draws = Nemesis::ALL.map(|one| one.draw(&mut random, 5, 2, 0));
             draws.map(|fault| fault.to_string())
         };
         assert_eq!(draw(7), draw(7));
@@ -382,6 +413,7 @@ mod tests {
                 !all.is_empty() && all.iter().all(|one| *one < size)
             }
             Fault::Pause(one) | Fault::Churn(one, _) | Fault::FillDisk(one) => *one < size,
+            Fault::DeadHost(one) | Fault::SlowDisk(one, _) => *one < size,
             Fault::Damage(one, damage) => {
                 *one < size && !matches!(damage.kind, DamageKind::Flip(0) | DamageKind::Cut(0))
             }
@@ -403,7 +435,7 @@ mod tests {
             assert_eq!(Nemesis::named(nemesis.name()), Some(nemesis));
             for (size, leader) in [(3, 0), (3, 2), (5, 4)] {
                 for _ in 0..20 {
-                    let fault = nemesis.draw(&mut random, size, leader);
+                    let fault = nemesis.draw(&mut random, size, leader, 0);
                     assert!(fault.parts().iter().all(|part| hits(part, size)), "{fault}");
                 }
             }
@@ -440,19 +472,20 @@ mod tests {
         let mut random = StdRng::seed_from_u64(1);
         for _ in 0..20 {
             assert_eq!(
-                Nemesis::KillLeader.draw(&mut random, 5, 3),
+                Nemesis::KillLeader.draw(&mut random, 5, 3, 0),
                 Fault::Kill(vec![3])
             );
             assert_eq!(
-                Nemesis::PauseLeader.draw(&mut random, 5, 3),
+                Nemesis::PauseLeader.draw(&mut random, 5, 3, 0),
                 Fault::Pause(3)
             );
-            let Fault::Partition(blocked) = Nemesis::IsolateLeader.draw(&mut random, 5, 3) else {
+            let Fault::Partition(blocked) = Nemesis::IsolateLeader.draw(&mut random, 5, 3, 0)
+            else {
                 panic!("no partition");
             };
             assert!(blocked.iter().all(|(one, two)| [*one, *two].contains(&3)));
             assert_eq!(blocked.len(), 8);
-            let Fault::Partition(blocked) = Nemesis::Bridge.draw(&mut random, 5, 3) else {
+            let Fault::Partition(blocked) = Nemesis::Bridge.draw(&mut random, 5, 3, 0) else {
                 panic!("no partition");
             };
             assert_eq!(blocked.iter().filter(|(from, _)| *from == 3).count(), 3);

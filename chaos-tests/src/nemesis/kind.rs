@@ -55,11 +55,31 @@ pub enum Nemesis {
     Rollback,
     /// Gives all links between replicas the latency of links between regions.
     Latency,
+    /// Pauses a replica that serves clients, for longer than balancer and presence wait for it.
+    Freeze,
+    /// Pauses a replica that serves clients and drops its packets; then kills and starts it.
+    DeadHost,
+    /// Separates a replica that serves clients from the majority or from the leader, for longer
+    /// than it keeps its clients.
+    LongPartition,
+    /// Delays every sync of a replica's disk.
+    SlowDisk,
+}
+
+/// Worst effect of a nemesis on clients: a row of the time limits in `deploy/OPERATIONS.md`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Failure {
+    /// A replica keeps serving, or its connections are closed at once.
+    Noticed,
+    /// A replica does not answer, or answers late.
+    Silent,
+    /// A replica answers clients, but not all other replicas.
+    CutOff,
 }
 
 impl Nemesis {
     /// All kinds.
-    pub const ALL: [Self; 25] = [
+    pub const ALL: [Self; 29] = [
         Self::Kill,
         Self::KillLeader,
         Self::Pause,
@@ -85,6 +105,10 @@ impl Nemesis {
         Self::ClockStep,
         Self::Rollback,
         Self::Latency,
+        Self::Freeze,
+        Self::DeadHost,
+        Self::LongPartition,
+        Self::SlowDisk,
     ];
 
     /// Returns the name in commands and histories.
@@ -115,6 +139,10 @@ impl Nemesis {
             Self::ClockStep => "clock-step",
             Self::Rollback => "rollback",
             Self::Latency => "latency",
+            Self::Freeze => "freeze",
+            Self::DeadHost => "dead-host",
+            Self::LongPartition => "long-partition",
+            Self::SlowDisk => "slow-disk",
         }
     }
 
@@ -152,7 +180,46 @@ impl Nemesis {
             | Self::Torn
             | Self::ClockStep
             | Self::Rollback
-            | Self::Latency => false,
+            | Self::Latency
+            | Self::Freeze
+            | Self::DeadHost
+            | Self::LongPartition
+            | Self::SlowDisk => false,
+        }
+    }
+
+    /// Returns the worst effect of these faults on clients.
+    pub const fn failure(self) -> Failure {
+        match self {
+            Self::Kill
+            | Self::KillLeader
+            | Self::Clients
+            | Self::Clock
+            | Self::ClockStep
+            | Self::Churn
+            | Self::Transfer
+            | Self::Restart
+            | Self::BitFlip
+            | Self::Torn
+            | Self::Latency => Failure::Noticed,
+            Self::Pause
+            | Self::PauseLeader
+            | Self::Freeze
+            | Self::DeadHost
+            | Self::SlowDisk
+            | Self::DiskFull
+            | Self::Rollback => Failure::Silent,
+            Self::Halves
+            | Self::IsolateLeader
+            | Self::OneWay
+            | Self::Ring
+            | Self::Bridge
+            | Self::LongPartition
+            | Self::Slow
+            | Self::Cut
+            | Self::Reset
+            | Self::Snapshot
+            | Self::Combined => Failure::CutOff,
         }
     }
 

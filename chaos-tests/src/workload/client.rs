@@ -110,6 +110,12 @@ impl Client {
         Ok(sent.ok().filter(|_| done))
     }
 
+    /// Sends a request to a random replica, without recording it. Returns the reply if it succeeds.
+    pub(super) async fn request_once(&mut self, call: &ApiRequest) -> Result<Option<Reply>> {
+        let sent = self.api()?.send(call).await;
+        Ok(sent.ok().filter(|reply| reply.status == 200))
+    }
+
     /// Repeats a request until it succeeds, without recording it. For preparations before the first
     /// fault and for requests that are not part of the history. The time limit is long enough for a
     /// stalled test machine, because a repeated request would be refused if the first one took

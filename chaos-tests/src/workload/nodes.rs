@@ -17,6 +17,7 @@ use tokio::{task::JoinSet, time::timeout};
 use super::{
     api::{ApiRequest, Reply},
     client::{Client, spawn_each},
+    connections::PREFIX,
 };
 use crate::{
     history::{Answer, ListedNode, Op},
@@ -235,11 +236,18 @@ async fn delete(client: &mut Client, known: &mut Vec<ListedNode>) -> Result<()> 
     Ok(())
 }
 
+/// Returns the nodes of a list, except the official clients, whose registrations are not recorded.
 fn nodes_of(body: &Value) -> Result<Vec<ListedNode>> {
+    let is_official = |node: &Value| {
+        node["name"]
+            .as_str()
+            .is_some_and(|name| name.starts_with(PREFIX))
+    };
     body["nodes"]
         .as_array()
         .context("the response has no list of nodes")?
         .iter()
+        .filter(|node| !is_official(node))
         .map(node_of)
         .collect()
 }

@@ -16,6 +16,7 @@ use tokio::task::JoinSet;
 use super::{
     api::ApiRequest,
     client::{Client, spawn_each},
+    connections::PREFIX,
 };
 use crate::history::{Answer, Op, Version};
 
@@ -27,74 +28,99 @@ const MARK: &str = "// value ";
 /// sent.
 type Tags = Arc<Mutex<BTreeMap<String, u64>>>;
 
-pub(super) async fn spawn(
-    client: &mut impl FnMut() -> Client,
-    tasks: &mut JoinSet<Result<()>>,
-) -> Result<()> {
-    let tags = Tags::default();
-    let mut first = client();
-    // Reads and conditional writes need an existing policy.
-    while !set(&mut first, &tags, None).await? {
-        first.pause().await;
-    }
-    spawn_each(CLIENTS, client, tasks, |client| {
-        work(client, Arc::clone(&tags))
-    });
-    Ok(())
+/// The policy of a run. Clones share it.
+#[derive(Clone, Default)]
+pub(super) struct Policy {
+    tags: Tags,
 }
 
-async fn work(mut client: Client, tags: Tags) -> Result<()> {
+/// Starts the clients. With `only_swaps`, no client changes what the policy permits.
+pub(super) fn spawn(
+    policy: &Policy,
+    only_swaps: bool,
+    client: &mut impl FnMut() -> Client,
+    tasks: &mut JoinSet<Result<()>>,
+) {
+    spawn_each(CLIENTS, client, tasks, |client| {
+        work(client, policy.clone(), only_swaps)
+    });
+}
+
+async fn work(mut client: Client, policy: Policy, only_swaps: bool) -> Result<()> {
     while !client.is_stopped() {
         match client.random.random_range(0..10) {
-            0 => versions(&mut client, &tags).await?,
-            1 => drop(set(&mut client, &tags, None).await?),
-            2..4 => drop(read(&mut client).await?),
+            0 => versions(&mut client, &policy.tags).await?,
+            1 if !only_swaps => drop(policy.set(&mut client, None, true).await?),
+            2..4 => drop(Policy::read(&mut client).await?),
             _ => {
-                if let Some(from) = read(&mut client).await? {
-                    set(&mut client, &tags, Some(from)).await?;
+                if let Some(from) = Policy::read(&mut client).await? {
+                    let permitted = Policy::permits(from);
+                    policy.set(&mut client, Some(from), permitted).await?;
                 }
             }
         }
         client.pause().await;
     }
-    read(&mut client).await?;
-    versions(&mut client, &tags).await
+    Policy::read(&mut client).await?;
+    versions(&mut client, &policy.tags).await
 }
 
-/// Returns the current value, or `None` if the replica does not answer.
-async fn read(client: &mut Client) -> Result<Option<u64>> {
-    let op = Op::Read {
-        key: KEY.to_owned(),
-    };
-    let value = |body: &Value| value_of(&body["policy"]);
-    let read = |body: &Value| {
-        Ok(Answer::Value {
-            value: value(body)?,
-        })
-    };
-    let reply = client
-        .ask(op, ApiRequest::get("/policy"), |reply| read(&reply.body))
-        .await?;
-    reply.map(|reply| value(&reply.body)).transpose()
-}
+impl Policy {
+    /// Sets the first value, which reads and conditional writes need.
+    pub(super) async fn create(mut client: Client) -> Result<Self> {
+        let policy = Self::default();
+        while !policy.set(&mut client, None, true).await? {
+            client.pause().await;
+        }
+        Ok(policy)
+    }
 
-/// Sets a new value, if `from` is `None` or the current value. Returns true if the change was
-/// acknowledged.
-async fn set(client: &mut Client, tags: &Tags, from: Option<u64>) -> Result<bool> {
-    let (key, to) = (KEY.to_owned(), client.fresh());
-    tags.lock()
-        .unwrap_or_else(PoisonError::into_inner)
-        .insert(tag(to), to);
-    let op = match from {
-        Some(from) => Op::Swap { key, from, to },
-        None => Op::Write { key, value: to },
-    };
-    let call = ApiRequest {
-        if_match: from.map(tag),
-        ..ApiRequest::of("PUT", "/policy", Some(json!({ "policy": text(to) })))
-    };
-    let done = client.ask(op, call, |_| Ok(Answer::Nothing)).await?;
-    Ok(done.is_some())
+    /// Returns true if the policy with this value lets the official laptop reach the server.
+    pub(super) const fn permits(value: u64) -> bool {
+        value.is_multiple_of(2)
+    }
+
+    /// Returns the current value, or `None` if the replica does not answer.
+    pub(super) async fn read(client: &mut Client) -> Result<Option<u64>> {
+        let op = Op::Read {
+            key: KEY.to_owned(),
+        };
+        let value = |body: &Value| value_of(&body["policy"]);
+        let read = |body: &Value| {
+            Ok(Answer::Value {
+                value: value(body)?,
+            })
+        };
+        let reply = client
+            .ask(op, ApiRequest::get("/policy"), |reply| read(&reply.body))
+            .await?;
+        reply.map(|reply| value(&reply.body)).transpose()
+    }
+
+    /// Sets a new value, if `from` is `None` or the current value. Returns true if the change was
+    /// acknowledged.
+    pub(super) async fn set(
+        &self,
+        client: &mut Client,
+        from: Option<u64>,
+        permitted: bool,
+    ) -> Result<bool> {
+        let (key, to) = (KEY.to_owned(), 2 * client.fresh() + u64::from(!permitted));
+        self.tags
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .insert(tag(to), to);
+        let op = match from {
+            Some(from) => Op::Swap { key, from, to },
+            None => Op::Write { key, value: to },
+        };
+        let call = ApiRequest {
+            if_match: from.map(tag),
+            ..ApiRequest::of("PUT", "/policy", Some(json!({ "policy": text(to) })))
+        };
+        let done = client.ask(op, call, |_| Ok(Answer::Nothing)).await?;
+        Ok(done.is_some())
+    }
 }
 
 async fn versions(client: &mut Client, tags: &Tags) -> Result<()> {
@@ -133,9 +159,23 @@ fn versions_of(body: &Value, tags: &Tags) -> Result<Answer> {
     })
 }
 
+/// Returns the policy with this value. The nodes of all users reach each other. The other rules are
+/// for the workload `connections`.
 fn text(value: u64) -> String {
+    let [server, laptop, phone] =
+        ["server", "laptop", "phone"].map(|it| format!("tag:{PREFIX}{it}"));
+    let rule = |from: &str, to: &str| json!({"action": "accept", "src": [from], "dst": [format!("{to}:*")]});
+    let mut rules = vec![
+        rule("autogroup:member", "autogroup:member"),
+        rule(&server, &laptop),
+        rule(&server, &phone),
+        rule(&format!("{PREFIX}guest@"), &server),
+    ];
+    rules.extend(Policy::permits(value).then(|| rule(&laptop, &server)));
+    let owners = json!({ server: [], laptop: [], phone: [] });
     format!(
-        "{MARK}{value}\n{{\"acls\": [{{\"action\": \"accept\", \"src\": [\"*\"], \"dst\": [\"*:*\"]}}]}}"
+        "{MARK}{value}\n{}",
+        json!({ "tagOwners": owners, "acls": rules })
     )
 }
 

@@ -56,7 +56,7 @@ fn what_was_recorded_is_read_back_in_pairs() {
     };
     let one = recorder.invoke(1, write.clone());
     let two = recorder.invoke(2, Op::Read { key: key() });
-    recorder.fault("clock", "replica a".to_owned(), 5000);
+    recorder.fault("clock", "replica a".to_owned(), 5000, false);
     recorder.healed("clock", "replica a".to_owned());
     recorder.leader(1, 4);
     recorder.complete(two, Outcome::Ok, Answer::Value { value: 1 });

@@ -1,0 +1,63 @@
+//! Slow disks: a preloaded library delays the syncs of a replica.
+
+use std::{
+    fs,
+    path::{Path, PathBuf},
+    process::Command,
+    time::Duration,
+};
+
+use anyhow::{Context as _, Result, ensure};
+
+use crate::wait;
+
+const SOURCE: &str = include_str!("slow_sync.c");
+/// Time limit for the first delayed sync; the workloads cause many per second.
+const SYNC_LIMIT: Duration = Duration::from_secs(30);
+
+/// Delay of the syncs of one replica.
+pub struct SlowSync {
+    /// Library that the replica must preload.
+    pub(super) library: PathBuf,
+    /// File with the delay, which the library finds in `SLOW_SYNC_FILE`.
+    pub(super) file: PathBuf,
+}
+
+impl SlowSync {
+    /// Compiles the library in the folder of a replica.
+    pub(super) fn prepare(folder: &Path) -> Result<Self> {
+        let (source, library) = (folder.join("slow_sync.c"), folder.join("slow_sync.so"));
+        fs::write(&source, SOURCE)?;
+        let mut compiler = Command::new("cc");
+        compiler.args(["-shared", "-fPIC", "-o"]);
+        let status = compiler.args([&library, &source]).status();
+        ensure!(status.context("run cc")?.success(), "cc has failed");
+        let file = folder.join("sync-delay");
+        Ok(Self { library, file })
+    }
+
+    /// Delays all further syncs, and waits until the replica has begun one.
+    ///
+    /// # Errors
+    /// Returns an error if the library delays no sync.
+    pub async fn begin(&self, delay: Duration) -> Result<()> {
+        fs::write(&self.file, format!("{}\n", delay.as_millis()))?;
+        let delayed = async || self.count().ok().filter(|count| *count > 0);
+        wait::until("a sync is delayed", SYNC_LIMIT, delayed).await?;
+        Ok(())
+    }
+
+    /// Ends the delay. Returns the number of delayed syncs.
+    ///
+    /// # Errors
+    /// Returns an error if there is no delay.
+    pub fn end(&self) -> Result<usize> {
+        let count = self.count()?;
+        fs::remove_file(&self.file)?;
+        Ok(count)
+    }
+
+    fn count(&self) -> Result<usize> {
+        Ok(fs::read_to_string(&self.file)?.lines().skip(1).count())
+    }
+}
