@@ -123,7 +123,9 @@ fn unlisted_field(old: &Node, new: &Node, it: NodeChange) -> Option<&'static str
         ("expiry", it.expiry || old.expires_at == new.expires_at),
         (
             "authorization",
-            it.expiry || old.is_authorized() == new.is_authorized(),
+            it.expiry
+                || (old.awaits_approval, old.owner_suspended)
+                    == (new.awaits_approval, new.owner_suspended),
         ),
     ])
 }

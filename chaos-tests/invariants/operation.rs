@@ -3,7 +3,7 @@
 use hydrascale_core::state::{Applied, State};
 use hydrascale_core::types::Timestamp;
 use hydrascale_proto::state::v1::command::Op;
-use hydrascale_proto::state::v1::{AuditEntry, Batch, Command, Outcome, Tick, outcome};
+use hydrascale_proto::state::v1::{AuditEntry, Audited, Batch, Command, Outcome, Tick, outcome};
 
 use crate::Step;
 
@@ -15,6 +15,8 @@ pub(crate) struct Operation<'a> {
     pub(crate) op: &'a Op,
     /// Entries of the audited commands around the operation, the innermost first.
     pub(crate) entries: Vec<&'a AuditEntry>,
+    /// True if the caller's credential is limited to users or tags.
+    pub(crate) is_limited: bool,
     /// ID in the outcome; `None` if the operation was refused.
     pub(crate) done: Option<u64>,
     pub(crate) before: State,
@@ -53,6 +55,7 @@ impl Step<'_> {
         let mut all = vec![Operation {
             op: DEADLINES,
             entries: Vec::new(),
+            is_limited: false,
             done: Some(0),
             before: self.before.clone(),
             after: ticked,
@@ -65,10 +68,11 @@ impl Step<'_> {
                 Some((after, applied)) => (after, applied.set_time),
                 None => (self.after.clone(), self.applied.set_time),
             };
-            let (op, entries) = unwrap_audited(command);
+            let (op, audits) = unwrap_audited(command);
             all.push(Operation {
                 op,
-                entries,
+                entries: audits.iter().filter_map(|it| it.entry.as_ref()).collect(),
+                is_limited: audits.iter().any(|it| it.limit.is_some()),
                 done: done_id(outcome),
                 before: std::mem::replace(&mut state, after.clone()),
                 after,
@@ -80,14 +84,14 @@ impl Step<'_> {
     }
 }
 
-fn unwrap_audited(command: &Command) -> (&Op, Vec<&AuditEntry>) {
+fn unwrap_audited(command: &Command) -> (&Op, Vec<&Audited>) {
     let op = command.op.as_ref().unwrap_or(DEADLINES);
     if let Op::Audited(audited) = op
         && let Some(inner) = &audited.command
     {
-        let (op, mut entries) = unwrap_audited(inner);
-        entries.extend(&audited.entry);
-        return (op, entries);
+        let (op, mut audits) = unwrap_audited(inner);
+        audits.push(audited);
+        return (op, audits);
     }
     (op, Vec::new())
 }

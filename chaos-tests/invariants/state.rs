@@ -64,8 +64,10 @@ fn check_unique(state: &State, found: &mut Vec<Violation>) {
         state.nodes().map(|it| it.given_name.to_ascii_lowercase()),
         found,
     );
+    // An import keeps the nodes of headscale, which has allowed several per device and user.
     let devices = state
         .nodes()
+        .filter(|it| state.origin_of(it).is_none())
         .filter_map(|it| Some((it.machine_key, it.user_id?)));
     unique("device of a user", devices, found);
     let local = state.users().filter(|it| it.provider.is_empty());

@@ -112,7 +112,9 @@ pub(super) fn ended(it: &Operation<'_>) -> Vec<(Credential, bool)> {
         .into_iter()
         .chain(ended_access(it))
         .chain(ended_logins(it));
-    let mut ended: Vec<_> = requested.map(|credential| (credential, true)).collect();
+    // A preapproved key ends the wait that a limited credential has caused.
+    let is_weak = it.is_limited && matches!(it.op, Op::RevokeNodeApproval(_));
+    let mut ended: Vec<_> = requested.map(|credential| (credential, !is_weak)).collect();
     if let Op::RefreshUser(op) = it.op
         && let (Some(read), Some(Answer::Denial(denial))) = (&op.read, &op.answer)
     {
