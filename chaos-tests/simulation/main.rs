@@ -1,1 +1,4 @@
 //! Deterministic simulation of the product.
+
+mod commands;
+mod log;

@@ -1,0 +1,83 @@
+//! Access to the fields of any command, by the descriptors of its message.
+
+use std::sync::LazyLock;
+
+use hydrascale_proto::COMMAND_DESCRIPTORS;
+use hydrascale_proto::state::v1::Command;
+use hydrascale_proto::state::v1::command::Op;
+use prost_reflect::{DescriptorPool, DynamicMessage, FieldDescriptor, MessageDescriptor, Value};
+
+/// Returns the descriptor of [`Command`].
+pub(crate) fn descriptor() -> MessageDescriptor {
+    static POOL: LazyLock<DescriptorPool> =
+        LazyLock::new(|| DescriptorPool::decode(COMMAND_DESCRIPTORS).expect("valid descriptors"));
+    let descriptor = POOL.get_message_by_name("hydrascale.state.v1.Command");
+    descriptor.expect("the descriptors have the message")
+}
+
+/// Converts an operation to a dynamic [`Command`].
+pub(crate) fn to_message(op: &Op) -> DynamicMessage {
+    let mut message = DynamicMessage::new(descriptor());
+    let op = Some(op.clone());
+    message
+        .transcode_from(&Command { op })
+        .expect("the descriptor fits");
+    message
+}
+
+/// Converts a dynamic [`Command`] to its operation.
+pub(crate) fn to_op(message: &DynamicMessage) -> Op {
+    let command: Command = message.transcode_to().expect("the descriptor fits");
+    command.op.expect("the command has an operation")
+}
+
+/// Calls `visit` for each field of the operation, also for those that are not set, and for the
+/// fields of the messages in it. Returns the operation with the changes of `visit`.
+pub(crate) fn edit(op: &Op, mut visit: impl FnMut(&mut DynamicMessage, &FieldDescriptor)) -> Op {
+    let mut message = to_message(op);
+    walk(&mut message, &mut visit);
+    to_op(&message)
+}
+
+/// Returns the number of fields that [`edit`] visits.
+pub(crate) fn field_count(op: &Op) -> usize {
+    let mut count = 0;
+    edit(op, |_, _| count += 1);
+    count
+}
+
+/// Like [`edit`], but for only the field at this position.
+pub(crate) fn edit_field(
+    op: &Op,
+    position: usize,
+    mut visit: impl FnMut(&mut DynamicMessage, &FieldDescriptor),
+) -> Op {
+    let mut positions = 0..;
+    edit(op, |message, field| {
+        if positions.next() == Some(position) {
+            visit(message, field);
+        }
+    })
+}
+
+fn walk(
+    message: &mut DynamicMessage,
+    visit: &mut dyn FnMut(&mut DynamicMessage, &FieldDescriptor),
+) {
+    let own = prost_reflect::ReflectMessage::descriptor(message);
+    // A command without an operation stops the replica by design.
+    if own != descriptor() {
+        for field in own.fields() {
+            visit(message, &field);
+        }
+    }
+    for (_, value) in message.fields_mut() {
+        let values = match value {
+            Value::List(values) => values.as_mut_slice(),
+            other => std::slice::from_mut(other),
+        };
+        for inner in values.iter_mut().filter_map(Value::as_message_mut) {
+            walk(inner, visit);
+        }
+    }
+}

@@ -1,0 +1,120 @@
+//! Commands that contain other commands, and the audit log.
+
+use hydrascale_proto::state::v1::command::Op;
+use hydrascale_proto::state::v1::{self, Command};
+
+use super::draw::{DAY_MS, Draw, Drawn, MINUTE_MS, TAGS};
+use super::generator::is_wrapper;
+
+/// Commands that can share one savepoint in a batch.
+const OF_CLIENTS: [&str; 4] = [
+    "RegisterNode",
+    "UpdateNode",
+    "OpenMapStream",
+    "CloseMapStream",
+];
+
+/// Commands that apply checks against the limit of a credential.
+const LIMITED: [&str; 11] = [
+    "ExpirePreAuthKey",
+    "DeleteNode",
+    "RenameNode",
+    "MoveNode",
+    "SetNodeExpiry",
+    "SetNodeTags",
+    "SetNodeIpv4",
+    "SetNodeAttributes",
+    "SetApprovedRoutes",
+    "ApproveNode",
+    "RevokeNodeApproval",
+];
+
+impl Draw<'_> {
+    pub(super) fn batch(&self) -> Drawn<v1::Batch> {
+        let mut ops = match self.range(0..10) {
+            0..3 => self.several(6, || self.possibly_invalid(self.one_of(OF_CLIENTS))),
+            // Equal commands from one state compete for a key, a name or a limit.
+            3 => {
+                let name = self.plain_name();
+                self.several(self.one_of([3, 3, 20]), || self.varied(name))
+            }
+            _ => self.several(5, || self.varied(self.plain_name())),
+        };
+        ops.extend(self.maybe(self.mix.unknown, || Op::Batch(v1::Batch::default())));
+        let commands = ops.into_iter().map(|op| Command { op: Some(op) });
+        Ok(v1::Batch {
+            commands: commands.collect(),
+        })
+    }
+
+    pub(super) fn audited(&self) -> Drawn<Box<v1::Audited>> {
+        let name = match self.chance(60) {
+            true => self.one_of(LIMITED),
+            false => self.plain_name(),
+        };
+        let mut audited = self.with_record(self.possibly_invalid(name));
+        if self.chance(self.mix.unknown) {
+            audited.entry = None;
+        }
+        Ok(audited)
+    }
+
+    /// Returns the name of a command that contains no other command.
+    fn plain_name(&self) -> &'static str {
+        let mut names = std::iter::repeat_with(|| self.name());
+        let name = names.find(|name| !is_wrapper(name));
+        name.expect("every mix has such commands")
+    }
+
+    pub(super) fn with_record(&self, op: Op) -> Box<v1::Audited> {
+        let is_limited = LIMITED.contains(&super::name(&op)) && self.chance(50);
+        Box::new(v1::Audited {
+            command: Some(Box::new(Command { op: Some(op) })),
+            entry: Some(self.audit_entry()),
+            limit: is_limited.then(|| self.owners()),
+        })
+    }
+
+    fn owners(&self) -> v1::Owners {
+        let users = self.state.users().map(|user| format!("user:{}", user.id));
+        let names = self.subset(75, users.chain(TAGS.map(String::from)));
+        v1::Owners { names }
+    }
+
+    fn audit_entry(&self) -> v1::AuditEntry {
+        v1::AuditEntry {
+            actor: self.text(&["socket", "API key 1", "user 1 (ada)"]),
+            source: self.text(&["", "198.51.100.7"]),
+            replica_id: self.replica_id().unwrap_or_default(),
+            action: self.text(&["node.update", "user.update", "node.login", "policy.set"]),
+            target: self.text(&["", "", "node 1"]),
+            refusal: None,
+            count: 1,
+            requested: false,
+        }
+    }
+
+    pub(super) fn record_audit(&self) -> Drawn<v1::RecordAudit> {
+        let entry = || {
+            let refusal = self.maybe(70, || "permission denied".to_owned());
+            v1::AuditEntry {
+                actor: self.text(&["", "API key 1"]),
+                requested: refusal.is_none(),
+                refusal,
+                count: self.range(1..50),
+                ..self.audit_entry()
+            }
+        };
+        let entries = self.several(3, entry);
+        Ok(v1::RecordAudit { entries })
+    }
+
+    pub(super) fn trim_audit(&self) -> Drawn<v1::TrimAudit> {
+        let age = self.one_of([0, MINUTE_MS, 30 * DAY_MS]);
+        Ok(v1::TrimAudit {
+            before_ms: self.now.unix_ms().saturating_sub_unsigned(age),
+            bytes_max: self.one_of([2000, 20_000]),
+            replica_id: self.replica_id().unwrap_or_default(),
+        })
+    }
+}

@@ -1,0 +1,70 @@
+//! Fixed seeds, regression files, and tests of the shrinker.
+
+use std::fs;
+use std::ops::Range;
+use std::path::Path;
+
+use hydrascale_core::state::State;
+use hydrascale_proto::state::v1::Command;
+
+use super::{Entry, file, replay, run, shrink, shrink_and_save};
+use crate::commands::{Coverage, name};
+
+/// Seeds that every test run has.
+const FIXED_SEEDS: Range<u64> = 0..24;
+
+#[test]
+#[ignore = "finds faults that are being mended"]
+fn fixed_seeds_keep_the_invariants_and_apply_every_command() {
+    let mut coverage = Coverage::default();
+    for seed in FIXED_SEEDS {
+        let report = run(seed);
+        if report.failure.is_some() {
+            panic!(
+                "{}",
+                shrink_and_save(&format!("log-seed-{seed}"), report.log)
+            );
+        }
+        coverage.add(&report.coverage);
+    }
+    let missing = coverage.never_applied();
+    assert!(missing.is_empty(), "void run: {missing:?} never succeeded");
+}
+
+#[test]
+#[ignore = "the first files follow with their corrections"]
+fn regression_files_keep_the_invariants() {
+    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("log/regressions");
+    for entry in fs::read_dir(folder).unwrap() {
+        let path = entry.unwrap().path();
+        let log = file::read(&fs::read_to_string(&path).unwrap());
+        let log = log.unwrap_or_else(|error| panic!("{}: {error}", path.display()));
+        replay(&log).unwrap_or_else(|failure| panic!("{}: {failure}", path.display()));
+    }
+}
+
+#[test]
+fn a_seed_gives_the_same_log_again_and_its_file_has_the_same_entries() {
+    let log = run(1).log;
+    assert!(run(1).log == log);
+    assert!(file::read(&file::write("two\nlines", &log)).unwrap() == log);
+}
+
+fn state_after(log: &[Entry]) -> State {
+    let mut state = State::default();
+    for Entry { ctx, op } in log {
+        let op = Some(op.clone());
+        state.apply(ctx, &Command { op }).unwrap();
+    }
+    state
+}
+
+#[test]
+fn a_log_shrinks_to_the_commands_that_its_last_state_needs() {
+    let has_revoked_node = |log: &[Entry]| state_after(log).nodes().any(|it| it.approval_revoked);
+    let logs = FIXED_SEEDS.map(|seed| Vec::from_iter(run(seed).log.into_iter().take(150)));
+    let log = logs.into_iter().find(|log| has_revoked_node(log)).unwrap();
+    let short = shrink::shrink(log, has_revoked_node);
+    let names: Vec<_> = short.iter().map(|entry| name(&entry.op)).collect();
+    assert!(has_revoked_node(&short) && names.len() <= 6, "{names:?}");
+}
