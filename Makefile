@@ -3,7 +3,7 @@
 # make test            run all tests, with real clients and killed replicas; TEST=failover runs one group of scenarios
 # make check           check format, lints, docs, licences and dependencies; writes nothing
 # make console         build the web console from src/console/app; needs Node.js
-# make simulate        run the replicated core under 300 seeds of crashes, partitions and lost writes
+# make simulate        run every command under 2,000 seeds of simulated faults; resumes and writes the report
 # make bench           measure a release build beside BASELINE, etcd, derper and the machine's limits
 # make dist            build a release with its SBOM into DIST
 #
@@ -118,26 +118,25 @@ gate: setup-build
 	@$(STAGE) gate-build $(TEST_BUILD) --bin cost-gate
 	@$(STAGE) gate $(GATE) $(if $(UPDATE),--update) $(if $(PROFILES),--profiles $(PROFILES))
 
-# SEED=N SEEDS=1 repeats one seed. BUG=name plants a known bug (raft/machine/src/planted.rs), and the run must fail.
+# SEED=N SEEDS=1 repeats one seed, TIER=log or TIER=cluster selects one tier, and SHRINK=1 reduces the first failure.
+# BUG=name plants a known bug (raft/machine/src/planted.rs), and the run must fail.
+# Only a run without SEED, TIER and BUG resumes and writes the report.
+SIMULATION := $(CARGO_TEST) --test simulation
+SIMULATE = $(if $(SEED)$(TIER)$(BUG),,.ci/report) env HYDRASCALE_SIM_SEED=$(SEED) HYDRASCALE_SIM_SEEDS=$(SEEDS) \
+  HYDRASCALE_SIM_BUG=$(BUG) HYDRASCALE_SIM_SHRINK=$(SHRINK) $(SIMULATION) -- --ignored --nocapture --test-threads 1
 simulate: setup-build
-	@$(STAGE) simulate-build $(CARGO_TEST) --lib --no-run
-	@HYDRASCALE_SIM_SEED=$(SEED) HYDRASCALE_SIM_SEEDS=$(or $(SEEDS),300) HYDRASCALE_PLANTED_BUG=$(BUG) \
-		$(STAGE) simulate $(CARGO_TEST) --lib -- simulation::tests::no_seed --nocapture
+	@$(STAGE) simulate-build $(SIMULATION) --no-run
+	@$(STAGE) simulate $(SIMULATE) series::chosen_seeds_of_the_$(TIER)
 
-# Prints which test detects which planted bug, and after how many seeds; fails if one is missed.
-# To plant a bug in real replicas:
-# HYDRASCALE_PLANTED_BUG=name $(PLANTED_DIR)/debug/chaos run --nemesis kill-leader,halves
-# The target folder is separate, so that other builds stay valid.
-PLANTED_DIR := $(CARGO_TARGET_DIR)/planted
-PLANTED := --locked --workspace --features hydrascale/planted-bugs --target-dir $(PLANTED_DIR)
-planted: setup-build
-	@$(STAGE) planted-build cargo build $(PLANTED) --test scenarios --bin hydrascale --bin chaos
-	@$(STAGE) planted-test-build cargo test $(PLANTED) --lib --no-run
-	@$(STAGE) planted cargo test $(PLANTED) --lib -- --include-ignored --nocapture planted_bug
+# Prints after how many seeds the simulation finds each planted bug; fails if one is missed. BUG=name selects one.
+# Every build of the tests has the bugs. To plant one in real replicas:
+# HYDRASCALE_PLANTED_BUG=name chaos run --nemesis kill-leader,halves
+planted: test-build
+	@$(STAGE) simulate-build $(SIMULATION) --no-run
+	@$(STAGE) planted $(SIMULATE) planted::every_planted_bug
 	@.ci/packages namespace
-	@$(STAGE) planted-faults-build cargo test $(PLANTED) --test scenarios --no-run
-	@CI=true HYDRASCALE_BIN=$(PLANTED_DIR)/debug/hydrascale HYDRASCALE_PLANTED_BUG=apply-panics \
-		$(STAGE) planted-faults cargo test $(PLANTED) --test scenarios -- --ignored "faults::planted panic"
+	@CI=true HYDRASCALE_PLANTED_BUG=apply-panics \
+		$(STAGE) planted-faults $(CARGO_TEST) --test scenarios -- --ignored "faults::planted panic"
 
 # SEED=N repeats the runs of a seed.
 chaos: setup-build

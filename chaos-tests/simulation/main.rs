@@ -1,4 +1,8 @@
 //! Deterministic simulation of the product.
 
+mod cluster;
 mod commands;
 mod log;
+mod netmaps;
+mod planted;
+mod series;

@@ -1,0 +1,51 @@
+//! The cluster tier: complete replicas with the real state machine, on simulated hosts. All of them
+//! run on one thread, and a seed determines everything. See `cluster/DESIGN.md`.
+
+mod checks;
+mod child;
+mod entropy;
+mod faults;
+mod hosts;
+mod ledger;
+mod network;
+mod observed;
+mod plan;
+mod process;
+mod replicas;
+mod scenario;
+mod shrink;
+#[cfg(test)]
+mod tests;
+mod wire;
+pub(crate) mod world;
+mod writers;
+
+use hydrascale_machine::Bug;
+
+use self::child::simulate;
+use self::plan::{Kind, Plan};
+pub(crate) use self::replicas::Replicas;
+use crate::series::Report;
+
+/// Runs the simulation of a seed.
+pub(crate) fn run(seed: u64, planted: Option<Bug>) -> Report {
+    simulate(&Plan::of(seed), planted)
+}
+
+/// Returns the names of the counts that must not be zero in a series of seeds.
+pub(crate) fn required_counts() -> Vec<String> {
+    let others = ["snapshots installed", "backups restored"];
+    Kind::figures().chain(others.map(str::to_owned)).collect()
+}
+
+/// Reduces the plan of a failed seed and saves it. Returns a text with the plan and its path.
+pub(crate) fn shrink_and_save(failed: &Report, planted: Option<Bug>) -> String {
+    let fails = |plan: &Plan| simulate(plan, planted).invariant() == failed.invariant();
+    let plan = shrink::shrink(Plan::of(failed.seed), fails);
+    format!(
+        "{}\nwith the smaller plan {plan:?}\nTo keep it as a test, move {} to \
+         chaos-tests/simulation/cluster/regressions/.",
+        simulate(&plan, planted),
+        shrink::save(&plan).display()
+    )
+}

@@ -1,0 +1,33 @@
+//! The simulations that every test run has.
+
+use hydrascale_machine::Bug;
+
+use super::{run, shrink, simulate};
+use crate::series::{Series, Tier};
+
+/// Number of seeds that together apply every command, also during a fault, and have every fault.
+const FIXED_SEEDS: u64 = 16;
+
+#[test]
+fn fixed_seeds_keep_the_invariants_and_cover_every_command_and_fault() {
+    Series::new(Tier::Cluster, 1..1 + FIXED_SEEDS).run().judge();
+}
+
+#[test]
+fn a_seed_repeats_itself() {
+    assert_eq!(run(7, None), run(7, None));
+}
+
+#[test]
+fn regression_plans_keep_the_invariants() {
+    for (path, plan) in shrink::saved() {
+        let report = simulate(&plan, None);
+        assert!(report.violations.is_empty(), "{}: {report}", path.display());
+    }
+}
+
+#[test]
+fn a_replica_that_applies_differently_is_found_by_any_seed() {
+    let report = run(1, Some(Bug::ApplyNotDeterministic));
+    assert!(!report.violations.is_empty(), "{report}");
+}

@@ -1,0 +1,301 @@
+//! Many seeds of one tier, their totals and their verdict: `make simulate`.
+
+#![expect(clippy::print_stdout, reason = "prints the progress of long runs")]
+
+use std::collections::BTreeMap;
+use std::fs::{self, File};
+use std::io::Write;
+use std::ops::Range;
+use std::path::PathBuf;
+use std::time::{Duration, Instant};
+use std::{env, fmt, thread};
+
+use hydrascale_machine::{Bug, plant};
+use parking_lot::Mutex;
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+use crate::commands::{ALL, Coverage};
+use crate::{cluster, log};
+
+/// Number of seeds from which a series must cover every command and every fault.
+const COVERING_SEEDS: usize = 16;
+
+/// Result of one seed.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Report {
+    pub(crate) seed: u64,
+    pub(crate) counts: BTreeMap<String, u64>,
+    pub(crate) coverage: Coverage,
+    /// Digest of all events; equal for two runs of one seed.
+    pub(crate) trace: u64,
+    /// Violated invariants, each as its name, a colon and the details.
+    pub(crate) violations: Vec<String>,
+    /// Reason for which the seed proves nothing.
+    pub(crate) void: Option<String>,
+}
+
+impl Report {
+    /// Returns the name of the first violated invariant.
+    pub(crate) fn invariant(&self) -> Option<&str> {
+        self.violations.first()?.split(':').next()
+    }
+}
+
+impl fmt::Display for Report {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "seed {}: ", self.seed)?;
+        match (self.violations.is_empty(), &self.void) {
+            (false, _) => write!(f, "RED\n  {}", self.violations.join("\n  ")),
+            (true, Some(reason)) => write!(f, "VOID, {reason}"),
+            (true, None) => write!(f, "GREEN, trace {:016x}", self.trace),
+        }
+    }
+}
+
+/// Kind of simulation.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Tier {
+    Log,
+    Cluster,
+}
+
+impl Tier {
+    pub(crate) const fn name(self) -> &'static str {
+        match self {
+            Self::Log => "log",
+            Self::Cluster => "cluster",
+        }
+    }
+
+    /// Runs one seed.
+    pub(crate) fn run(self, seed: u64, planted: Option<Bug>) -> Report {
+        if self == Self::Cluster {
+            return cluster::run(seed, planted);
+        }
+        plant(planted);
+        let report = log::run(seed);
+        plant(None);
+        Report {
+            seed,
+            counts: BTreeMap::from([("commands".to_owned(), report.log.len() as u64)]),
+            coverage: report.coverage,
+            violations: report.failure.iter().map(ToString::to_string).collect(),
+            ..Report::default()
+        }
+    }
+
+    fn shrink_and_save(self, failed: &Report, planted: Option<Bug>) -> String {
+        if self == Self::Cluster {
+            return cluster::shrink_and_save(failed, planted);
+        }
+        plant(planted);
+        let name = format!("log-seed-{}", failed.seed);
+        log::shrink_and_save(&name, log::run(failed.seed).log)
+    }
+}
+
+/// Seeds of one tier, and the reports of those that have run.
+pub(crate) struct Series {
+    tier: Tier,
+    seeds: Range<u64>,
+    planted: Option<Bug>,
+    /// Reports, each with the time that its seed added to the series.
+    reports: BTreeMap<u64, (Duration, Report)>,
+    /// File from which an interrupted series resumes.
+    journal: Option<File>,
+}
+
+impl Series {
+    pub(crate) const fn new(tier: Tier, seeds: Range<u64>) -> Self {
+        Self {
+            tier,
+            seeds,
+            planted: None,
+            reports: BTreeMap::new(),
+            journal: None,
+        }
+    }
+
+    /// Reads the reports of earlier runs of this commit, if `.ci/report` names the commit.
+    fn resume(&mut self) -> Option<()> {
+        let folder = PathBuf::from(setting("HYDRASCALE_TEST_CACHE")?).join("simulate");
+        let name = format!("{}-{}", setting("HYDRASCALE_COMMIT")?, self.tier.name());
+        fs::create_dir_all(&folder).expect("the cache is writable");
+        let path = folder.join(name);
+        let earlier = fs::read_to_string(&path).unwrap_or_default();
+        let lines = earlier
+            .lines()
+            .filter_map(|it| serde_json::from_str(it).ok());
+        let reports = lines.map(|(time, report): (_, Report)| (report.seed, (time, report)));
+        self.reports = reports.filter(|it| self.seeds.contains(&it.0)).collect();
+        self.journal = File::options().create(true).append(true).open(path).ok();
+        Some(())
+    }
+
+    /// Runs the missing seeds, as many at once as there are processors.
+    pub(crate) fn run(self) -> Self {
+        let (tier, planted) = (self.tier, self.planted);
+        let missing = self
+            .seeds
+            .clone()
+            .filter(|it| !self.reports.contains_key(it));
+        let missing = Mutex::new(missing.collect::<Vec<_>>().into_iter());
+        let shared = Mutex::new((self, Instant::now()));
+        let work = || {
+            while let Some(seed) = { missing.lock().next() } {
+                let report = tier.run(seed, planted);
+                let (series, last) = &mut *shared.lock();
+                series.add(std::mem::replace(last, Instant::now()).elapsed(), report);
+            }
+        };
+        thread::scope(|scope| (0..workers()).for_each(|_| _ = scope.spawn(work)));
+        shared.into_inner().0
+    }
+
+    fn add(&mut self, time: Duration, report: Report) {
+        if self.tier == Tier::Cluster || !report.violations.is_empty() {
+            println!("{report}");
+        }
+        if let Some(journal) = &mut self.journal {
+            // The line break comes first, because an interruption may have left half a line.
+            let line = format!("\n{}", json!((time, &report)));
+            let written = journal.write_all(line.as_bytes());
+            written.expect("the cache is writable");
+        }
+        self.reports.insert(report.seed, (time, report));
+        if self.reports.len().is_multiple_of(100) {
+            self.write_results();
+        }
+    }
+
+    fn reports(&self) -> impl Iterator<Item = &Report> {
+        self.reports.values().map(|(_, report)| report)
+    }
+
+    fn failed(&self) -> impl Iterator<Item = &Report> {
+        self.reports().filter(|one| !one.violations.is_empty())
+    }
+
+    fn totals(&self) -> (BTreeMap<&str, u64>, Coverage) {
+        let all = ALL.iter().map(|it| ((*it).to_owned(), Default::default()));
+        let (mut counts, mut coverage) = (BTreeMap::new(), Coverage(all.collect()));
+        for report in self.reports() {
+            coverage.add(&report.coverage);
+            for (name, count) in &report.counts {
+                *counts.entry(name.as_str()).or_default() += count;
+            }
+        }
+        (counts, coverage)
+    }
+
+    /// Returns the reasons for which the series proves less than it should.
+    fn void(&self) -> Vec<String> {
+        let passed = self.reports().filter(|one| one.violations.is_empty());
+        let void = passed.filter(|one| one.void.is_some());
+        let mut void: Vec<String> = void.map(ToString::to_string).collect();
+        if self.reports.len() < COVERING_SEEDS {
+            return void;
+        }
+        let (counts, coverage) = self.totals();
+        let never = coverage.never_applied().into_iter();
+        void.extend(never.map(|name| format!("{name} never succeeded")));
+        if self.tier == Tier::Cluster {
+            let never = coverage.never_in_flight().into_iter();
+            void.extend(never.map(|name| format!("{name} was never in flight during a fault")));
+            let required = cluster::required_counts().into_iter();
+            let zero = required.filter(|name| !counts.contains_key(name.as_str()));
+            void.extend(zero.map(|name| format!("no {name}")));
+        }
+        void
+    }
+
+    fn write_results(&self) {
+        let (counts, coverage) = self.totals();
+        let failure = |one: &Report| json!({"seed": one.seed, "what": one.violations[0]});
+        let time: Duration = self.reports.values().map(|(time, _)| time).sum();
+        let figures = json!({
+            "first_seed": self.seeds.start,
+            "seeds": self.reports.len(),
+            "seconds": time.as_secs(),
+            "failures": self.failed().map(failure).collect::<Vec<_>>(),
+            "void": self.void(),
+            "counts": counts,
+            "commands": coverage,
+        });
+        write_results(&format!("simulation-{}", self.tier.name()), &figures);
+    }
+
+    /// Prints the totals, and panics if a seed has failed or the series is void.
+    pub(crate) fn judge(&self) {
+        let (tier, (counts, _)) = (self.tier.name(), self.totals());
+        println!("{tier} tier, seeds {:?}: {counts:#?}", self.seeds);
+        let failed: Vec<u64> = self.failed().map(|one| one.seed).collect();
+        assert!(
+            failed.is_empty(),
+            "failed seeds: {failed:?}; repeat and shrink one with `make simulate TIER={tier} SEED=N \
+             SEEDS=1 SHRINK=1`"
+        );
+        let void = self.void();
+        assert!(void.is_empty(), "the run is void: {void:#?}");
+    }
+}
+
+/// Returns the number of seeds that run at once.
+pub(crate) fn workers() -> usize {
+    let processors = thread::available_parallelism().map_or(1, usize::from);
+    usize::try_from(number("HYDRASCALE_SIM_JOBS", processors as u64)).unwrap_or(1)
+}
+
+/// Writes figures for `chaos-tests/REPORT.md`, if `.ci/report` asks for them.
+pub(crate) fn write_results(name: &str, figures: &Value) {
+    if let Some(folder) = setting("HYDRASCALE_RESULTS") {
+        let path = PathBuf::from(folder).join(format!("{name}.json"));
+        fs::write(path, figures.to_string()).expect("the results can be written");
+    }
+}
+
+/// Returns a setting from the environment; empty values count as not set.
+fn setting(name: &str) -> Option<String> {
+    env::var(name).ok().filter(|text| !text.is_empty())
+}
+
+pub(crate) fn number(name: &str, default: u64) -> u64 {
+    setting(name).map_or(default, |text| {
+        let number = text.parse();
+        number.unwrap_or_else(|_| panic!("{name}={text} is not a number"))
+    })
+}
+
+/// Returns the bug that `make` has named.
+pub(crate) fn chosen_bug() -> Option<Bug> {
+    let name = setting("HYDRASCALE_SIM_BUG")?;
+    Some(Bug::named(&name).unwrap_or_else(|| panic!("no planted bug is named {name}")))
+}
+
+fn run_chosen(tier: Tier) {
+    let first = number("HYDRASCALE_SIM_SEED", 1);
+    let seeds = first..first.saturating_add(number("HYDRASCALE_SIM_SEEDS", 2_000));
+    let mut series = Series::new(tier, seeds);
+    series.planted = chosen_bug();
+    series.resume();
+    let series = series.run();
+    series.write_results();
+    let shrinks = setting("HYDRASCALE_SIM_SHRINK").is_some();
+    if let Some(failed) = series.failed().next().filter(|_| shrinks) {
+        println!("{}", tier.shrink_and_save(failed, series.planted));
+    }
+    series.judge();
+}
+
+#[test]
+#[ignore = "run by `make simulate`"]
+fn chosen_seeds_of_the_log_tier() {
+    run_chosen(Tier::Log);
+}
+
+#[test]
+#[ignore = "run by `make simulate`"]
+fn chosen_seeds_of_the_cluster_tier() {
+    run_chosen(Tier::Cluster);
+}
