@@ -102,6 +102,10 @@ impl Injector<'_> {
         let mut voted = replicas.voted.subscribe();
         let links = self.links_of(replicas.leader().unwrap_or(1));
         replicas.network.cut(&links);
+        // Otherwise the first entry of the new leader would sync the vote at once.
+        for id in replicas.ids() {
+            replicas.network.slow(id, Some(10..60));
+        }
         let (mut crashes, wanted) = (0, self.dice.random(1..5));
         let crashing = async {
             while crashes < wanted
@@ -118,6 +122,9 @@ impl Injector<'_> {
         // The timeout passes if too few elections take place.
         let _ = timeout(Duration::from_secs(3), crashing).await;
         replicas.network.repair(&links, false);
+        for id in replicas.ids() {
+            replicas.network.slow(id, None);
+        }
         crashes > 0
     }
 

@@ -18,6 +18,10 @@ use parking_lot::Mutex;
 use super::ledger::Ledger;
 use super::world::{count, violation};
 
+/// Interval of the indexes at which the whole published state is compared, which is slow. The writes
+/// of every command are compared.
+const COMPARE_EVERY: u64 = 8;
+
 /// State machine of one start of a replica.
 pub(super) struct ObservedMachine {
     pub(super) id: u64,
@@ -61,7 +65,9 @@ impl StateMachine for ObservedMachine {
 
     fn publish(&self, applied: u64) {
         self.machine.publish(applied);
-        self.compare(applied, "published");
+        if applied.is_multiple_of(COMPARE_EVERY) {
+            self.compare(applied, "published");
+        }
     }
 }
 

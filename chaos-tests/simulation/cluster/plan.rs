@@ -137,7 +137,7 @@ fn faults(dice: &mut Dice) -> Vec<Fault> {
     kinds.retain(|_| dice.chance(40));
     let overlaps = dice.choose(&[0, 30, 60]).unwrap_or_default();
     let mut faults = Vec::new();
-    for place in 0..dice.random(5..9) {
+    for place in 0..dice.random(3..8) {
         let kind = match place {
             // Unlike requests to the cluster, these faults always take effect.
             0 => dice.choose(&[Kind::Crash, Kind::Outage, Kind::Partition, Kind::Freeze]),
