@@ -11,9 +11,9 @@ mod reader;
 mod recorder;
 
 pub use connection::{Connection, ConnectionEvent, ConnectionStep};
-pub use event::{Answer, Event, ListedNode, Op, OpId, Run, Version};
+pub use event::{Answer, CommandCount, Event, ListedNode, Op, OpId, Run, Version};
 pub use reader::{
-    FaultPeriod, History, Leadership, Operation, PeerChange, ReadError, Sighting,
+    CommandQuery, FaultPeriod, History, Leadership, Operation, PeerChange, ReadError, Sighting,
     SnapshotInstallation, TimeReading, read, read_lines,
 };
 pub use recorder::Recorder;

@@ -1,9 +1,9 @@
 //! Fault run: a cluster behind proxies, clients that send requests, injected faults, and a history
 //! of all of it.
 
+mod counters;
 mod leaders;
 pub mod series;
-mod snapshots;
 mod times;
 
 use std::{env, fs, ops::Range, path::Path, time::Duration};
@@ -22,8 +22,8 @@ use crate::{
     runner::Context,
     workload::{Clients, Target, Workload},
 };
+use counters::Counters;
 use leaders::Leaders;
-use snapshots::Snapshots;
 
 /// Environment variable for the name of the bug that is planted in the replicas, if they were built
 /// with planted bugs.
@@ -121,7 +121,7 @@ pub async fn run(context: &Context, plan: &Plan, history: &Path) -> Result<()> {
     let api_key = cluster.create_api_key().await?;
     let recorder = Recorder::create(history, &plan.run())?;
     let leaders = Leaders::watch(&targets, &recorder);
-    let snapshots = Snapshots::watch(&cluster, &recorder);
+    let counters = Counters::watch(&cluster, &recorder);
     let mut times = times::spawn_watchers(&targets, &recorder);
     let mut clients = Clients::start(
         context,
@@ -145,7 +145,7 @@ pub async fn run(context: &Context, plan: &Plan, history: &Path) -> Result<()> {
     links.heal();
     sleep(CALM).await;
     clients.finish().await?;
-    snapshots.finish().await;
+    counters.finish().await;
     times.shutdown().await;
     // The status has the time by which a replica judges expiries; this is the replicated time.
     if trouble.is_none()

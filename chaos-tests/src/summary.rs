@@ -12,6 +12,7 @@ use crate::{
         connections::{self, Longest},
         nanos, progress,
     },
+    coverage::{self, Exercised},
     history::{FaultPeriod, History, Run},
     nemesis::Nemesis,
     outcome::Outcome,
@@ -49,6 +50,7 @@ pub struct Summary {
     faults: BTreeMap<String, usize>,
     terms: BTreeSet<u64>,
     snapshots: u64,
+    commands: BTreeMap<String, Exercised>,
     gap: Option<Duration>,
     connections: Vec<Longest>,
     verdicts: Vec<(&'static str, Verdict)>,
@@ -74,6 +76,7 @@ impl Summary {
             faults,
             terms: history.leaders.iter().map(|one| one.term).collect(),
             snapshots: history.snapshots.iter().map(|one| one.count).sum(),
+            commands: coverage::of(history),
             gap: progress::longest_gap(history),
             connections: connections::longest(history),
             verdicts: check_all(history),
@@ -151,6 +154,11 @@ impl Summary {
     /// Returns the number of injected faults by nemesis.
     pub const fn faults(&self) -> &BTreeMap<String, usize> {
         &self.faults
+    }
+
+    /// Returns the counts of the commands of the state machine.
+    pub const fn commands(&self) -> &BTreeMap<String, Exercised> {
+        &self.commands
     }
 
     /// Returns the number of snapshots that replicas installed.

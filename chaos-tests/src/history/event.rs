@@ -95,6 +95,15 @@ pub enum Event {
         /// Number of snapshots installed since the last event.
         count: u64,
     },
+    /// A replica answered a query of its counters of commands.
+    Commands {
+        /// Time of the event.
+        at: u64,
+        /// Index of the replica.
+        replica: usize,
+        /// Commands that have ended since the last such event of the replica.
+        counts: Vec<CommandCount>,
+    },
     /// A replica reported the time of the cluster.
     Time {
         /// Time of the event.
@@ -116,6 +125,17 @@ pub enum Event {
         /// Time of the event.
         at: u64,
     },
+}
+
+/// Number of commands with one name and one result.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct CommandCount {
+    /// Name of the command, such as `CreateUser`.
+    pub command: String,
+    /// Label `result` of the metric `hydrascale_commands_total`.
+    pub result: String,
+    /// Number of commands.
+    pub count: u64,
 }
 
 /// Parameters of a run.

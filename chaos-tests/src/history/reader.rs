@@ -7,7 +7,7 @@ use std::{
     path::Path,
 };
 
-use super::{Answer, ConnectionEvent, Event, Op, OpId, Run};
+use super::{Answer, CommandCount, ConnectionEvent, Event, Op, OpId, Run};
 use crate::outcome::Outcome;
 
 /// Parsed history of a run, the input of checkers.
@@ -29,6 +29,8 @@ pub struct History {
     pub leaders: Vec<Leadership>,
     /// Snapshots that replicas installed.
     pub snapshots: Vec<SnapshotInstallation>,
+    /// Commands that replicas sent to the log, ordered by time.
+    pub commands: Vec<CommandQuery>,
     /// Times of the cluster that replicas reported.
     pub times: Vec<TimeReading>,
     /// Time at which the last fault was healed.
@@ -118,6 +120,17 @@ pub struct SnapshotInstallation {
     pub at: u64,
     /// Number of snapshots.
     pub count: u64,
+}
+
+/// Commands that ended on a replica between two queries of its metrics.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct CommandQuery {
+    /// Time of the second query.
+    pub at: u64,
+    /// Index of the replica.
+    pub replica: usize,
+    /// The commands.
+    pub counts: Vec<CommandCount>,
 }
 
 /// Time of the cluster that a replica reported.
@@ -266,6 +279,18 @@ impl Assembly {
                 self.history
                     .snapshots
                     .push(SnapshotInstallation { at, count });
+            }
+            Event::Commands {
+                at,
+                replica,
+                counts,
+            } => {
+                self.pass(at)?;
+                self.history.commands.push(CommandQuery {
+                    at,
+                    replica,
+                    counts,
+                });
             }
             Event::Leader { at, replica, term } => {
                 self.pass(at)?;

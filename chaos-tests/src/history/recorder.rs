@@ -10,7 +10,9 @@ use std::{
 
 use anyhow::{Context as _, Result};
 
-use super::{Answer, Connection, ConnectionEvent, ConnectionStep, Event, Op, OpId, Run};
+use super::{
+    Answer, CommandCount, Connection, ConnectionEvent, ConnectionStep, Event, Op, OpId, Run,
+};
 use crate::outcome::Outcome;
 
 /// Appends events to a history. Clones write to the same history.
@@ -129,6 +131,15 @@ impl Recorder {
     /// Records that a replica has installed `count` more snapshots.
     pub fn installed(&self, replica: usize, count: u64) {
         self.record(|at, _| Event::Installed { at, replica, count });
+    }
+
+    /// Records the commands that have ended on a replica since the last call for it.
+    pub fn commands(&self, replica: usize, counts: Vec<CommandCount>) {
+        self.record(|at, _| Event::Commands {
+            at,
+            replica,
+            counts,
+        });
     }
 
     /// Records by how many ms the time of the cluster on a replica is ahead of the correct time.

@@ -94,6 +94,7 @@ mod tests {
             leader_changes: 5,
             snapshots: 6,
             held: vec![("kept".to_owned(), 70)],
+            commands: BTreeMap::new(),
             conclusion: "GREEN".to_owned(),
         }
     }

@@ -1,9 +1,12 @@
 //! Parameters and result of one run in a series.
 
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize};
 
 use crate::{
     checker::Verdict,
+    coverage::Exercised,
     nemesis::Nemesis,
     outcome::Outcome,
     summary::{Conclusion, Summary},
@@ -37,6 +40,8 @@ pub(super) struct RunResult {
     /// Checkers that found no violation, with their number of observations. Checkers without
     /// observations are missing.
     pub(super) held: Vec<(String, usize)>,
+    #[serde(default)]
+    pub(super) commands: BTreeMap<String, Exercised>,
     /// Conclusion of the run, such as `GREEN`.
     pub(super) conclusion: String,
 }
@@ -65,6 +70,7 @@ impl RunResult {
             leader_changes: summary.leader_changes(),
             snapshots: summary.snapshots(),
             held: held.collect(),
+            commands: summary.commands().clone(),
             conclusion: match summary.conclusion() {
                 Conclusion::Green => GREEN.to_owned(),
                 Conclusion::Red => "RED".to_owned(),
