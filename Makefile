@@ -141,6 +141,7 @@ planted: test-build
 # SEED=N repeats the runs of a seed.
 chaos: setup-build
 	@.ci/packages namespace faketime
+	@.ci/porcupine
 	@$(STAGE) chaos-build $(TEST_BUILD) --bin chaos
 	@$(STAGE) chaos .ci/chaos $(CARGO_TARGET_DIR)/debug/chaos $(SEED)
 
@@ -148,6 +149,7 @@ chaos: setup-build
 chaos-long: setup-build
 	@.ci/packages namespace faketime haproxy
 	@.ci/tailscale
+	@.ci/porcupine
 	@$(STAGE) chaos-build $(TEST_BUILD) --bin chaos
 	@$(STAGE) chaos-long $(CARGO_TARGET_DIR)/debug/chaos long --report chaos-tests/REPORT.md \
 	  --folder $(HYDRASCALE_TEST_CACHE)/chaos-long $(if $(RUNS),--runs $(RUNS)) $(if $(SEED),--seed $(SEED))

@@ -33,6 +33,7 @@ pub mod netns;
 pub mod observer;
 pub mod outcome;
 pub mod pebble;
+pub mod porcupine;
 pub mod process;
 pub mod program;
 pub mod proxy;

@@ -16,6 +16,7 @@ use crate::{
     history::{FaultPeriod, History, Run},
     nemesis::Nemesis,
     outcome::Outcome,
+    porcupine,
     workload::Workload,
 };
 
@@ -85,16 +86,38 @@ impl Summary {
         }
     }
 
+    /// Adds the verdict of Porcupine. It is a violation if Porcupine and the checker `linearizable`
+    /// both hold for different numbers of operations: one of them has then misread the history.
+    #[must_use]
+    pub fn with_porcupine(mut self, verdict: Verdict) -> Self {
+        let checked = |verdict: &Verdict| match verdict {
+            Verdict::Holds(count) => Some(*count),
+            Verdict::NothingSeen => Some(0),
+            Verdict::Violated(_) | Verdict::GaveUp(_) => None,
+        };
+        let own = self.verdicts.iter().find(|one| one.0 == "linearizable");
+        let verdict = match (checked(&verdict), own.and_then(|one| checked(&one.1))) {
+            (Some(its), Some(own)) if its != own => {
+                Verdict::Violated(format!("it checked {its} operations instead of {own}"))
+            }
+            (_, _) => verdict,
+        };
+        self.verdicts.push((porcupine::NAME, verdict));
+        self
+    }
+
     /// Returns the conclusion.
     pub fn conclusion(&self) -> Conclusion {
-        let any = |holds: fn(&Verdict) -> bool| self.verdicts.iter().any(|(_, one)| holds(one));
-        if any(|one| matches!(one, Verdict::Violated(_))) {
+        let mut all = self.verdicts.iter();
+        if all.any(|(_, one)| matches!(one, Verdict::Violated(_))) {
             return Conclusion::Red;
         }
         if let Some(missing) = self.missing() {
             return Conclusion::Void(missing);
         }
-        if any(|one| matches!(one, Verdict::GaveUp(_))) {
+        // Porcupine has a time limit, so its giving up depends on the machine.
+        let mut own = self.verdicts.iter().filter(|one| one.0 != porcupine::NAME);
+        if own.any(|(_, one)| matches!(one, Verdict::GaveUp(_))) {
             return Conclusion::Unclear;
         }
         Conclusion::Green
@@ -342,6 +365,16 @@ mod tests {
              linearizable holds (30), one-leader holds (2), \
              replicas-equal holds (3) | GREEN"
         );
+    }
+
+    #[test]
+    fn a_disagreement_with_porcupine_is_red_and_its_time_limit_is_not() {
+        let with = |verdict| Summary::of(&good()).with_porcupine(verdict).conclusion();
+        assert_eq!(with(Verdict::Holds(30)), Conclusion::Green);
+        assert_eq!(with(Verdict::GaveUp(String::new())), Conclusion::Green);
+        assert_eq!(with(Verdict::Violated(String::new())), Conclusion::Red);
+        assert_eq!(with(Verdict::Holds(29)), Conclusion::Red);
+        assert_eq!(with(Verdict::NothingSeen), Conclusion::Red);
     }
 
     #[test]

@@ -12,15 +12,15 @@ use std::{
     time::Duration,
 };
 
-use anyhow::{Context as _, Result, ensure};
+use anyhow::{Result, ensure};
 use clap::{Args, Parser, Subcommand};
 use futures::FutureExt as _;
 use hydrascale_chaos_tests::{
-    history,
     nemesis::Nemesis,
+    porcupine,
     run::{self, Plan, series::Series},
     runner,
-    summary::{Conclusion, Summary},
+    summary::Conclusion,
     workload::Workload,
 };
 
@@ -149,9 +149,7 @@ fn series(arguments: LongArguments) -> Result<ExitCode> {
 }
 
 fn check_history(file: &Path) -> Result<ExitCode> {
-    let history =
-        history::read(file).with_context(|| format!("read history {}", file.display()))?;
-    let summary = Summary::of(&history);
+    let summary = porcupine::summarize(file)?;
     for row in summary.connections() {
         println!(
             "     {}, {:?}: longest {} ms, limit {} ms",
@@ -159,10 +157,14 @@ fn check_history(file: &Path) -> Result<ExitCode> {
         );
     }
     println!("{summary}");
-    Ok(ExitCode::from(match summary.conclusion() {
+    Ok(exit_code(&summary.conclusion()))
+}
+
+fn exit_code(conclusion: &Conclusion) -> ExitCode {
+    ExitCode::from(match conclusion {
         Conclusion::Green => 0,
         Conclusion::Red => 1,
         Conclusion::Void(_) => 2,
         Conclusion::Unclear => 3,
-    }))
+    })
 }

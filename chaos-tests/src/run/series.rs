@@ -18,11 +18,10 @@ use rand::{SeedableRng as _, rngs::StdRng, seq::SliceRandom as _};
 use sha2::{Digest as _, Sha256};
 
 use crate::{
-    history,
     nemesis::Nemesis,
     netns::killed_with_parent,
+    porcupine,
     program::{Program, SERVER},
-    summary::Summary,
 };
 use result::{RunParameters, RunResult};
 
@@ -114,14 +113,14 @@ impl Series {
             .args(["--voters", &draw.voters.to_string(), "--history"])
             .arg(&history)
             .status()?;
-        let read = history::read(&history);
+        let read = porcupine::summarize(&history);
         let read = read.with_context(|| {
             format!(
                 "read the history of the run with seed {} ({status})",
                 draw.seed
             )
         })?;
-        let done = RunResult::of(draw, &Summary::of(&read), commit.clone());
+        let done = RunResult::of(draw, &read, commit.clone());
         if done.is_green() {
             fs::remove_file(&history)?;
         }
