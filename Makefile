@@ -15,6 +15,7 @@
 # make chaos           inject faults into real clusters for some minutes and check their histories
 # make chaos-long      inject faults for hours; resumes after an interruption and writes the report
 # make planted         prove that the tests detect known bugs
+# make soak            keep three replicas under churn for TIME seconds (an hour), and the state for a simulated year
 # make report          generate chaos-tests/REPORT.md from the newest results; the long commands also do this
 # make crash-loop      kill replicas for CRASH_ROUNDS rounds and check that no registration is lost
 # make audit-kills     check the audit log over 100 kills of the leader
@@ -77,7 +78,7 @@ CARGO_TEST := cargo test --locked --workspace
 .PHONY: help run unit test check console simulate bench dist integration gate chaos chaos-long planted crash-loop \
   audit-kills frozen attack fuzz scenarios conformance test-operator test-keycloak test-upgrade advisories reproducible \
   packages test-packages first-run bench-failover bench-snapshot bench-logins bench-api bench-console bench-policy \
-  report build test-build setup-build setup-tools
+  soak report build test-build setup-build setup-tools
 
 help:
 	@sed -n '/^$$/q;s/^# \{0,1\}//p' Makefile
@@ -153,6 +154,13 @@ chaos-long: setup-build
 	@$(STAGE) chaos-build $(TEST_BUILD) --bin chaos
 	@$(STAGE) chaos-long $(CARGO_TARGET_DIR)/debug/chaos long --report chaos-tests/REPORT.md \
 	  --folder $(HYDRASCALE_TEST_CACHE)/chaos-long $(if $(RUNS),--runs $(RUNS)) $(if $(SEED),--seed $(SEED))
+
+soak: setup-build
+	@.ci/packages namespace haproxy curl python
+	@.ci/pebble
+	@$(STAGE) soak-build $(TEST_BUILD) --test simulation --bin chaos
+	@$(STAGE) year .ci/report $(CARGO_TEST) --test simulation -- --ignored --nocapture year::
+	@$(STAGE) soak .ci/report $(CARGO_TARGET_DIR)/debug/chaos soak $(if $(TIME),--time $(TIME))
 
 report:
 	@.ci/packages python

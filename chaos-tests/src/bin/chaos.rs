@@ -19,7 +19,7 @@ use hydrascale_chaos_tests::{
     nemesis::Nemesis,
     porcupine,
     run::{self, Plan, series::Series},
-    runner,
+    runner, soak,
     summary::Conclusion,
     workload::Workload,
 };
@@ -40,6 +40,12 @@ enum Command {
     /// Perform a series of runs; an interrupted series continues. Exits with 0 if all runs are
     /// green.
     Long(LongArguments),
+    /// Keep a cluster under steady churn without faults, and check that its resources level off.
+    Soak {
+        /// Duration in seconds. Retention needs most of an hour, so a short soak is void.
+        #[arg(long, default_value_t = 3600, value_parser = clap::value_parser!(u64).range(60..=604_800))]
+        time: u64,
+    },
     /// Check an existing history without starting a cluster.
     Check {
         /// History file written by `run`.
@@ -92,6 +98,7 @@ fn main() -> ExitCode {
     let done = match Cli::parse().command {
         Command::Check { history } => check_history(&history),
         Command::Run(arguments) => Ok(fault_run(&arguments)),
+        Command::Soak { time } => Ok(soak(Duration::from_secs(time))),
         Command::Long(arguments) => series(arguments),
     };
     done.unwrap_or_else(|error| {
@@ -145,6 +152,12 @@ fn series(arguments: LongArguments) -> Result<ExitCode> {
         ExitCode::SUCCESS
     } else {
         ExitCode::FAILURE
+    })
+}
+
+fn soak(time: Duration) -> ExitCode {
+    runner::alone("soak", u64::from(rand::random::<u32>()), move |context| {
+        async move { Ok(exit_code(&soak::run(&context, time).await?)) }.boxed_local()
     })
 }
 

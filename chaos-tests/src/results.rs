@@ -1,0 +1,25 @@
+//! Figures of long commands, from which `.ci/report` generates `REPORT.md`.
+
+use std::{env, fs, path::PathBuf};
+
+use anyhow::{Context as _, Result};
+use serde::Serialize;
+
+/// Environment variable for the folder of the figures. `.ci/report` sets it.
+const FOLDER: &str = "HYDRASCALE_RESULTS";
+
+/// Replaces the figures with this name. Does nothing unless the command runs under `.ci/report`.
+///
+/// # Errors
+/// Returns an error if the file cannot be written.
+pub fn write(name: &str, figures: &impl Serialize) -> Result<()> {
+    let Some(folder) = env::var_os(FOLDER) else {
+        return Ok(());
+    };
+    let file = PathBuf::from(folder).join(format!("{name}.json"));
+    // An interruption must not leave half a file.
+    let new = file.with_extension("new");
+    fs::write(&new, serde_json::to_vec(figures)?)
+        .and_then(|()| fs::rename(&new, &file))
+        .with_context(|| format!("write {}", file.display()))
+}
