@@ -34,20 +34,24 @@ pub enum Kind {
     LoginLink,
     /// Works if one of the user's credentials works. A suspension revokes it.
     User,
+    /// Like [`Self::User`]; SCIM revokes it.
+    ScimUser,
+    /// Trusted key of Tailnet Lock. Works if its signature of a node key is stored.
+    LockKey,
 }
 
 impl Kind {
     /// Returns the time after the acknowledgement of a revocation in which a successful use may
     /// still start. For `stale`, see [`Use::stale`].
     pub const fn bound(self, stale: bool) -> Duration {
-        match (self, stale) {
-            // Apply decides about these, so the order of the log leaves no time.
-            (Self::PreAuthKey | Self::LoginLink, _) | (Self::NodeKey, false) => Duration::ZERO,
-            (Self::ApiKey | Self::OauthToken | Self::User, false) | (Self::OauthClient, _) => {
+        match self {
+            Self::ApiKey | Self::OauthToken if stale => KEY_BOUND.saturating_add(STALE_READS),
+            Self::NodeKey | Self::User | Self::ScimUser if stale => STALE_MAPS,
+            Self::ApiKey | Self::OauthToken | Self::OauthClient | Self::User | Self::ScimUser => {
                 KEY_BOUND
             }
-            (Self::ApiKey | Self::OauthToken, true) => KEY_BOUND.saturating_add(STALE_READS),
-            (Self::NodeKey | Self::User, true) => STALE_MAPS,
+            // Apply or a linearizable read decides about these, which leaves no time.
+            Self::PreAuthKey | Self::LoginLink | Self::NodeKey | Self::LockKey => Duration::ZERO,
         }
     }
 }

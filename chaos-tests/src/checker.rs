@@ -5,6 +5,8 @@
 
 pub mod caught_up;
 pub mod connections;
+pub mod credentials;
+pub mod facts;
 pub mod linear;
 pub mod listing;
 pub mod preauth;
@@ -19,6 +21,8 @@ pub mod watch;
 
 use std::{collections::BTreeMap, time::Duration};
 
+use hydrascale_invariants::revocation::Kind;
+
 pub use time::SHOWN;
 pub(crate) use time::nanos;
 pub use verdict::Verdict;
@@ -32,7 +36,7 @@ use crate::{
 type Checker = (&'static str, fn(&History) -> Verdict);
 
 /// All checkers.
-const CHECKERS: [Checker; 17] = [
+const CHECKERS: &[Checker] = &[
     ("linearizable", register::check),
     ("single-use", preauth::check),
     ("addresses", listing::addresses),
@@ -46,6 +50,25 @@ const CHECKERS: [Checker; 17] = [
     ("monotonic", watch::check),
     ("caught-up", caught_up::check),
     ("connections", connections::check),
+    ("api-keys", |it| credentials::check(it, Kind::ApiKey)),
+    ("oauth-clients", |it| {
+        credentials::check(it, Kind::OauthClient)
+    }),
+    ("oauth-tokens", |it| {
+        credentials::check(it, Kind::OauthToken)
+    }),
+    ("pre-auth-keys", |it| {
+        credentials::check(it, Kind::PreAuthKey)
+    }),
+    ("node-keys", |it| credentials::check(it, Kind::NodeKey)),
+    ("login-links", |it| credentials::check(it, Kind::LoginLink)),
+    ("suspensions", |it| credentials::check(it, Kind::User)),
+    ("scim-users", |it| credentials::check(it, Kind::ScimUser)),
+    ("lock-keys", |it| credentials::check(it, Kind::LockKey)),
+    ("audit", facts::audit),
+    ("webhooks", facts::webhooks),
+    ("certificate", facts::certificate),
+    ("backup", facts::backup),
     ("one-leader", one_leader),
     ("cluster-time", cluster_time),
     ("progress", progress::check),

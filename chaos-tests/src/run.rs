@@ -20,7 +20,7 @@ use crate::{
     log::Mark,
     nemesis::{Executor, Nemesis},
     runner::Context,
-    workload::{Clients, Target, Workload},
+    workload::{Clients, Services, Target, Workload},
 };
 use counters::Counters;
 use leaders::Leaders;
@@ -115,11 +115,14 @@ pub async fn run(context: &Context, plan: &Plan, history: &Path) -> Result<()> {
     let mut random = StdRng::seed_from_u64(plan.seed);
     // One more for the additional replica of the nemesis `churn`.
     let links = Links::start(plan.voters + 1).await?;
-    let mut cluster = Cluster::start_with(context, plan.voters, plan.options()).await?;
+    let mut services = Services::start(context, &plan.workloads).await?;
+    let options = services.configure(plan.options());
+    let mut cluster = Cluster::start_with(context, plan.voters, options).await?;
     check_planted(context, &cluster)?;
     let targets = targets(&cluster)?;
     let api_key = cluster.create_api_key().await?;
     let recorder = Recorder::create(history, &plan.run())?;
+    services.prepare(&cluster, &recorder).await?;
     let leaders = Leaders::watch(&targets, &recorder);
     let counters = Counters::watch(&cluster, &recorder);
     let mut times = times::spawn_watchers(&targets, &recorder);
@@ -157,6 +160,9 @@ pub async fn run(context: &Context, plan: &Plan, history: &Path) -> Result<()> {
         Some(trouble) => Some(trouble),
         None => difference(&mut cluster).await,
     };
+    if difference.is_none() {
+        services.finish(&cluster, &recorder).await?;
+    }
     recorder.compared(difference);
     recorder.finish()
 }

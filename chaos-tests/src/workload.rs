@@ -1,13 +1,19 @@
 //! Workloads of the clients during a fault run. A workload performs operations and records every
 //! invocation and completion. Checking them is the task of the checkers.
 
+mod acme;
 mod api;
 mod client;
 mod connections;
+mod credentials;
+mod lock;
+mod machine;
 mod netmap;
 mod nodes;
 mod policy;
 mod presence;
+mod scim;
+mod services;
 mod users;
 
 use std::{
@@ -21,6 +27,7 @@ use std::{
 
 use anyhow::{Context as _, Result};
 use clap::ValueEnum as _;
+use hydrascale_invariants::revocation::Kind;
 use rand::{Rng as _, SeedableRng as _, rngs::StdRng};
 use tokio::task::JoinSet;
 
@@ -29,6 +36,7 @@ use api::Api;
 use client::Client;
 pub use connections::Connections;
 use policy::Policy;
+pub use services::Services;
 
 /// Workload of a fault run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, clap::ValueEnum)]
@@ -51,7 +59,18 @@ pub enum Workload {
     /// Lets official clients behind HAProxy ping each other while their access is revoked and given
     /// back. Includes `policy`.
     Connections,
-    /// All workloads at once, except `users-stale`.
+    /// Creates API keys, OAuth clients and tokens, pre-auth keys, nodes, login links and users,
+    /// revokes them, and presents them to every replica.
+    Credentials,
+    /// The same with users of SCIM. Also renames a user and a group, which are used as registers.
+    Scim,
+    /// Receives the events that `credentials` and `scim` cause.
+    Webhooks,
+    /// Adds and removes keys of Tailnet Lock, and signs with them. New nodes are locked out.
+    Lock,
+    /// Renews the cluster's certificate at Pebble. The URL of the server then needs TLS.
+    Acme,
+    /// All workloads at once, except `users-stale`, `lock` and `acme`.
     All,
 }
 
@@ -67,6 +86,11 @@ impl Workload {
             Self::Presence => "presence",
             Self::Routes => "routes",
             Self::Connections => "connections",
+            Self::Credentials => "credentials",
+            Self::Scim => "scim",
+            Self::Webhooks => "webhooks",
+            Self::Lock => "lock",
+            Self::Acme => "acme",
             Self::All => "all",
         }
     }
@@ -101,14 +125,29 @@ impl Workload {
             Self::Presence => &["presence"],
             Self::Routes => &["presence", "one-primary"],
             Self::Connections => &["connections"],
+            Self::Credentials => &[
+                "api-keys",
+                "oauth-clients",
+                "oauth-tokens",
+                "pre-auth-keys",
+                "node-keys",
+                "login-links",
+                "suspensions",
+                "audit",
+                "backup",
+            ],
+            Self::Scim => &["linearizable", "scim-users", "audit"],
+            Self::Webhooks => &["webhooks"],
+            Self::Lock => &["lock-keys"],
+            Self::Acme => &["certificate"],
             Self::All => &[],
         }
     }
 
     /// Returns true if `asked` includes this workload.
     pub fn is_in(self, asked: &[Self]) -> bool {
-        let in_all = self != Self::UsersStale && asked.contains(&Self::All);
-        in_all || asked.contains(&self)
+        let in_all = !matches!(self, Self::UsersStale | Self::Lock | Self::Acme);
+        (in_all && asked.contains(&Self::All)) || asked.contains(&self)
     }
 }
 
@@ -167,6 +206,7 @@ impl Clients {
                 process: processes,
                 apis,
                 addresses,
+                api_key: api_key.to_owned(),
                 recorder: recorder.clone(),
                 random: StdRng::seed_from_u64(random.random()),
                 values: Arc::clone(&values),
@@ -175,15 +215,14 @@ impl Clients {
         };
         let mut tasks = JoinSet::new();
         let connections = spawn_with_policy(context, workloads, &mut client, &mut tasks).await?;
-        if Workload::Users.is_in(workloads) {
-            users::spawn("linearizable", &mut client, &mut tasks)
-                .await
-                .context("prepare users")?;
-        }
-        if Workload::UsersStale.is_in(workloads) {
-            users::spawn("stale", &mut client, &mut tasks)
-                .await
-                .context("prepare users")?;
+        for (workload, consistency) in [
+            (Workload::Users, "linearizable"),
+            (Workload::UsersStale, "stale"),
+        ] {
+            if workload.is_in(workloads) {
+                let spawned = users::spawn(consistency, &mut client, &mut tasks).await;
+                spawned.context("prepare users")?;
+            }
         }
         if Workload::Nodes.is_in(workloads) {
             nodes::spawn(&mut client, &mut tasks)
@@ -205,6 +244,7 @@ impl Clients {
                 .await
                 .context("prepare routes")?;
         }
+        spawn_administrators(workloads, &mut client, &mut tasks).await?;
         Ok(Self {
             stop,
             tasks,
@@ -258,4 +298,29 @@ async fn spawn_with_policy(
         }
     }
     Ok(None)
+}
+
+/// Spawns the clients of the workloads with credentials and certificates.
+async fn spawn_administrators(
+    workloads: &[Workload],
+    client: &mut impl FnMut() -> Client,
+    tasks: &mut JoinSet<Result<()>>,
+) -> Result<()> {
+    for (workload, kinds) in [
+        (Workload::Lock, &[Kind::LockKey][..]),
+        (Workload::Credentials, &credentials::KINDS),
+        (Workload::Scim, &[Kind::ScimUser]),
+    ] {
+        if workload.is_in(workloads) {
+            let spawned = credentials::spawn(kinds, client, tasks).await;
+            spawned.with_context(|| format!("prepare {}", workload.name()))?;
+        }
+    }
+    if Workload::Scim.is_in(workloads) {
+        scim::spawn(client, tasks).await.context("prepare scim")?;
+    }
+    if Workload::Acme.is_in(workloads) {
+        tasks.spawn(acme::work(client()));
+    }
+    Ok(())
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use super::{time::nanos, verdict::Verdict};
 use crate::{
-    history::{FaultPeriod, History, Op},
+    history::{Effect, FaultPeriod, History, Op},
     nemesis::Nemesis,
     outcome::Outcome,
 };
@@ -84,7 +84,9 @@ const fn is_change(op: &Op) -> bool {
         | Op::Swap { .. }
         | Op::Register { .. }
         | Op::Approve { .. }
+        | Op::Renew
         | Op::Delete { .. } => true,
+        Op::Credential(step) => !matches!(step.effect, Effect::Use),
         Op::Read { .. }
         | Op::Versions { .. }
         | Op::List

@@ -4,7 +4,7 @@ use std::{collections::BTreeSet, net::IpAddr};
 
 use serde::{Deserialize, Serialize};
 
-use super::ConnectionEvent;
+use super::{ConnectionEvent, Fact, Step};
 use crate::outcome::Outcome;
 
 /// Identifier of an operation within its history.
@@ -113,6 +113,13 @@ pub enum Event {
         /// Difference from the correct time in ms; positive values are ahead.
         ahead_ms: i64,
     },
+    /// Something was observed outside an operation.
+    Observed {
+        /// Time of the event.
+        at: u64,
+        /// The observation.
+        fact: Fact,
+    },
     /// The states of all replicas were compared after the last operation.
     Compared {
         /// Time of the event.
@@ -197,6 +204,10 @@ pub enum Op {
         /// Node id.
         node: String,
     },
+    /// Creates, presents, revokes or restores a credential.
+    Credential(Step),
+    /// Asks for a new certificate of the cluster.
+    Renew,
     /// Lists all nodes.
     List,
     /// Keeps a map stream open. The first message of the stream is recorded as an
@@ -229,6 +240,8 @@ impl Op {
             | Self::Versions { .. }
             | Self::Register { .. }
             | Self::Delete { .. }
+            | Self::Credential(_)
+            | Self::Renew
             | Self::List
             | Self::KeepStream { .. }
             | Self::Approve { .. }
@@ -251,7 +264,8 @@ pub enum Answer {
     },
     /// The swap failed: the register had another value than expected.
     Mismatch,
-    /// The replica warned that its data may be stale because it was cut off.
+    /// The replica warned that its data may be stale because it was cut off, or the client asked
+    /// for a stale read.
     Stale,
     /// Versions of a register, newest first.
     Versions {
@@ -262,6 +276,11 @@ pub enum Answer {
     Nodes {
         /// The entries.
         nodes: Vec<ListedNode>,
+    },
+    /// The replica refused a credential as invalid.
+    Refused {
+        /// Reason that the replica gave.
+        reason: String,
     },
     /// Error text of a failed operation.
     Text {

@@ -7,7 +7,7 @@ use std::{
     path::Path,
 };
 
-use super::{Answer, CommandCount, ConnectionEvent, Event, Op, OpId, Run};
+use super::{Answer, CommandCount, ConnectionEvent, Event, Fact, Op, OpId, Run};
 use crate::outcome::Outcome;
 
 /// Parsed history of a run, the input of checkers.
@@ -33,6 +33,8 @@ pub struct History {
     pub commands: Vec<CommandQuery>,
     /// Times of the cluster that replicas reported.
     pub times: Vec<TimeReading>,
+    /// Observations outside operations, ordered by time.
+    pub facts: Vec<Fact>,
     /// Time at which the last fault was healed.
     pub healed_at: u64,
     /// Difference between the replicas at the end of the run, if any; the outer `None` means that
@@ -308,6 +310,10 @@ impl Assembly {
                     replica,
                     ahead_ms,
                 });
+            }
+            Event::Observed { at, fact } => {
+                self.pass(at)?;
+                self.history.facts.push(fact);
             }
             Event::Compared { at, difference } => {
                 self.pass(at)?;

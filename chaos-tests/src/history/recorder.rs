@@ -11,7 +11,7 @@ use std::{
 use anyhow::{Context as _, Result};
 
 use super::{
-    Answer, CommandCount, Connection, ConnectionEvent, ConnectionStep, Event, Op, OpId, Run,
+    Answer, CommandCount, Connection, ConnectionEvent, ConnectionStep, Event, Fact, Op, OpId, Run,
 };
 use crate::outcome::Outcome;
 
@@ -149,6 +149,11 @@ impl Recorder {
             replica,
             ahead_ms,
         });
+    }
+
+    /// Records an observation outside an operation.
+    pub fn fact(&self, fact: Fact) {
+        self.record(|at, _| Event::Observed { at, fact });
     }
 
     /// Records the result of comparing the replicas: their difference, if any.

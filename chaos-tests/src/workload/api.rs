@@ -9,10 +9,11 @@ use reqwest::{
 };
 use serde_json::Value;
 
+use super::{scim, services::address_of};
 use crate::{
-    history::Answer,
+    history::{Answer, OpId},
     http::{self, Endpoint},
-    outcome::RequestResult,
+    outcome::{Request, RequestResult},
 };
 
 /// Time after which a client gives up on an answer. Shorter than some elections: with a longer
@@ -34,11 +35,17 @@ pub(super) struct Api {
 #[derive(Clone, Debug, Default)]
 pub(super) struct ApiRequest {
     pub(super) method: &'static str,
-    /// Path after `/api/v1`.
+    /// Path after `/api/v1`, or a whole path of API v2 or SCIM.
     pub(super) path: String,
     pub(super) body: Option<Value>,
     /// Value of `If-Match`: the expected current ETag.
     pub(super) if_match: Option<String>,
+    /// URL-encoded form, in place of the body and of the API key.
+    pub(super) form: Option<String>,
+    /// Operation that the audit record of this request names.
+    pub(super) operation: Option<OpId>,
+    /// True if a success has an audit record.
+    pub(super) is_audited: bool,
 }
 
 impl ApiRequest {
@@ -51,12 +58,31 @@ impl ApiRequest {
             method,
             path: path.into(),
             body,
-            if_match: None,
+            is_audited: method != "GET",
+            ..Self::default()
         }
     }
 
-    pub(super) fn is_read(&self) -> bool {
-        self.method == "GET"
+    /// Returns the request for a token of an OAuth client.
+    pub(super) fn token(secret: &str) -> Self {
+        Self {
+            form: Some(format!("client_secret={secret}")),
+            is_audited: false,
+            ..Self::of("POST", "/api/v2/oauth/token", None)
+        }
+    }
+
+    pub(super) fn is_scim(&self) -> bool {
+        self.path.starts_with("/scim/")
+    }
+
+    /// Returns the kind of request for the outcome rules.
+    pub(super) fn kind(&self) -> Request {
+        match self.method {
+            "GET" => Request::Read,
+            _ if self.is_scim() => Request::Provisioning,
+            _ => Request::Write,
+        }
     }
 }
 
@@ -72,10 +98,16 @@ impl Reply {
         RequestResult::Status(self.status)
     }
 
+    /// Returns the error text.
+    pub(super) fn detail(&self) -> &str {
+        let names = ["detail", "message", "error_description", "Error"];
+        let text = names.iter().find_map(|name| self.body[name].as_str());
+        text.unwrap_or_default()
+    }
+
     /// Returns the status and the error text.
     pub(super) fn text(&self) -> Answer {
-        let detail = self.body["detail"].as_str().unwrap_or_default();
-        let text = format!("{} {detail}", self.status);
+        let text = format!("{} {}", self.status, self.detail());
         Answer::Text {
             text: text.chars().take(TEXT_CHARS_MAX).collect(),
         }
@@ -95,6 +127,11 @@ impl Api {
             endpoint: Endpoint::Tcp(address),
             key: Some(api_key.to_owned()),
         }
+    }
+
+    /// Returns true for the client port, whose audit records have the address of the caller.
+    pub(super) const fn is_remote(&self) -> bool {
+        self.key.is_some()
     }
 
     /// Sends one request.
@@ -121,10 +158,20 @@ impl Api {
     }
 
     fn request(&self, limit: Duration, call: &ApiRequest) -> Result<RequestBuilder> {
-        let path = format!("/api/v1{}", call.path);
+        let path = match call.is_scim() || call.path.starts_with("/api/") {
+            true => call.path.clone(),
+            false => format!("/api/v1{}", call.path),
+        };
         let mut request = self.endpoint.request(call.method.parse()?, &path, limit)?;
+        if let Some(form) = &call.form {
+            let request = request.header(CONTENT_TYPE, "application/x-www-form-urlencoded");
+            return Ok(request.body(form.clone()));
+        }
         if let Some(key) = &self.key {
-            request = request.bearer_auth(key);
+            request = request.bearer_auth(if call.is_scim() { scim::TOKEN } else { key });
+        }
+        if let Some(operation) = call.operation {
+            request = request.header("X-Forwarded-For", address_of(operation).to_string());
         }
         if let Some(tag) = &call.if_match {
             request = request.header(IF_MATCH, format!("\"{tag}\""));
@@ -154,7 +201,8 @@ mod tests {
         assert_eq!(request.headers()[IF_MATCH], "\"tag\"");
         let body = request.body().unwrap().as_bytes().unwrap();
         assert_eq!(body, br#"{"policy":"{}"}"#);
-        assert!(!call.is_read() && ApiRequest::get("/user").is_read());
+        assert_eq!(call.kind(), Request::Write);
+        assert_eq!(ApiRequest::get("/user").kind(), Request::Read);
     }
 
     #[tokio::test]

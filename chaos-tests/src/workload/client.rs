@@ -15,8 +15,8 @@ use tokio::task::JoinSet;
 
 use super::api::{Api, ApiRequest, Reply};
 use crate::{
-    history::{Answer, Op, Recorder},
-    outcome::{Outcome, Request, classify},
+    history::{Answer, Fact, Op, Recorder},
+    outcome::{Outcome, classify},
 };
 
 /// Longest pause between two operations of a client. Eight clients perform some hundred operations
@@ -33,6 +33,8 @@ pub(super) struct Client {
     pub(super) apis: Vec<Api>,
     /// Addresses of the replicas for nodes.
     pub(super) addresses: Vec<SocketAddr>,
+    /// API key with all scopes.
+    pub(super) api_key: String,
     pub(super) recorder: Recorder,
     pub(super) random: StdRng,
     /// Next value that was never written.
@@ -51,12 +53,18 @@ impl Client {
         self.values.fetch_add(1, Ordering::Relaxed)
     }
 
+    /// Sends all requests to the client ports, which serve SCIM and record the caller's address.
+    pub(super) fn avoid_local_socket(&mut self) {
+        let remote = |address: &SocketAddr| Api::remote(*address, &self.api_key);
+        self.apis = self.addresses.iter().map(remote).collect();
+    }
+
     /// Returns the index of a random replica.
-    fn place(&mut self) -> usize {
+    pub(super) fn place(&mut self) -> usize {
         self.random.random_range(0..self.apis.len())
     }
 
-    fn api(&mut self) -> Result<Api> {
+    pub(super) fn api(&mut self) -> Result<Api> {
         let place = self.place();
         self.apis
             .get(place)
@@ -85,13 +93,23 @@ impl Client {
         call: ApiRequest,
         read: impl FnOnce(&Reply) -> Result<Answer>,
     ) -> Result<Option<Reply>> {
-        let request = if call.is_read() {
-            Request::Read
-        } else {
-            Request::Write
-        };
-        let api = self.api()?;
+        let (outcome, reply) = self.attempt(op, call, read).await?;
+        Ok(reply.filter(|_| outcome == Outcome::Ok))
+    }
+
+    /// Like [`Self::ask`], but returns the outcome, and also the reply of a failed operation.
+    pub(super) async fn attempt(
+        &mut self,
+        op: Op,
+        mut call: ApiRequest,
+        read: impl FnOnce(&Reply) -> Result<Answer>,
+    ) -> Result<(Outcome, Option<Reply>)> {
+        let (request, api) = (call.kind(), self.api()?);
         let id = self.recorder.invoke(self.process, op);
+        call.operation = Some(id);
+        if call.is_audited && api.is_remote() {
+            self.recorder.fact(Fact::Audited { operation: id });
+        }
         let sent = api.send(&call).await;
         let (outcome, answer) = match &sent {
             Ok(reply) => {
@@ -106,8 +124,7 @@ impl Client {
             Err(failure) => (classify(request, *failure), Answer::Nothing),
         };
         self.recorder.complete(id, outcome, answer);
-        let done = outcome == Outcome::Ok;
-        Ok(sent.ok().filter(|_| done))
+        Ok((outcome, sent.ok()))
     }
 
     /// Sends a request to a random replica, without recording it. Returns the reply if it succeeds.
@@ -123,7 +140,7 @@ impl Client {
     pub(super) async fn retry_request(&mut self, call: ApiRequest) -> Result<Reply> {
         loop {
             let last = match self.api()?.send_within(RETRY_LIMIT, &call).await {
-                Ok(reply) if reply.status == 200 => return Ok(reply),
+                Ok(reply) if matches!(reply.status, 200 | 201) => return Ok(reply),
                 Ok(reply) if reply.status < 500 => {
                     bail!("request {call:?} was refused: {:?}", reply.text())
                 }

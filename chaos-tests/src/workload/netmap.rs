@@ -36,6 +36,8 @@ use crate::{
 const WATCHERS: usize = 4;
 /// Prefix of the watched node's name, and name of the register.
 const KEY: &str = "watched";
+/// Id of the warning of a replica without a leader.
+const DEGRADED: &str = "hydrascale-control-degraded";
 /// Time limit for the first message of a stream.
 const OPEN_LIMIT: Duration = Duration::from_secs(5);
 /// Longest time before a client replaces its stream by a new one, so that many streams are opened.
@@ -203,10 +205,9 @@ async fn follow(client: &mut Client, id: OpId, mut stream: MapStream, watcher: &
     answer
 }
 
-/// Returns true if a message has a warning in `DisplayMessages`.
-fn warns(message: &Value) -> bool {
-    let warnings = message["DisplayMessages"].as_object();
-    warnings.is_some_and(|warnings| warnings.values().any(|warning| !warning.is_null()))
+/// Returns true if a message has the warning of a replica without a leader.
+pub(super) fn warns(message: &Value) -> bool {
+    message["DisplayMessages"][DEGRADED].is_object()
 }
 
 /// Returns the values in the watched node's names in a message.
@@ -271,10 +272,13 @@ mod tests {
         assert_eq!(values(&full, "nodekey:1", &mut peer), [4]);
         let delta = json!({ "PeersChanged": [node("watched-v5.tail.test.")] });
         assert_eq!(values(&delta, "nodekey:1", &mut peer), [5]);
-        assert!(warns(
-            &json!({ "DisplayMessages": { "a": { "Title": "old" } } })
-        ));
-        assert!(!warns(&json!({ "DisplayMessages": { "a": null } })) && !warns(&full));
+        let message = |id: &str, text: Value| json!({ "DisplayMessages": { id: text } });
+        assert!(warns(&message(DEGRADED, json!({ "Title": "old" }))));
+        assert!(!warns(&message(DEGRADED, Value::Null)) && !warns(&full));
+        assert!(!warns(&message(
+            "suspended",
+            json!({ "Title": "no access" })
+        )));
         let other = json!({ "PeersRemoved": [9] });
         assert!(values(&other, "nodekey:1", &mut peer).is_empty());
     }

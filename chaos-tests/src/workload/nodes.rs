@@ -17,7 +17,7 @@ use tokio::{task::JoinSet, time::timeout};
 use super::{
     api::{ApiRequest, Reply},
     client::{Client, spawn_each},
-    connections::PREFIX,
+    connections, credentials,
 };
 use crate::{
     history::{Answer, ListedNode, Op},
@@ -236,18 +236,17 @@ async fn delete(client: &mut Client, known: &mut Vec<ListedNode>) -> Result<()> 
     Ok(())
 }
 
-/// Returns the nodes of a list, except the official clients, whose registrations are not recorded.
+/// Returns the nodes of a list, except those of workloads that record no [`Op::Register`].
 fn nodes_of(body: &Value) -> Result<Vec<ListedNode>> {
-    let is_official = |node: &Value| {
-        node["name"]
-            .as_str()
-            .is_some_and(|name| name.starts_with(PREFIX))
+    let is_foreign = |node: &Value| {
+        let name = node["name"].as_str().unwrap_or_default();
+        name.starts_with(connections::PREFIX) || name.starts_with(credentials::PREFIX)
     };
     body["nodes"]
         .as_array()
         .context("the response has no list of nodes")?
         .iter()
-        .filter(|node| !is_official(node))
+        .filter(|node| !is_foreign(node))
         .map(node_of)
         .collect()
 }
