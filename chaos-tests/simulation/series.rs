@@ -153,6 +153,15 @@ impl Series {
         shared.into_inner().0
     }
 
+    /// Runs further seeds while the series is void, up to the seed `last`.
+    pub(crate) fn extend_until_covered(mut self, last: u64) -> Self {
+        while self.seeds.end <= last && !self.void().is_empty() {
+            self.seeds.end += 2;
+            self = self.run();
+        }
+        self
+    }
+
     fn add(&mut self, time: Duration, report: Report) {
         if self.tier == Tier::Cluster || !report.violations.is_empty() {
             println!("{report}");

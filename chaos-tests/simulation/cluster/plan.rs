@@ -109,6 +109,9 @@ impl Plan {
     pub(super) fn of(seed: u64) -> Self {
         let dice = &mut Dice(mix(seed, 3));
         let voters = if dice.chance(25) { 5 } else { 3 };
+        let faults = faults(dice);
+        // The checks of a command take longer as the state grows, so long seeds write less often.
+        let is_long = faults.iter().any(|it| it.kind == Kind::LongAbsence);
         let mut one_of = |values: &[u64]| dice.choose(values).unwrap_or_default();
         Self {
             seed,
@@ -117,7 +120,7 @@ impl Plan {
             request_timeout_ms: one_of(&[3_000, 3_000, 10_000]),
             latency_ms: one_of(&[0, 0, 0, 5, 40]),
             writers: one_of(&[2, 3, 4]),
-            pause_ms: one_of(&[100, 200, 300]),
+            pause_ms: one_of(&[150, 250, 350]) * if is_long { 3 } else { 1 },
             commands_max: 100_000,
             level: match dice.chance(25) {
                 true => FEATURE_LEVELS.min,
@@ -126,7 +129,7 @@ impl Plan {
             has_clients: dice.chance(75),
             loses_power: dice.chance(60),
             odd_one: dice.random(1..voters + 1),
-            faults: faults(dice),
+            faults,
         }
     }
 }

@@ -77,7 +77,7 @@ fn folder() -> PathBuf {
 #[test]
 fn a_plan_shrinks_to_the_fault_that_matters() {
     let plan = Plan::of(1);
-    let culprit = plan.faults[3].seed;
+    let culprit = plan.faults[2].seed;
     let has_culprit = |plan: &Plan| plan.faults.iter().any(|fault| fault.seed == culprit);
     let small = shrink(plan, has_culprit);
     assert_eq!((small.faults.len(), small.writers), (1, 0));

@@ -5,12 +5,16 @@ use hydrascale_machine::Bug;
 use super::{run, shrink, simulate};
 use crate::series::{Series, Tier};
 
-/// Number of seeds that together apply every command, also during a fault, and have every fault.
+/// Number of seeds that every test run has.
 const FIXED_SEEDS: u64 = 16;
+/// Number up to which more seeds run while a command or a fault is not covered. Each change of the
+/// product changes the order of events, and with it the coverage of the fixed seeds.
+const SEEDS_MAX: u64 = 48;
 
 #[test]
 fn fixed_seeds_keep_the_invariants_and_cover_every_command_and_fault() {
-    Series::new(Tier::Cluster, 1..1 + FIXED_SEEDS).run().judge();
+    let series = Series::new(Tier::Cluster, 1..1 + FIXED_SEEDS).run();
+    series.extend_until_covered(SEEDS_MAX).judge();
 }
 
 #[test]

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use hydrascale_cluster::{AuditEvent, Consensus, ProposeError};
 use hydrascale_core::state::required_level;
+use hydrascale_core::types::Timestamp;
 use hydrascale_proto::state::v1 as pb;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::outcome;
@@ -83,12 +84,8 @@ impl Writers {
         if number >= self.replicas.plan.commands_max {
             return;
         }
-        let (since, newest) = self.replicas.ledger.lock().newest();
-        let op = self
-            .replicas
-            .generator
-            .lock()
-            .next(&newest, on.cluster.now());
+        let (since, _) = self.replicas.ledger.lock().newest();
+        let op = self.generate(on.cluster.now());
         if matches!(op, Op::Batch(_) | Op::Audited(_)) {
             let level = required_level(&op);
             let command = pb::Command { op: Some(op) }.encode_to_vec();
@@ -110,6 +107,18 @@ impl Writers {
             self.failed.lock().push(actor.clone());
         }
         self.check(since, name, response, |op| actor_of(op) == Some(&actor));
+    }
+
+    /// Returns a command of the seed's mix, or sometimes one that this seed has not covered yet.
+    fn generate(&self, now: Timestamp) -> Op {
+        let ledger = self.replicas.ledger.lock();
+        let (generator, (_, state)) = (&mut self.replicas.generator.lock(), ledger.newest());
+        if chance(20)
+            && let Some(name) = choose(&ledger.coverage.never(|it| it.applied.min(it.in_flight)))
+        {
+            return generator.next_of(name, &state, now);
+        }
+        generator.next(&state, now)
     }
 
     /// Checks that a response is the outcome of a matching operation after index `since`.
