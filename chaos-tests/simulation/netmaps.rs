@@ -5,12 +5,12 @@ mod administrator;
 mod client;
 mod committed;
 mod credentials;
+mod local;
 mod netmap;
 mod probes;
 mod services;
 mod session;
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -50,16 +50,11 @@ struct Shared {
     netmaps: Mutex<[Option<Netmap>; CLIENTS]>,
     /// True while clients only read their map streams.
     is_quiet: AtomicBool,
-    counts: Mutex<BTreeMap<String, u64>>,
 }
 
 impl Shared {
     fn is_quiet(&self) -> bool {
         self.is_quiet.load(Ordering::Relaxed)
-    }
-
-    fn count(&self, name: &str) {
-        *self.counts.lock().entry(name.to_owned()).or_default() += 1;
     }
 
     fn any_replica(&self) -> u64 {
@@ -77,7 +72,6 @@ impl Clients {
             nodes: Mutex::default(),
             netmaps: Mutex::default(),
             is_quiet: AtomicBool::new(false),
-            counts: Mutex::default(),
         });
         let mut tasks = JoinSet::new();
         for number in 0..CLIENTS {
@@ -115,19 +109,18 @@ impl Clients {
         };
         let expected = shared.committed.netmap(index, &state, netmap.viewer);
         netmap.compare(expected.as_ref(), Paths::Compared)?;
-        shared.count("netmaps compared at quiet moments");
+        world::count("netmaps compared at quiet moments");
         Ok(())
     }
 
-    /// Ends the clients, checks the uses of credentials, and returns figures for the report.
-    pub(crate) fn finish(mut self) -> BTreeMap<String, u64> {
+    /// Ends the clients, and checks the uses of credentials.
+    pub(crate) fn finish(mut self) {
         while let Some(ended) = self.tasks.try_join_next() {
             world::violation(format!("a simulated client has ended: {ended:?}"));
         }
         for late in self.shared.uses.lock().late(&self.shared.committed) {
             world::violation(format!("revocation: {late}"));
         }
-        std::mem::take(&mut *self.shared.counts.lock())
     }
 }
 

@@ -7,7 +7,6 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use hydrascale_raft::simulation::form;
-use parking_lot::Mutex;
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 
@@ -29,19 +28,14 @@ const RESTORE_EVERY: u64 = 8;
 /// Minimum number of answered proposals for a meaningful result.
 const ANSWERS_MIN: u64 = 30;
 
-/// Figures of the simulated clients.
-type Figures = Arc<Mutex<BTreeMap<String, u64>>>;
-
 /// Runs a plan with its files in `folder`. Returns the log too if it violates an invariant by itself.
 pub(super) fn run(plan: &Plan, folder: &Path) -> (Report, Option<Vec<Entry>>) {
     let replicas = Replicas::create(plan, folder);
-    let figures = Figures::default();
-    hosts::run(&replicas, observe(Arc::clone(&replicas), figures.clone()));
+    hosts::run(&replicas, observe(Arc::clone(&replicas)));
     if !world::has_violation() && plan.seed.is_multiple_of(RESTORE_EVERY) {
         check_restore(&replicas, folder);
     }
     let mut counts = world::counts();
-    counts.append(&mut figures.lock());
     counts.insert("simulated seconds".to_owned(), world::passed().as_secs());
     let mut ledger = replicas.ledger.lock();
     let report = Report {
@@ -65,7 +59,7 @@ fn void(counts: &BTreeMap<String, u64>) -> Option<&'static str> {
 }
 
 /// Runs writers and clients during the faults, and checks the results.
-async fn observe(replicas: Arc<Replicas>, figures: Figures) {
+async fn observe(replicas: Arc<Replicas>) {
     start(&replicas).await;
     tokio::spawn(watch(Arc::clone(&replicas)));
     recover(&replicas).await;
@@ -88,7 +82,9 @@ async fn observe(replicas: Arc<Replicas>, figures: Figures) {
     active.join_all().await;
     quiet(&replicas, &writers, clients.as_ref()).await;
     writers.check_failed();
-    *figures.lock() = clients.map(Clients::finish).unwrap_or_default();
+    if let Some(clients) = clients {
+        clients.finish();
+    }
 }
 
 /// Starts all replicas and forms a cluster.

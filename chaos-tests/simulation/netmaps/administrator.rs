@@ -3,12 +3,16 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use hydrascale_cluster::Cluster;
 use hydrascale_core::state::State;
+use hydrascale_core::types::Timestamp;
+use hydrascale_proto::state::v1 as pb;
+use hydrascale_proto::state::v1::command::Op;
 use tokio::time::{sleep, timeout};
 
-use super::committed::announced;
 use super::{CLIENTS, Shared};
 use crate::cluster::world;
+use crate::commands::Generator;
 
 /// Time after which the next command does not wait for the response.
 const PATIENCE: Duration = Duration::from_millis(500);
@@ -35,36 +39,43 @@ const COMMANDS: [&str; 20] = [
     "CreateOauthToken",
     "DeleteOauthClient",
 ];
+/// Policy under which all nodes are peers: most generated rules match few nodes.
+const OPEN_POLICY: &str = r#"{"acls": [
+    {"action": "accept", "src": ["*"], "dst": ["*:22"]},
+    {"action": "accept", "src": ["autogroup:member"], "dst": ["autogroup:self:*"]}]}"#;
 
 pub(super) async fn run(shared: Arc<Shared>) {
     loop {
-        let (_, state) = shared.committed.newest();
-        let name = next_name(&state);
-        let replicas = Arc::clone(&shared.replicas);
-        let propose = move |cluster: hydrascale_cluster::Cluster| async move {
-            let op = replicas
-                .generator
-                .lock()
-                .next_of(name, &state, cluster.now());
+        sleep(world::millis(1..200)).await;
+        if shared.is_quiet() {
+            continue;
+        }
+        let ((_, state), replicas) = (shared.committed.newest(), Arc::clone(&shared.replicas));
+        let propose = move |cluster: Cluster| async move {
+            let (now, random) = (cluster.now(), world::random(0..u64::MAX));
+            let op = next(&mut replicas.generator.lock(), &state, now, random);
             cluster.propose(op).await
         };
-        if !shared.is_quiet() {
-            let replica = shared.any_replica();
-            let proposing = shared.replicas.ask(replica, |one| propose(one.cluster));
-            let _ = timeout(PATIENCE, proposing).await;
-        }
-        sleep(world::millis(1..200)).await;
+        let replica = shared.any_replica();
+        let proposing = shared.replicas.ask(replica, |one| propose(one.cluster));
+        let _ = timeout(PATIENCE, proposing).await;
     }
 }
 
-/// Returns the name of the next command, mostly one that adds a node while the clients lack some.
-fn next_name(state: &State) -> &'static str {
-    let nodes = state.nodes();
-    let with_access = nodes.filter(|node| node.has_access(announced(state)));
-    let names: &[&str] = match with_access.count() <= CLIENTS && world::chance(70) {
-        true if state.waiting_nodes().next().is_some() => &["ApproveNode", "RegisterNode"],
-        true => &["RegisterNode"],
-        false => &COMMANDS,
+/// Returns the next command, mostly one that adds a node while the clients lack some.
+pub(super) fn next(generator: &mut Generator, state: &State, now: Timestamp, random: u64) -> Op {
+    let with_access = state.nodes().filter(|node| node.has_access(now));
+    let names: &[&str] = match (random % 100, with_access.count() <= CLIENTS) {
+        (0..8, _) => {
+            return Op::SetPolicy(pb::SetPolicy {
+                text: OPEN_POLICY.to_owned(),
+                ..pb::SetPolicy::default()
+            });
+        }
+        (40.., true) if state.waiting_nodes().next().is_some() => &["ApproveNode", "RegisterNode"],
+        (40.., true) => &["RegisterNode"],
+        _ => &COMMANDS,
     };
-    world::choose(names).unwrap_or("Tick")
+    let place = usize::try_from(random / 100 % names.len() as u64).unwrap_or(0);
+    generator.next_of(names[place], state, now)
 }

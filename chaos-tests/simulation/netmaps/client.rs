@@ -85,7 +85,7 @@ impl Visit<'_> {
         tokio::select! {
             biased;
             _ = self.hold_stream() => {}
-            () = stay => self.shared.count("moves of clients"),
+            () = stay => world::count("moves of clients"),
         }
     }
 
@@ -95,14 +95,15 @@ impl Visit<'_> {
             true => NARROW_WINDOW,
             false => WIDE_WINDOW,
         };
-        let session = Session::open(&shared.replicas, self.replica, viewer.machine_key, window);
-        let session = session.await?;
+        let services = shared.replicas.running(self.replica)?.services;
+        let session = Session::open(&services, viewer.machine_key, window).await?;
+        drop(services);
         let (body, netmap, floor) = open_stream(shared, &session, self.replica, viewer).await?;
         *self.floor.lock() = floor;
         shared.netmaps.lock()[self.number] = Some(netmap);
         tokio::select! {
             biased;
-            () = self.read(body) => shared.count("map streams that a replica ended"),
+            () = self.read(body) => world::count("map streams that a replica ended"),
             () = self.report(&session) => {}
             _ = self.check_delivery(), if !self.is_slow => {}
         }
@@ -184,7 +185,7 @@ impl Visit<'_> {
         for (index, state) in &states {
             let expected = committed.netmap(*index, state, self.viewer);
             let Err(difference) = netmap.compare(expected.as_ref(), paths) else {
-                self.shared.count("netmaps compared during the run");
+                world::count("netmaps compared during the run");
                 return Ok(());
             };
             newest_difference.get_or_insert(difference);
@@ -209,22 +210,12 @@ pub(super) async fn open_stream(
     viewer: Viewer,
 ) -> Option<(Body, Netmap, u64)> {
     let (started, (newest, _)) = (world::passed(), shared.committed.newest());
-    let request = json!({
-        "Version": CURRENT_CAPVER,
-        "NodeKey": viewer.node_key,
-        "Stream": true,
-        "Compress": if world::chance(20) { "zstd" } else { "" },
-    });
-    let mut body = session.post("/machine/map", &request).await?;
-    let mut message = body.next_message().await?;
-    while message.keep_alive {
-        message = body.next_message().await?;
-    }
+    let (body, message) = session.map(viewer, world::chance(20)).await?;
     let mut netmap = Netmap::new(viewer);
     netmap.take(message);
     let is_stale = netmap.is_degraded();
     let floor = if is_stale { 0 } else { newest };
-    shared.count(match is_stale {
+    world::count(match is_stale {
         true => "map streams without a leader",
         false => "map streams",
     });
@@ -243,7 +234,7 @@ fn take(shared: &Shared, netmap: &mut Netmap, message: MapResponse, replica: u64
     netmap.take(message);
     let mut added = netmap.grants();
     added.retain(|grant| !before.contains(grant));
-    shared.count("messages in map streams");
+    world::count("messages in map streams");
     check_grants(shared, netmap.viewer, added, replica, floor);
 }
 

@@ -5,14 +5,12 @@ use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::time::Duration;
 
-use hydrascale_core::netmap::testing::full_map;
-use hydrascale_core::netmap::{Basis, Encoding, FullMapBuilder};
+use hydrascale_core::netmap::Basis;
 use hydrascale_core::state::State;
 use hydrascale_core::types::Timestamp;
 use parking_lot::Mutex;
 
-use super::netmap::{Grant, Netmap, Viewer};
-use super::services::config;
+use super::netmap::{Netmap, Viewer};
 use crate::cluster::{Replicas, world};
 
 /// Number of bases that are kept: several clients ask for the same recent states.
@@ -62,16 +60,10 @@ impl Committed {
 
     /// Returns the full map of a viewer; `None` if the state lacks its node or its key.
     pub(super) fn netmap(&self, index: u64, state: &Arc<State>, viewer: Viewer) -> Option<Netmap> {
-        let node = state.node(viewer.id);
-        let node = node.filter(|node| node.node_key == viewer.node_key)?;
-        let (basis, now) = (self.basis(index, state), announced(state));
-        let message = match node.is_expired(now) {
-            true => FullMapBuilder::new(basis, now).expired_message(&config(), node),
-            false => full_map(&basis, &config(), viewer.id, now, Encoding::Raw),
-        };
-        let mut netmap = Netmap::new(viewer);
-        netmap.take(message);
-        check_access(index, state, &netmap);
+        let netmap = Netmap::of(&self.basis(index, state), viewer, announced(state))?;
+        if let Err(wrong) = netmap.check_access(state) {
+            world::violation(format!("access: at index {index}, {wrong}"));
+        }
         Some(netmap)
     }
 
@@ -88,22 +80,4 @@ impl Committed {
 /// Returns the time up to which the state has applied expiries.
 pub(super) fn announced(state: &State) -> Timestamp {
     state.effective_now(Timestamp::default())
-}
-
-/// Checks the full map itself, which the product computes: a node without access gets nothing, and
-/// a node that is not authorized is no peer.
-fn check_access(index: u64, state: &State, netmap: &Netmap) {
-    let id = netmap.viewer.id;
-    let viewer = state.node(id);
-    let has_access = viewer.is_some_and(|node| node.has_access(announced(state)));
-    let is_wrong = |grant: &Grant| match grant {
-        _ if !has_access => true,
-        Grant::Peer(peer, ..) => state.node(*peer).is_none_or(|peer| !peer.is_authorized()),
-        Grant::Filter(_) | Grant::Ssh(_) => false,
-    };
-    if let Some(grant) = netmap.grants().into_iter().find(is_wrong) {
-        world::violation(format!(
-            "access: the full map of node {id} at index {index} has {grant:?}"
-        ));
-    }
 }

@@ -1,11 +1,20 @@
 //! Netmap of a client, and its comparison with the netmap of a committed state.
 
 use std::fmt::Debug;
+use std::sync::Arc;
 
 use hydrascale_core::netmap::testing::client::Client;
-use hydrascale_core::state;
+use hydrascale_core::netmap::testing::full_map;
+use hydrascale_core::netmap::{Basis, Encoding, FullMapBuilder};
+use hydrascale_core::state::{self, State};
 use hydrascale_core::tailcfg::{FilterRule, MapResponse, Node, SshRule, TkaInfo};
-use hydrascale_core::types::{MachineKey, NodeId, NodeKey, RegionId};
+use hydrascale_core::types::{MachineKey, NodeId, NodeKey, RegionId, Timestamp};
+
+use super::committed::announced;
+use super::services::config;
+
+/// Number of characters around a difference that its description contains.
+const EXCERPT: usize = 240;
 
 /// Node with the keys that its client uses.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -56,6 +65,39 @@ impl Netmap {
             viewer,
             client: Client::default(),
             lock: None,
+        }
+    }
+
+    /// Returns the full map of a viewer; `None` if the state lacks its node or its key.
+    pub(super) fn of(basis: &Arc<Basis>, viewer: Viewer, now: Timestamp) -> Option<Self> {
+        let node = basis.state.node(viewer.id);
+        let node = node.filter(|node| node.node_key == viewer.node_key)?;
+        let builder = FullMapBuilder::new(Arc::clone(basis), now);
+        let mut netmap = Self::new(viewer);
+        netmap.take(match builder.is_expired(node) {
+            true => builder.expired_message(&config(), node),
+            false => full_map(basis, &config(), viewer.id, now, Encoding::Raw),
+        });
+        Some(netmap)
+    }
+
+    /// Checks a full map without the code that has computed it: a node without access gets nothing,
+    /// and a node that is not authorized is no peer.
+    ///
+    /// # Errors
+    /// Describes the first wrong grant.
+    pub(super) fn check_access(&self, state: &State) -> Result<(), String> {
+        let id = self.viewer.id;
+        let viewer = state.node(id);
+        let has_access = viewer.is_some_and(|node| node.has_access(announced(state)));
+        let is_wrong = |grant: &Grant| match grant {
+            _ if !has_access => true,
+            Grant::Peer(peer, ..) => state.node(*peer).is_none_or(|peer| !peer.is_authorized()),
+            Grant::Filter(_) | Grant::Ssh(_) => false,
+        };
+        match self.grants().into_iter().find(is_wrong) {
+            Some(grant) => Err(format!("the full map of node {id} has {grant:?}")),
+            None => Ok(()),
         }
     }
 
@@ -111,7 +153,11 @@ impl Netmap {
             return Ok(());
         }
         for (has, due) in has.peers.values().zip(due.peers.values()) {
-            same("the peer", peer(has, paths), peer(due, paths))?;
+            same(
+                &format!("the peer {}", has.id),
+                peer(has, paths),
+                peer(due, paths),
+            )?;
         }
         let own = |client: &Client| client.node.as_ref().map(own);
         same("the own node", own(has), own(due))?;
@@ -128,17 +174,27 @@ impl Netmap {
 }
 
 fn same<T: Debug + PartialEq>(part: &str, has: T, due: T) -> Result<(), String> {
-    let difference = || format!("{part} {has:?} instead of {due:?}");
-    (has == due).then_some(()).ok_or_else(difference)
+    if has == due {
+        return Ok(());
+    }
+    let [has, due] = [has, due].map(|value| format!("{value:?}"));
+    let equal = has.chars().zip(due.chars()).take_while(|(a, b)| a == b);
+    let start = equal.count().saturating_sub(EXCERPT / 2);
+    let excerpt = |text: &str| text.chars().skip(start).take(EXCERPT).collect::<String>();
+    let (has, due) = (excerpt(&has), excerpt(&due));
+    Err(format!("{part} with `{has}` instead of `{due}`"))
 }
 
-/// Returns a peer without the `LastSeen` that deltas do not remove when it is online again.
+/// Returns a peer without the `LastSeen` that deltas do not remove when it is online again. An
+/// expired peer may be online without showing it.
 fn peer(node: &Node, paths: Paths) -> Node {
     let mut node = match paths {
         Paths::Compared => node.clone(),
         Paths::Ignored => without_paths(node),
     };
-    node.last_seen = node.last_seen.filter(|_| node.online != Some(true));
+    if node.online == Some(true) || node.expired {
+        node.last_seen = None;
+    }
     node
 }
 

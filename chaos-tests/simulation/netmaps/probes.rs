@@ -67,8 +67,7 @@ impl Probe {
         let known = secrets.chain(nodes).filter(|it| it.is_valid(&local));
         let (mut valid, revoked): (Vec<_>, Vec<_>) = known.partition(|it| it.is_valid(&newest));
         if !revoked.is_empty() {
-            self.shared
-                .count("revoked credentials tried where they are still stored");
+            world::count("revoked credentials tried where they are still stored");
             return pick(revoked);
         }
         valid.retain(|credential| is_worth_a_try(credential, &newest));
@@ -95,7 +94,7 @@ impl Probe {
             SecretKind::PreAuthKey => self.register(secret).await?,
         }
         let name = format!("accepted credentials: {:?}", credential.kind());
-        self.shared.count(&name);
+        world::count(&name);
         self.shared.uses.lock().add(credential, started, stale);
         Some(())
     }
@@ -147,8 +146,8 @@ impl Probe {
     }
 
     async fn session(&self, machine_key: MachineKey) -> Option<Session> {
-        let replicas = &self.shared.replicas;
-        Session::open(replicas, self.replica, machine_key, WIDE_WINDOW).await
+        let services = self.shared.replicas.running(self.replica)?.services;
+        Session::open(&services, machine_key, WIDE_WINDOW).await
     }
 
     async fn call(&self, request: Request<Body>) -> Option<(StatusCode, Value)> {

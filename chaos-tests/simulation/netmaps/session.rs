@@ -9,10 +9,11 @@ use h2::client::SendRequest;
 use hydrascale_control::in_memory::{self, Identity};
 use hydrascale_core::tailcfg::{self, CURRENT_CAPVER, MapResponse};
 use hydrascale_core::types::MachineKey;
-use serde_json::Value;
+use serde_json::{Value, json};
 use tokio::task::JoinSet;
 
-use crate::cluster::Replicas;
+use super::Services;
+use super::netmap::Viewer;
 
 const ZSTD_MAGIC: [u8; 4] = [0x28, 0xb5, 0x2f, 0xfd];
 /// Flow-control window of a client that does not delay its replica, in bytes.
@@ -27,8 +28,7 @@ pub(super) struct Session {
 impl Session {
     /// Opens a session in which each response may be `window` bytes ahead of its reader.
     pub(super) async fn open(
-        replicas: &Replicas,
-        replica: u64,
+        services: &Services,
         machine_key: MachineKey,
         window: u32,
     ) -> Option<Self> {
@@ -37,7 +37,7 @@ impl Session {
             capver: CURRENT_CAPVER,
             remote: SocketAddr::from(([10, 0, 0, 1], 4321)),
         };
-        let io = replicas.running(replica)?.services.connect(identity)?;
+        let io = services.connect(identity)?;
         let mut builder = h2::client::Builder::new();
         builder.initial_window_size(window);
         let (requests, connection) = builder.handshake(in_memory::client_end(io)).await.ok()?;
@@ -48,6 +48,23 @@ impl Session {
             requests,
             _connection: tasks,
         })
+    }
+
+    /// Opens a map stream; returns it with its first message.
+    pub(super) async fn map(&self, viewer: Viewer, zstd: bool) -> Option<(Body, MapResponse)> {
+        let request = json!({
+            "Version": CURRENT_CAPVER,
+            "NodeKey": viewer.node_key,
+            "Stream": true,
+            "Compress": if zstd { "zstd" } else { "" },
+        });
+        let mut body = self.post("/machine/map", &request).await?;
+        loop {
+            let message = body.next_message().await?;
+            if !message.keep_alive {
+                return Some((body, message));
+            }
+        }
     }
 
     /// Sends a request; returns the body of the response if its status is 200.

@@ -1,0 +1,195 @@
+//! Map streams of one replica without a network and without faults, compared after every few
+//! commands. A wrong delta needs a rare pair of states, and this run passes through far more of them
+//! than the cluster tier.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use hydrascale_cluster::{Cluster, LocalControl, plain_tailnet};
+use hydrascale_core::netmap::Basis;
+use hydrascale_core::types::{NodeId, Timestamp};
+use hydrascale_machine::{Bug, plant};
+use hydrascale_net::blocking;
+use hydrascale_net::clock::block_on_paused;
+use hydrascale_proto::state::v1 as pb;
+use hydrascale_proto::state::v1::command::Op;
+use rand::rngs::StdRng;
+use rand::seq::IteratorRandom;
+use rand::{Rng, SeedableRng};
+use tokio::task::JoinSet;
+use tokio::time::{sleep, timeout};
+
+use super::netmap::{Netmap, Paths, Viewer};
+use super::session::{Body, Session, WIDE_WINDOW};
+use super::{Services, administrator};
+use crate::commands::{self, Generator};
+use crate::series::number;
+
+/// Number of comparisons of all netmaps in one seed.
+const ROUNDS: u32 = 150;
+/// Maximum number of open map streams.
+const STREAMS_MAX: usize = 6;
+/// Time in which the replica sends all changes.
+const DELIVERY: Duration = Duration::from_millis(600);
+const START: Timestamp = Timestamp::from_unix_ms(1_700_000_000_000);
+
+struct Stream {
+    _session: Session,
+    body: Body,
+    netmap: Netmap,
+}
+
+impl Stream {
+    /// Merges all messages that have arrived; returns false if the stream has ended.
+    async fn read(&mut self) -> bool {
+        while let Ok(message) = timeout(Duration::from_millis(1), self.body.next_message()).await {
+            match message {
+                Some(message) => self.netmap.take(message),
+                None => return false,
+            }
+        }
+        true
+    }
+}
+
+struct Tailnet {
+    cluster: Cluster,
+    log: LocalControl,
+    services: Services,
+    generator: Generator,
+    rng: StdRng,
+    streams: BTreeMap<NodeId, Stream>,
+}
+
+impl Tailnet {
+    /// Opens a stream for one more node, if it has none.
+    async fn open_stream(&mut self) -> Option<()> {
+        let state = self.cluster.state();
+        let viewer = Viewer::of(state.nodes().choose(&mut self.rng)?);
+        if self.streams.len() >= STREAMS_MAX || self.streams.contains_key(&viewer.id) {
+            return None;
+        }
+        let session = Session::open(&self.services, viewer.machine_key, WIDE_WINDOW).await?;
+        let (body, message) = session.map(viewer, false).await?;
+        let mut netmap = Netmap::new(viewer);
+        netmap.take(message);
+        let stream = Stream {
+            _session: session,
+            body,
+            netmap,
+        };
+        self.streams.insert(viewer.id, stream).map(drop)
+    }
+
+    /// Lets time pass, and proposes a few commands; returns them.
+    async fn change(&mut self) -> Vec<Op> {
+        let longest = if self.rng.random_ratio(1, 20) {
+            3_600
+        } else {
+            3
+        };
+        let passed = Duration::from_secs(self.rng.random_range(0..longest));
+        self.log.advance(passed);
+        let mut ops = Vec::new();
+        for _ in 0..self.rng.random_range(1..6) {
+            let (state, now) = (self.cluster.state(), self.cluster.now());
+            let op = match self.rng.random_ratio(1, 3) {
+                true => administrator::next(&mut self.generator, &state, now, self.rng.random()),
+                false => self.generator.next(&state, now),
+            };
+            if self.cluster.propose(op.clone()).await.is_ok() {
+                ops.push(op);
+            }
+        }
+        // As the presence task of a leader does.
+        let deadline = self.cluster.state().next_deadline();
+        if deadline.is_some_and(|at| at <= self.cluster.now()) {
+            drop(self.cluster.propose(Op::Tick(pb::Tick {})).await);
+        }
+        ops
+    }
+
+    /// Compares each netmap with its full map; returns the number of grants in them.
+    async fn compare(&mut self) -> Result<usize, String> {
+        sleep(DELIVERY).await;
+        let (index, state) = (self.cluster.applied_index(), self.cluster.state());
+        let (basis, mut grants) = (Arc::new(Basis::of(index, state)), 0);
+        for (id, mut stream) in std::mem::take(&mut self.streams) {
+            let expected = Netmap::of(&basis, stream.netmap.viewer, self.cluster.now());
+            if !stream.read().await {
+                continue;
+            }
+            stream.netmap.compare(expected.as_ref(), Paths::Compared)?;
+            stream.netmap.check_access(&basis.state)?;
+            grants += stream.netmap.grants().len();
+            self.streams.insert(id, stream);
+        }
+        Ok(grants)
+    }
+}
+
+/// Runs one seed; returns the number of compared grants, or the first difference.
+fn run(seed: u64) -> Result<usize, String> {
+    blocking::simulate(|| Duration::ZERO);
+    block_on_paused(Box::pin(async {
+        let mut init = plain_tailnet();
+        init.settings.get_or_insert_default().ipv6_prefix = "fd7a:115c:a1e0::/48".to_owned();
+        let (cluster, log) = Cluster::local(init, START).await.expect("the log is empty");
+        let mut tasks = JoinSet::new();
+        let mut tailnet = Tailnet {
+            services: Services::start(&cluster, &mut tasks),
+            cluster,
+            log,
+            generator: Generator::for_cluster(seed),
+            rng: StdRng::seed_from_u64(seed),
+            streams: BTreeMap::new(),
+        };
+        let mut grants = 0;
+        for round in 0..ROUNDS {
+            tailnet.open_stream().await;
+            let ops = tailnet.change().await;
+            grants += tailnet.compare().await.map_err(|difference| {
+                let names: Vec<_> = ops.iter().map(commands::name).collect();
+                format!("seed {seed}, round {round}, after {names:?}: {difference}")
+            })?;
+        }
+        Ok(grants)
+    }))
+}
+
+fn run_all(seeds: impl Iterator<Item = u64>) {
+    let (mut grants, mut failures) = (0, Vec::new());
+    for result in seeds.map(run) {
+        match result {
+            Ok(compared) => grants += compared,
+            Err(failure) => failures.push(failure),
+        }
+    }
+    assert!(failures.is_empty(), "{}", failures.join("\n"));
+    assert!(grants > 0, "the run is void: all netmaps were empty");
+}
+
+#[test]
+fn streams_of_one_replica_follow_generated_commands() {
+    run_all(1..5);
+}
+
+#[test]
+fn a_wrong_delta_is_found_on_one_replica() {
+    for bug in [
+        Bug::RemovalOmitted,
+        Bug::FilterNotResent,
+        Bug::LastPeersKept,
+    ] {
+        plant(Some(bug));
+        assert!((1..5).any(|seed| run(seed).is_err()), "{bug:?}");
+    }
+}
+
+#[test]
+#[ignore = "run by `make simulate`"]
+fn chosen_seeds_of_the_netmaps_of_one_replica() {
+    let first = number("HYDRASCALE_SIM_SEED", 1);
+    run_all(first..first.saturating_add(number("HYDRASCALE_SIM_SEEDS", 2_000)));
+}
