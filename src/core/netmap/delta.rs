@@ -156,6 +156,14 @@ impl Delta {
         self.change.extra_records
             || self.change.dns_overrides
             || new.may_differ(old, &self.change, viewer)
+            || self.may_describe_anew(viewer)
+    }
+
+    /// Returns true if a name, an address or the system of the viewer may differ. Its DNS
+    /// configuration contains them, for its certificate and for NextDNS.
+    fn may_describe_anew(&self, viewer: NodeId) -> bool {
+        let own = self.change.nodes.get(&viewer);
+        own.is_some_and(|own| own.full || own.hostinfo)
     }
 
     /// Returns true if the viewer may need its own encoding of many peers.
@@ -265,12 +273,6 @@ impl Delta {
         let mut builder = self.message_builder(config, &outline.without(viewer.id));
         if let Some(change) = self.change.nodes.get(&viewer.id) {
             builder.add_own(self.context(config), viewer, change);
-            // The DNS configuration contains the name of the viewer's certificate.
-            let old = self.before.state.node(viewer.id);
-            if config.dns.certificates && old.is_some_and(|old| old.given_name != viewer.given_name)
-            {
-                builder.add_dns(self.context(config), viewer);
-            }
         }
         self.add_policy(&mut builder, config, viewer);
         builder.finish(&self.before.state, &self.after.state)
@@ -278,7 +280,7 @@ impl Delta {
 
     /// Returns the policy results that changed for this viewer.
     fn policy_message(&self, config: &NetmapConfig, viewer: &Node) -> Option<MapResponse> {
-        if self.is_only_of_peers {
+        if self.is_only_of_peers && !self.may_describe_anew(viewer.id) {
             return None;
         }
         let mut builder = MessageBuilder::default();
@@ -370,7 +372,7 @@ impl Delta {
     }
 
     /// Adds the viewer's node if its attributes, old and new, differ, and its DNS configuration if
-    /// it differs because of them, of the additional records or of app connectors.
+    /// it differs for any reason.
     fn add_attributes(
         &self,
         builder: &mut MessageBuilder,
@@ -385,6 +387,7 @@ impl Delta {
             return;
         }
         let dns = |basis: &Basis, attributes| {
+            let viewer = basis.state.node(viewer.id).map_or(viewer, |node| &**node);
             basis.dns_config(&config.dns, (viewer, attributes), self.now)
         };
         let resolved = dns(&self.after, new);

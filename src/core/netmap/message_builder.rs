@@ -65,7 +65,7 @@ impl MessageBuilder {
     }
 
     /// Adds the DNS configuration of the viewer.
-    pub(super) fn add_dns(&mut self, context: NodeContext<'_>, viewer: &Node) {
+    fn add_dns(&mut self, context: NodeContext<'_>, viewer: &Node) {
         let attributes = context.basis.engine.attributes(viewer.id);
         let asking = (viewer, &attributes);
         let dns = context

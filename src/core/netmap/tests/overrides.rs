@@ -3,7 +3,9 @@
 use hydrascale_proto::state::v1 as pb;
 use hydrascale_proto::state::v1::command::Op;
 
-use crate::netmap::testing::World;
+use crate::netmap::testing::client::Client;
+use crate::netmap::testing::{World, frames_for, full_map};
+use crate::netmap::{DeltaFrames, Encoding};
 
 #[test]
 fn dns_overrides_replace_only_their_keys_until_they_are_deleted() {
@@ -54,4 +56,39 @@ fn all_spellings_of_a_split_domain_are_one_route() {
         let routes = message.unwrap().dns_config.unwrap().routes.unwrap();
         assert_eq!((routes.len(), &*routes["a.test"][0].addr), (1, address));
     }
+}
+
+#[test]
+fn nextdns_gets_the_new_system_name_and_address_of_a_device() {
+    let mut world = World::new();
+    world.config.dns.global = vec!["https://dns.nextdns.io/abc".to_owned()];
+    let id = world.register(1, 11, "alice").unwrap();
+    world.take_delta();
+    let first = full_map(&world.basis(), &world.config, id, world.now, Encoding::Raw);
+    let mut client = Client::default();
+    client.take(first);
+    let mut assert_sent = |world: &mut World, parameter: &str| {
+        let delta = world.take_delta();
+        if let DeltaFrames::Frames(frames) = frames_for(world, &delta, id, Encoding::Raw) {
+            client.take_frames(&frames);
+        }
+        let url = &client.dns.as_ref().unwrap().fallback_resolvers[0].addr;
+        assert!(url.contains(parameter), "{url}");
+    };
+    for (hostinfo, parameter) in [
+        (r#"{"OS":"macOS","Hostname":"host1"}"#, "device_model=macOS"),
+        (r#"{"OS":"macOS","Hostname":"other"}"#, "device_name=other"),
+    ] {
+        let update = pb::UpdateNode {
+            hostinfo_json: hostinfo.into(),
+            ..Default::default()
+        };
+        world.update(id, update);
+        assert_sent(&mut world, parameter);
+    }
+    world.run(Op::SetNodeIpv4(pb::SetNodeIpv4 {
+        node_id: id.0,
+        address: u32::from_be_bytes([100, 64, 0, 14]),
+    }));
+    assert_sent(&mut world, "device_ip=100.64.0.14");
 }
