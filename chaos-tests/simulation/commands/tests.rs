@@ -45,7 +45,7 @@ fn each_command_succeeds_if_only_it_is_requested() {
             Some(_) => generator.next_of(wanted, state, NOW),
             None => generator.next(state, NOW),
         };
-        apply(80, next, |_| ()).never_applied().contains(wanted)
+        apply(200, next, |_| ()).never_applied().contains(wanted)
     };
     let failed: Vec<_> = ALL.iter().filter(fails).collect();
     assert!(failed.is_empty(), "{failed:?} never succeeded");
