@@ -187,6 +187,7 @@ hydrascale_machine::reasons! {
     provider_id_empty() "provider_id is empty: an OIDC user needs <issuer>/<subject>";
     provider_id_invalid(max)
         "provider_id is not <issuer>/<subject> in at most {max} printable characters";
+    provider_id_of_local_user() "a local user has no provider id: set the provider to \"oidc\"";
     provider_id_taken(provider_id) "user already exists: provider id {provider_id:?}";
     provider_unknown(other) "provider {other:?} is neither \"\" nor \"oidc\"";
     provider_user_renamed() "cannot edit OIDC user: rename it at the identity provider";

@@ -24,6 +24,9 @@ impl Txn<'_> {
             &op.provider_id,
         ])?;
         match op.provider.as_str() {
+            "" if !op.provider_id.is_empty() => {
+                return Err(invalid(reason::provider_id_of_local_user()));
+            }
             "" => self.check_local_name(&op.name)?,
             "oidc" => self.check_provider_id(&op.name, &op.provider_id)?,
             other => {
@@ -213,6 +216,16 @@ mod tests {
                 .1
                 .contains("cannot edit OIDC user")
         );
+    }
+
+    #[test]
+    fn a_local_user_does_not_get_the_logins_of_a_provider_id() {
+        let local = CreateUser {
+            name: "mallory".into(),
+            provider_id: "https://idp/1".into(),
+            ..Default::default()
+        };
+        assert_eq!(refusal(&World::new().apply(local)).0, RefusalCode::Invalid);
     }
 
     #[test]
