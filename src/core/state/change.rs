@@ -209,7 +209,8 @@ impl NodeChange {
     /// Returns the fields that differ between two versions of a node's row.
     pub(super) fn between(old: &Node, new: &Node) -> Self {
         let (hostinfo, net_info) = hostinfo_changes(old, new);
-        let authorization = old.unauthorized_because() != new.unauthorized_because();
+        let authorization = (old.awaits_approval, old.owner_suspended)
+            != (new.awaits_approval, new.owner_suspended);
         Self {
             full: old.user_id != new.user_id
                 || old.given_name != new.given_name

@@ -119,3 +119,18 @@ fn refusals_keep_their_texts() {
         ]
     );
 }
+
+#[test]
+fn the_approval_of_a_suspended_users_node_causes_events() {
+    let mut world = World::new();
+    let node_id = world.add_node(1).0;
+    world.ok(v1::SetUserSuspended {
+        user_id: 1,
+        by: SuspendedBy::Admin.into(),
+        suspended: true,
+    });
+    let webhook = world.add_webhook(EVERYTHING);
+    world.ok(v1::RevokeNodeApproval { node_id });
+    world.ok(v1::ApproveNode { node_id });
+    assert_eq!(world.take_events(webhook), "nodeNeedsApproval nodeApproved");
+}
