@@ -150,7 +150,8 @@ impl StepBack {
 
 impl Txn<'_> {
     pub(super) fn reset_time(&mut self, op: &ResetTime) -> OpResult {
-        let (from, to) = (self.now(), Timestamp::from_unix_ms(op.time_ms));
+        // Readers take the start of 1970 for the earliest time.
+        let (from, to) = (self.now(), Timestamp::from_unix_ms(op.time_ms.max(0)));
         self.set_time = Some(to);
         if to < from {
             let step = StepBack { from, to };

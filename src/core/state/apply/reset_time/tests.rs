@@ -135,3 +135,9 @@ fn webhooks_get_expiries_and_their_warnings_after_a_reset() {
         assert_eq!([early, late].map(|id| world.take_events(id)), [event; 2]);
     }
 }
+
+#[test]
+fn the_time_is_not_set_before_1970_when_valid_keys_would_count_as_expired() {
+    let applied = World::new().ok(ResetTime { time_ms: -HOUR_MS });
+    assert_eq!(applied.set_time, Some(Timestamp::default()));
+}
