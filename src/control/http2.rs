@@ -20,8 +20,8 @@ use tracing::Instrument;
 use super::context::Control;
 use super::identity::{device_attributes, token, web_client};
 use super::limits::{
-    ANONYMOUS_REQUESTS_MAX, DRAIN_GRACE, DRAIN_SPREAD, HANDSHAKE_TIMEOUT, IDLE_TIMEOUT,
-    INNER_HEAD_BYTES_MAX, REQUESTS_PER_SESSION_MAX,
+    ANONYMOUS_REQUESTS_MAX, BARRIER_TIMEOUT, DRAIN_GRACE, DRAIN_SPREAD, HANDSHAKE_TIMEOUT,
+    IDLE_TIMEOUT, INNER_HEAD_BYTES_MAX, REQUESTS_PER_SESSION_MAX, RETRY_ELSEWHERE_AFTER,
 };
 use super::lock::{self, LockRoute};
 use super::metrics::{Handshake, Limit, SessionEnd};
@@ -74,6 +74,8 @@ type Work = FuturesUnordered<BoxFuture<'static, Event>>;
 enum Event {
     /// A request has ended.
     Answered,
+    /// A request was refused because this replica lags, or has had no leader for a long time.
+    Unavailable,
     /// A request continues as a map stream.
     Stream(BoxFuture<'static, Self>),
     /// The client must move to another replica.
@@ -143,7 +145,9 @@ async fn drive<T: AsyncRead + AsyncWrite + Unpin>(
         tokio::select! {
             biased;
             Some(event) = next_event => match event {
-                Event::Answered => (requests, idle_since) = (requests - 1, Instant::now()),
+                // A session with a map stream leaves together with that stream.
+                Event::Unavailable if requests == 1 => break SessionEnd::Drained,
+                Event::Answered | Event::Unavailable => (requests, idle_since) = (requests - 1, Instant::now()),
                 Event::Stream(stream) => work.push(stream),
                 Event::Leave => break SessionEnd::Drained,
                 Event::Silent => return SessionEnd::Silent,
@@ -284,7 +288,7 @@ async fn respond_to(
             if let Err(error) = reply.send(&mut respond) {
                 tracing::debug!(%error, "response not sent");
             }
-            (status, Event::Answered)
+            (status, answered(session, route, status))
         }
         Answer::Stream(stream) => {
             let stream = stream.run(respond).map(|()| Event::Answered);
@@ -294,6 +298,19 @@ async fn respond_to(
     let metrics = session.control.metrics();
     metrics.request(route.name(), status.as_u16());
     event
+}
+
+/// Returns the event for a complete response. A client repeats a failed request on its session, and
+/// would never try a replica that can serve it.
+fn answered(session: &Session, route: Route, status: StatusCode) -> Event {
+    let control = &session.control;
+    let is_cut_off = || control.cluster().lacks_leader() >= Some(RETRY_ELSEWHERE_AFTER);
+    let lags = || route == Route::Map && control.prefers_other_replicas(BARRIER_TIMEOUT);
+    if status == StatusCode::SERVICE_UNAVAILABLE && (is_cut_off() || lags()) {
+        Event::Unavailable
+    } else {
+        Event::Answered
+    }
 }
 
 /// Kind of response to a request.

@@ -100,6 +100,10 @@ pub const LOGIN_RECHECK: Duration = Duration::from_secs(30);
 /// log in. A client that has just logged in again uses its old key for a moment.
 pub const UNKNOWN_NODE_GRACE: Duration = Duration::from_secs(3);
 
+/// Time without a leader after which a request that fails with 503 also ends its session. It is
+/// longer than an election, which would otherwise cost a handshake for each attempt.
+pub const RETRY_ELSEWHERE_AFTER: Duration = Duration::from_secs(10);
+
 /// Time that a map stream waits for this replica to catch up. Afterwards its client is sent to
 /// another replica or, if no leader was active meanwhile, served from the existing state.
 pub const BARRIER_TIMEOUT: Duration = Duration::from_secs(2);

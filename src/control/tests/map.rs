@@ -224,7 +224,7 @@ async fn a_node_unknown_or_of_another_machine_is_not_found() {
 }
 
 #[tokio::test]
-async fn a_map_from_a_replica_that_lags_behind_a_working_leader_is_refused_for_now() {
+async fn a_map_from_a_replica_that_lags_behind_a_working_leader_is_refused_and_its_client_leaves() {
     let (server, client, session) = registered().await;
     let _other = server.sibling().await;
     server.log.set_behind(1);
@@ -232,7 +232,17 @@ async fn a_map_from_a_replica_that_lags_behind_a_working_leader_is_refused_for_n
         .post("/machine/map", &client.map_request(json!({})))
         .await;
     assert_eq!(status, StatusCode::SERVICE_UNAVAILABLE, "{reason}");
+    // On the same session the client would ask this replica again.
+    within(async {
+        while session
+            .send(Method::GET, "/machine/whoami", "")
+            .await
+            .is_ok()
+        {}
+    })
+    .await;
     server.log.set_available(false);
+    let session = client.dial(&server).await;
     let stale = session
         .map(&client.map_request(json!({})))
         .await

@@ -152,6 +152,25 @@ async fn a_session_without_requests_is_asked_to_leave() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_client_does_not_repeat_its_login_forever_at_a_replica_that_is_cut_off() {
+    let server = TestServer::start().await;
+    let client = TestClient::new(1);
+    let session = client.dial(&server).await;
+    let request = client.register_request(json!({}));
+    let stays_after_refusal = async || {
+        let (status, _) = session.post("/machine/register", &request).await;
+        assert_eq!(status, StatusCode::SERVICE_UNAVAILABLE);
+        tokio::time::sleep(limits::DRAIN_GRACE * 2).await;
+        let asked = session.send(Method::GET, "/machine/whoami", "").await;
+        asked.is_ok()
+    };
+    server.log.set_available(false);
+    assert!(stays_after_refusal().await);
+    server.log.advance(limits::RETRY_ELSEWHERE_AFTER);
+    assert!(!stays_after_refusal().await);
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_draining_replica_ends_its_sessions_within_seconds() {
     let server = TestServer::start().await;
     let client = TestClient::new(1);
