@@ -1,0 +1,49 @@
+//! Rare changes of a node, after which a client must have what a new full map would give it.
+
+use hydrascale_proto::state::v1 as pb;
+use hydrascale_proto::state::v1::command::Op;
+
+use crate::netmap::testing::client::Client;
+use crate::netmap::testing::{World, frames_for, full_map};
+use crate::netmap::{DeltaFrames, Encoding};
+use crate::types::NodeId;
+
+/// Creates the nodes 1 of alice and 2 of bob.
+fn world() -> World {
+    let mut world = World::new();
+    for (device, user) in [(1, "alice"), (2, "bob")] {
+        world.register(device, device + 10, user).unwrap();
+    }
+    world
+}
+
+/// Returns the netmap of node 1 after the delta of a command, and after a new full map.
+fn followed_and_fresh(world: &mut World, op: Op) -> (Client, Client) {
+    let (id, encoding) = (NodeId(1), Encoding::Raw);
+    let fresh = |world: &World| {
+        let mut client = Client::default();
+        let map = full_map(&world.basis(), &world.config, id, world.now, encoding);
+        client.take(map);
+        client
+    };
+    world.take_delta();
+    let mut followed = fresh(world);
+    world.run(op).unwrap();
+    let delta = world.take_delta();
+    if let DeltaFrames::Frames(frames) = frames_for(world, &delta, id, encoding) {
+        followed.take_frames(&frames);
+    }
+    (followed, fresh(world))
+}
+
+#[test]
+fn a_suspended_node_learns_that_its_approval_was_revoked_or_given() {
+    let mut world = world();
+    world.suspend(1, true);
+    let revoke = Op::RevokeNodeApproval(pb::RevokeNodeApproval { node_id: 1 });
+    let approve = Op::ApproveNode(pb::ApproveNode { node_id: 1 });
+    for (op, is_authorized) in [(revoke, false), (approve, true)] {
+        let (followed, _) = followed_and_fresh(&mut world, op);
+        assert_eq!(followed.node.unwrap().machine_authorized, is_authorized);
+    }
+}
