@@ -105,7 +105,8 @@ pub struct NodeChange {
     pub added: bool,
     /// True if the node was deleted; then no other flag is set.
     pub removed: bool,
-    /// True if the owner, DNS label, addresses, tags or signature changed: peers need the full node.
+    /// True if the owner, DNS label, addresses, tags, creation time or signature changed: peers need
+    /// the full node.
     pub full: bool,
     /// True if the advertised or approved routes changed, the primary ones, or the router's health.
     pub routes: bool,
@@ -216,7 +217,8 @@ impl NodeChange {
                 || old.given_name != new.given_name
                 || old.ipv4 != new.ipv4
                 || old.ipv6 != new.ipv6
-                || old.tags != new.tags,
+                || old.tags != new.tags
+                || old.created_at != new.created_at,
             routes: authorization
                 || old.approved_routes != new.approved_routes
                 || old.hostinfo.routable_ips != new.hostinfo.routable_ips,

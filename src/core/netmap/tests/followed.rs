@@ -47,3 +47,14 @@ fn a_suspended_node_learns_that_its_approval_was_revoked_or_given() {
         assert_eq!(followed.node.unwrap().machine_authorized, is_authorized);
     }
 }
+
+#[test]
+fn peers_get_a_creation_time_that_a_reset_of_the_time_has_moved() {
+    let mut world = world();
+    let time_ms = world.now.unix_ms() - 2_000;
+    let reset = Op::ResetTime(pb::ResetTime { time_ms });
+    let (followed, fresh) = followed_and_fresh(&mut world, reset);
+    let created = followed.peers[&NodeId(2)].created;
+    assert_eq!(created.unwrap().unix_ms(), time_ms);
+    assert_eq!(followed.peers, fresh.peers);
+}
