@@ -58,3 +58,16 @@ fn peers_get_a_creation_time_that_a_reset_of_the_time_has_moved() {
     assert_eq!(created.unwrap().unix_ms(), time_ms);
     assert_eq!(followed.peers, fresh.peers);
 }
+
+#[test]
+fn a_report_without_a_home_region_leaves_all_peers_with_the_same_one() {
+    let mut world = world();
+    let report = |home| pb::UpdateNode {
+        node_id: 2,
+        home_derp: Some(home),
+        ..Default::default()
+    };
+    world.update(NodeId(2), report(900));
+    let (followed, fresh) = followed_and_fresh(&mut world, Op::UpdateNode(report(0)));
+    assert_eq!(followed.peers, fresh.peers);
+}

@@ -47,10 +47,11 @@ impl Txn<'_> {
         if !op.hostinfo_json.is_empty() {
             self.replace_hostinfo(node, &op.hostinfo_json)?;
         }
-        if let Some(home) = op.home_derp {
+        // No delta can take a home region away, so zero keeps it, as in the Hostinfo.
+        if let Some(home) = op.home_derp.filter(|home| *home != 0) {
             let home =
                 u16::try_from(home).map_err(|_| invalid(reason::home_derp_too_large(home)))?;
-            node.home_derp = (home != 0).then_some(RegionId(home));
+            node.home_derp = Some(RegionId(home));
         }
         if let Some(capver) = op.capver {
             node.capver =
