@@ -33,6 +33,17 @@ const QUIET_MAX: Duration = Duration::from_secs(10);
 /// Interval at which a condition is checked again.
 const POLL: Duration = Duration::from_millis(100);
 
+/// Figures without which a series of seeds proves nothing about netmaps and credentials.
+pub(crate) const REQUIRED_COUNTS: [&str; 7] = [
+    "netmaps compared at quiet moments",
+    "netmaps compared during the run",
+    "revoked credentials tried where they are still stored",
+    "accepted credentials: ApiKey",
+    "accepted credentials: OauthClient",
+    "accepted credentials: OauthToken",
+    "accepted credentials: PreAuthKey",
+];
+
 /// All clients of one simulation.
 pub(crate) struct Clients {
     shared: Arc<Shared>,
