@@ -127,7 +127,7 @@ SIMULATE = $(if $(SEED)$(TIER)$(BUG),,.ci/report) env HYDRASCALE_SIM_SEED=$(SEED
   HYDRASCALE_SIM_BUG=$(BUG) HYDRASCALE_SIM_SHRINK=$(SHRINK) $(SIMULATION) -- --ignored --nocapture --test-threads 1
 simulate: setup-build
 	@$(STAGE) simulate-build $(SIMULATION) --no-run
-	@$(STAGE) simulate $(SIMULATE) series::chosen_seeds_of_the_$(TIER)
+	@$(STAGE) simulate $(SIMULATE) chosen_seeds_of_the_$(TIER)
 
 # Prints after how many seeds the simulation finds each planted bug; fails if one is missed. BUG=name selects one.
 # Every build of the tests has the bugs. To plant one in real replicas:

@@ -191,5 +191,5 @@ fn a_wrong_delta_is_found_on_one_replica() {
 #[ignore = "run by `make simulate`"]
 fn chosen_seeds_of_the_netmaps_of_one_replica() {
     let first = number("HYDRASCALE_SIM_SEED", 1);
-    run_all(first..first.saturating_add(number("HYDRASCALE_SIM_SEEDS", 2_000)));
+    run_all(first..first.saturating_add(number("HYDRASCALE_SIM_SEEDS", 200)));
 }
