@@ -217,8 +217,13 @@ impl FaultPhase<'_> {
         clients: &Clients,
     ) -> Result<Option<String>> {
         let leader = self.leaders.current().await;
-        let serving = serving(self.executor.cluster(), leader, clients).await;
-        let fault = nemesis.draw(random, self.plan.voters, leader, serving.unwrap_or(leader));
+        let serving = match clients.connections() {
+            Some(official) if nemesis.aims_at_clients() => {
+                official.serving(self.executor.cluster(), leader).await?
+            }
+            Some(_) | None => leader,
+        };
+        let fault = nemesis.draw(random, self.plan.voters, leader, serving);
         let duration = random.random_range(length(nemesis));
         let what = fault.to_string();
         self.context
@@ -263,18 +268,6 @@ fn length(nemesis: Nemesis) -> Range<Duration> {
     ];
     let own = long.into_iter().find(|(one, _)| *one == nemesis);
     own.map_or(FAULT_MIN..FAULT_MAX, |(_, length)| length)
-}
-
-/// Returns the replica that has the map stream of the most important official client.
-async fn serving(cluster: &Cluster, leader: usize, clients: &Clients) -> Option<usize> {
-    let metrics = cluster.replica(leader).ok()?.metrics_address();
-    let id = clients.connections()?.serving_replica(metrics).await?;
-    for (index, _) in cluster.running() {
-        if cluster.id_of(index).await.is_ok_and(|own| own == id) {
-            return Some(index);
-        }
-    }
-    None
 }
 
 /// Checks that every replica has the planted bug that the environment names; replicas inherit the

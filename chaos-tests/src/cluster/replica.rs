@@ -18,7 +18,7 @@ use super::{
     slow_sync::SlowSync,
 };
 use crate::{
-    address::{CLIENT_PORT, METRICS_PORT, replica_ip},
+    address::{BALANCER_IP, CLIENT_PORT, METRICS_PORT, replica_ip},
     certificate, http, links,
     log::{Log, Mark},
     netns,
@@ -297,6 +297,8 @@ impl Replica {
         let mut command = Command::new("unshare");
         command.args(["--mount", "sh", "-c", WITH_HOSTS, "sh"]);
         command.arg(hosts);
+        // Fault runs read debug pages.
+        command.env("TS_DEBUG_TRUSTED_CIDRS", format!("{BALANCER_IP}/24"));
         let mut libraries = Vec::new();
         if let Some(clock) = &self.clock {
             // `/dev/shm` must stay visible if it contains the data folder.

@@ -223,6 +223,14 @@ impl Nemesis {
         }
     }
 
+    /// Returns true if the faults choose a replica that serves official clients.
+    pub const fn aims_at_clients(self) -> bool {
+        matches!(
+            self,
+            Self::Freeze | Self::DeadHost | Self::LongPartition | Self::SlowDisk
+        )
+    }
+
     /// Returns true if a replica must install a snapshot after these faults.
     pub const fn installs_snapshots(self) -> bool {
         matches!(self, Self::Snapshot)

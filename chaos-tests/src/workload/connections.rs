@@ -9,9 +9,9 @@
 mod access;
 mod pings;
 
-use std::{net::SocketAddr, sync::Arc, time::Duration};
+use std::{sync::Arc, time::Duration};
 
-use anyhow::{Context as _, Result};
+use anyhow::{Context as _, Result, bail};
 use serde_json::json;
 use tokio::{process::Command, task::JoinSet, time::Instant};
 
@@ -20,6 +20,7 @@ use crate::{
     address::{BALANCER_IP, STUN_PORT},
     balancer::Balancer,
     clients::{ClientOptions, Tailscaled},
+    cluster::Cluster,
     history::Connection,
     homes, http,
     process::Process,
@@ -39,7 +40,8 @@ const PHONE_USER: u32 = 2903;
 const GUEST_USER: u32 = 2904;
 /// Time limit for the connections to recover from a fault: longer than all limits of the checker.
 const RECOVERY_LIMIT: Duration = Duration::from_secs(75);
-const ANSWER_LIMIT: Duration = Duration::from_secs(2);
+/// Time limit for a debug page.
+const ANSWER_LIMIT: Duration = Duration::from_secs(15);
 
 /// Running official clients with their balancer.
 pub struct Connections {
@@ -103,15 +105,25 @@ impl Connections {
         let _ = wait::until("the connections recover", RECOVERY_LIMIT, recovered).await;
     }
 
-    /// Returns the id of the replica that has the map stream of the server, according to the replica
-    /// with this metrics address. The server enforces the policy.
-    pub async fn serving_replica(&self, metrics: SocketAddr) -> Option<String> {
+    /// Returns the index of the replica that has the map stream of the server, which enforces the
+    /// policy.
+    ///
+    /// # Errors
+    /// Returns an error if replica `asked` knows no such stream.
+    pub async fn serving(&self, cluster: &Cluster, asked: usize) -> Result<usize> {
+        let metrics = cluster.replica(asked)?.metrics_address();
         let page = http::get(metrics, "/debug/batcher", ANSWER_LIMIT)
-            .await
-            .ok()?;
+            .await?
+            .body;
         let start = format!("Node {}:", self.server);
-        let line = page.body.lines().find(|line| line.starts_with(&start))?;
-        Some(line.rsplit(' ').next()?.to_owned())
+        let line = page.lines().find(|line| line.starts_with(&start));
+        let id = line.and_then(|line| line.rsplit(' ').next());
+        for (index, _) in cluster.running() {
+            if id == Some(&cluster.id_of(index).await?) {
+                return Ok(index);
+            }
+        }
+        bail!("no replica has the map stream of the official server: {page}")
     }
 }
 
