@@ -148,11 +148,12 @@ chaos: setup-build
 
 # RUNS=N SEED=N choose the runs. The cache keeps the results of each commit and the histories that failed.
 chaos-long: setup-build
-	@.ci/packages namespace faketime haproxy
+	@.ci/packages namespace faketime haproxy curl
+	@.ci/pebble
 	@.ci/tailscale
 	@.ci/porcupine
 	@$(STAGE) chaos-build $(TEST_BUILD) --bin chaos
-	@$(STAGE) chaos-long $(CARGO_TARGET_DIR)/debug/chaos long --report chaos-tests/REPORT.md \
+	@$(STAGE) chaos-long .ci/report $(CARGO_TARGET_DIR)/debug/chaos long \
 	  --folder $(HYDRASCALE_TEST_CACHE)/chaos-long $(if $(RUNS),--runs $(RUNS)) $(if $(SEED),--seed $(SEED))
 
 soak: setup-build

@@ -58,15 +58,12 @@ struct LongArguments {
     /// Folder for the state of the series and for histories of runs that are not green.
     #[arg(long)]
     folder: PathBuf,
-    /// Number of runs, each with one minute of faults.
-    #[arg(long, default_value_t = 20, value_parser = clap::value_parser!(u64).range(1..=10_000))]
+    /// Number of runs, each of about two minutes. A void run does not count.
+    #[arg(long, default_value_t = 40, value_parser = clap::value_parser!(u64).range(1..=10_000))]
     runs: u64,
     /// Seed of the first run; each further run uses the next number.
     #[arg(long, default_value_t = 1000)]
     seed: u64,
-    /// Markdown file whose section "Long runs" is replaced.
-    #[arg(long)]
-    report: PathBuf,
 }
 
 #[derive(Args)]
@@ -135,18 +132,8 @@ fn fault_run(arguments: &RunArguments) -> ExitCode {
 }
 
 fn series(arguments: LongArguments) -> Result<ExitCode> {
-    let LongArguments {
-        folder,
-        runs,
-        seed,
-        report,
-    } = arguments;
-    let series = Series {
-        folder,
-        runs,
-        seed,
-        report,
-    };
+    let LongArguments { folder, runs, seed } = arguments;
+    let series = Series { folder, runs, seed };
     let all_green = series.run()?;
     Ok(if all_green {
         ExitCode::SUCCESS

@@ -1,40 +1,42 @@
 //! Series of fault runs, each with its own faults, number of voters and seed. Results are stored in
-//! a file, so that an interrupted series can continue. The report is rewritten after each run.
-//! Results of other commits are ignored.
+//! a file, so that an interrupted series can continue. Results of other commits are ignored. A void
+//! run does not count, and is repeated with another seed.
 
-mod report;
 mod result;
 
 use std::{
     env, fs,
     io::Write as _,
     path::{Path, PathBuf},
-    process::Command,
 };
 
 use anyhow::{Context as _, Result};
-use data_encoding::HEXLOWER;
 use rand::{SeedableRng as _, rngs::StdRng, seq::SliceRandom as _};
-use sha2::{Digest as _, Sha256};
+use serde_json::json;
 
 use crate::{
     nemesis::Nemesis,
     netns::killed_with_parent,
     porcupine,
     program::{Program, SERVER},
+    results,
 };
 use result::{RunParameters, RunResult};
 
-/// Duration of fault injection per run in seconds.
-const SECONDS: u64 = 60;
-/// Number of nemeses per run. Each has about two turns; next to a bridge, one.
+/// Duration of fault injection per run in seconds, unless one turn of each nemesis takes longer.
+const SECONDS: u64 = 45;
+/// Number of nemeses per run.
 const NEMESES: usize = 4;
+/// Workloads of every fifth run. Tailnet Lock and ACME exclude some of the workloads of `all`.
+const LOCK_AND_ACME: &str = "users,policy,nodes,netmap,credentials,scim,webhooks,lock,acme";
 /// File with the results, in the folder of the series.
 const STATE_FILE: &str = "done.jsonl";
-/// Commit name if git does not know the working folder. Results with it are never reused.
+/// Environment variable for the name of the tested commit. `.ci/report` sets it.
+const COMMIT: &str = "HYDRASCALE_COMMIT";
+/// Commit name without that variable. Results with it are never reused.
 const UNKNOWN: &str = "unknown";
-/// Number of hex digits of the hash of uncommitted changes.
-const HASH_DIGITS: usize = 8;
+/// Numbers that are added to the seed of a run for its attempts, of which all but the last were void.
+const ATTEMPTS: [u64; 3] = [0, 100_000, 200_000];
 
 /// Series of fault runs.
 #[derive(Clone, Debug)]
@@ -45,8 +47,6 @@ pub struct Series {
     pub runs: u64,
     /// Seed of the first run; each further run uses the next number.
     pub seed: u64,
-    /// Report file whose section is rewritten.
-    pub report: PathBuf,
 }
 
 impl Series {
@@ -56,24 +56,47 @@ impl Series {
     /// Returns an error if a run writes no history, or a file cannot be written.
     pub fn run(&self) -> Result<bool> {
         fs::create_dir_all(&self.folder)?;
-        let tested = Executables::copy(&self.folder, commit())?;
-        let mut done = self.done()?;
-        done.retain(|one| one.commit == tested.commit && one.commit != UNKNOWN);
-        for draw in draws(self.seed, self.runs) {
-            if done.iter().any(|one| one.is_of(&draw)) {
-                continue;
+        let commit = env::var(COMMIT).unwrap_or_else(|_| UNKNOWN.to_owned());
+        let tested = Executables::copy(&self.folder, commit)?;
+        let mut earlier = self.done()?;
+        earlier.retain(|one| one.commit == tested.commit && one.commit != UNKNOWN);
+        let (mut done, mut green) = (Vec::new(), 0);
+        for (number, draw) in (1..).zip(draws(self.seed, self.runs)) {
+            for offset in ATTEMPTS {
+                let draw = RunParameters {
+                    seed: draw.seed + offset,
+                    ..draw.clone()
+                };
+                let result = match earlier.iter().find(|one| one.is_of(&draw)) {
+                    Some(result) => result.clone(),
+                    None => self.keep(self.one(&draw, &tested)?)?,
+                };
+                println!(
+                    "run {number} of {}, seed {}: {}",
+                    self.runs, draw.seed, result.conclusion
+                );
+                let is_void = result.is_void();
+                green += u64::from(result.is_green());
+                done.push(result);
+                results::write("long-runs", &json!({ "runs": done }))?;
+                if !is_void {
+                    break;
+                }
             }
-            let one = self.one(&draw, &tested)?;
-            let mut state = fs::File::options()
-                .append(true)
-                .create(true)
-                .open(self.state())?;
-            writeln!(state, "{}", serde_json::to_string(&one)?)?;
-            done.push(one);
-            report::write(&self.report, &done)?;
         }
         fs::remove_dir_all(&tested.folder)?;
-        Ok(done.iter().all(RunResult::is_green))
+        println!("{green} of {} runs are green", self.runs);
+        Ok(green == self.runs)
+    }
+
+    /// Appends a result to the file of the series.
+    fn keep(&self, result: RunResult) -> Result<RunResult> {
+        let mut state = fs::File::options()
+            .append(true)
+            .create(true)
+            .open(self.state())?;
+        writeln!(state, "{}", serde_json::to_string(&result)?)?;
+        Ok(result)
     }
 
     fn state(&self) -> PathBuf {
@@ -103,7 +126,13 @@ impl Series {
         let names: Vec<&str> = draw.nemeses.iter().map(|one| one.name()).collect();
         let status = killed_with_parent(folder.join(HARNESS))
             .env(SERVER, folder.join(REPLICA))
-            .args(["run", "--workload", "all", "--nemesis", &names.join(",")])
+            .args([
+                "run",
+                "--workload",
+                draw.workloads,
+                "--nemesis",
+                &names.join(","),
+            ])
             .args([
                 "--time",
                 &SECONDS.to_string(),
@@ -178,31 +207,15 @@ fn draws(seed: u64, runs: u64) -> Vec<RunParameters> {
         draws.push(RunParameters {
             seed: seed + number,
             voters: if number % 2 == 0 { 3 } else { 5 },
+            workloads: if number % 5 == 4 {
+                LOCK_AND_ACME
+            } else {
+                "all"
+            },
             nemeses,
         });
     }
     draws
-}
-
-/// Returns the commit of the working folder. Appends `+` and a hash if there are uncommitted
-/// changes.
-fn commit() -> String {
-    let git = |words: &[&str]| {
-        let done = Command::new("git").args(words).output().ok()?;
-        done.status.success().then_some(done.stdout)
-    };
-    let head = git(&["rev-parse", "--short=10", "HEAD"]);
-    let changes = git(&["diff", "HEAD", "--", ".", ":!*REPORT.md"]);
-    let (Some(head), Some(changes)) = (head, changes) else {
-        return UNKNOWN.to_owned();
-    };
-    let head = String::from_utf8_lossy(&head).trim().to_owned();
-    if changes.is_empty() {
-        return head;
-    }
-    let hash = HEXLOWER.encode(&Sha256::digest(changes));
-    let hash: String = hash.chars().take(HASH_DIGITS).collect();
-    format!("{head}+{hash}")
 }
 
 #[cfg(test)]
@@ -224,5 +237,15 @@ mod tests {
         let distinct = |one: &RunParameters| BTreeSet::from_iter(&one.nemeses).len() == NEMESES;
         assert!(all.iter().all(distinct));
         assert_eq!(all.iter().filter(|one| one.voters == 5).count(), 10);
+    }
+
+    #[test]
+    fn the_default_series_shows_every_nemesis_to_official_clients_several_times() {
+        let mut all = draws(1000, 40);
+        all.retain(|one| one.workloads == "all");
+        for nemesis in Nemesis::ALL {
+            let runs = all.iter().filter(|one| one.nemeses.contains(&nemesis));
+            assert!(runs.count() >= 2, "{nemesis:?}");
+        }
     }
 }

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    checker::Verdict,
+    checker::{Verdict, connections::Longest},
     coverage::Exercised,
     nemesis::Nemesis,
     outcome::Outcome,
@@ -14,12 +14,16 @@ use crate::{
 
 /// Conclusion of a green run.
 const GREEN: &str = "GREEN";
+/// Start of the conclusion of a void run.
+const VOID: &str = "VOID";
 
 /// Parameters of a run in a series.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct RunParameters {
     pub(super) seed: u64,
     pub(super) voters: usize,
+    /// Value of `--workload`.
+    pub(super) workloads: &'static str,
     pub(super) nemeses: Vec<Nemesis>,
 }
 
@@ -28,6 +32,8 @@ pub(super) struct RunParameters {
 pub(super) struct RunResult {
     pub(super) seed: u64,
     pub(super) voters: usize,
+    #[serde(default)]
+    pub(super) workloads: String,
     /// Commit of the executables, read before the first run.
     pub(super) commit: String,
     pub(super) ok: usize,
@@ -42,6 +48,9 @@ pub(super) struct RunResult {
     pub(super) held: Vec<(String, usize)>,
     #[serde(default)]
     pub(super) commands: BTreeMap<String, Exercised>,
+    /// Longest times for which connections of official clients behaved wrongly.
+    #[serde(default)]
+    pub(super) connections: Vec<Longest>,
     /// Conclusion of the run, such as `GREEN`.
     pub(super) conclusion: String,
 }
@@ -62,6 +71,7 @@ impl RunResult {
         Self {
             seed: parameters.seed,
             voters: parameters.voters,
+            workloads: parameters.workloads.to_owned(),
             commit,
             ok: summary.count(Outcome::Ok),
             failed: summary.count(Outcome::Failed),
@@ -71,11 +81,12 @@ impl RunResult {
             snapshots: summary.snapshots(),
             held: held.collect(),
             commands: summary.commands().clone(),
+            connections: summary.connections().to_vec(),
             conclusion: match summary.conclusion() {
                 Conclusion::Green => GREEN.to_owned(),
                 Conclusion::Red => "RED".to_owned(),
                 Conclusion::Unclear => "UNCLEAR".to_owned(),
-                Conclusion::Void(why) => format!("VOID: {why}"),
+                Conclusion::Void(why) => format!("{VOID}: {why}"),
             },
         }
     }
@@ -84,7 +95,12 @@ impl RunResult {
     pub(super) fn is_of(&self, parameters: &RunParameters) -> bool {
         let names = self.faults.iter().map(|(name, _)| name.as_str());
         (self.seed, self.voters) == (parameters.seed, parameters.voters)
+            && self.workloads == parameters.workloads
             && names.eq(parameters.nemeses.iter().map(|one| one.name()))
+    }
+
+    pub(super) fn is_void(&self) -> bool {
+        self.conclusion.starts_with(VOID)
     }
 
     pub(super) fn is_green(&self) -> bool {
@@ -102,6 +118,7 @@ mod tests {
         let drawn = |seed, voters, nemeses: &[Nemesis]| RunParameters {
             seed,
             voters,
+            workloads: "all",
             nemeses: nemeses.to_vec(),
         };
         let both = [Nemesis::Kill, Nemesis::Bridge];
