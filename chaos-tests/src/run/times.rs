@@ -38,5 +38,7 @@ async fn ahead_ms(target: &Target) -> Option<i64> {
     let asked = OffsetDateTime::now_utc();
     let answer = http::get_local(&target.socket, "/api/v1/cluster/status", ANSWER_LIMIT).await;
     let status: Value = serde_json::from_str(&answer.ok()?.body).ok()?;
-    Some(ms_ahead(time_of(&status["time"]).ok()?, asked))
+    let ahead_ms = ms_ahead(time_of(&status["time"]).ok()?, asked);
+    // After a start, the time lacks the time for which the replica was down, until others answer.
+    (ahead_ms >= 0 || status["timeState"] != "unknown").then_some(ahead_ms)
 }
