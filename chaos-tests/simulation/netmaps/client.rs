@@ -211,6 +211,12 @@ pub(super) async fn open_stream(
 ) -> Option<(Body, Netmap, u64)> {
     let (started, (newest, _)) = (world::passed(), shared.committed.newest());
     let (body, message) = session.map(viewer, world::chance(20)).await?;
+    // A later login may have given the keys of the viewer to another node.
+    let (asked, id) = (viewer.id, message.node.as_ref().map(|node| node.id));
+    let viewer = Viewer {
+        id: id.unwrap_or(asked),
+        ..viewer
+    };
     let mut netmap = Netmap::new(viewer);
     netmap.take(message);
     let is_stale = netmap.is_degraded();
@@ -225,7 +231,7 @@ pub(super) async fn open_stream(
         shared.uses.lock().add(credential, started, is_stale);
     }
     check_grants(shared, viewer, grants, replica, floor);
-    Some((body, netmap, floor))
+    (viewer.id == asked).then_some((body, netmap, floor))
 }
 
 /// Merges a message, and checks the access that it adds.
