@@ -133,9 +133,14 @@ impl Injector<'_> {
         let id = self.any();
         let took_effect = self.is_running(id);
         self.replicas.crash(id, Keep::draw());
-        self.wait(500..3_000).await;
+        let newest = || self.replicas.ledger.lock().newest().0;
+        let purged_at = newest() + self.replicas.plan.snapshot_every * 3 / 2;
+        let deadline = passed() + self.dice.millis(1_000..4_000);
+        while newest() < purged_at && passed() < deadline {
+            sleep(Duration::from_millis(50)).await;
+        }
         self.replicas.boot(id).await;
-        self.wait(100..500).await;
+        self.wait(400..800).await;
         took_effect
     }
 
@@ -262,8 +267,9 @@ impl Injector<'_> {
 
     /// Moves the leadership.
     async fn transfer(&mut self) -> bool {
-        let to = Some(self.any()).filter(|_| self.dice.chance(70));
-        self.transfer_to(to).await
+        let (to, leader) = (Some(self.any()), self.replicas.leader());
+        let is_named = self.dice.chance(70) && to != leader;
+        self.transfer_to(to.filter(|_| is_named)).await
     }
 
     async fn transfer_to(&mut self, to: Option<u64>) -> bool {

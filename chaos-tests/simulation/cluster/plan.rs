@@ -116,7 +116,7 @@ impl Plan {
         Self {
             seed,
             voters,
-            snapshot_every: one_of(&[15, 30, 60, 200]),
+            snapshot_every: one_of(&[9, 15, 30, 100]),
             request_timeout_ms: one_of(&[3_000, 3_000, 10_000]),
             latency_ms: one_of(&[0, 0, 0, 5, 40]),
             writers: one_of(&[2, 3, 4]),
@@ -127,7 +127,7 @@ impl Plan {
                 false => FEATURE_LEVELS.max,
             },
             has_clients: dice.chance(75),
-            loses_power: dice.chance(60),
+            loses_power: dice.chance(75),
             odd_one: dice.random(1..voters + 1),
             faults,
         }

@@ -68,9 +68,9 @@ impl Power {
             && self.may_fail.load(Ordering::Relaxed)
             && replicas.plan.loses_power
             && replicas.ledger.lock().has_fault()
-            && chance(40)
+            && chance(60)
         {
-            self.left.store(random(1..9), Ordering::Relaxed);
+            self.left.store(random(1..8), Ordering::Relaxed);
         }
         !self.has_failed()
     }
