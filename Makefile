@@ -119,7 +119,7 @@ gate: setup-build
 	@$(STAGE) gate-build $(TEST_BUILD) --bin cost-gate
 	@$(STAGE) gate $(GATE) $(if $(UPDATE),--update) $(if $(PROFILES),--profiles $(PROFILES))
 
-# SEED=N SEEDS=1 repeats one seed, TIER=log or TIER=cluster selects one tier, and SHRINK=1 reduces the first failure.
+# SEED=N SEEDS=1 repeats one seed, TIER=log, cluster or netmaps selects one tier, and SHRINK=1 reduces the first failure.
 # BUG=name plants a known bug (raft/machine/src/planted.rs), and the run must fail.
 # Only a run without SEED, TIER and BUG resumes and writes the report.
 SIMULATION := $(CARGO_TEST) --test simulation

@@ -16,6 +16,8 @@ use crate::commands::Generator;
 
 /// Time after which the next command does not wait for the response.
 const PATIENCE: Duration = Duration::from_millis(500);
+/// Number of valid API keys below which more are created, so that there is one to revoke.
+const API_KEYS: usize = 3;
 /// Commands, each as often as its weight.
 const COMMANDS: [&str; 20] = [
     "SetPolicy",
@@ -71,6 +73,9 @@ pub(super) fn next(generator: &mut Generator, state: &State, now: Timestamp, ran
                 text: OPEN_POLICY.to_owned(),
                 ..pb::SetPolicy::default()
             });
+        }
+        (8..30, _) if state.api_keys().filter(|key| !key.is_expired(now)).count() < API_KEYS => {
+            &["CreateApiKey"]
         }
         (40.., true) if state.waiting_nodes().next().is_some() => &["ApproveNode", "RegisterNode"],
         (40.., true) => &["RegisterNode"],

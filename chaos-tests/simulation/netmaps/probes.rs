@@ -1,5 +1,6 @@
 //! Tries credentials on all replicas, above all revoked ones that a replica still has.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use axum::body::{Body, to_bytes};
@@ -41,12 +42,20 @@ pub(super) async fn run(shared: Arc<Shared>) {
         let probe = Probe {
             shared: Arc::clone(&shared),
             tokens: Arc::clone(&tokens),
-            replica: shared.any_replica(),
+            replica: choose_replica(&shared),
         };
         if let Some(credential) = probe.choose().filter(|_| !shared.is_quiet()) {
             probes.spawn(async move { probe.run(credential).await });
         }
     }
+}
+
+/// Returns the replica with the oldest state in half of the cases, and else any replica.
+fn choose_replica(shared: &Shared) -> u64 {
+    let applied = |id: u64| Some((shared.replicas.running(id)?.cluster.applied_index(), id));
+    let oldest = shared.replicas.ids().into_iter().filter_map(applied).min();
+    let oldest = oldest.filter(|_| world::chance(50));
+    oldest.map_or_else(|| shared.any_replica(), |(_, id)| id)
 }
 
 struct Probe {
@@ -68,7 +77,14 @@ impl Probe {
         let (mut valid, revoked): (Vec<_>, Vec<_>) = known.partition(|it| it.is_valid(&newest));
         if !revoked.is_empty() {
             world::count("revoked credentials tried where they are still stored");
-            return pick(revoked);
+            // Each kind is equally likely, because revoked nodes outnumber the others.
+            let kind = pick(
+                revoked
+                    .iter()
+                    .map(Credential::kind)
+                    .collect::<BTreeSet<_>>(),
+            )?;
+            return pick(revoked.into_iter().filter(|it| it.kind() == kind));
         }
         valid.retain(|credential| is_worth_a_try(credential, &newest));
         pick(valid).filter(|_| world::chance(70)).or(any)
