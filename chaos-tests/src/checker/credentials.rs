@@ -28,6 +28,8 @@ pub(super) fn steps(history: &History) -> impl Iterator<Item = (&Operation, &Ste
 /// to check if an action never succeeded: a credential that never works is also never used late.
 pub fn check(history: &History, kind: Kind) -> Verdict {
     let mut lives: BTreeMap<&str, Life<'_>> = BTreeMap::new();
+    let refused = steps(history).filter(|(one, _)| matches!(one.answer, Answer::Refused { .. }));
+    let refused: BTreeSet<_> = refused.map(|(_, step)| &step.credential).collect();
     let (mut tried, mut succeeded) = (BTreeSet::new(), BTreeSet::new());
     for (one, step) in steps(history).filter(|(_, step)| step.kind == kind) {
         let name = step.credential.as_str();
@@ -36,7 +38,10 @@ pub fn check(history: &History, kind: Kind) -> Verdict {
         life.steps.push((one, step.effect));
         if step.effect != Effect::Retire {
             tried.insert(&step.action);
-            succeeded.extend((one.outcome == Outcome::Ok).then_some(&step.action));
+            // The answer to a deletion may be lost, and its repetition is then refused.
+            let is_lost = (step.effect, one.outcome) == (Effect::Revoke, Outcome::Unknown)
+                && refused.contains(&step.credential);
+            succeeded.extend((one.outcome == Outcome::Ok || is_lost).then_some(&step.action));
         }
     }
     match lives.values().map(Life::check).sum() {

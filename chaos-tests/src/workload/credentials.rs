@@ -17,7 +17,10 @@ use anyhow::Result;
 use hydrascale_benches::client::fetch_server_key;
 use hydrascale_invariants::revocation::Kind;
 use rand::{Rng as _, seq::IteratorRandom as _};
-use tokio::{task::JoinSet, time::sleep};
+use tokio::{
+    task::JoinSet,
+    time::{Instant, sleep, sleep_until},
+};
 
 use super::{client::Client, lock::Chain};
 use crate::history::Effect;
@@ -36,7 +39,7 @@ pub(super) const KINDS: [Kind; 7] = [
 ];
 /// Start of the names of all users and nodes that belong to credentials.
 pub(super) const PREFIX: &str = "cred-";
-/// Pause between two turns. In each turn a credential is created and an older one is revoked.
+/// Shortest duration of a turn. In each turn a credential is created and an older one is revoked.
 const TURN: Range<Duration> = Duration::from_millis(1500)..Duration::from_secs(3);
 /// Ages, in turns, at which a credential is revoked, restored and deleted. The last one is longer
 /// than a replica without a leader may accept a key.
@@ -104,6 +107,7 @@ async fn administer(mut owner: Owner, pool: Pool) -> Result<()> {
         if owner.client.is_stopped() {
             break;
         }
+        let end = Instant::now() + owner.client.random.random_range(TURN);
         let issued = issue::create(&mut owner, turn).await;
         if let Some(issued) = issued.as_ref().filter(|it| it.is_used_while_valid) {
             pool.lock().push_front(issued.credential.clone());
@@ -125,7 +129,10 @@ async fn administer(mut owner: Owner, pool: Pool) -> Result<()> {
                 issue::delete_user(&mut owner, name, user).await;
             }
         }
-        sleep(owner.client.random.random_range(TURN)).await;
+        // The first fault must find credentials to revoke.
+        if turn + 1 >= REVOKED_AT {
+            sleep_until(end).await;
+        }
     }
     Ok(())
 }

@@ -18,8 +18,9 @@ use crate::{
     },
 };
 
-/// Attempts of one request, each at a random replica, and the pause between them.
-const ATTEMPTS_MAX: usize = 6;
+/// Attempts of one request, each at a random replica, and the pause between them. They outlast a
+/// restart of all replicas.
+const ATTEMPTS_MAX: usize = 50;
 const ATTEMPT_PAUSE: Duration = Duration::from_millis(200);
 
 /// Request that changes a credential.
@@ -119,6 +120,7 @@ impl Owner {
             match self.attempt(op.clone(), &request).await? {
                 (Outcome::Ok, reply) => return reply.map(|it| it.body),
                 (_, Some(reply)) if reply.status < 500 && reply.status != 429 => return None,
+                (_, _) if self.client.is_stopped() => return None,
                 (_, _) => sleep(ATTEMPT_PAUSE).await,
             }
             if let ChangeRequest::Api(call) = &mut request {
@@ -168,6 +170,7 @@ impl Owner {
         for _ in 0..ATTEMPTS_MAX {
             match self.client.api().ok()?.send(call).await {
                 Ok(reply) if reply.status == 200 => return Some(reply.body),
+                Ok(_) | Err(_) if self.client.is_stopped() => return None,
                 Ok(_) | Err(_) => sleep(ATTEMPT_PAUSE).await,
             }
         }
