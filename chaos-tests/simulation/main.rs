@@ -6,3 +6,4 @@ mod log;
 mod netmaps;
 mod planted;
 mod series;
+mod year;

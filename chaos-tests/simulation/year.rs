@@ -1,0 +1,234 @@
+//! A year of steady churn on the injected clock: every table levels off, and retention works.
+//!
+//! The commands run on the real state under all invariants. The leader's ticks and deletions come
+//! from the functions that its tasks use.
+
+mod churn;
+
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::time::Duration;
+
+use hydrascale_core::types::{ReplicaId, Timestamp};
+use hydrascale_invariants::{TableSize, table_sizes};
+use hydrascale_proto::state::v1::command::Op;
+use hydrascale_proto::state::v1::{DeletePreAuthKey, Tick};
+use serde_json::json;
+
+use self::churn::{Done, Tailnet};
+
+const DAYS: u32 = 365;
+const DAY: Duration = Duration::from_hours(24);
+
+/// Defaults of `preauth_keys.revoked_retention` and `preauth_keys.expired_retention`.
+const REVOKED_RETENTION: Duration = DAY.saturating_mul(7);
+const EXPIRED_RETENTION: Duration = DAY.saturating_mul(30);
+/// Lower than the defaults of `audit`, so that both limits are reached in the first half year.
+const AUDIT_AGE_MAX: Duration = DAY.saturating_mul(90);
+const AUDIT_BYTES_MAX: u64 = 1 << 20;
+
+/// Tables that the churn must fill. Without rows in each, the run is void.
+const CHURNED: [&str; 17] = [
+    "users",
+    "nodes",
+    "pre_auth_keys",
+    "api_keys",
+    "pending_logins",
+    "map_streams",
+    "policies",
+    "ssh_checks",
+    "ssh_approvals",
+    "sign_ins",
+    "refresh_tokens",
+    "audit",
+    "cli_logins",
+    "oauth_tokens",
+    "webhooks",
+    "events",
+    "node_marks",
+];
+
+type Sample = BTreeMap<&'static str, TableSize>;
+
+/// Result of a year.
+struct Year {
+    commands: u64,
+    samples: Vec<Sample>,
+    failures: Vec<String>,
+}
+
+/// Runs a year with a round of churn after each `pause`, and at most one sample per day.
+fn run(pause: Duration, has_retention: bool) -> Year {
+    let (mut tailnet, mut samples) = (Tailnet::default(), Vec::new());
+    let rounds = (DAY * DAYS).as_secs() / pause.as_secs();
+    let rounds_per_sample = (DAY.as_secs() / pause.as_secs()).max(1);
+    let result = tailnet.set_up().and_then(|()| {
+        (1..=rounds).try_for_each(|round| {
+            pass(&mut tailnet, pause)?;
+            if has_retention {
+                delete_old_rows(&mut tailnet)?;
+                check_retention(&tailnet)?;
+            }
+            tailnet.churn(round, pause)?;
+            if round.is_multiple_of(rounds_per_sample) {
+                tailnet
+                    .run
+                    .reload()
+                    .map_err(|failure| failure.to_string())?;
+                samples.push(table_sizes(tailnet.run.rows()));
+            }
+            Ok(())
+        })
+    });
+    Year {
+        commands: tailnet.commands,
+        failures: result.map_or_else(|failure| vec![failure], |()| growth(&samples)),
+        samples,
+    }
+}
+
+/// Lets time pass, with a tick at each deadline.
+fn pass(tailnet: &mut Tailnet, time: Duration) -> Done<()> {
+    let end = tailnet.now.saturating_add(time);
+    while let Some(at) = tailnet.state().next_deadline().filter(|at| *at <= end) {
+        tailnet.now = tailnet.now.max(at);
+        tailnet.apply(Op::Tick(Tick {}))?;
+    }
+    tailnet.now = end;
+    Ok(())
+}
+
+fn delete_old_rows(tailnet: &mut Tailnet) -> Done<()> {
+    let now = tailnet.now;
+    let [revoked, expired] =
+        [REVOKED_RETENTION, EXPIRED_RETENTION].map(|it| Some(now.saturating_sub(it)));
+    for key_id in tailnet.state().pre_auth_keys_to_delete(revoked, expired) {
+        tailnet.apply(Op::DeletePreAuthKey(DeletePreAuthKey { key_id }))?;
+    }
+    while let Some(op) =
+        tailnet
+            .state()
+            .audit_log()
+            .trim_command(AUDIT_AGE_MAX, AUDIT_BYTES_MAX, ReplicaId(1), now)
+    {
+        tailnet.apply(Op::TrimAudit(op))?;
+    }
+    Ok(())
+}
+
+/// Checks that nothing is older than its retention allows.
+fn check_retention(tailnet: &Tailnet) -> Done<()> {
+    let (state, now) = (tailnet.state(), tailnet.now);
+    let exceeds = |at: Option<Timestamp>, max| at.is_some_and(|at| now.saturating_since(at) > max);
+    let old_key = state.pre_auth_keys().find(|key| {
+        exceeds(key.revoked_at, REVOKED_RETENTION) || exceeds(key.expires_at, EXPIRED_RETENTION)
+    });
+    let oldest = state.audit_log().after(0).next();
+    let recorded_at = oldest.map(|record| Timestamp::from_unix_ms(record.at_ms));
+    match old_key {
+        Some(key) => Err(format!("pre-auth key {} still exists at {now}", key.id)),
+        None if exceeds(recorded_at, AUDIT_AGE_MAX + DAY) => Err(format!(
+            "an audit record of {recorded_at:?} still exists at {now}"
+        )),
+        None => Ok(()),
+    }
+}
+
+/// Names the tables that are empty, or larger in the last quarter than in the third. Steady growth
+/// would add a third; a tenth is allowed for numbers that get longer.
+fn growth(samples: &[Sample]) -> Vec<String> {
+    let (third, last) = samples[samples.len() / 2..].split_at(samples.len() / 4);
+    let peak = |samples: &[Sample], table: &str| {
+        let sizes = samples.iter().filter_map(|sample| sample.get(table));
+        sizes.fold([0; 2], |[rows, bytes], it| {
+            [it.rows.max(rows), it.bytes.max(bytes)]
+        })
+    };
+    let empty = CHURNED
+        .into_iter()
+        .filter(|table| peak(last, table) == [0; 2]);
+    let mut failures: Vec<_> = empty
+        .map(|table| format!("void run: table {table} is empty"))
+        .collect();
+    for table in samples.last().into_iter().flat_map(Sample::keys) {
+        let (before, after) = (peak(third, table), peak(last, table));
+        if before
+            .into_iter()
+            .zip(after)
+            .any(|(before, after)| after > before + before / 10)
+        {
+            failures.push(format!(
+                "table {table} grows: rows and bytes went from {before:?} to {after:?}"
+            ));
+        }
+    }
+    failures
+}
+
+impl Year {
+    /// Returns the figures for `REPORT.md`.
+    fn figures(&self) -> serde_json::Value {
+        let total = |of: fn(&TableSize) -> usize| -> Vec<usize> {
+            self.samples
+                .iter()
+                .map(|sample| sample.values().map(of).sum())
+                .collect()
+        };
+        let rows = |table| -> Vec<usize> {
+            self.samples
+                .iter()
+                .map(|sample| sample.get(table).map_or(0, |it| it.rows))
+                .collect()
+        };
+        json!({
+            "days": DAYS,
+            "commands": self.commands,
+            "failures": self.failures,
+            "series": {
+                "rows": total(|it| it.rows),
+                "bytes of rows": total(|it| it.bytes),
+                "nodes": rows("nodes"),
+                "pre-auth keys": rows("pre_auth_keys"),
+                "API keys": rows("api_keys"),
+                "policy versions": rows("policies"),
+                "audit records": rows("audit"),
+                "queued events": rows("events"),
+            },
+        })
+    }
+}
+
+#[test]
+#[ignore = "long; `make soak` runs it"]
+fn a_year_of_churn_levels_off() {
+    let year = run(DAY / 6, true);
+    if let Some(folder) = std::env::var_os("HYDRASCALE_RESULTS") {
+        std::fs::write(
+            Path::new(&folder).join("year.json"),
+            year.figures().to_string(),
+        )
+        .unwrap();
+    }
+    println!(
+        "{} commands; at the end: {:?}",
+        year.commands,
+        year.samples.last()
+    );
+    assert_eq!(year.failures, [""; 0]);
+}
+
+#[test]
+fn a_year_with_churn_on_every_fifth_day_levels_off() {
+    assert_eq!(run(DAY * 5, true).failures, [""; 0]);
+}
+
+#[test]
+fn a_year_without_retention_does_not_level_off() {
+    let failures = run(DAY * 15, false).failures.join("\n");
+    for table in ["pre_auth_keys", "audit"] {
+        assert!(
+            failures.contains(&format!("table {table} grows")),
+            "{failures}"
+        );
+    }
+}
