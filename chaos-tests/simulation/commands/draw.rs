@@ -176,6 +176,12 @@ impl<'a> Draw<'a> {
         }
     }
 
+    /// Returns true if a random ID should equal an existing one. The probes of the cluster tier
+    /// tell credentials apart by these IDs.
+    pub(super) fn is_collision(&self) -> bool {
+        !self.mix.is_for_cluster && self.chance(self.mix.unknown)
+    }
+
     pub(super) fn node(&self) -> Drawn<&'a Arc<Node>> {
         self.pick(self.state.nodes()).ok_or(Needs("RegisterNode"))
     }

@@ -27,10 +27,17 @@ impl Draw<'_> {
         Bytes::copy_from_slice(&secret.hash(pepper))
     }
 
-    /// Returns the prefix and the hash of a new secret.
+    /// Returns the prefix and the hash of a new secret. Rarely the prefix has been used before.
     pub(super) fn new_credential(&self, kind: SecretKind) -> (String, Bytes) {
         let secret = self.new_secret(kind);
-        (secret.prefix().to_owned(), self.hash(&secret))
+        let earlier = self
+            .generator
+            .secrets()
+            .iter()
+            .rfind(|it| it.kind() == kind);
+        let earlier = earlier.filter(|it| self.state.has_secret(it) && self.is_collision());
+        let prefix = earlier.unwrap_or(&secret).prefix();
+        (prefix.to_owned(), self.hash(&secret))
     }
 
     pub(super) fn scopes(&self) -> Vec<String> {

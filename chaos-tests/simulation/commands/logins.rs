@@ -98,7 +98,12 @@ impl Draw<'_> {
     }
 
     fn new_auth_id(&self) -> String {
-        AuthId::from_random(self.array()).to_string()
+        let logins = self.state.pending_logins().map(|it| &it.auth_id);
+        let taken = logins.chain(self.state.ssh_checks().map(|it| &it.auth_id));
+        match self.is_collision().then(|| self.pick(taken)).flatten() {
+            Some(auth_id) => auth_id.clone(),
+            None => AuthId::from_random(self.array()).to_string(),
+        }
     }
 
     pub(super) fn start_login(&self) -> Drawn<v1::StartLogin> {

@@ -1,5 +1,9 @@
 //! Commands that contain other commands, and the audit log.
 
+use std::panic::{AssertUnwindSafe, catch_unwind};
+
+use hydrascale_core::state::ApplyContext;
+use hydrascale_machine::FEATURE_LEVELS;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{self, Command};
 
@@ -38,6 +42,7 @@ impl Draw<'_> {
                 let name = self.plain_name();
                 self.several(self.one_of([3, 3, 20]), || self.varied(name))
             }
+            4..7 => self.dependent_commands(),
             _ => self.several(5, || self.varied(self.plain_name())),
         };
         ops.extend(self.maybe(self.mix.unknown, || Op::Batch(v1::Batch::default())));
@@ -45,6 +50,27 @@ impl Draw<'_> {
         Ok(v1::Batch {
             commands: commands.collect(),
         })
+    }
+
+    /// Returns commands that are each made from the state after the previous one.
+    fn dependent_commands(&self) -> Vec<Op> {
+        let mut state = self.state.clone();
+        let ctx = ApplyContext {
+            index: 0,
+            now: self.now,
+            level: FEATURE_LEVELS.max,
+        };
+        let next = |_| {
+            let draw = Draw::new(self.generator, &state, self.now);
+            let op = draw.varied(draw.plain_name());
+            let command = Command {
+                op: Some(op.clone()),
+            };
+            // The tier that applies the batch reports a panic, with the log that leads to it.
+            let _ = catch_unwind(AssertUnwindSafe(|| state.apply(&ctx, &command)));
+            op
+        };
+        (0..self.range(2..10)).map(next).collect()
     }
 
     pub(super) fn audited(&self) -> Drawn<Box<v1::Audited>> {

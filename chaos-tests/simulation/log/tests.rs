@@ -14,7 +14,6 @@ use crate::commands::{Coverage, name};
 const FIXED_SEEDS: Range<u64> = 0..24;
 
 #[test]
-#[ignore = "finds faults that are being mended"]
 fn fixed_seeds_keep_the_invariants_and_apply_every_command() {
     let mut coverage = Coverage::default();
     for seed in FIXED_SEEDS {
@@ -32,7 +31,6 @@ fn fixed_seeds_keep_the_invariants_and_apply_every_command() {
 }
 
 #[test]
-#[ignore = "the first files follow with their corrections"]
 fn regression_files_keep_the_invariants() {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("log/regressions");
     for entry in fs::read_dir(folder).unwrap() {
