@@ -72,12 +72,12 @@ fn walk(
         }
     }
     for (_, value) in message.fields_mut() {
-        let values = match value {
-            Value::List(values) => values.as_mut_slice(),
-            other => std::slice::from_mut(other),
-        };
-        for inner in values.iter_mut().filter_map(Value::as_message_mut) {
+        if let Value::Message(inner) = value {
             walk(inner, visit);
+        } else if let Value::List(values) = value {
+            for inner in values.iter_mut().filter_map(Value::as_message_mut) {
+                walk(inner, visit);
+            }
         }
     }
 }
