@@ -42,7 +42,8 @@ impl Draw<'_> {
                 let name = self.plain_name();
                 self.several(self.one_of([3, 3, 20]), || self.varied(name))
             }
-            4..7 => self.dependent_commands(),
+            // A cluster gets such sequences from its concurrent writers.
+            4..7 if !self.mix.is_for_cluster => self.dependent_commands(),
             _ => self.several(5, || self.varied(self.plain_name())),
         };
         ops.extend(self.maybe(self.mix.unknown, || Op::Batch(v1::Batch::default())));

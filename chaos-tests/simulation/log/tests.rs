@@ -5,6 +5,7 @@ use std::ops::Range;
 use std::path::Path;
 
 use hydrascale_core::state::State;
+use hydrascale_machine::{Bug, plant};
 use hydrascale_proto::state::v1::Command;
 
 use super::{Entry, file, replay, run, shrink, shrink_and_save};
@@ -46,6 +47,16 @@ fn a_seed_gives_the_same_log_again_and_its_file_has_the_same_entries() {
     let log = run(1).log;
     assert!(run(1).log == log);
     assert!(file::read(&file::write("two\nlines", &log)).unwrap() == log);
+}
+
+#[test]
+fn a_panic_of_apply_fails_a_seed_and_shrinks_to_its_command() {
+    plant(Some(Bug::ApplyPanics));
+    let failed = FIXED_SEEDS.map(run).find(|it| it.failure.is_some());
+    let panics = |log: &[Entry]| replay(log).is_err_and(|failure| failure.kind == "Panic");
+    let short = shrink::shrink(failed.unwrap().log, panics);
+    let names: Vec<_> = short.iter().map(|entry| name(&entry.op)).collect();
+    assert_eq!(names, ["InitTailnet", "CreateUser"]);
 }
 
 fn state_after(log: &[Entry]) -> State {
