@@ -76,7 +76,7 @@ pub async fn run(context: &Context, time: Duration) -> Result<Conclusion> {
         context,
         churn: Churn::start(&cluster, context.seed()).await?,
         sampler: Sampler::default(),
-        observed: Observed::new(time),
+        observed: Observed::default(),
         cluster,
         pebble,
     };
@@ -110,6 +110,7 @@ impl Soak<'_> {
             }
             self.cluster.check_alive()?;
             self.sample().await?;
+            self.observed.time = time * sample / SAMPLES;
             if sample == SAMPLES / 2 {
                 self.observed.first_half = self.observed.counts.clone();
             }

@@ -124,7 +124,7 @@ pub(super) fn percentile(values: &[f64], rank: usize) -> Option<f64> {
 /// Everything that a soak has observed.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Observed {
-    /// Planned duration.
+    /// Duration until the last sample.
     pub(super) time: Duration,
     pub(super) rounds: u64,
     pub(super) failed_rounds: u64,
@@ -140,13 +140,6 @@ pub(super) struct Observed {
 }
 
 impl Observed {
-    pub(super) fn new(time: Duration) -> Self {
-        Self {
-            time,
-            ..Self::default()
-        }
-    }
-
     pub(super) fn conclusion(&self) -> Conclusion {
         self.judge().0
     }
@@ -226,12 +219,13 @@ mod tests {
             Series::named(&mut series, "memory", rule).push(&[50.0, line(f64::from(sample))]);
         }
         Observed {
+            time: Duration::from_secs(3600),
             rounds: 3600,
             counts: [("renewals", 20)].into(),
             first_half: [("renewals", 10)].into(),
             series,
             finished: true,
-            ..Observed::new(Duration::from_secs(3600))
+            ..Observed::default()
         }
     }
 
