@@ -22,7 +22,10 @@ def prose(text):
 
 
 def simulation(results):
-    yield prose("Results of `make simulate`. [Its design](simulation/DESIGN.md) describes the tiers and the checks.")
+    yield prose(
+        """Results of `make simulate`, whose tiers are [logs](simulation/log/DESIGN.md),
+        [clusters](simulation/cluster/DESIGN.md) and [netmaps](simulation/netmaps/DESIGN.md)."""
+    )
     for name, tier in results.items():
         failures, void = tier["failures"], tier["void"]
         verdict = "RED" if failures else f"VOID: {'; '.join(void)}" if void else "GREEN"
