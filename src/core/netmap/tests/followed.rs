@@ -71,3 +71,20 @@ fn a_report_without_a_home_region_leaves_all_peers_with_the_same_one() {
     let (followed, fresh) = followed_and_fresh(&mut world, Op::UpdateNode(report(0)));
     assert_eq!(followed.peers, fresh.peers);
 }
+
+#[test]
+fn a_filter_gets_the_new_range_of_a_host_that_still_contains_its_node() {
+    let policy = |range: &str| {
+        let rule = r#"{"action": "accept", "src": ["bob@"], "dst": ["lab:22"]}"#;
+        format!(r#"{{"hosts": {{"lab": "{range}"}}, "acls": [{rule}]}}"#)
+    };
+    let mut world = world();
+    world.set_policy(&policy("100.64.0.0/24"));
+    let narrow = Op::SetPolicy(pb::SetPolicy {
+        text: policy("100.64.0.0/28"),
+        ..Default::default()
+    });
+    let (followed, fresh) = followed_and_fresh(&mut world, narrow);
+    assert_eq!(fresh.filters["base"].len(), 1);
+    assert_eq!(followed.filters, fresh.filters);
+}

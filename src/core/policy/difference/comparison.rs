@@ -63,6 +63,15 @@ impl<'a> EngineComparison<'a> {
         both.is_none_or(|(one, other)| one.scope.is_empty() != other.scope.is_empty())
     }
 
+    /// Returns true if a term names other addresses. A filter contains the whole range around its
+    /// node, so it can differ although the node matches the term in both engines.
+    pub(super) fn changes_addresses(&self, term: TermNo) -> bool {
+        let later = self.later.get(term).copied().flatten();
+        let later = later.and_then(|later| self.after.terms.resolved(later));
+        let both = self.before.terms.resolved(term).zip(later);
+        both.is_none_or(|(one, other)| one.scope.addresses != other.scope.addresses)
+    }
+
     /// Returns the nodes that match one of these terms, or have a subnet route to it, in only one
     /// of the engines. Terms are compared one by one, and matches apart from routes: a node can
     /// change from one term to another, or from having a route to a term to matching it.

@@ -113,7 +113,9 @@ impl<'a> FilterComparison<'a> {
         if is_same && comparison.are_same(&terms) {
             return;
         }
-        if is_same && !terms.iter().any(|term| comparison.changes_emptiness(*term)) {
+        let changes_more =
+            |term| comparison.changes_emptiness(term) || comparison.changes_addresses(term);
+        if is_same && !terms.iter().copied().any(changes_more) {
             self.nodes.add(&comparison.changed_matches(&terms));
             return;
         }
