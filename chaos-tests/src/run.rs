@@ -284,8 +284,8 @@ fn check_planted(context: &Context, cluster: &Cluster) -> Result<()> {
             .lines_since(Mark::START, |line| line.contains(&said));
         ensure!(
             !lines.is_empty(),
-            "replica {} does not log that bug {bug} is planted in it: build the replicas with \
-             `--features hydrascale/planted-bugs`, or unset {PLANTED_BUG}",
+            "replica {} does not log that bug {bug} is planted in it: use the server that \
+             `make chaos` builds, or unset {PLANTED_BUG}",
             replica.name()
         );
     }

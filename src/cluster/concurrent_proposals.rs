@@ -62,31 +62,3 @@ async fn nodes_registered_at_once_on_two_replicas_share_nothing() {
     }
     assert_eq!(here.state().digest(), there.state().digest());
 }
-
-/// Runs the test above in a separate process with a planted bug.
-#[cfg(feature = "planted-bugs")]
-#[test]
-fn a_planted_bug_that_lets_the_proposer_choose_addresses_is_caught() {
-    use hydrascale_machine::{Bug, PLANTED_BUG};
-
-    let name = "nodes_registered_at_once_on_two_replicas_share_nothing";
-    let path = format!("concurrent_proposals::{name}");
-    let run = |bug: &str| {
-        let program = std::env::current_exe().unwrap();
-        let mut command = std::process::Command::new(program);
-        let command = command.args(["--exact", &path]).env(PLANTED_BUG, bug);
-        let done = command.output().unwrap();
-        (
-            done.status.success(),
-            String::from_utf8_lossy(&done.stdout).into_owned(),
-        )
-    };
-    let (green, said) = run("");
-    assert!(green && said.contains("1 passed"), "{said}");
-    let bug = Bug::AddressByProposer.name();
-    let (green, said) = run(bug);
-    let found = said.lines().find(|line| line.contains("duplicate value"));
-    let found = found.unwrap_or_else(|| panic!("{bug} was not detected: {said}"));
-    assert!(!green);
-    println!("| {bug} | registrations at once on two replicas, unique: {found} | the only run |");
-}
