@@ -164,6 +164,11 @@ impl Summary {
         blind.map(|name| format!("checker {name} had nothing to check"))
     }
 
+    /// Returns true if the run has reached its end.
+    pub const fn is_complete(&self) -> bool {
+        self.complete
+    }
+
     /// Returns the results of all checkers.
     pub fn verdicts(&self) -> &[(&'static str, Verdict)] {
         &self.verdicts

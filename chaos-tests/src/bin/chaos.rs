@@ -64,6 +64,9 @@ struct LongArguments {
     /// Seed of the first run; each further run uses the next number.
     #[arg(long, default_value_t = 1000)]
     seed: u64,
+    /// Number of runs at once. Each run needs about one processor.
+    #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u8).range(1..))]
+    jobs: u8,
 }
 
 #[derive(Args)]
@@ -132,8 +135,12 @@ fn fault_run(arguments: &RunArguments) -> ExitCode {
 }
 
 fn series(arguments: LongArguments) -> Result<ExitCode> {
-    let LongArguments { folder, runs, seed } = arguments;
-    let series = Series { folder, runs, seed };
+    let series = Series {
+        folder: arguments.folder,
+        runs: arguments.runs,
+        seed: arguments.seed,
+        jobs: arguments.jobs,
+    };
     let all_green = series.run()?;
     Ok(if all_green {
         ExitCode::SUCCESS

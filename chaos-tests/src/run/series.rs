@@ -7,10 +7,13 @@ mod result;
 use std::{
     env, fs,
     io::Write as _,
+    panic::resume_unwind,
     path::{Path, PathBuf},
+    thread::{self, ScopedJoinHandle},
 };
 
 use anyhow::{Context as _, Result};
+use parking_lot::Mutex;
 use rand::{SeedableRng as _, rngs::StdRng, seq::SliceRandom as _};
 use serde_json::json;
 
@@ -47,6 +50,8 @@ pub struct Series {
     pub runs: u64,
     /// Seed of the first run; each further run uses the next number.
     pub seed: u64,
+    /// Number of runs at once.
+    pub jobs: u8,
 }
 
 impl Series {
@@ -60,33 +65,56 @@ impl Series {
         let tested = Executables::copy(&self.folder, commit)?;
         let mut earlier = self.done()?;
         earlier.retain(|one| one.commit == tested.commit && one.commit != UNKNOWN);
-        let (mut done, mut green) = (Vec::new(), 0);
-        for (number, draw) in (1..).zip(draws(self.seed, self.runs)) {
-            for offset in ATTEMPTS {
-                let draw = RunParameters {
-                    seed: draw.seed + offset,
-                    ..draw.clone()
-                };
-                let result = match earlier.iter().find(|one| one.is_of(&draw)) {
-                    Some(result) => result.clone(),
-                    None => self.keep(self.one(&draw, &tested)?)?,
-                };
-                println!(
-                    "run {number} of {}, seed {}: {}",
-                    self.runs, draw.seed, result.conclusion
-                );
-                let is_void = result.is_void();
-                green += u64::from(result.is_green());
-                done.push(result);
-                results::write("long-runs", &json!({ "runs": done }))?;
-                if !is_void {
-                    break;
-                }
+        let waiting = Mutex::new(draws(self.seed, self.runs).into_iter());
+        let done = Mutex::new(Vec::new());
+        let work = || {
+            while let Some(draw) = { waiting.lock().next() } {
+                self.until_not_void(&draw, &tested, &earlier, &done)?;
             }
-        }
+            Ok::<(), anyhow::Error>(())
+        };
+        thread::scope(|scope| {
+            let workers: Vec<_> = (0..self.jobs).map(|_| scope.spawn(work)).collect();
+            let mut ended = workers.into_iter().map(ScopedJoinHandle::join);
+            ended.try_for_each(|one| one.unwrap_or_else(|panic| resume_unwind(panic)))
+        })?;
         fs::remove_dir_all(&tested.folder)?;
+        let green = done.lock().iter().filter(|one| one.is_green()).count() as u64;
         println!("{green} of {} runs are green", self.runs);
         Ok(green == self.runs)
+    }
+
+    /// Performs the attempts of one run that `earlier` lacks, and adds all attempts to `done`.
+    fn until_not_void(
+        &self,
+        draw: &RunParameters,
+        tested: &Executables,
+        earlier: &[RunResult],
+        done: &Mutex<Vec<RunResult>>,
+    ) -> Result<()> {
+        let number = draw.seed - self.seed + 1;
+        for offset in ATTEMPTS {
+            let draw = RunParameters {
+                seed: draw.seed + offset,
+                ..draw.clone()
+            };
+            let result = match earlier.iter().find(|one| one.is_of(&draw)) {
+                Some(result) => result.clone(),
+                None => self.keep(self.one(&draw, tested)?)?,
+            };
+            println!(
+                "run {number} of {}, seed {}: {}",
+                self.runs, draw.seed, result.conclusion
+            );
+            let (is_void, mut done) = (result.is_void(), done.lock());
+            done.push(result);
+            done.sort_by_key(|one| one.seed);
+            results::write("long-runs", &json!({ "runs": *done }))?;
+            if !is_void {
+                break;
+            }
+        }
+        Ok(())
     }
 
     /// Appends a result to the file of the series.
@@ -95,7 +123,8 @@ impl Series {
             .append(true)
             .create(true)
             .open(self.state())?;
-        writeln!(state, "{}", serde_json::to_string(&result)?)?;
+        // One write, so that the lines of parallel runs do not mix.
+        state.write_all((serde_json::to_string(&result)? + "\n").as_bytes())?;
         Ok(result)
     }
 
@@ -149,7 +178,10 @@ impl Series {
                 draw.seed
             )
         })?;
-        let done = RunResult::of(draw, &read, commit.clone());
+        let mut done = RunResult::of(draw, &read, commit.clone());
+        if !status.success() && !read.is_complete() {
+            done.mark_aborted();
+        }
         if done.is_green() {
             fs::remove_file(&history)?;
         }

@@ -91,6 +91,12 @@ impl RunResult {
         }
     }
 
+    /// Makes the run red. An error that ends a run may be a fault of the product, which a
+    /// repetition with another seed would hide.
+    pub(super) fn mark_aborted(&mut self) {
+        "RED: the run ended with an error".clone_into(&mut self.conclusion);
+    }
+
     /// Returns true if this is the result of the given run.
     pub(super) fn is_of(&self, parameters: &RunParameters) -> bool {
         let names = self.faults.iter().map(|(name, _)| name.as_str());
