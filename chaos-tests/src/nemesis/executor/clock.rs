@@ -1,10 +1,19 @@
 //! Wall clock faults.
 
+use std::time::Duration;
+
 use anyhow::Result;
 use tokio::time::sleep;
 
 use super::Executor;
-use crate::cluster::{CLOCK_DELAY, Skew};
+use crate::{
+    cluster::{CLOCK_DELAY, Skew, TIME_TOLERANCE},
+    wait,
+};
+
+const CLOCK_OFFSET: &str = "hydrascale_clock_offset_seconds";
+/// Time limit until a replica has compared its changed clock with the others.
+const REPORT_LIMIT: Duration = Duration::from_secs(20);
 
 impl Executor<'_> {
     pub(super) fn set_clock(&self, victim: usize, skew: Skew) -> Result<()> {
@@ -16,7 +25,26 @@ impl Executor<'_> {
         for skew in skews {
             self.set_clock(victim, *skew)?;
             sleep(CLOCK_DELAY).await;
+            if u128::from(skew.offset_ms.unsigned_abs()) > TIME_TOLERANCE.as_millis() {
+                self.wait_for_wrong_clock(victim).await?;
+            }
         }
+        Ok(())
+    }
+
+    /// Waits until the replica reports a wrong clock, which proves that the fault has an effect.
+    async fn wait_for_wrong_clock(&self, victim: usize) -> Result<()> {
+        let replica = self.cluster.replica(victim)?;
+        let is_wrong = async || {
+            let offset = replica.metric(CLOCK_OFFSET).await.ok()?;
+            (offset.abs() > TIME_TOLERANCE.as_secs_f64() / 2.0).then_some(())
+        };
+        wait::until(
+            "the replica reports its wrong clock",
+            REPORT_LIMIT,
+            is_wrong,
+        )
+        .await?;
         Ok(())
     }
 

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use anyhow::{Result, bail, ensure};
+use anyhow::{Result, anyhow, bail};
 use data_encoding::HEXLOWER;
 use hydrascale_core::state::State;
 use hydrascale_invariants::check_stored;
@@ -24,25 +24,35 @@ const ATTEMPTS_MAX: usize = 30;
 const ATTEMPT_PAUSE: Duration = Duration::from_millis(500);
 
 pub(super) async fn check(replica: &Replica) -> Fact {
-    let mut verified = attempt(replica).await;
-    for _ in 1..ATTEMPTS_MAX {
-        if verified.is_ok() {
-            break;
-        }
-        sleep(ATTEMPT_PAUSE).await;
-        verified = attempt(replica).await;
-    }
     let describe = |error| format!("backup of replica {}: {error:#}", replica.name());
     Fact::Backup {
-        problem: verified.err().map(describe),
+        problem: compare(replica).await.err().map(describe),
     }
 }
 
-async fn attempt(replica: &Replica) -> Result<()> {
+/// Repeats failed requests and different digests. A violated invariant is final.
+async fn compare(replica: &Replica) -> Result<()> {
+    let mut problem = anyhow!("no attempt was made");
+    for _ in 0..ATTEMPTS_MAX {
+        problem = match backup_and_digest(replica).await {
+            Ok((backup, digest)) => match checked_digest(&backup)? {
+                loaded if loaded == digest => return Ok(()),
+                loaded => {
+                    anyhow!("its state has the digest {loaded}, and the replica has {digest}")
+                }
+            },
+            Err(error) => error,
+        };
+        sleep(ATTEMPT_PAUSE).await;
+    }
+    Err(problem)
+}
+
+async fn backup_and_digest(replica: &Replica) -> Result<(Vec<u8>, String)> {
     let socket = Endpoint::Local(replica.socket());
     let request = socket.request(Method::GET, "/api/v1/cluster/backup", ANSWER_LIMIT)?;
     let backup = request.send().await?.error_for_status()?.bytes().await?;
-    verify(&backup, &digest(replica).await?)
+    Ok((backup.into(), digest(replica).await?))
 }
 
 async fn digest(replica: &Replica) -> Result<String> {
@@ -53,7 +63,8 @@ async fn digest(replica: &Replica) -> Result<String> {
     }
 }
 
-fn verify(backup: &[u8], digest: &str) -> Result<()> {
+/// Returns the digest of the state in a backup, if that state keeps the invariants.
+fn checked_digest(backup: &[u8]) -> Result<String> {
     let mut rows = Vec::new();
     read_backup(backup, |row| {
         rows.push(row);
@@ -63,10 +74,5 @@ fn verify(backup: &[u8], digest: &str) -> Result<()> {
     if let Some(violation) = check_stored(rows).first() {
         bail!("{violation}");
     }
-    let loaded = HEXLOWER.encode(&state.digest());
-    ensure!(
-        loaded == digest,
-        "its state has the digest {loaded}, and the replica has {digest}"
-    );
-    Ok(())
+    Ok(HEXLOWER.encode(&state.digest()))
 }
