@@ -121,18 +121,21 @@ gate: setup-build
 
 # SEED=N SEEDS=1 repeats one seed, TIER=log, cluster or netmaps selects one tier, and SHRINK=1 reduces the first failure.
 # BUG=name plants a known bug (raft/machine/src/planted.rs), and the run must fail.
-# Only a run without SEED, TIER and BUG resumes and writes the report.
+# Only a run without SEED, SEEDS, TIER and BUG resumes and writes the report.
 SIMULATION := $(CARGO_TEST) --test simulation
-SIMULATE = $(if $(SEED)$(TIER)$(BUG),,.ci/report) env HYDRASCALE_SIM_SEED=$(SEED) HYDRASCALE_SIM_SEEDS=$(SEEDS) \
+SIMULATE = $(if $(SEED)$(SEEDS)$(TIER)$(BUG),,.ci/report) env HYDRASCALE_SIM_SEED=$(SEED) HYDRASCALE_SIM_SEEDS=$(SEEDS) \
   HYDRASCALE_SIM_BUG=$(BUG) HYDRASCALE_SIM_SHRINK=$(SHRINK) $(SIMULATION) -- --ignored --nocapture --test-threads 1
 simulate: setup-build
+	$(if $(filter-out log cluster netmaps,$(TIER)),$(error TIER=$(TIER) is not a tier: use log, cluster or netmaps))
+	@.ci/packages python
 	@$(STAGE) simulate-build $(SIMULATION) --no-run
 	@$(STAGE) simulate $(SIMULATE) chosen_seeds_of_the_$(TIER)
 
 # Prints after how many seeds the simulation finds each planted bug; fails if one is missed. BUG=name selects one.
 # Every build of the tests has the bugs. To plant one in real replicas:
-# HYDRASCALE_PLANTED_BUG=name chaos run --nemesis kill-leader,halves
+# HYDRASCALE_PLANTED_BUG=name chaos run --workload users,nodes --nemesis kill-leader,halves
 planted: test-build
+	@.ci/packages python
 	@$(STAGE) simulate-build $(SIMULATION) --no-run
 	@$(STAGE) planted $(SIMULATE) planted::every_planted_bug
 	@.ci/packages namespace
@@ -146,15 +149,17 @@ chaos: setup-build
 	@$(STAGE) chaos-build $(TEST_BUILD) --bin chaos
 	@$(STAGE) chaos .ci/chaos $(CARGO_TARGET_DIR)/debug/chaos $(SEED)
 
-# RUNS=N SEED=N choose the runs. The cache keeps the results of each commit and the histories that failed.
+# RUNS=N SEED=N choose the runs, and JOBS=N performs N at once.
+# The cache keeps the results of each commit and the histories that failed.
 chaos-long: setup-build
-	@.ci/packages namespace faketime haproxy curl
+	@.ci/packages namespace faketime haproxy curl python
 	@.ci/pebble
 	@.ci/tailscale
 	@.ci/porcupine
 	@$(STAGE) chaos-build $(TEST_BUILD) --bin chaos
 	@$(STAGE) chaos-long .ci/report $(CARGO_TARGET_DIR)/debug/chaos long \
-	  --folder $(HYDRASCALE_TEST_CACHE)/chaos-long $(if $(RUNS),--runs $(RUNS)) $(if $(SEED),--seed $(SEED))
+	  --folder $(HYDRASCALE_TEST_CACHE)/chaos-long $(if $(RUNS),--runs $(RUNS)) $(if $(SEED),--seed $(SEED)) \
+	  $(if $(JOBS),--jobs $(JOBS))
 
 soak: setup-build
 	@.ci/packages namespace haproxy curl python

@@ -23,15 +23,15 @@ def prose(text):
 
 def simulation(results):
     yield prose(
-        """Results of `make simulate`, whose tiers are [logs](simulation/log/DESIGN.md),
-        [clusters](simulation/cluster/DESIGN.md) and [netmaps](simulation/netmaps/DESIGN.md)."""
+        """Results of `make simulate` for [logs](simulation/log/DESIGN.md) and
+        [clusters](simulation/cluster/DESIGN.md) with [clients](simulation/netmaps/DESIGN.md)."""
     )
     for name, tier in results.items():
         failures, void = tier["failures"], tier["void"]
         verdict = "RED" if failures else f"VOID: {'; '.join(void)}" if void else "GREEN"
         yield prose(
             f"""**{name}**: {tier['seeds']:,} seeds from seed {tier['first_seed']} on, in {tier['seconds']:,.0f} s.
-            Seeds with a violation: {len(failures)}. {verdict}"""
+            Seeds with a violation: {len(failures)}. Void seeds: {tier['void_seeds']}. {verdict}"""
         )
         if failures:
             yield table(["seed", "violation"], [(str(it["seed"]), it["what"][:300]) for it in failures[:20]])
@@ -80,13 +80,13 @@ def long_runs(results):
     verdicts = Counter(run["conclusion"].split(":")[0].lower() for run in runs)
     yield prose(
         f"""Results of `make chaos-long`: {len(runs)} runs ({', '.join(f'{n} {it}' for it, n in verdicts.items())}). Each
-        run has all workloads and 60 s of faults, at the default timing. To repeat a run: `chaos run --seed SEED --voters
-        VOTERS --nemesis A,B,C,D`, with the nemeses in any order."""
+        run has at least 45 s of faults, at the default timing. To repeat a run: `chaos run --time 45 --seed SEED --voters
+        VOTERS --workload WORKLOADS --nemesis A,B,C,D`, with the nemeses in any order."""
     )
     keys = ["ok", "failed", "unknown", "leader_changes", "snapshots", "conclusion"]
     faults = lambda run: ", ".join(f"{name} {count}" for name, count in run["faults"])
-    rows = [(str(run["seed"]), run["voters"], faults(run), *(run[key] for key in keys)) for run in runs]
-    head = ["seed", "voters", "faults injected", "ok", "failed", "unknown", "leader changes", "snapshots installed"]
+    rows = [(str(run["seed"]), run["voters"], run["workloads"], faults(run), *(run[key] for key in keys)) for run in runs]
+    head = ["seed", "voters", "workloads", "faults injected", "ok", "failed", "unknown", "leader changes", "snapshots installed"]
     yield table([*head, "verdict"], rows)
     held = defaultdict(list)
     for checker, count in (pair for run in runs for pair in run["held"]):
@@ -103,7 +103,7 @@ def connections(measured):
     yield prose(
         """*Revoked* is the longest time for which a revoked connection still worked. The other columns are the longest
         time for which a permitted connection failed. Each cell has that time and its
-        [bound](../deploy/OPERATIONS.md#failures) in seconds, and the number of samples."""
+        [bound](../deploy/OPERATIONS.md#time-limits-for-connections) in seconds, and the number of samples."""
     )
     groups = defaultdict(list)
     for row in measured:
@@ -125,7 +125,7 @@ def soak(results):
     yield "![Resources during the soak and during the simulated year](soak.svg)"
     if real := results.get("soak"):
         yield prose(
-            f"""`make soak` kept three replicas of the test build under [churn](DESIGN.md#the-soak) for
+            f"""`make soak` kept three replicas of the test build, with `timing_multiplier: 3`, under [churn](DESIGN.md#the-soak) for
             {real['seconds'] / 60:g} minutes: {real['rounds']:,} rounds, of which {real['failed_rounds']} failed.
             {real['conclusion']}"""
         )

@@ -34,7 +34,13 @@ pub(crate) fn run(seed: u64, planted: Option<Bug>) -> Report {
 
 /// Returns the names of the counts that must not be zero in a series of seeds.
 pub(crate) fn required_counts() -> Vec<String> {
-    let others = ["snapshots installed", "backups restored"];
+    let others = [
+        "snapshots installed",
+        "backups compared",
+        "backups restored",
+        "linearizable reads",
+        "responses compared",
+    ];
     let others = others.into_iter().chain(crate::netmaps::REQUIRED_COUNTS);
     Kind::figures().chain(others.map(str::to_owned)).collect()
 }

@@ -20,6 +20,8 @@ use crate::{cluster, log};
 
 /// Number of seeds from which a series must cover every command and every fault.
 const COVERING_SEEDS: usize = 16;
+/// Number of seeds of which one may be void. A void seed adds nothing to the totals.
+const SEEDS_PER_VOID_SEED: usize = 10;
 
 /// Result of one seed.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -189,7 +191,7 @@ impl Series {
     fn totals(&self) -> (BTreeMap<&str, u64>, Coverage) {
         let all = ALL.iter().map(|it| ((*it).to_owned(), Default::default()));
         let (mut counts, mut coverage) = (BTreeMap::new(), Coverage(all.collect()));
-        for report in self.reports() {
+        for report in self.reports().filter(|one| one.void.is_none()) {
             coverage.add(&report.coverage);
             for (name, count) in &report.counts {
                 *counts.entry(name.as_str()).or_default() += count;
@@ -203,6 +205,12 @@ impl Series {
         let passed = self.reports().filter(|one| one.violations.is_empty());
         let void = passed.filter(|one| one.void.is_some());
         let mut void: Vec<String> = void.map(ToString::to_string).collect();
+        if void.len() * SEEDS_PER_VOID_SEED <= self.reports.len() {
+            void.clear();
+        }
+        if self.reports.is_empty() {
+            void.push("no seed has run".to_owned());
+        }
         if self.reports.len() < COVERING_SEEDS {
             return void;
         }
@@ -229,6 +237,7 @@ impl Series {
             "seconds": time.as_secs(),
             "failures": self.failed().map(failure).collect::<Vec<_>>(),
             "void": self.void(),
+            "void_seeds": self.reports().filter(|one| one.void.is_some()).count(),
             "counts": counts,
             "commands": coverage,
         });

@@ -6,7 +6,6 @@
 mod churn;
 
 use std::collections::BTreeMap;
-use std::path::Path;
 use std::time::Duration;
 
 use hydrascale_core::types::{ReplicaId, Timestamp};
@@ -16,6 +15,7 @@ use hydrascale_proto::state::v1::{DeletePreAuthKey, Tick};
 use serde_json::json;
 
 use self::churn::{Done, Tailnet};
+use crate::series::write_results;
 
 const DAYS: u32 = 365;
 const DAY: Duration = Duration::from_hours(24);
@@ -202,13 +202,7 @@ impl Year {
 #[ignore = "long; `make soak` runs it"]
 fn a_year_of_churn_levels_off() {
     let year = run(DAY / 6, true);
-    if let Some(folder) = std::env::var_os("HYDRASCALE_RESULTS") {
-        std::fs::write(
-            Path::new(&folder).join("year.json"),
-            year.figures().to_string(),
-        )
-        .unwrap();
-    }
+    write_results("year", &year.figures());
     println!(
         "{} commands; at the end: {:?}",
         year.commands,

@@ -57,7 +57,7 @@ fn short_scenarios() -> Vec<Scenario> {
     all
 }
 
-/// Returns slow scenarios, and those that need the build of `make planted`.
+/// Returns slow scenarios, and those that need the bug which `make planted` plants.
 fn ignored_scenarios() -> Vec<Scenario> {
     scenarios! {
         LONG_LIMIT, &[Program::Server];

@@ -14,7 +14,7 @@ use rand::{Rng, SeedableRng};
 use super::draw::{Draw, Needs};
 use super::mix::Mix;
 use super::policy::Policy;
-use super::{ALL, KINDS, Kind};
+use super::{KINDS, Kind};
 
 /// Number of earlier states that are kept. Clones of a state share their rows.
 const EARLIER_STATES: usize = 24;
@@ -26,7 +26,6 @@ const NEEDS_MAX: usize = 8;
 /// Source of commands. Equal seeds and states give equal commands.
 pub(crate) struct Generator {
     pub(super) mix: Mix,
-    excluded: Vec<&'static str>,
     earlier: Vec<State>,
     secrets: Vec<SecretText>,
     pub(super) rng: RefCell<StdRng>,
@@ -60,7 +59,6 @@ impl Generator {
         let mut rng = StdRng::seed_from_u64(seed);
         Self {
             mix: change(Mix::random(&mut rng)),
-            excluded: Vec::new(),
             earlier: Vec::new(),
             secrets: Vec::new(),
             rng: rng.into(),
@@ -69,15 +67,6 @@ impl Generator {
             policy: RefCell::default(),
             invented_replicas: Cell::default(),
         }
-    }
-
-    /// Excludes commands, also from batches.
-    pub(crate) fn without(mut self, names: &[&'static str]) -> Self {
-        for name in names {
-            assert!(ALL.contains(name), "no command is named {name}");
-        }
-        self.excluded.extend(names);
-        self
     }
 
     /// Returns the next command: `InitTailnet` in most cases in which the state has no tailnet.
@@ -160,8 +149,7 @@ impl Draw<'_> {
     /// Returns a command that may be outdated, damaged or audited.
     pub(super) fn varied(&self, name: &str) -> Op {
         let op = self.possibly_invalid(name);
-        let may_wrap = !is_wrapper(super::name(&op)) && !self.is_excluded("Audited");
-        match may_wrap && self.chance(self.mix.audited) {
+        match !is_wrapper(super::name(&op)) && self.chance(self.mix.audited) {
             true => Op::Audited(self.with_record(op)),
             false => op,
         }
@@ -177,23 +165,16 @@ impl Draw<'_> {
         }
     }
 
-    /// Returns the command with this name, or the first one that it needs; `Tick` if that is
-    /// excluded.
+    /// Returns the command with this name, or the first one that it needs; `Tick` if the chain
+    /// of needs is too long.
     fn command(&self, mut name: &str) -> Op {
         for _ in 0..NEEDS_MAX {
-            if self.is_excluded(name) {
-                break;
-            }
             match (kind(name).draw)(self) {
                 Ok(op) => return op,
                 Err(Needs(other)) => name = other,
             }
         }
         Op::Tick(Tick {})
-    }
-
-    fn is_excluded(&self, name: &str) -> bool {
-        self.generator.excluded.contains(&name)
     }
 }
 

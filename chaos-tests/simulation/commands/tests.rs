@@ -69,9 +69,9 @@ fn generated_policies_are_valid() {
 
 #[test]
 fn commands_for_a_cluster_keep_its_noise_key_and_name_no_real_replica() {
-    let mut generator = Generator::steady(0).without(&["DeleteNode"]);
+    let mut generator = Generator::steady(0);
     let mut noise_keys = BTreeSet::new();
-    let coverage = apply(
+    apply(
         1000,
         |state| generator.next(state, NOW),
         |state| {
@@ -80,5 +80,4 @@ fn commands_for_a_cluster_keep_its_noise_key_and_name_no_real_replica() {
         },
     );
     assert_eq!(noise_keys.len(), 1);
-    assert!(!coverage.0.contains_key("DeleteNode"));
 }

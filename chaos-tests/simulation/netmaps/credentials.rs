@@ -18,6 +18,7 @@ use crate::cluster::world;
 pub(super) enum Credential {
     Secret(SecretText),
     Node(Viewer),
+    /// The API keys of a user, which a suspension revokes.
     User(UserId),
 }
 
@@ -31,7 +32,7 @@ impl Credential {
                 SecretKind::OauthToken => Kind::OauthToken,
             },
             Self::Node(_) => Kind::NodeKey,
-            Self::User(_) => Kind::User,
+            Self::User(_) => Kind::ApiKey,
         }
     }
 
@@ -39,7 +40,7 @@ impl Credential {
         match self {
             Self::Secret(secret) => secret.expose().to_string(),
             Self::Node(viewer) => format!("{} of node {}", viewer.node_key, viewer.id),
-            Self::User(id) => id.to_string(),
+            Self::User(id) => format!("of user {id}"),
         }
     }
 

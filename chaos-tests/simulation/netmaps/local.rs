@@ -24,7 +24,7 @@ use super::netmap::{Netmap, Paths, Viewer};
 use super::session::{Body, Session, WIDE_WINDOW};
 use super::{Services, administrator};
 use crate::commands::{self, Generator};
-use crate::series::number;
+use crate::series::{chosen_bug, number};
 
 /// Number of comparisons of all netmaps in one seed.
 const ROUNDS: u32 = 150;
@@ -190,6 +190,7 @@ fn a_wrong_delta_is_found_on_one_replica() {
 #[test]
 #[ignore = "run by `make simulate`"]
 fn chosen_seeds_of_the_netmaps_of_one_replica() {
+    plant(chosen_bug());
     let first = number("HYDRASCALE_SIM_SEED", 1);
     run_all(first..first.saturating_add(number("HYDRASCALE_SIM_SEEDS", 200)));
 }

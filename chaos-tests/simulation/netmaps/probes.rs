@@ -39,12 +39,15 @@ pub(super) async fn run(shared: Arc<Shared>) {
         while let Some(ended) = probes.try_join_next() {
             joined(ended);
         }
+        if shared.is_quiet() {
+            continue;
+        }
         let probe = Probe {
             shared: Arc::clone(&shared),
             tokens: Arc::clone(&tokens),
             replica: choose_replica(&shared),
         };
-        if let Some(credential) = probe.choose().filter(|_| !shared.is_quiet()) {
+        if let Some(credential) = probe.choose() {
             probes.spawn(async move { probe.run(credential).await });
         }
     }
