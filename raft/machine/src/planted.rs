@@ -110,16 +110,6 @@ impl Bug {
         Self::IdReused,
     ];
 
-    /// Bugs in netmaps, map streams and authentication, which simulated clients find.
-    pub const OF_SERVICES: [Self; 6] = [
-        Self::RemovalOmitted,
-        Self::FilterNotResent,
-        Self::NoResetAfterSnapshot,
-        Self::LastPeersKept,
-        Self::MapWithoutBarrier,
-        Self::StaleRevocation,
-    ];
-
     /// Returns the name of the bug in [`PLANTED_BUG`].
     pub const fn name(self) -> &'static str {
         match self {
