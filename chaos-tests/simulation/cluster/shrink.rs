@@ -66,8 +66,8 @@ pub(super) fn saved() -> Vec<(PathBuf, Plan)> {
         let plan = serde_json::from_str(&text).expect("a saved plan is valid");
         (entry.path(), plan)
     };
-    let entries = fs::read_dir(folder()).into_iter().flatten().flatten();
-    entries.map(read).collect()
+    let entries = fs::read_dir(folder()).expect("the folder of saved plans can be read");
+    entries.flatten().map(read).collect()
 }
 
 fn folder() -> PathBuf {
