@@ -8,7 +8,7 @@ mod rollback;
 use std::{collections::BTreeMap, path::PathBuf, time::Duration};
 
 use anyhow::{Context as _, Result, bail};
-use tokio::time::{Instant, sleep, sleep_until, timeout_at};
+use tokio::time::{Instant, sleep, sleep_until};
 
 use super::fault::Fault;
 use crate::{
@@ -190,22 +190,19 @@ impl<'a> Executor<'a> {
         self.cluster.check_alive()
     }
 
-    /// Transfers leadership to every replica in turn. A refused or failed transfer is not an error;
-    /// a run in which the leader never changes is void.
+    /// Transfers leadership to every replica in turn until `end`, and at least once to each. A refused
+    /// or failed transfer is not an error; a run in which the leader never changes is void.
     async fn transfer(&self, order: &[usize], end: Instant) -> Result<()> {
-        let mut ids = Vec::new();
-        for index in order {
-            ids.push(self.cluster.id_of(*index).await?);
-        }
-        for (index, id) in order.iter().zip(&ids).cycle() {
-            if Instant::now() >= end {
+        for (turn, index) in order.iter().cycle().enumerate() {
+            if turn >= order.len() && Instant::now() >= end {
                 break;
             }
-            let asked = self.cluster.replica(*index)?;
-            let words = ["cluster", "transfer-leader", id];
             let pause = sleep(TRANSFER_EVERY);
-            // The command may outlast the fault, so its result is ignored.
-            let _ = timeout_at(end, asked.command(&words)).await;
+            let next = self.cluster.replica(*index)?;
+            let words = ["cluster", "transfer-leader", next.name()];
+            if let Err(error) = next.command(&words).await {
+                println!("     transfer: {error:#}");
+            }
             pause.await;
         }
         Ok(())
