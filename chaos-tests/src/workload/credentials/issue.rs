@@ -40,7 +40,12 @@ pub(super) async fn create(owner: &mut Owner, turn: usize) -> Option<Issued> {
 /// Deletes the user of a credential and its nodes.
 pub(super) async fn delete_user(owner: &mut Owner, name: &str, user: &str) -> Option<Value> {
     for node in nodes_of(owner, name).await? {
-        let change = delete_node(&text(&node["id"])?, &text(&node["givenName"])?);
+        let id = text(&node["id"])?;
+        // The other nodes are ephemeral: a logout or inactivity may cause their event first.
+        let change = match node["givenName"] == name {
+            true => delete_node(&id, name),
+            false => delete("node.delete", format!("/node/{id}")),
+        };
         owner.change(name, Effect::Retire, &change).await;
     }
     let change = delete("user.delete", format!("/user/{user}")).causing("userDeleted", name);
