@@ -121,9 +121,13 @@ gate: setup-build
 
 # SEED=N SEEDS=1 repeats one seed, TIER=log, cluster or netmaps selects one tier, and SHRINK=1 reduces the first failure.
 # BUG=name plants a known bug (raft/machine/src/planted.rs), and the run must fail.
-# Only a run without SEED, SEEDS, TIER and BUG resumes and writes the report.
-SIMULATION := $(CARGO_TEST) --test simulation
-SIMULATE = $(if $(SEED)$(SEEDS)$(TIER)$(BUG),,.ci/report) env HYDRASCALE_SIM_SEED=$(SEED) HYDRASCALE_SIM_SEEDS=$(SEEDS) \
+# Only a run without SEED, SEEDS, TIER and BUG resumes and writes the report. Such a run uses the optimised profile
+# `checked`, as planted and chaos-long do; PROFILE=dev uses the build of the tests instead.
+SELECTED = $(SEED)$(SEEDS)$(TIER)$(BUG)
+SERIES_PROFILE = $(or $(PROFILE),$(if $(SELECTED),dev,checked))
+SERIES_FOLDER = $(CARGO_TARGET_DIR)/$(SERIES_PROFILE:dev=debug)
+SIMULATION = $(CARGO_TEST) --profile $(SERIES_PROFILE) --test simulation
+SIMULATE = $(if $(SELECTED),,.ci/report) env HYDRASCALE_SIM_SEED=$(SEED) HYDRASCALE_SIM_SEEDS=$(SEEDS) \
   HYDRASCALE_SIM_BUG=$(BUG) HYDRASCALE_SIM_SHRINK=$(SHRINK) $(SIMULATION) -- --ignored --nocapture --test-threads 1
 simulate: setup-build
 	$(if $(filter-out log cluster netmaps,$(TIER)),$(error TIER=$(TIER) is not a tier: use log, cluster or netmaps))
@@ -151,13 +155,15 @@ chaos: setup-build
 
 # RUNS=N SEED=N choose the runs, and JOBS=N performs N at once.
 # The cache keeps the results of each commit and the histories that failed.
+chaos-long: SERIES_PROFILE = $(or $(PROFILE),checked)
 chaos-long: setup-build
 	@.ci/packages namespace faketime haproxy curl python
 	@.ci/pebble
 	@.ci/tailscale
 	@.ci/porcupine
-	@$(STAGE) chaos-build $(TEST_BUILD) --bin chaos
-	@$(STAGE) chaos-long .ci/report $(CARGO_TARGET_DIR)/debug/chaos long \
+	@$(STAGE) chaos-build cargo build --locked --workspace --profile $(SERIES_PROFILE) --test simulation \
+	  --bin hydrascale --bin chaos
+	@$(STAGE) chaos-long .ci/report $(SERIES_FOLDER)/chaos long \
 	  --folder $(HYDRASCALE_TEST_CACHE)/chaos-long $(if $(RUNS),--runs $(RUNS)) $(if $(SEED),--seed $(SEED)) \
 	  $(if $(JOBS),--jobs $(JOBS))
 
