@@ -57,6 +57,7 @@ impl LogStore {
             last_purged,
             last,
             cache: EntryCache::new(CACHE_BYTES),
+            truncations: 0,
         };
         let reader = LogReader::new(
             engine,
@@ -233,6 +234,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
                 return Ok(());
             };
             tail.last = keep;
+            tail.truncations = tail.truncations.wrapping_add(1);
             tail.cache.truncate(first);
             (first, last)
         };

@@ -24,6 +24,8 @@ pub(crate) struct Tail {
     pub(crate) last_purged: Option<LogId>,
     pub(crate) last: Option<LogId>,
     pub(crate) cache: EntryCache,
+    /// Number of truncations since the log was opened.
+    pub(crate) truncations: u64,
 }
 
 /// Handle for reading the log. It is cheap to clone and sees every append at once.
@@ -69,25 +71,29 @@ impl LogReader {
         blocking::run(read).await.map_err(io::Error::other)?
     }
 
-    /// Like [`Self::read`], but returns no entries if `start` was purged, and an error if it is
-    /// missing.
+    /// Like [`Self::read`], but returns no entries if `start` was purged or truncated, and an error if
+    /// it is missing.
+    ///
+    /// Both happen while openraft's replication reads: its tasks also run for a moment after this
+    /// replica has lost the leadership. For an empty result they send a heartbeat, or they end.
     async fn read_from(&self, start: u64, end: u64) -> io::Result<Vec<Entry>> {
-        let entries = self.read(start, Some(end), READ_BYTES_MAX).await?;
-        match entries.first().map(|entry| entry.log_id.index()) {
-            Some(first) if first == start => Ok(entries),
-            Some(_) | None if start >= end => Ok(Vec::new()),
-            // Purged in the meantime: openraft sends a heartbeat for an empty result, and a
-            // snapshot next.
-            Some(_) | None if self.is_purged(start) => Ok(Vec::new()),
-            Some(_) | None => Err(missing_entry(start)),
+        let (last, truncations) = {
+            let tail = self.tail.lock();
+            (tail.last, tail.truncations)
+        };
+        if start >= end || last.is_none_or(|last| last.index() < start) {
+            return Ok(Vec::new());
         }
-    }
-
-    fn is_purged(&self, index: u64) -> bool {
-        self.tail
-            .lock()
-            .last_purged
-            .is_some_and(|purged| index <= purged.index())
+        let entries = self.read(start, Some(end), READ_BYTES_MAX).await?;
+        if entries.first().is_some_and(|it| it.log_id.index() == start) {
+            return Ok(entries);
+        }
+        let tail = self.tail.lock();
+        let is_purged = tail.last_purged.is_some_and(|it| start <= it.index());
+        match is_purged || tail.truncations != truncations {
+            true => Ok(Vec::new()),
+            false => Err(missing_entry(start)),
+        }
     }
 }
 

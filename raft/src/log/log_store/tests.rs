@@ -121,6 +121,20 @@ async fn a_purged_start_reads_as_nothing_and_a_hole_as_an_error() {
 }
 
 #[tokio::test]
+async fn a_former_leader_that_reads_its_truncated_entries_gets_nothing_instead_of_an_error() {
+    let (_dir, mut opened) = sim();
+    let entries = (1..=10).map(|index| blank(1, index)).collect();
+    opened.append(entries).await.unwrap();
+    let mut reader = opened.log.get_log_reader().await;
+    opened.log.truncate_after(Some(log_id(1, 4))).await.unwrap();
+    for start in [5, 8] {
+        assert_eq!(reader.limited_get_log_entries(start, 11).await.unwrap(), []);
+    }
+    let kept = reader.limited_get_log_entries(3, 11).await.unwrap();
+    assert_eq!(indices(&kept), [3, 4]);
+}
+
+#[tokio::test]
 async fn a_damaged_row_is_an_error_not_an_entry() {
     let (_dir, mut opened) = sim();
     opened
