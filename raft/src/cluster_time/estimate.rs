@@ -6,6 +6,7 @@
 //! | the only voter, without a leap against its monotonic clock | its clock |
 //! | either of these is far behind the replicated time | continues with the monotonic clock |
 //! | no agreement, or a leap | continues with the monotonic clock |
+//! | no agreement after all replicas were stopped | the earliest clock that can be right |
 
 use std::time::{Duration, Instant};
 
@@ -152,15 +153,26 @@ impl Estimate {
     }
 
     /// Takes the time of replicas that have a later one, because they ran while this one did not.
-    /// If none has a time, `reached` serves once: one clock cannot have moved it forward.
+    /// If none has a time, all were stopped, and only the clocks tell for how long.
     fn continue_without_clocks(&mut self, evidence: &Evidence, reached: Option<i64>, now: Instant) {
         let times = evidence.times.iter();
         let of_others = times.filter(|it| it.epoch == self.replicated.epoch);
         let first = reached.filter(|_| self.accepted.is_none());
+        let first = first.map(|ms| self.first_ms(ms, &evidence.clocks));
         if let Some(ms) = of_others.map(|it| it.ms).max().or(first) {
             self.advance_to(ms, now);
             self.accepted = Some(self.time);
         }
+    }
+
+    /// Returns the time at which a cluster continues if its clocks disagree at its start: `reached`,
+    /// which one clock cannot have moved forward. A clock that is far behind the last command is
+    /// known to be wrong, and the next later clock takes its place.
+    fn first_ms(&self, reached: i64, clocks: &[i64]) -> i64 {
+        let possible = |ms: &i64| *ms >= reached && !self.is_far_behind(*ms);
+        let earliest = clocks.iter().copied().filter(possible).min();
+        let disagree = self.state == TimeState::Unconfirmed;
+        earliest.filter(|_| disagree).unwrap_or(reached)
     }
 
     fn is_far_behind(&self, ms: i64) -> bool {

@@ -109,6 +109,26 @@ fn a_restarted_replica_stamps_nothing_before_it_has_compared_clocks() {
 }
 
 #[test]
+fn a_clock_before_the_last_command_does_not_hide_the_time_for_which_all_replicas_were_stopped() {
+    for (voters, clocks) in [
+        (3, &[-3_600_000, 0][..]),
+        (3, &[-YEAR_MS, -3_600_000, 0]),
+        (3, &[-3_600_000, 0, YEAR_MS]),
+        (5, &[-YEAR_MS, 0, 0]),
+    ] {
+        let mut host = Host::start(60_000);
+        assert_eq!(host.step(voters, clocks), 0, "{clocks:?}");
+        assert_eq!(host.estimate.state(), TimeState::Unconfirmed);
+    }
+}
+
+#[test]
+fn a_clock_that_is_ahead_is_not_taken_after_a_quick_restart() {
+    let mut host = Host::start(-5000);
+    assert_eq!(host.step(3, &[0, YEAR_MS]), 5000);
+}
+
+#[test]
 fn without_agreeing_clocks_the_time_of_a_replica_that_ran_is_taken() {
     let mut host = Host::start(60_000);
     let (current, before_reset) = ((0, 0), (YEAR_MS, 7));
