@@ -91,6 +91,14 @@ fn clock(status: &Status, member: &MemberStatus) -> Option<String> {
     }
     let offset_ms = member.clock_offset_ms.filter(is_off);
     let offset_ms = offset_ms.filter(|_| status.time_state != TimeState::Unknown)?;
+    // Without a majority, it is not known whether the clock or the cluster time is wrong.
+    if status.time_state == TimeState::Unconfirmed && offset_ms > 0 {
+        return Some(format!(
+            "the clock of replica {id} ({name}) is {} of the cluster time: if this clock is right, \
+             keys expire late by that much",
+            describe_offset(offset_ms)
+        ));
+    }
     let effect = match status.wrong_clock_ms(*id) {
         Some(_) => ", so the replica is not ready",
         None => "",
@@ -154,6 +162,21 @@ mod tests {
             members: vec![member],
             ..Status::default()
         })
+    }
+
+    #[test]
+    fn without_a_majority_a_later_clock_is_not_blamed_and_late_expiries_are_named() {
+        let member = |clock_offset_ms| MemberStatus {
+            clock_offset_ms: Some(clock_offset_ms),
+            ..MemberStatus::default()
+        };
+        let warnings = warnings(&Status {
+            time_state: TimeState::Unconfirmed,
+            members: vec![member(0), member(30_000)],
+            ..Status::default()
+        });
+        let expected = "30 s ahead of the cluster time: if this clock is right, keys expire late";
+        assert!(warnings[1].contains(expected), "{warnings:?}");
     }
 
     #[test]
