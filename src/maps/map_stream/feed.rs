@@ -249,7 +249,7 @@ impl Batcher {
         let (nodes, start) = (change.nodes.len(), Instant::now());
         // On a blocking thread: a policy with many rules takes long, and heartbeats must not wait.
         let compute = move || compute_delta(before, committed, &reports, change, reset, now);
-        let delta = joined(spawn_blocking(compute).await)?;
+        let (delta, reset) = joined(spawn_blocking(compute).await)?;
         self.metrics.batch(nodes, start.elapsed());
         if reset || delta.changes_duplicates() {
             duplicates::log_changes(&self.basis.state, &delta.basis().state);
@@ -288,27 +288,30 @@ async fn wake_on_change<T>(mut value: watch::Receiver<T>, items: broadcast::Send
 }
 
 /// Computes the next basis and the delta that leads to it. `before` contains the paths of the first
-/// reports, and the next basis contains the paths of the second.
+/// reports, and the next basis contains the paths of the second. Also returns true if streams need a
+/// full netmap instead of the delta.
 fn compute_delta(
     before: Arc<Basis>,
     (index, mut state): (u64, Arc<State>),
     [old_reports, reports]: &[Reports; 2],
     mut change: Change,
-    reset: bool,
+    mut reset: bool,
     now: Timestamp,
-) -> SharedDelta {
+) -> (SharedDelta, bool) {
     let reported = old_reports.iter().chain(reports.iter());
     let reported: Vec<NodeId> = reported.map(|report| NodeId(report.node_id)).collect();
     if !reported.is_empty() {
         state = Arc::new(state.with_paths(reports));
         state.add_changes(&before.state, &reported, &mut change);
+        reset |= state.withdraws_paths(&before.state, &reported);
     }
     let (mut after, change) = match reset {
         true => (Basis::of(index, state), change),
         false => before.follow(index, state, change),
     };
     after.revision = before.revision + u64::from(reset || !reported.is_empty());
-    SharedDelta::new(Delta::new(before, Arc::new(after), change, now))
+    let delta = Delta::new(before, Arc::new(after), change, now);
+    (SharedDelta::new(delta), reset)
 }
 
 /// Logs a policy in force that this version cannot apply: it may be from a later version, or older

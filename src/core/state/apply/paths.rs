@@ -36,6 +36,16 @@ impl State {
         txn.state
     }
 
+    /// Returns true if one of these nodes has a home relay or a disco key in `before`, and none in
+    /// this state. Only a full netmap can say so: in a `tailcfg.PeerChange`, none means no change.
+    pub fn withdraws_paths(&self, before: &Self, nodes: &[NodeId]) -> bool {
+        let pair = |id: &NodeId| before.node(*id).zip(self.node(*id));
+        nodes.iter().filter_map(pair).any(|(old, new)| {
+            (old.home_derp.is_some() && new.home_derp.is_none())
+                || (old.disco_key.is_some() && new.disco_key.is_none())
+        })
+    }
+
     /// Adds the differences of these nodes between `before` and this state to `change`.
     pub fn add_changes(&self, before: &Self, nodes: &[NodeId], change: &mut Change) {
         for id in nodes {

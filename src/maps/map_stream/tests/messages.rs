@@ -183,3 +183,32 @@ async fn clients_get_the_time_twice_after_it_was_set_back() {
         assert_eq!((message.control_time, message.peers.len()), (Some(NOW), 1));
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_home_relay_that_was_sent_without_a_leader_and_never_committed_is_taken_back() {
+    let mut tailnet = Tailnet::with_nodes(2).await;
+    let lagging = tailnet.control.join_lagging(ReplicaId(2)).await.unwrap();
+    let mut frames = tailnet.stream_on(&streams_on(&lagging), request(NodeId(1)), 64);
+    settled(&mut frames).await;
+    // The cluster will refuse the report, because the node has a newer stream on another replica.
+    let known = tailnet.cluster.newest_stream(NodeId(2));
+    let elsewhere = tailnet.cluster.record_stream(NodeId(2), known, 0);
+    elsewhere.await.unwrap();
+    tailnet.control.set_available(false);
+    tailnet.control.advance(Duration::from_secs(4));
+    lagging.update_node(pb::UpdateNode {
+        node_id: 2,
+        home_derp: Some(901),
+        ..Default::default()
+    });
+    sleep(Duration::from_secs(2)).await;
+    let sent = settled(&mut frames).await;
+    let mut patches = sent.iter().flat_map(|it| &it.peers_changed_patch);
+    assert!(patches.any(|it| it.derp_region.0 == 901), "{sent:?}");
+
+    tailnet.control.set_available(true);
+    sleep(Duration::from_secs(5)).await;
+    let sent = settled(&mut frames).await;
+    let mut peers = sent.iter().flat_map(|it| &it.peers);
+    assert!(peers.any(|it| it.home_derp.0 == 0), "{sent:?}");
+}
