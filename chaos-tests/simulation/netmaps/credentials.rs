@@ -13,6 +13,13 @@ use super::committed::{Committed, announced};
 use super::netmap::Viewer;
 use crate::cluster::world;
 
+/// Condition that must hold in a state for a credential to work.
+type Condition = fn(&Credential, &State) -> bool;
+
+/// Each condition has its own periods of revocation: one batch can restore a user and use up a key
+/// of that user, and then no state shows the key as valid.
+const CONDITIONS: [Condition; 2] = [Credential::is_valid_itself, Credential::has_active_owner];
+
 /// Something that gives access until it is revoked.
 #[derive(Clone)]
 pub(super) enum Credential {
@@ -46,6 +53,20 @@ impl Credential {
 
     /// Returns false if the state says that the credential must not work.
     pub(super) fn is_valid(&self, state: &State) -> bool {
+        CONDITIONS.iter().all(|holds| holds(self, state))
+    }
+
+    /// Returns false for a pre-auth key of a suspended user.
+    fn has_active_owner(&self, state: &State) -> bool {
+        let Self::Secret(secret) = self else {
+            return true;
+        };
+        let key = state.pre_auth_key_by_prefix(secret.prefix());
+        let key = key.filter(|_| secret.kind() == SecretKind::PreAuthKey);
+        !key.is_some_and(|key| state.is_suspended(key.user_id))
+    }
+
+    fn is_valid_itself(&self, state: &State) -> bool {
         match self {
             Self::Secret(secret) => is_active(secret, state) && state.has_secret(secret),
             Self::Node(viewer) => state.node(viewer.id).is_some_and(|node| {
@@ -55,12 +76,16 @@ impl Credential {
         }
     }
 
-    /// Returns the periods in which the credential was not valid.
-    fn revocations(&self, timeline: &[(Duration, Arc<State>)]) -> Vec<Revocation> {
+    /// Returns the periods in which a condition did not hold for the credential.
+    fn revocations(
+        &self,
+        holds: Condition,
+        timeline: &[(Duration, Arc<State>)],
+    ) -> Vec<Revocation> {
         let mut revocations: Vec<Revocation> = Vec::new();
         for (at, state) in timeline {
             let open = revocations.last_mut().filter(|it| it.restored.is_none());
-            match (open, self.is_valid(state)) {
+            match (open, holds(self, state)) {
                 (Some(open), true) => open.restored = Some(*at),
                 (None, false) => revocations.push(Revocation {
                     kind: self.kind(),
@@ -83,7 +108,7 @@ fn is_active(secret: &SecretText, state: &State) -> bool {
             .is_some_and(|key| !key.expired_on_request),
         SecretKind::PreAuthKey => state.pre_auth_key_by_prefix(prefix).is_some_and(|key| {
             let has_ended = key.revoked || key.expired_on_request || key.used && !key.reusable;
-            !has_ended && !state.is_suspended(key.user_id)
+            !has_ended
         }),
         SecretKind::OauthClient => state.oauth_client(prefix).is_some(),
         SecretKind::OauthToken => state
@@ -117,7 +142,8 @@ impl Uses {
     pub(super) fn late(&self, committed: &Committed) -> Vec<LateUse> {
         let timeline = committed.timeline();
         let credentials = self.credentials.values();
-        let revocations = credentials.flat_map(|credential| credential.revocations(&timeline));
+        let periods = |it: &Credential| CONDITIONS.map(|holds| it.revocations(holds, &timeline));
+        let revocations = credentials.flat_map(periods).flatten();
         revocation::check(&revocations.collect::<Vec<_>>(), &self.uses)
     }
 }
