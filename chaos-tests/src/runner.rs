@@ -19,6 +19,8 @@ use crate::{
     wait,
 };
 
+/// Exit code of a program that has no verdict, because its input is invalid or the harness failed.
+pub const HARNESS_FAILED: u8 = 4;
 /// Time limit for killed processes to disappear. A process in a slow disk sync takes a while.
 const END_LIMIT: Duration = Duration::from_secs(10);
 
@@ -240,7 +242,7 @@ pub fn alone(
     };
     done.unwrap_or_else(|error| {
         eprintln!("{name}: {error:#}");
-        ExitCode::FAILURE
+        ExitCode::from(HARNESS_FAILED)
     })
 }
 

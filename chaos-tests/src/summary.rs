@@ -28,7 +28,7 @@ const LEADER_LATE: Duration = Duration::from_millis(1500);
 /// The same for an installed snapshot: a replica that was cut off must be reached again first.
 const SNAPSHOT_LATE: Duration = Duration::from_secs(10);
 /// Checkers that have observations in every run.
-const ALWAYS: [&str; 2] = ["one-leader", "replicas-equal"];
+const ALWAYS: [&str; 4] = ["backup", "one-leader", "cluster-time", "replicas-equal"];
 
 /// Conclusion of a run.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -128,6 +128,9 @@ impl Summary {
         if !self.complete {
             return Some("the run did not finish".to_owned());
         }
+        if self.run.nemeses.is_empty() {
+            return Some("the run has no nemesis".to_owned());
+        }
         let idle = self
             .run
             .nemeses
@@ -146,12 +149,20 @@ impl Summary {
         if let Some(missing_effect) = &self.missing_effect {
             return Some(missing_effect.clone());
         }
+        self.missing_observation()
+    }
+
+    /// Returns what the checkers should have seen in the workloads of the run, and did not.
+    fn missing_observation(&self) -> Option<String> {
         let asked: Vec<Workload> = self
             .run
             .workload
             .split('+')
             .filter_map(Workload::named)
             .collect();
+        if asked.contains(&Workload::UsersStale) {
+            return Some("no stale read was found, which users-stale must cause".to_owned());
+        }
         let unseen = self
             .verdicts
             .iter()
@@ -296,7 +307,9 @@ impl fmt::Display for Summary {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::history::{Answer, Leadership, Op, Operation, SnapshotInstallation};
+    use crate::history::{
+        Answer, Fact, Leadership, Op, Operation, SnapshotInstallation, TimeReading,
+    };
 
     const SECOND: u64 = 1_000_000_000;
 
@@ -344,6 +357,12 @@ mod tests {
             operations: (0..30).map(read).collect(),
             faults: vec![fault("kill-leader", (2, 6))],
             leaders: vec![led(0, 1, 0), led(4, 2, 1)],
+            times: vec![TimeReading {
+                at: 0,
+                replica: 0,
+                ahead_ms: 0,
+            }],
+            facts: vec![Fact::Backup { problem: None }],
             compared: Some(None),
             ended: true,
             ..History::default()
@@ -367,8 +386,8 @@ mod tests {
             summary.to_string(),
             "workload=users voters=3 seconds=10 seed=7 | ok=30 failed=0 unknown=0 | faults: \
              kill-leader=1 | leader changes=1, snapshots installed=0 | \
-             linearizable holds (30), one-leader holds (2), \
-             replicas-equal holds (3) | GREEN"
+             linearizable holds (30), backup holds (1), one-leader holds (2), \
+             cluster-time holds (1), replicas-equal holds (3) | GREEN"
         );
     }
 
@@ -426,6 +445,25 @@ mod tests {
         let mut elsewhere = good();
         elsewhere.run.workload = "users+nodes".to_owned();
         assert!(void(&elsewhere).contains("had nothing to check"));
+    }
+
+    #[test]
+    fn a_run_without_times_backups_or_nemeses_is_void() {
+        let without = |remove: fn(&mut History)| {
+            let mut history = good();
+            remove(&mut history);
+            void(&history)
+        };
+        assert!(without(|it| it.times.clear()).contains("cluster-time"));
+        assert!(without(|it| it.facts.clear()).contains("backup"));
+        assert!(without(|it| it.run.nemeses.clear()).contains("no nemesis"));
+    }
+
+    #[test]
+    fn a_negative_control_that_is_not_red_is_void() {
+        let mut history = good();
+        history.run.workload = "users-stale".to_owned();
+        assert!(void(&history).contains("no stale read"));
     }
 
     #[test]

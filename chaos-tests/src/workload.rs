@@ -43,7 +43,7 @@ pub use services::Services;
 pub enum Workload {
     /// Renames users and reads their names, which are used as registers.
     Users,
-    /// The same with stale reads. Such a run must be red; otherwise the checkers find nothing.
+    /// The same with stale reads. Such a run is red if the checkers work, and otherwise void.
     UsersStale,
     /// Reads the policy and replaces it conditionally.
     Policy,
@@ -134,7 +134,6 @@ impl Workload {
                 "login-links",
                 "suspensions",
                 "audit",
-                "backup",
             ],
             Self::Scim => &["linearizable", "scim-users", "audit"],
             Self::Webhooks => &["webhooks"],

@@ -25,7 +25,8 @@ use hydrascale_chaos_tests::{
 };
 
 /// Run fault injection tests on a cluster of real replicas in a private network namespace. Exit
-/// codes: 0 if the run is green, 1 if it is red, 2 if it is void, 3 if a checker gave up.
+/// codes: 0 if the run is green, 1 if it is red, 2 if it is void, 3 if a checker gave up, 4 if
+/// the arguments or the history are invalid, or the harness failed.
 #[derive(Parser)]
 #[command(name = "chaos")]
 struct Cli {
@@ -95,7 +96,15 @@ struct RunArguments {
 }
 
 fn main() -> ExitCode {
-    let done = match Cli::parse().command {
+    let cli = match Cli::try_parse() {
+        Ok(cli) => cli,
+        Err(error) if error.use_stderr() => {
+            eprint!("{error}");
+            return ExitCode::from(runner::HARNESS_FAILED);
+        }
+        Err(help) => help.exit(),
+    };
+    let done = match cli.command {
         Command::Check { history } => check_history(&history),
         Command::Run(arguments) => Ok(fault_run(&arguments)),
         Command::Soak { time } => Ok(soak(Duration::from_secs(time))),
@@ -103,7 +112,7 @@ fn main() -> ExitCode {
     };
     done.unwrap_or_else(|error| {
         eprintln!("chaos: {error:#}");
-        ExitCode::FAILURE
+        ExitCode::from(runner::HARNESS_FAILED)
     })
 }
 

@@ -161,6 +161,9 @@ pub enum ReadError {
         #[source]
         source: serde_json::Error,
     },
+    /// The file has no complete line.
+    #[error("the history is empty: the run ended before it recorded anything")]
+    Empty,
     /// The first line does not describe the run.
     #[error("the first line of the history does not describe the run")]
     NoRun,
@@ -194,6 +197,9 @@ pub fn read_lines(mut lines: impl BufRead) -> Result<History, ReadError> {
         lines.read_line(&mut text).map_err(ReadError::Io)?;
         // End of the file, or a line that was cut off when the harness was interrupted.
         let Some(event) = text.strip_suffix('\n') else {
+            if line == 1 {
+                return Err(ReadError::Empty);
+            }
             break;
         };
         let event =

@@ -115,6 +115,11 @@ fn lines_that_do_not_fit_are_named() {
     let error = read_lines(&b"{\"type\":\"end\",\"at\":1}\n"[..]).unwrap_err();
     assert!(matches!(error, ReadError::NoRun));
 
+    for empty in ["", "{\"type\":\"ru"] {
+        let error = read_lines(empty.as_bytes()).unwrap_err();
+        assert!(error.to_string().contains("is empty"), "{error}");
+    }
+
     let error = read_lines(&b"{\"type\":\"what\"}\n"[..]).unwrap_err();
     assert!(matches!(error, ReadError::Event { line: 1, .. }));
 
