@@ -39,6 +39,7 @@ pub mod simulation;
 mod status;
 #[cfg(test)]
 mod testing;
+pub mod timers;
 mod timing;
 mod trust;
 #[cfg(any(test, feature = "testing"))]
@@ -70,6 +71,7 @@ pub use self::replication::messages::{MessageHandler, MessageSink, SendMessagesE
 pub use self::status::{
     AuthorityStatus, CertificateStatus, JoinTokenStatus, MemberStatus, ROUND_TRIP_MAX, Role, Status,
 };
+pub use self::timing::HEARTBEAT_INTERVAL;
 pub use self::trust::identity::InitError;
 pub use self::trust::sealing::{KeyId, Keyring, SealingFileError, SealingKeys, UnsealError};
 pub use self::trust::token::{JoinToken, JoinTokenError};

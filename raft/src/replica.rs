@@ -233,7 +233,7 @@ impl Replica {
     }
 
     /// Returns the status of the replica and the cluster, updated at every change of role, leader
-    /// or membership and several times per second.
+    /// or membership and several times per second; on an idle replica, once per second.
     pub fn status(&self) -> watch::Receiver<Status> {
         self.inner.core.status.subscribe()
     }

@@ -19,6 +19,10 @@ pub(crate) const MULTIPLIERS: std::ops::RangeInclusive<u32> = 1..=10;
 /// continents, with room for a retransmission.
 const ELECTION_MAX_MS: u64 = 1000;
 
+/// Interval between heartbeats: a quarter of the shortest lease. It does not depend on the
+/// multiplier, so that the application can tell from a silence whether there is a leader.
+pub const HEARTBEAT_INTERVAL: Duration = Duration::from_millis(250);
+
 /// Durations that depend on the speed of the host.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Timing {
@@ -42,9 +46,15 @@ impl Timing {
         self.ms(ELECTION_MAX_MS)
     }
 
-    /// Interval between heartbeats.
-    pub(crate) fn heartbeat(self) -> Duration {
-        self.ms(100)
+    /// Time without an entry, a change of role or a failure after which a replica counts as idle.
+    pub(crate) fn idle_after(self) -> Duration {
+        self.ms(3000)
+    }
+
+    /// Interval of all checks and probes of an idle replica. Together with [`Self::silence`] it is
+    /// less than the lease and the shortest election timeout, so that no election starts late.
+    pub(crate) fn idle_check(self) -> Duration {
+        self.ms(1000)
     }
 
     /// Timeout for a response on an append stream. A slow fsync or a retransmitted
@@ -83,16 +93,19 @@ impl Timing {
         self.ms(2000)
     }
 
-    /// Interval between checks for a silent leader.
+    /// Interval between checks of a leader that is absent.
     pub(crate) fn leader_check(self) -> Duration {
         self.ms(25)
     }
 
-    /// Silence of the leader after which this replica checks if the leader's process still runs:
-    /// more than one heartbeat interval, and longer if `before_me` other replicas check first.
-    pub(crate) fn silence(self, before_me: u32) -> Duration {
+    /// Silence of the leader after which its heartbeat is overdue.
+    pub(crate) fn silence(self) -> Duration {
+        self.ms(400)
+    }
+
+    /// Time that each voter has to take over from an ended leader before the next one tries.
+    pub(crate) fn failover_turn(self) -> Duration {
         self.ms(150)
-            .saturating_add(self.ms(150).saturating_mul(before_me))
     }
 
     /// Time without a message from a leader after which a replica counts as leaderless; elections
@@ -108,7 +121,7 @@ impl Timing {
 
     /// Interval between the leader's checks of memberships and clocks.
     pub(crate) fn reconcile(self) -> Duration {
-        self.ms(200)
+        self.ms(250)
     }
 
     /// Timeout of a leadership transfer.
@@ -135,7 +148,7 @@ impl Timing {
         let consensus = Config {
             cluster_name: "hydrascale".to_owned(),
             // openraft uses this value as the timeout of a heartbeat, so it must exceed the longest
-            // round trip. `watch_leader` requests heartbeats at a shorter interval.
+            // round trip. `keep_heartbeats` requests heartbeats at a shorter interval.
             heartbeat_interval: ms(500),
             election_timeout_min: ms(600),
             election_timeout_max: ms(ELECTION_MAX_MS),

@@ -11,7 +11,6 @@ use hydrascale_proto::raft::v1 as pb;
 use hydrascale_proto::raft::v1::{Admin, ClusterRow, admin};
 use rustls_pki_types::CertificateDer;
 use time::OffsetDateTime;
-use tokio::time::{MissedTickBehavior, interval};
 use zeroize::Zeroizing;
 
 use crate::log::records::{ClusterRecords, is_replaced};
@@ -29,8 +28,7 @@ use crate::{AdminError, AuthorityStatus, ReplicaId, TimeState, blocking};
 /// Keeps this replica's credentials up to date and, on the leader, advances a replacement of the
 /// authority, until the replica stops.
 pub(crate) async fn certify(core: Arc<Core>) {
-    let mut ticks = interval(core.timing.reconcile());
-    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let mut ticks = core.activity.checks(core.timing.reconcile());
     let mut logged = String::new();
     loop {
         ticks.tick().await;

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use hydrascale_proto::raft::v1::{Admin, InitCluster, admin};
 use openraft::RaftMetrics;
 use openraft::async_runtime::Instant as _;
-use tokio::time::{MissedTickBehavior, interval, timeout};
+use tokio::time::timeout;
 
 use super::due_changes::{ClusterView, MembershipChange, due_changes};
 use super::level::RaiseTimer;
@@ -28,13 +28,12 @@ const FULL_DISK_INTERVAL: Duration = Duration::from_secs(30);
 
 /// Runs the periodic work until the replica stops.
 pub(crate) async fn reconcile(core: Arc<Core>) {
-    let mut ticks = interval(core.timing.reconcile());
+    let mut ticks = core.activity.checks(core.timing.reconcile());
     let mut handed_over: Option<Instant> = None;
     let mut clock_attempts = 0;
     let mut known_term = None;
     let mut raise_timer = RaiseTimer::default();
     let mut keeps_bootstrap = true;
-    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
         ticks.tick().await;
         if keeps_bootstrap && core.is_recorded() {

@@ -28,7 +28,7 @@ use crate::membership::invite::JoinService;
 use crate::replication::core::IN_FLIGHT_MAX;
 use crate::replication::network::envelope::{PROGRESS, SEEN};
 use crate::replication::network::{
-    Incarnations, JOIN_BYTES_MAX, MESSAGE_BYTES_MAX, PeerInfo, Refusal,
+    Inbound, Incarnations, JOIN_BYTES_MAX, MESSAGE_BYTES_MAX, PeerInfo, Refusal,
 };
 use crate::timing::Timing;
 
@@ -105,8 +105,17 @@ impl Connections {
     where
         S: AsyncRead + AsyncWrite + Unpin,
     {
-        let services = self.services.clone();
         let caller = info.name().map(|name| name.replica_id);
+        caller.inspect(|id| self.services.inbound.opened(*id));
+        self.serve_calls(stream, info, caller).await;
+        caller.inspect(|id| self.services.inbound.closed(*id));
+    }
+
+    async fn serve_calls<S>(&self, stream: S, info: PeerInfo, caller: Option<u64>)
+    where
+        S: AsyncRead + AsyncWrite + Unpin,
+    {
+        let services = self.services.clone();
         let certified = caller.is_some();
         let (calls, exhausted) = (AtomicU32::new(0), Notify::new());
         let service = service_fn(|mut request: Request<Incoming>| {
@@ -175,6 +184,7 @@ pub(crate) struct Services {
     peer: PeerServer<PeerService>,
     join: JoinServer<JoinService>,
     incarnations: Incarnations,
+    inbound: Inbound,
     counters: Arc<Counters>,
 }
 
@@ -184,6 +194,7 @@ impl Services {
         peer: PeerService,
         join: JoinService,
         incarnations: Incarnations,
+        inbound: Inbound,
         counters: Arc<Counters>,
     ) -> Self {
         Self {
@@ -192,6 +203,7 @@ impl Services {
                 .max_encoding_message_size(MESSAGE_BYTES_MAX),
             join: JoinServer::new(join).max_decoding_message_size(JOIN_BYTES_MAX),
             incarnations,
+            inbound,
             counters,
         }
     }

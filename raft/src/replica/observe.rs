@@ -9,7 +9,6 @@ use openraft::alias::StoredMembershipOf;
 use openraft::async_runtime::Instant as _;
 use openraft::async_runtime::watch::WatchReceiver;
 use tokio::sync::watch;
-use tokio::time::{MissedTickBehavior, interval};
 
 use crate::log::type_config::TypeConfig;
 use crate::replication::core::Core;
@@ -25,9 +24,10 @@ type Metrics = openraft::RaftMetrics<TypeConfig>;
 /// Updates the status until the replica stops; reports the end of the consensus core.
 pub(crate) async fn observe(core: Arc<Core>) {
     let mut server = core.raft.server_metrics();
-    let mut ticks = interval(core.timing.reconcile());
-    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let mut ticks = core.activity.checks(core.timing.reconcile());
+    let mut applied = core.applied.clone();
     loop {
+        applied.mark_unchanged();
         core.renew_status();
         tokio::select! {
             biased;
@@ -37,7 +37,8 @@ pub(crate) async fn observe(core: Arc<Core>) {
                     return;
                 }
             }
-            _ = ticks.tick() => {}
+            Ok(()) = applied.changed(), if core.activity.is_idle() => {}
+            () = ticks.tick() => {}
         }
     }
 }
@@ -63,7 +64,7 @@ impl Core {
         self.removed_replicas
             .store(Arc::new(self.removed_now(&metrics)));
         self.lanes.forget(&self.removed_replicas.load());
-        let contact = self.last_leader_contact(&metrics);
+        let contact = self.leader_contact();
         // A leader that steps down has had a leader until now: itself.
         self.contact.renew_at(contact);
         self.compare_clocks();
@@ -73,6 +74,11 @@ impl Core {
     }
 
     fn note_change(&self, before: &Status, now: &Status) {
+        let position = |it: &Status| (it.leader, it.last_log_index, it.applied_index);
+        let is_settled = now.leader.is_some() && now.time_state == TimeState::Confirmed;
+        if !is_settled || position(before) != position(now) {
+            self.activity.note();
+        }
         if before.role != now.role || before.leader != now.leader {
             let leader = now.leader.map_or(0, |id| id.0);
             tracing::info!(

@@ -25,11 +25,11 @@ use crate::membership::certificates::certify;
 use crate::membership::invite::JoinService;
 use crate::membership::reconcile::reconcile;
 use crate::replication::core::{
-    Consensus, Core, Disk, Divergence, Probes, READ_QUEUE, ReadRequest, Window, probe,
-    search_members, serve_reads, watch_disk, watch_leader,
+    Activity, Consensus, Core, Disk, Divergence, Probes, READ_QUEUE, ReadRequest, Window,
+    keep_heartbeats, probe, search_members, serve_reads, watch_disk, watch_leader,
 };
 use crate::replication::network::{
-    AddressBook, Dialer, Guard, Incarnations, Lanes, LeaderContact, NetworkFactory,
+    AddressBook, Dialer, Guard, Inbound, Incarnations, Lanes, LeaderContact, NetworkFactory,
     RemovedReplicas, Transport,
 };
 use crate::timing::{MULTIPLIERS, Timing};
@@ -259,6 +259,8 @@ async fn build_core(
         divergence: Divergence::default(),
         snapshots: Some(storage.snapshots()).into(),
         contact: LeaderContact::new(),
+        inbound: Inbound::default(),
+        activity: Activity::new(timing),
         probes: Probes::default(),
         disk: Disk::default(),
         window: Window::default(),
@@ -346,7 +348,8 @@ fn connections(prepared: &Prepared) -> Connections {
     let peer = PeerService::new(Arc::clone(core));
     let join = JoinService::new(Arc::clone(core));
     let incarnations = core.lanes.incarnations().clone();
-    let services = Services::new(peer, join, incarnations, Arc::clone(&core.counters));
+    let (inbound, counters) = (core.inbound.clone(), Arc::clone(&core.counters));
+    let services = Services::new(peer, join, incarnations, inbound, counters);
     Connections::new(services, core.timing, tasks, &ends)
 }
 
@@ -371,6 +374,7 @@ async fn run(prepared: Prepared) -> Result<Inner, StartError> {
     spawn(tasks, stopping, watch_disk(Arc::clone(core)));
     spawn(tasks, stopping, reconcile(Arc::clone(core)));
     spawn(tasks, stopping, certify(Arc::clone(core)));
+    spawn(tasks, stopping, keep_heartbeats(Arc::clone(core)));
     spawn(tasks, stopping, watch_leader(Arc::clone(core)));
     spawn(
         tasks,

@@ -1,9 +1,11 @@
 //! State and functions shared by all parts of a running replica.
 
+mod activity;
 pub(crate) mod clock;
 mod disk;
 mod divergence;
 mod failover;
+mod heartbeats;
 mod outages;
 pub(crate) mod probe;
 pub(crate) mod propose;
@@ -24,9 +26,11 @@ use openraft::{Raft, ServerState, TokioInstant};
 use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
 
+pub(crate) use self::activity::Activity;
 pub(crate) use self::disk::{Disk, watch_disk};
 pub(crate) use self::divergence::{Divergence, VERSION};
 pub(crate) use self::failover::watch_leader;
+pub(crate) use self::heartbeats::keep_heartbeats;
 pub(crate) use self::probe::{Probes, probe};
 pub(crate) use self::propose::{AdminDenied, Appended};
 pub(crate) use self::read::{QUEUE as READ_QUEUE, ReadIndexResult, ReadRequest, serve_reads};
@@ -41,7 +45,7 @@ use crate::log::records::ClusterRecords;
 use crate::log::snapshot::SnapshotStore;
 use crate::log::starts::Starts;
 use crate::log::type_config::{Member, TypeConfig};
-use crate::replication::network::{Guard, Lanes, LeaderContact, RemovedReplicas};
+use crate::replication::network::{Guard, Inbound, Lanes, LeaderContact, RemovedReplicas};
 use crate::timing::{Timing, now};
 use crate::trust::identity::{Folder, Identity};
 use crate::trust::tls::{Credentials, Tls};
@@ -76,6 +80,8 @@ pub(crate) struct Core {
     pub(crate) guard: Guard,
     pub(crate) removed_replicas: RemovedReplicas,
     pub(crate) contact: LeaderContact,
+    pub(crate) inbound: Inbound,
+    pub(crate) activity: Activity,
     pub(crate) probes: Probes,
     pub(crate) counters: Arc<Counters>,
     pub(crate) fatal: FatalSlot,
@@ -198,8 +204,7 @@ impl Core {
 
     /// Returns the time since the last proof of a working leader.
     pub(crate) fn time_without_leader(&self) -> Duration {
-        let contact = self.last_leader_contact(&self.metrics());
-        now().saturating_duration_since(contact)
+        now().saturating_duration_since(self.leader_contact())
     }
 
     /// Returns the time since the last proof of a working leader if it exceeds the duration of an
@@ -231,7 +236,9 @@ impl Core {
     }
 
     /// Returns the time of the last proof of a working leader.
-    pub(crate) fn last_leader_contact(&self, metrics: &RaftMetrics<TypeConfig>) -> Instant {
+    pub(crate) fn leader_contact(&self) -> Instant {
+        let metrics = self.raft.metrics();
+        let metrics = metrics.borrow_watched();
         if metrics.state != ServerState::Leader {
             return self.contact.last();
         }

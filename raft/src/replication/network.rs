@@ -13,6 +13,7 @@ mod client;
 mod dialer;
 pub(crate) mod envelope;
 mod guard;
+mod inbound;
 mod incarnations;
 mod lanes;
 mod leader_contact;
@@ -24,6 +25,7 @@ pub(crate) use self::client::NetworkFactory;
 pub(crate) use self::dialer::{Dialer, connect};
 pub(crate) use self::envelope::{Envelope, Refusal};
 pub(crate) use self::guard::{Caller, Guard, PeerInfo, RemovedReplicas};
+pub(crate) use self::inbound::Inbound;
 pub(crate) use self::incarnations::Incarnations;
 #[cfg(test)]
 pub(crate) use self::lanes::ChannelError;

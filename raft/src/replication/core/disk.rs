@@ -6,10 +6,10 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use tokio::time::{MissedTickBehavior, interval};
 
 use super::Core;
 use crate::log::disk::FreeSpace;
+use crate::timers::ticks;
 use crate::{Fatal, blocking};
 
 /// Interval between checks.
@@ -54,8 +54,7 @@ impl Disk {
 
 /// Monitors the disk of the data folder until the replica stops.
 pub(crate) async fn watch_disk(core: Arc<Core>) {
-    let mut ticks = interval(INTERVAL);
-    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let mut ticks = ticks(INTERVAL);
     loop {
         ticks.tick().await;
         let path = core.config.data_dir.clone();

@@ -1,4 +1,4 @@
-//! Heartbeats, and fast failover when the leader's process has ended.
+//! Fast failover when the leader's process has ended.
 //!
 //! An election timeout handles a leader that does not respond, which may be due to a slow disk or a
 //! busy host. A host that refuses connections to the leader's port is different: the process is not
@@ -13,35 +13,23 @@ use futures::future::ready;
 use futures::stream::FuturesUnordered;
 use hydrascale_proto::raft::v1::IdentifyRequest;
 use openraft::raft::TransferLeaderRequest;
-use tokio::time::{Instant, MissedTickBehavior, interval};
+use tokio::time::{Instant, sleep};
 
 use super::Core;
-use crate::timing::{Timing, now};
+use crate::timing::Timing;
 
-/// Sends heartbeats while this replica leads, and monitors the leader otherwise, until the replica
-/// stops.
+/// Monitors the leader, until the replica stops.
 pub(crate) async fn watch_leader(core: Arc<Core>) {
-    let mut ticks = interval(core.timing.leader_check());
-    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    let mut backoff = Backoff::new(core.timing);
+    let mut checks = core.activity.checks(core.timing.reconcile());
     loop {
-        ticks.tick().await;
-        let Some(leader) = core.leader() else {
-            continue;
-        };
-        if leader == core.id() {
-            ticks.reset_after(core.timing.heartbeat());
-            // Fails only if consensus has ended, which `observe` reports.
-            let _ = core.raft.trigger().heartbeat().await;
-            continue;
+        let changed = core.inbound.changed();
+        if let Some(leader) = core.leader() {
+            core.replace_if_gone(leader).await;
         }
-        if core.silence() < core.silence_before_failover(leader) {
-            backoff = Backoff::new(core.timing);
-        } else if backoff.is_over() {
-            backoff.begin();
-            if core.is_gone_for_a_majority(leader).await {
-                core.take_over(leader).await;
-            }
+        tokio::select! {
+            biased;
+            () = changed => {}
+            () = checks.tick() => {}
         }
     }
 }
@@ -57,7 +45,7 @@ struct Backoff {
 impl Backoff {
     fn new(timing: Timing) -> Self {
         Self {
-            next: timing.leader_check().saturating_mul(4),
+            next: timing.leader_check(),
             longest: timing.leader_check().saturating_mul(80),
             until: Instant::now(),
         }
@@ -74,30 +62,47 @@ impl Backoff {
 }
 
 impl Core {
-    /// Returns true if this replica's leader is `suspect`, is silent, and its port refuses
-    /// connections. A leader may be silent only for the requesting replica, and may have been
+    /// Checks `leader` again and again while it is absent, and takes over if its process has ended.
+    async fn replace_if_gone(&self, leader: u64) {
+        let mut backoff = Backoff::new(self.timing);
+        while let Some(absence) = self.absence_of(leader) {
+            self.activity.note();
+            if absence >= self.absence_before_failover(leader) && backoff.is_over() {
+                backoff.begin();
+                if self.is_gone_for_a_majority(leader).await {
+                    self.take_over(leader).await;
+                }
+            }
+            sleep(self.timing.leader_check()).await;
+        }
+    }
+
+    /// Returns true if this replica's leader is `suspect`, is absent, and its port refuses
+    /// connections. A leader may be absent only for the requesting replica, and may have been
     /// replaced.
     pub(crate) async fn misses(&self, suspect: u64) -> bool {
-        self.leader() == Some(suspect)
-            && self.silence() >= self.timing.silence(0)
-            && self.lanes.is_refused(suspect).await
+        self.absence_of(suspect).is_some() && self.lanes.is_refused(suspect).await
     }
 
-    fn silence(&self) -> Duration {
-        now().saturating_duration_since(self.contact.last())
+    /// Returns the time for which `leader` has had no connection to this replica, or for which its
+    /// heartbeat is overdue; `None` if neither is the case, or this replica does not follow it.
+    fn absence_of(&self, leader: u64) -> Option<Duration> {
+        let overdue = self.contact.silence().checked_sub(self.timing.silence());
+        let absence = overdue.max(self.inbound.lost_for(leader));
+        absence.filter(|_| leader != self.id() && self.leader() == Some(leader))
     }
 
-    /// Returns the silence after which this replica acts. The remaining voter with the lowest id
+    /// Returns the absence after which this replica acts. The remaining voter with the lowest id
     /// acts first and each further one waits longer: two at once would split the votes.
-    fn silence_before_failover(&self, leader: u64) -> Duration {
+    fn absence_before_failover(&self, leader: u64) -> Duration {
         let stored = self.effective_membership();
         let rivals = stored
             .voter_ids()
             .filter(|id| *id != leader && *id < self.id());
         let before_me = u32::try_from(rivals.count()).unwrap_or(u32::MAX);
-        // The leader sends the next heartbeat only after the response to the previous one.
+        // A distant voter notices the absence later.
         let round_trip = self.probes.last(leader).map(|last| last.round_trip());
-        self.timing.silence(before_me) + round_trip.unwrap_or_default()
+        self.timing.failover_turn().saturating_mul(before_me) + round_trip.unwrap_or_default()
     }
 
     async fn is_gone_for_a_majority(&self, leader: u64) -> bool {

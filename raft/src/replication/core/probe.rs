@@ -9,7 +9,6 @@ use futures::future::join_all;
 use hydrascale_proto::raft::v1::{IdentifyReply, IdentifyRequest};
 use openraft::async_runtime::watch::WatchReceiver;
 use parking_lot::Mutex;
-use tokio::time::{MissedTickBehavior, interval};
 
 use super::Core;
 use super::outages::Outages;
@@ -156,8 +155,7 @@ impl Probes {
 
 /// Probes all members until the replica stops.
 pub(crate) async fn probe(core: Arc<Core>) {
-    let mut ticks = interval(core.timing.probe());
-    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let mut ticks = core.activity.checks(core.timing.probe());
     let mut snapshot_due = now() + SNAPSHOT_INTERVAL;
     let mut outages = Outages::default();
     loop {
@@ -169,6 +167,9 @@ pub(crate) async fn probe(core: Arc<Core>) {
         let probe = |id: &u64| core.probe_one(*id, digest.index, core.timing.answer());
         let results = join_all(others.iter().map(probe)).await;
         let results: BTreeMap<_, _> = others.into_iter().zip(results).collect();
+        if results.values().any(Result::is_err) {
+            core.activity.note();
+        }
         outages.log(&results, now());
         core.note_stalls(&results);
         core.compare_digests(digest, &results).await;

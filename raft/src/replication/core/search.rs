@@ -5,15 +5,15 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use futures::future::join_all;
-use tokio::time::sleep;
 
 use super::Core;
+use crate::timers::next_tick;
 
 /// Checks new addresses, and searches whenever there is no leader, until the replica stops. With a
 /// leader, the log provides all addresses.
 pub(crate) async fn search_members(core: Arc<Core>) {
     loop {
-        sleep(core.timing.search()).await;
+        next_tick(core.timing.search()).await;
         // Open connections hide a wrong address until one of them has to be established again.
         let others = core.others().into_iter();
         join_all(others.map(|id| core.lanes.check_move(id))).await;

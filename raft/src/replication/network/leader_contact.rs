@@ -33,6 +33,11 @@ impl LeaderContact {
         self.after_ms.fetch_max(after, Ordering::Relaxed);
     }
 
+    /// Returns the time since the last message.
+    pub(crate) fn silence(&self) -> Duration {
+        now().saturating_duration_since(self.last())
+    }
+
     /// Returns the time of the last message.
     pub(crate) fn last(&self) -> Instant {
         let after = Duration::from_millis(self.after_ms.load(Ordering::Relaxed));
