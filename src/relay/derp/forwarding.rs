@@ -2,10 +2,11 @@
 //!
 //! A packet that arrives alone costs a wake-up and three system calls, several times as much as its
 //! encryption. A thread that runs out of work again and again therefore pauses briefly, and then
-//! handles the packets of that time together. It needs a runtime of its own, because the pause
+//! handles the packets of that time together. It stops pausing if that collects too few packets,
+//! as with a sender that waits for each answer. It needs a runtime of its own, because the pause
 //! would delay all other tasks.
 
-use std::cell::Cell;
+use std::cell::RefCell;
 use std::io;
 use std::num::NonZeroUsize;
 use std::thread;
@@ -13,11 +14,10 @@ use std::time::{Duration, Instant};
 
 use tokio::runtime::{Builder, Handle, Runtime};
 
-use super::limits::{CORES_PER_THREAD, POLL_INTERVAL_MIN};
+use super::limits::{BATCH_PACKETS_MIN, CORES_PER_THREAD, POLL_INTERVAL_MIN, SKIPPED_PAUSES_MAX};
 
 thread_local! {
-    /// Time at which this thread last started to wait for sockets.
-    static LAST_POLL: Cell<Option<Instant>> = const { Cell::new(None) };
+    static PACE: RefCell<Pace> = RefCell::default();
 }
 
 /// Owner of the threads. Dropping it ends them and their tasks, without waiting.
@@ -49,28 +49,77 @@ impl Drop for ForwardingThreads {
     }
 }
 
-/// Runs when the thread has no task left, before it waits for sockets.
-fn pause_if_busy() {
-    if let Some(pause) = LAST_POLL.get().and_then(|last| pause_after(last.elapsed())) {
-        thread::sleep(pause);
-    }
-    LAST_POLL.set(Some(Instant::now()));
+/// Counts a packet that this thread has received from a client.
+pub(crate) fn count_packet() {
+    PACE.with_borrow_mut(|pace| pace.packets = pace.packets.saturating_add(1));
 }
 
-/// Returns the pause of a thread that has waited and worked for `elapsed` since its last poll.
-fn pause_after(elapsed: Duration) -> Option<Duration> {
-    POLL_INTERVAL_MIN.checked_sub(elapsed)
+/// Runs when the thread has no task left, before it waits for sockets.
+fn pause_if_busy() {
+    PACE.with_borrow_mut(|pace| {
+        let elapsed = pace.last_poll.map_or(Duration::MAX, |at| at.elapsed());
+        if let Some(pause) = pace.pause_after(elapsed) {
+            thread::sleep(pause);
+        }
+        pace.last_poll = Some(Instant::now());
+    });
+}
+
+/// Recent work of one thread.
+#[derive(Default)]
+struct Pace {
+    /// Time at which the thread last started to wait for sockets.
+    last_poll: Option<Instant>,
+    /// Number of packets since then.
+    packets: usize,
+    /// True if the thread paused before that poll.
+    has_paused: bool,
+    /// Number of pauses that were to be skipped after the last one, and the rest of that number.
+    backoff: u32,
+    to_skip: u32,
+}
+
+impl Pace {
+    /// Returns the pause of a thread that has waited and worked for `elapsed` since its last poll.
+    fn pause_after(&mut self, elapsed: Duration) -> Option<Duration> {
+        if std::mem::take(&mut self.packets) >= BATCH_PACKETS_MIN {
+            (self.backoff, self.to_skip) = (0, 0);
+        } else if self.has_paused {
+            self.to_skip = self.backoff;
+            self.backoff = SKIPPED_PAUSES_MAX.min(self.backoff * 4 + 1);
+        }
+        let pause = POLL_INTERVAL_MIN.checked_sub(elapsed);
+        self.has_paused = pause.is_some() && self.to_skip == 0;
+        self.to_skip = self.to_skip.saturating_sub(pause.is_some().into());
+        pause.filter(|_| self.has_paused)
+    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
+    /// Returns the number of pauses in 10,000 short turns, if a pause collects that many packets.
+    fn pauses(pace: &mut Pace, collected: usize) -> usize {
+        let pauses = |_: &u32| {
+            pace.packets = if pace.has_paused { collected } else { 1 };
+            pace.pause_after(POLL_INTERVAL_MIN / 5).is_some()
+        };
+        (0..10_000).filter(pauses).count()
+    }
+
     #[test]
     fn only_a_thread_with_frequent_work_pauses() {
         let fifth = POLL_INTERVAL_MIN / 5;
-        assert_eq!(pause_after(fifth), Some(4 * fifth));
-        assert_eq!(pause_after(Duration::from_millis(1)), None);
+        assert_eq!(Pace::default().pause_after(fifth), Some(4 * fifth));
+        assert_eq!(Pace::default().pause_after(Duration::from_millis(1)), None);
+    }
+
+    #[test]
+    fn single_packets_are_not_delayed_and_pauses_resume_with_more_traffic() {
+        let mut pace = Pace::default();
+        assert!(pauses(&mut pace, 1) < 20);
+        assert!(pauses(&mut pace, BATCH_PACKETS_MIN) > 8000);
     }
 
     #[tokio::test]

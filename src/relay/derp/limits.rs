@@ -127,6 +127,13 @@ pub(crate) const BATCHES_PER_TURN: usize = 16;
 /// to 50 µs.
 pub(crate) const POLL_INTERVAL_MIN: Duration = Duration::from_micros(250);
 
+/// Number of packets that a pause must collect to be worth its delay.
+pub(crate) const BATCH_PACKETS_MIN: usize = 4;
+
+/// Maximum number of pauses that a thread skips before it tries one again: so few packets are
+/// delayed that the 99th percentile of the latency does not change.
+pub(crate) const SKIPPED_PAUSES_MAX: u32 = 1024;
+
 /// Number of processor cores per forwarding thread; the other cores are left to the control
 /// server and Raft.
 pub(crate) const CORES_PER_THREAD: usize = 2;

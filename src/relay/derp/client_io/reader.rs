@@ -18,6 +18,7 @@ use super::token_bucket::TokenBucket;
 use crate::derp::client::Client;
 use crate::derp::clients::Clients;
 use crate::derp::close_reason::CloseReason;
+use crate::derp::forwarding::count_packet;
 use crate::derp::frame::{
     ClientFrame, Decoder, FrameType, PacketKind, PeerGone, PeerGoneReason, RecvPacket, SendPacket,
 };
@@ -141,6 +142,7 @@ impl<'a, R: AsyncRead + Unpin> Reader<'a, R> {
     }
 
     fn send_packet(&mut self, packet: SendPacket, slab: u64, read_at: Instant) {
+        count_packet();
         let kind = packet.kind();
         self.metrics().received.add(kind, 1, packet.packet().len());
         let dst = *packet.dst();
