@@ -102,7 +102,7 @@ fn unlisted_field(old: &Node, new: &Node, it: NodeChange) -> Option<&'static str
         ),
         (
             "Hostinfo",
-            it.hostinfo || it.net_info || old.hostinfo == new.hostinfo,
+            it.hostinfo || it.details || old.hostinfo == new.hostinfo,
         ),
         (
             "attributes",

@@ -34,6 +34,7 @@ pub use self::basis::Basis;
 pub use self::delta::{Delta, DeltaFrames, Group};
 pub use self::frame::{Encoding, KeepAlive, encode};
 pub use self::full_map::{FullMapBuilder, Page};
+pub use self::message_builder::rebuild_message;
 pub use self::node::{logout_message, unknown_node_message};
 pub use self::outline::Outline;
 pub use self::profile::{TAGGED_DEVICES, user_profile};

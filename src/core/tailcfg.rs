@@ -21,6 +21,7 @@ mod map;
 mod map_request;
 mod node;
 mod notice;
+mod precise_time;
 mod register;
 mod ssh;
 mod tka;
@@ -39,6 +40,7 @@ pub use notice::{
     ClientVersion, ControlDialPlan, ControlIpCandidate, Debug, DisplayMessage,
     DisplayMessageAction, PingRequest, Severity,
 };
+pub use precise_time::PreciseTime;
 pub use register::{AuthSecret, RegisterAuth, RegisterRequest, RegisterResponse};
 pub use ssh::{SshAction, SshPolicy, SshPrincipal, SshRecorderFailureAction, SshRule};
 pub use tka::{TkaRequest, TkaResponse, TkaSignInfo};

@@ -212,6 +212,8 @@ fn own(node: &Node) -> Node {
 fn without_paths(node: &Node) -> Node {
     Node {
         disco_key: None,
+        // Its nanoseconds depend on the disco key.
+        created: None,
         endpoints: None,
         home_derp: RegionId(0),
         ..node.clone()

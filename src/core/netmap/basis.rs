@@ -10,7 +10,7 @@ use super::routes::RouteTable;
 use crate::dns::{DnsConfig, dns_config};
 use crate::policy::Engine;
 use crate::state::{Change, Node, State};
-use crate::tailcfg::{self, CapMap, DerpMap, FilterRule};
+use crate::tailcfg::{self, CapMap, DerpMap, FilterRule, SshPolicy};
 use crate::types::{NodeId, Timestamp};
 
 /// State with the derived data that all netmaps need. Cloning is cheap.
@@ -113,6 +113,21 @@ impl Basis {
             filter.extend(self.engine.query_rule(id));
         }
         filter
+    }
+
+    /// Returns true if the node runs Tailscale SSH; only then does its client report host keys.
+    pub(super) fn runs_ssh(&self, id: NodeId) -> bool {
+        let node = self.state.node(id);
+        node.is_some_and(|node| !node.hostinfo.ssh_host_keys.is_empty())
+    }
+
+    /// Returns the SSH policy of a node. It is empty for a node without an SSH server, because each
+    /// change of it makes the client rebuild its netmap.
+    pub(super) fn ssh_policy(&self, id: NodeId) -> SshPolicy {
+        match self.runs_ssh(id) {
+            true => self.engine.ssh_policy(id),
+            false => SshPolicy::default(),
+        }
     }
 
     /// Returns the subnet routes for which the node is primary, sorted.

@@ -19,7 +19,7 @@ use super::profile::owner;
 use super::{BASE_FILTER, Basis, Encoding, NetmapConfig};
 use crate::policy::Difference;
 use crate::state::{Change, Node};
-use crate::tailcfg::{CapMap, MapResponse};
+use crate::tailcfg::{CapMap, FilterRule, MapResponse};
 use crate::types::{NodeId, Timestamp};
 
 /// Maximum number of changed nodes whose outline is computed and encoded in negligible time.
@@ -86,9 +86,14 @@ impl Delta {
                 .node(*id)
                 .is_some_and(|node| !node.approved_routes.is_empty())
         };
-        let is_small = change.nodes.len() <= SEEN_NODES_MAX;
+        // The effect of a new expiry depends on the other peers of a viewer.
+        let is_simple = change.nodes.len() <= SEEN_NODES_MAX
+            && !change
+                .nodes
+                .iter()
+                .any(|(id, it)| it.expiry || is_router(id));
         Self {
-            groups_by_seen: is_only_of_peers && is_small && !change.nodes.keys().any(is_router),
+            groups_by_seen: is_only_of_peers && is_simple,
             is_only_of_peers,
             difference,
             before,
@@ -96,6 +101,16 @@ impl Delta {
             change,
             now,
         }
+    }
+
+    /// Returns the basis before the change.
+    pub const fn before(&self) -> &Arc<Basis> {
+        &self.before
+    }
+
+    /// Returns the change, with its consequences.
+    pub const fn change(&self) -> &Change {
+        &self.change
     }
 
     /// Returns the basis after the change.
@@ -144,7 +159,7 @@ impl Delta {
         let engine = &self.after.engine;
         let by_policy = self.difference.as_ref().is_some_and(|difference| {
             difference.may_change_filter(engine, viewer)
-                || difference.may_change_ssh_policy(engine, viewer)
+                || difference.may_change_ssh_policy(engine, viewer) && self.after.runs_ssh(viewer)
                 || difference.may_change_attributes(engine, viewer)
         });
         by_policy || self.may_change_dns(viewer)
@@ -166,11 +181,11 @@ impl Delta {
         own.is_some_and(|own| own.full || own.hostinfo)
     }
 
-    /// Returns true if the viewer may need its own encoding of many peers.
+    /// Returns true if the viewer may be the first to need the encoding of a large part.
     pub fn may_encode_peers_for(&self, viewer: NodeId) -> bool {
         let own = self.change.nodes.get(&viewer);
         self.change.nodes.len() > LIGHT_NODES_MAX
-            && own.is_some_and(|own| own.needs_full_node() || concerns_itself(own))
+            && own.is_some_and(|own| own.needs_full_node() || own.disco_key || concerns_itself(own))
     }
 
     /// Returns true if the viewer gets exactly the [`Self::frame`] of its outline: neither its node
@@ -196,7 +211,13 @@ impl Delta {
     /// Returns the outline of the change for the group of `viewer`.
     pub fn outline(&self, viewer: NodeId) -> Outline {
         let bases = (&*self.before, &*self.after);
-        Outline::of(bases, &self.change, self.difference.as_ref(), viewer)
+        Outline::of(
+            bases,
+            &self.change,
+            self.difference.as_ref(),
+            viewer,
+            self.now,
+        )
     }
 
     /// Encodes the frame shared by all viewers with this outline; `None` if it is empty.
@@ -229,38 +250,17 @@ impl Delta {
             return DeltaFrames::FullMap(frame(self.urgent_message(config, viewer, outline)));
         }
         let own = self.change.nodes.get(&viewer.id);
-        if outline.full.contains_key(&viewer.id) || own.is_some_and(concerns_itself) {
-            return DeltaFrames::of(frame(self.message(config, viewer, outline)));
+        let is_listed =
+            outline.full.contains_key(&viewer.id) || outline.patched.contains(&viewer.id);
+        if !is_listed && !own.is_some_and(concerns_itself) {
+            let policy = frame(self.policy_message(config, viewer));
+            return DeltaFrames::join(shared(outline).into_iter().chain(policy).collect());
         }
-        let mut frames = match outline.patched.contains(&viewer.id) {
-            true => self.frames_without(config, viewer.id, outline, encoding, shared),
-            false => Vec::from_iter(shared(outline)),
-        };
-        frames.extend(frame(self.policy_message(config, viewer)));
-        DeltaFrames::join(frames)
-    }
-
-    /// Returns the frames of an outline that patches the viewer itself. The viewer must not get
-    /// that patch: clients since 1.84 discard all patches of a message that patches a node which is
-    /// not their peer. The viewer shares all parts except the one that contains it, because when
-    /// all nodes come online at once, this affects every viewer.
-    fn frames_without(
-        &self,
-        config: &NetmapConfig,
-        viewer: NodeId,
-        outline: &Outline,
-        encoding: Encoding,
-        shared: impl Fn(&Outline) -> Option<Bytes>,
-    ) -> Vec<Bytes> {
-        let parts = outline.parts();
-        let frames = parts.iter().filter_map(|part| {
-            if part.patched.contains(&viewer) {
-                self.frame(config, &part.without(viewer), encoding)
-            } else {
-                shared(part)
-            }
-        });
-        frames.collect()
+        // The viewer must not get itself as a peer: clients since 1.84 discard all patches of a
+        // message that patches a node which is not their peer.
+        let (parts, last) = outline.split_around(viewer.id);
+        let last = frame(self.message(config, viewer, &last));
+        DeltaFrames::join(parts.iter().filter_map(shared).chain(last).collect())
     }
 
     /// Returns all changes for a viewer in one message; `None` if there are none.
@@ -349,12 +349,9 @@ impl Delta {
             let attributes = [old, new].map(|engine| engine.attributes(id));
             self.add_attributes(builder, config, viewer, &attributes);
         }
-        let changes_role =
-            self.before.connectors.contains(id) != self.after.connectors.contains(id);
-        if changes_role || difference.is_some_and(|it| it.may_change_filter(new, id)) {
-            let (earlier, filter) = (self.before.filter(id), self.after.filter(id));
+        if let Some((earlier, filter)) = self.changed_filter(id) {
             let is_omitted = is_planted(Bug::FilterNotResent) && may_narrow(&earlier, &filter);
-            if earlier != filter && !is_omitted {
+            if !is_omitted {
                 if may_narrow(&earlier, &filter) && stores_netmap(&new.attributes(id)) {
                     // After a restart without a replica, the client enforces the stored filter.
                     builder.force_rebuild();
@@ -363,12 +360,32 @@ impl Delta {
                 builder.message.packet_filters = filters.into();
             }
         }
-        if difference.is_some_and(|it| it.may_change_ssh_policy(new, id)) {
-            let ssh_policy = new.ssh_policy(id);
-            if old.ssh_policy(id) != ssh_policy {
+        let toggles_ssh = self.before.runs_ssh(id) != self.after.runs_ssh(id);
+        if toggles_ssh || difference.is_some_and(|it| it.may_change_ssh_policy(new, id)) {
+            let ssh_policy = self.after.ssh_policy(id);
+            if self.before.ssh_policy(id) != ssh_policy {
                 builder.message.ssh_policy = Some(ssh_policy);
             }
         }
+    }
+
+    /// Returns the old and the new packet filter of a viewer if they differ.
+    fn changed_filter(&self, id: NodeId) -> Option<(Vec<FilterRule>, Vec<FilterRule>)> {
+        let (before, after) = (&self.before, &self.after);
+        let difference = self.difference.as_ref();
+        let may_differ = before.connectors.contains(id) != after.connectors.contains(id)
+            || difference.is_some_and(|it| it.may_change_filter(&after.engine, id));
+        let filters = may_differ.then(|| (before.filter(id), after.filter(id)));
+        filters.filter(|(old, new)| old != new)
+    }
+
+    /// Returns true if the viewer gets a wider packet filter, which its client stores only at its
+    /// next rebuild.
+    pub fn outdates_stored_filter(&self, viewer: NodeId) -> bool {
+        let widens = |(old, new): (Vec<_>, Vec<_>)| !may_narrow(&old, &new);
+        !self.is_only_of_peers
+            && self.changed_filter(viewer).is_some_and(widens)
+            && stores_netmap(&self.after.engine.attributes(viewer))
     }
 
     /// Adds the viewer's node if its attributes, old and new, differ, and its DNS configuration if

@@ -190,7 +190,7 @@ fn viewer_fields(
             .into_iter()
             .filter_map(|id| user_profile(state, id))
             .collect(),
-        ssh_policy: Some(basis.engine.ssh_policy(viewer.id)),
+        ssh_policy: Some(basis.ssh_policy(viewer.id)),
         control_time: Some(clock),
         tka_info: state.lock().info(),
         debug: Some(Debug {

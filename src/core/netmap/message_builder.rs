@@ -35,20 +35,20 @@ impl MessageBuilder {
             builder.owners.insert(owner(node));
         }
         let message = &mut builder.message;
-        for (id, change) in &change.nodes {
-            let Some(node) = state.node(*id) else {
+        for id in outline.peers() {
+            let Some((node, change)) = state.node(id).zip(change.nodes.get(&id)) else {
                 continue;
             };
-            let patch = if outline.full.contains_key(id) {
-                offline_patch(context, node, change)
-            } else if outline.patched.contains(id) {
-                patch(context, node, change)
-            } else {
-                None
+            let patch = match outline.full.contains_key(&id) {
+                true => offline_patch(context, node, change),
+                false => patch(context, node, change),
             };
             message.peers_changed_patch.extend(patch);
         }
         message.peers_removed = outline.removed.iter().copied().collect();
+        if outline.advances_expiry {
+            builder.force_rebuild();
+        }
         builder
     }
 
@@ -74,8 +74,8 @@ impl MessageBuilder {
         self.message.dns_config = Some(dns);
     }
 
-    /// Adds an unchanged field that makes the client rebuild its netmap. Client 1.102 stores its
-    /// packet filter and shows new profiles only after a rebuild.
+    /// Adds an unchanged field that makes the client rebuild its netmap. Only then does client 1.102
+    /// store its packet filter, show new profiles, and set its timer for the next expiry of a peer.
     pub(super) fn force_rebuild(&mut self) {
         self.message.collect_services = Some(false);
     }
@@ -93,6 +93,13 @@ impl MessageBuilder {
         self.message.user_profiles = profiles.collect();
         (self.message != MapResponse::default()).then_some(self.message)
     }
+}
+
+/// Returns a message that changes nothing, but makes the client rebuild and store its netmap.
+pub fn rebuild_message() -> MapResponse {
+    let mut builder = MessageBuilder::default();
+    builder.force_rebuild();
+    builder.message
 }
 
 /// Returns true if a node must get this change of itself. Values that the node reported itself are
@@ -127,15 +134,6 @@ fn patch(context: NodeContext<'_>, node: &Node, change: &NodeChange) -> Option<P
     }
     if change.home_derp && reachable {
         patch.derp_region = node.home_derp.unwrap_or(RegionId(0));
-    }
-    if change.node_key {
-        patch.key = Some(node.node_key);
-    }
-    if change.disco_key {
-        patch.disco_key = node.disco_key;
-    }
-    if change.capver {
-        patch.cap = node.capver;
     }
     if change.online && reachable {
         patch.online = Some(online);

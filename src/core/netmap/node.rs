@@ -15,7 +15,7 @@ use crate::dns::node_name;
 use crate::lock::LOCK_ATTRIBUTE;
 use crate::policy::SUGGEST_EXIT_NODE;
 use crate::state::{Node, State};
-use crate::tailcfg::{self, CapMap, MapResponse};
+use crate::tailcfg::{self, CapMap, MapResponse, PreciseTime};
 use crate::types::{MachineKey, NodeKey, RegionId, Timestamp};
 
 /// Attribute of a node whose client stores its netmap, and starts from it while no replica can be
@@ -46,6 +46,7 @@ impl NodeContext<'_> {
         }
         tailcfg::Node {
             cap_map,
+            created: Some(PreciseTime::new(node.created_at, fingerprint(node))),
             ..self.node(node, routes)
         }
     }
@@ -90,6 +91,19 @@ impl NodeContext<'_> {
     }
 }
 
+/// Returns a hash of the fields whose patches make clients rebuild their netmap. Peers get it as the
+/// nanoseconds of `Created`: the Go client (1.102) turns a full node into a patch unless a field
+/// differs that no patch has. A collision costs one rebuild.
+fn fingerprint(node: &Node) -> u32 {
+    let mut hasher = blake3::Hasher::new();
+    hasher.update(node.node_key.as_bytes());
+    hasher.update(node.disco_key.as_ref().map_or(&[0; 32], |it| it.as_bytes()));
+    hasher.update(&node.expires_at.map_or(0, Timestamp::unix_ms).to_le_bytes());
+    hasher.update(&node.capver.to_le_bytes());
+    let [a, b, c, d, ..] = *hasher.finalize().as_bytes();
+    u32::from_le_bytes([a, b, c, d])
+}
+
 /// Removes the IPv4 address of a node that also has an IPv6 address; its IPv4 routes stay.
 fn hide_ipv4(sent: &mut tailcfg::Node, node: &Node) {
     let own = node.ipv4.filter(|_| node.ipv6.is_some());
@@ -129,7 +143,7 @@ fn describe(
         endpoints: Some(if expired { vec![] } else { endpoints(node) }),
         home_derp: node.home_derp.filter(|_| !expired).unwrap_or(RegionId(0)),
         hostinfo: Some(hostinfo(node)),
-        created: Some(node.created_at),
+        created: Some(PreciseTime::new(node.created_at, 0)),
         cap: node.capver,
         tags: node.tags.clone(),
         last_seen: node.last_seen.filter(|_| !online),

@@ -8,19 +8,18 @@ use ipnet::IpNet;
 use super::Basis;
 use super::visible_peers_diff::VisiblePeersDiff;
 use crate::policy::Difference;
-use crate::state::{Change, Node, NodeChange, State};
-use crate::types::{NodeId, UserId};
+use crate::state::{Change, NodeChange};
+use crate::types::{NodeId, Timestamp, UserId};
 
 /// Maximum number of peers that a delta contains because the policy made them visible or changed
 /// them. Beyond it a full map costs less, because its pages are shared.
 const POLICY_CHANGES_MAX: usize = 64;
 /// Maximum number of new nodes in a delta. It is higher, because during a storm of joins every
 /// stream would otherwise get all of its peers again with each delta.
-const NEW_NODES_MAX: usize = 512;
+const NEW_NODES_MAX: usize = 4096;
 
-/// Number of patches in one part of an outline. A viewer that is patched itself needs its own
-/// encoding of only one part.
-const PATCHES_PER_PART: usize = 32;
+/// Maximum number of peers that are encoded for a single viewer because it is among them.
+const OWN_PEERS_MAX: usize = 8;
 
 /// Content of a delta for the peers of a viewer, with all values on which its bytes depend: viewers
 /// with equal outlines get the same bytes. The viewer itself can be in its outline, because other
@@ -37,6 +36,9 @@ pub struct Outline {
     pub(super) patched: BTreeSet<NodeId>,
     /// Peers that are no longer visible.
     pub(super) removed: BTreeSet<NodeId>,
+    /// True if a peer expires before all that the viewer knew. Its client must then rebuild its
+    /// netmap, or it would not enforce that expiry while it reaches no replica.
+    pub(super) advances_expiry: bool,
     /// True for every part after the first. Data that belongs to no peer is in the first part.
     pub(super) is_continuation: bool,
 }
@@ -49,6 +51,7 @@ impl Outline {
         change: &Change,
         difference: Option<&Difference>,
         viewer: NodeId,
+        now: Timestamp,
     ) -> Self {
         let visible =
             difference.map(|difference| VisiblePeersDiff::of(before, after, difference, viewer));
@@ -83,6 +86,11 @@ impl Outline {
             let removed = visible.removed.iter().filter(is_other);
             outline.removed.extend(removed);
         }
+        let has_new_expiry = |id: &NodeId| {
+            visible.added.contains(id) || change.nodes.get(id).is_some_and(|it| it.expiry)
+        };
+        let expiring = outline.full.keys().copied().filter(has_new_expiry);
+        outline.advances_expiry = advances_expiry((before, after), viewer, expiring, now);
         outline
     }
 
@@ -96,12 +104,9 @@ impl Outline {
         change: &NodeChange,
         (known, as_patch): (bool, bool),
     ) {
-        let seen = after.engine.sees(viewer, id);
-        let Some(node) = after.state.node(id).filter(|_| seen) else {
+        if !after.engine.sees(viewer, id) || after.state.node(id).is_none() {
             self.removed.extend(known.then_some(id));
-            return;
-        };
-        if !as_patch || needs_full_node(&after.state, node, change) {
+        } else if !as_patch || needs_full_node(change) {
             self.full.insert(id, after.routes(viewer, id));
         } else {
             self.patched.insert(id);
@@ -113,26 +118,50 @@ impl Outline {
         self.is_too_long
     }
 
-    /// Splits the outline into parts with few patches each, to be sent in order.
-    pub(super) fn parts(&self) -> Vec<Self> {
-        let patched: Vec<NodeId> = self.patched.iter().copied().collect();
-        let mut chunks = patched.chunks(PATCHES_PER_PART);
-        let collect = |ids: Option<&[NodeId]>| ids.unwrap_or_default().iter().copied().collect();
-        let first = Self {
-            // A viewer would otherwise encode many full nodes to leave out its own patch.
-            patched: collect(
-                (self.full.len() <= PATCHES_PER_PART)
-                    .then(|| chunks.next())
-                    .flatten(),
-            ),
-            ..self.clone()
+    /// Returns the peers that are sent as full nodes or as patches, in ID order.
+    pub(super) fn peers(&self) -> Vec<NodeId> {
+        let mut ids: Vec<NodeId> = self.full.keys().chain(&self.patched).copied().collect();
+        ids.sort();
+        ids
+    }
+
+    /// Splits the outline into parts without `viewer`, and a last part with the few peers around it.
+    /// The peers are halved again and again, so that other viewers have the same parts.
+    pub(super) fn split_around(&self, viewer: NodeId) -> (Vec<Self>, Self) {
+        let ids = self.peers();
+        if ids.len() <= OWN_PEERS_MAX {
+            return (Vec::new(), self.clone());
+        }
+        let mut parts = vec![Self {
+            users: self.users.clone(),
+            removed: self.removed.clone(),
+            ..Self::default()
+        }];
+        let mut rest = &ids[..];
+        while rest.len() > OWN_PEERS_MAX {
+            let (low, high) = rest.split_at(rest.len() / 2);
+            let is_low = low.last().is_some_and(|last| viewer <= *last);
+            parts.push(self.part(if is_low { high } else { low }));
+            rest = if is_low { low } else { high };
+        }
+        let last = Self {
+            advances_expiry: self.advances_expiry,
+            ..self.part(rest)
         };
-        let others = chunks.map(|ids| Self {
-            patched: collect(Some(ids)),
+        (parts, last)
+    }
+
+    /// Returns the part with these consecutive peers.
+    fn part(&self, ids: &[NodeId]) -> Self {
+        let end = |id: Option<&NodeId>| id.copied().unwrap_or_default();
+        let range = end(ids.first())..=end(ids.last());
+        let full = self.full.range(range.clone());
+        Self {
+            full: full.map(|(id, routes)| (*id, routes.clone())).collect(),
+            patched: self.patched.range(range).copied().collect(),
             is_continuation: true,
             ..Self::default()
-        });
-        [first].into_iter().chain(others).collect()
+        }
     }
 
     /// Returns the outline without the viewer itself.
@@ -176,16 +205,26 @@ fn sees_user(after: &Basis, viewer: NodeId, user: UserId) -> bool {
     nodes.any(|node| after.engine.sees(viewer, node.id))
 }
 
-/// Returns true if peers must get the full node because a patch cannot contain the change, or
-/// because clients would handle the patch wrongly.
-fn needs_full_node(state: &State, node: &Node, change: &NodeChange) -> bool {
-    // The map of a client may show the node as expired, without endpoints and home region. A new
-    // expiry must therefore be sent together with all fields that depend on it.
-    //
-    // Clients discard a patch with a disco key if it also marks the node offline since a time that
-    // they already know, to protect disco keys that they learned from the peer itself.
-    let went_offline = (change.online || change.last_seen) && !state.is_online(node.id);
-    // A patch cannot remove the signature of the previous node key.
-    let is_signed_anew = change.node_key && state.lock().enabled().is_some();
-    change.needs_full_node() || change.expiry || is_signed_anew || change.disco_key && went_offline
+/// Returns true if peers must get the full node: a patch cannot contain the change, or would make
+/// clients rebuild their netmap.
+fn needs_full_node(change: &NodeChange) -> bool {
+    let has_new_key = change.node_key || change.disco_key;
+    change.needs_full_node() || has_new_key || change.expiry || change.capver
+}
+
+/// Returns true if one of `peers` expires before all nodes that the class of `viewer` has seen so far.
+fn advances_expiry(
+    (before, after): (&Basis, &Basis),
+    viewer: NodeId,
+    peers: impl Iterator<Item = NodeId>,
+    now: Timestamp,
+) -> bool {
+    let expiry = |basis: &Basis, id| basis.state.node(id)?.expires_at.filter(|at| *at > now);
+    let first = peers.filter_map(|id| expiry(after, id)).min();
+    first.is_some_and(|first| {
+        let known = before.engine.class_peers(viewer);
+        known
+            .filter_map(|id| expiry(before, id))
+            .all(|at| first < at)
+    })
 }

@@ -9,6 +9,7 @@ mod followed;
 mod messages;
 mod overrides;
 mod policy;
+mod rebuilds;
 mod routers;
 mod scenarios;
 mod self_description;

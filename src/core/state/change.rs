@@ -7,6 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::Node;
+use super::hostinfo::HostinfoSummary;
 use crate::types::{NodeId, NodeKey, ReplicaId, UserId};
 
 /// Changes made by one command, or by several merged ones.
@@ -110,12 +111,13 @@ pub struct NodeChange {
     pub full: bool,
     /// True if the advertised or approved routes changed, the primary ones, or the router's health.
     pub routes: bool,
-    /// True if the Hostinfo changed, apart from NetInfo.
+    /// True if a field of the Hostinfo changed that netmaps or the policy use.
     pub hostinfo: bool,
     /// True if [`Node::attributes`] changed; the policy engine determines the effect on netmaps.
     pub attributes: bool,
-    /// True if NetInfo changed, which peers do not get; a new home region also sets `home_derp`.
-    pub net_info: bool,
+    /// True if only other fields of it changed, such as NetInfo; a new home region also sets
+    /// `home_derp`.
+    pub details: bool,
     /// True if facts changed that only the events of webhooks use.
     pub marks: bool,
     /// True if the node key changed (`tailcfg.PeerChange.Key`).
@@ -166,7 +168,7 @@ impl NodeChange {
         routes: false,
         hostinfo: false,
         attributes: false,
-        net_info: false,
+        details: false,
         marks: false,
         node_key: false,
         disco_key: false,
@@ -195,7 +197,7 @@ impl NodeChange {
         self.routes |= later.routes;
         self.hostinfo |= later.hostinfo;
         self.attributes |= later.attributes;
-        self.net_info |= later.net_info;
+        self.details |= later.details;
         self.marks |= later.marks;
         self.node_key |= later.node_key;
         self.disco_key |= later.disco_key;
@@ -209,7 +211,7 @@ impl NodeChange {
 
     /// Returns the fields that differ between two versions of a node's row.
     pub(super) fn between(old: &Node, new: &Node) -> Self {
-        let (hostinfo, net_info) = hostinfo_changes(old, new);
+        let (hostinfo, details) = hostinfo_changes(old, new);
         let authorization = (old.awaits_approval, old.owner_suspended)
             != (new.awaits_approval, new.owner_suspended);
         Self {
@@ -224,7 +226,7 @@ impl NodeChange {
                 || old.hostinfo.routable_ips != new.hostinfo.routable_ips,
             hostinfo,
             attributes: old.attributes != new.attributes,
-            net_info,
+            details,
             node_key: old.node_key != new.node_key,
             disco_key: old.disco_key != new.disco_key,
             endpoints: old.endpoints != new.endpoints,
@@ -237,14 +239,17 @@ impl NodeChange {
     }
 }
 
-/// Returns whether the Hostinfo differs outside its NetInfo, and whether the NetInfo differs.
+/// Returns whether the summary of the Hostinfo differs, and whether only other parts of it do.
 fn hostinfo_changes(old: &Node, new: &Node) -> (bool, bool) {
     if old.hostinfo_json == new.hostinfo_json {
         return (false, false);
     }
-    let (mut old, mut new) = (old.full_hostinfo(), new.full_hostinfo());
-    let net_info = old.net_info.take() != new.net_info.take();
-    (old != new, net_info)
+    let comparable = HostinfoSummary {
+        has_net_info: new.hostinfo.has_net_info,
+        ..HostinfoSummary::clone(&old.hostinfo)
+    };
+    let differs = comparable != *new.hostinfo;
+    (differs, !differs)
 }
 
 #[cfg(test)]

@@ -2,6 +2,7 @@
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
+use super::PreciseTime;
 use crate::types::{DiscoKey, MachineKey, NodeKey, Timestamp};
 
 /// Type with a wire value that means "absent".
@@ -24,6 +25,10 @@ impl Absent for DiscoKey {
 
 impl Absent for Timestamp {
     const ABSENT: Self = Self::GO_ZERO;
+}
+
+impl Absent for PreciseTime {
+    const ABSENT: Self = Self::new(Timestamp::GO_ZERO, 0);
 }
 
 /// Decodes a value; returns `None` if it is missing, `null` or the zero value.

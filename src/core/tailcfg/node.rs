@@ -7,7 +7,7 @@ use ipnet::IpNet;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::{Base64, Hostinfo, Resolver, absent, is_default};
+use super::{Base64, Hostinfo, PreciseTime, Resolver, absent, is_default};
 use crate::types::{DiscoKey, MachineKey, NodeId, NodeKey, RegionId, Timestamp, UserId};
 
 /// Node capability to its values (`tailcfg.NodeCapMap`).
@@ -64,7 +64,7 @@ pub struct Node {
     pub hostinfo: Option<Hostinfo>,
     /// Time of the first registration.
     #[serde(with = "absent", skip_serializing_if = "Option::is_none")]
-    pub created: Option<Timestamp>,
+    pub created: Option<PreciseTime>,
     /// Capability version of the node's client.
     #[serde(skip_serializing_if = "is_default")]
     pub cap: u16,

@@ -70,6 +70,27 @@ impl Client {
         merge_named(&mut self.messages, message.display_messages);
     }
 
+    /// Returns true if client 1.102 would rebuild its whole netmap for the message, instead of
+    /// changing it in place.
+    pub fn rebuilds_for(&self, message: &MapResponse) -> bool {
+        let others = MapResponse {
+            peers_changed: Vec::new(),
+            peers_changed_patch: Vec::new(),
+            peers_removed: Vec::new(),
+            packet_filters: BTreeMap::new(),
+            user_profiles: Vec::new(),
+            ..message.clone()
+        };
+        let full = message.peers_changed.iter();
+        let converted = full.filter_map(|peer| diff(self.peers.get(&peer.id)?, peer));
+        let is_costly = |patch: PeerChange| {
+            let has_key = patch.key.is_some() || patch.disco_key.is_some();
+            has_key || patch.key_expiry.is_some() || patch.cap != 0 || patch.cap_map.is_some()
+        };
+        let mut patches = converted.chain(message.peers_changed_patch.clone());
+        others != MapResponse::default() || patches.any(is_costly)
+    }
+
     fn take_peers(&mut self, message: &MapResponse) {
         if !message.peers.is_empty() {
             self.peers = message

@@ -368,7 +368,7 @@ const ROUTES: [&str; 2] = ["10.1.0.0/16", "0.0.0.0/0"];
 
 fn hostinfo(variant: u8) -> String {
     match variant {
-        0 => r#"{"OS":"linux","Hostname":"x"}"#.to_owned(),
+        0 => r#"{"OS":"linux","Hostname":"x","sshHostKeys":["key"]}"#.to_owned(),
         1 => r#"{"OS":"linux","RoutableIPs":["10.1.0.0/16","0.0.0.0/0","::/0"]}"#.to_owned(),
         2 => r#"{"OS":"linux","RoutableIPs":["10.1.0.0/16"],"RequestTags":["tag:web"]}"#.to_owned(),
         3 => super::connectors::HOSTINFO.to_owned(),

@@ -170,11 +170,11 @@ mod tests {
         let json = r#"{"Hostname":"new","RoutableIPs":["10.0.0.0/8"],
             "NetInfo":{"PreferredDERP":901}}"#;
         check(json, |change| {
-            (change.net_info, change.home_derp) = (true, true);
+            (change.details, change.home_derp) = (true, true);
         });
         let json = r#"{"Hostname":"new","RoutableIPs":["10.0.0.0/8"],
             "NetInfo":{"PreferredDERP":901,"DERPLatency":{"901-v4":0.5}}}"#;
-        check(json, |change| change.net_info = true);
+        check(json, |change| change.details = true);
     }
 
     #[test]
