@@ -203,6 +203,11 @@ impl Cluster {
         self.inner.proposals.propose(op).await
     }
 
+    /// Returns false while the queue of registrations is full.
+    pub fn has_room_for_registrations(&self) -> bool {
+        self.inner.proposals.has_room_for_registrations()
+    }
+
     /// Returns a state that includes every change acknowledged on any replica before this call.
     ///
     /// # Errors

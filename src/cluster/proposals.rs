@@ -1,5 +1,5 @@
 //! Batches proposals: while earlier entries are in flight, new proposals queue up and share one log
-//! entry. A single proposal is sent at once.
+//! entry. Each [`Class`] has its own queue, so that a revocation never waits for a storm of clients.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,7 +14,7 @@ use hydrascale_raft::{COMMAND_BYTES_MAX, FEATURE_LEVELS};
 use prost::Message;
 use tokio::sync::{Semaphore, mpsc, oneshot};
 use tokio::task::JoinSet;
-use tokio::time::{Instant, timeout_at};
+use tokio::time::{Instant, sleep_until, timeout_at};
 use tracing::{Instrument, Span};
 
 use super::consensus::Consensus;
@@ -40,6 +40,38 @@ const IN_FLIGHT_MAX: usize = 4;
 /// Maximum time that a proposal waits for the entries in flight, to share its entry with others.
 /// It is longer than a commit in one data centre, and short against one between continents.
 const GATHER_MAX: Duration = Duration::from_millis(10);
+/// Time that a report waits for others: the first request of a client causes two at once.
+const REPORT_DELAY: Duration = Duration::from_millis(1);
+/// Minimum time between two entries of reports that are not full. Map streams batch changes for
+/// longer than that, so peers hardly get them later.
+const REPORT_INTERVAL: Duration = Duration::from_millis(25);
+
+/// Kind of proposals that share a queue.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Class {
+    /// Changes by administrators and by the cluster itself, and logouts.
+    Administration,
+    /// Registrations, for which clients wait.
+    Registration,
+    /// Paths and presence of nodes, for which no request waits.
+    Report,
+}
+
+impl Class {
+    fn of(op: &Op) -> Self {
+        let op = inner_op(op);
+        if matches!(op, Op::RegisterNode(_) | Op::StartLogin(_)) {
+            Self::Registration
+        } else if matches!(
+            op,
+            Op::UpdateNode(_) | Op::OpenMapStream(_) | Op::CloseMapStream(_)
+        ) {
+            Self::Report
+        } else {
+            Self::Administration
+        }
+    }
+}
 
 struct QueuedProposal {
     op: Op,
@@ -53,28 +85,43 @@ struct QueuedProposal {
     done: oneshot::Sender<Result<pb::Done, ProposeError>>,
 }
 
-/// Queue of this replica's proposals.
+/// Queues of this replica's proposals.
 #[derive(Clone)]
 pub(super) struct Proposals {
-    queue: mpsc::Sender<QueuedProposal>,
+    administration: mpsc::Sender<QueuedProposal>,
+    registrations: mpsc::Sender<QueuedProposal>,
+    reports: mpsc::Sender<QueuedProposal>,
     metrics: ClusterMetrics,
 }
 
 impl Proposals {
-    /// Starts the batching task in `tasks`.
+    /// Starts the batching tasks in `tasks`.
     pub(super) fn spawn(
         consensus: Arc<dyn Consensus>,
         metrics: ClusterMetrics,
         tasks: &mut JoinSet<()>,
     ) -> Self {
-        let (queue, incoming) = mpsc::channel(QUEUE_DEPTH);
-        let batcher = Batcher {
-            incoming,
-            next: None,
-            metrics: metrics.clone(),
+        let mut spawn = |class| {
+            let (queue, incoming) = mpsc::channel(QUEUE_DEPTH);
+            let batcher = Batcher {
+                class,
+                incoming,
+                next: None,
+                metrics: metrics.clone(),
+            };
+            tasks.spawn(batcher.run(Arc::clone(&consensus)));
+            queue
         };
-        tasks.spawn(batcher.run(consensus));
-        Self { queue, metrics }
+        Self {
+            administration: spawn(Class::Administration),
+            registrations: spawn(Class::Registration),
+            reports: spawn(Class::Report),
+            metrics,
+        }
+    }
+
+    pub(super) fn has_room_for_registrations(&self) -> bool {
+        self.registrations.capacity() > 0
     }
 
     pub(super) fn metrics(&self) -> &ClusterMetrics {
@@ -83,6 +130,11 @@ impl Proposals {
 
     pub(super) async fn propose(&self, op: Op) -> Result<pb::Done, ProposeError> {
         let bytes = self.check_size(&op)?;
+        let queue = match Class::of(&op) {
+            Class::Administration => &self.administration,
+            Class::Registration => &self.registrations,
+            Class::Report => &self.reports,
+        };
         let (done, answer) = oneshot::channel();
         let queued = QueuedProposal {
             level: required_level(&op),
@@ -92,7 +144,7 @@ impl Proposals {
             span: Span::current(),
             done,
         };
-        self.queue
+        queue
             .try_send(queued)
             .map_err(|error| self.not_queued(&error))?;
         answer.await.unwrap_or_else(|_| {
@@ -130,6 +182,7 @@ const STOPPING: &str = "this replica is shutting down";
 
 /// Takes queued proposals in order and sends them in batches.
 struct Batcher {
+    class: Class,
     incoming: mpsc::Receiver<QueuedProposal>,
     /// Proposal that did not fit into the last batch.
     next: Option<QueuedProposal>,
@@ -140,6 +193,7 @@ impl Batcher {
     async fn run(mut self, consensus: Arc<dyn Consensus>) {
         let slots = Arc::new(Semaphore::new(IN_FLIGHT_MAX));
         let mut in_flight = JoinSet::new();
+        let mut quiet_until = Instant::now();
         loop {
             let first = tokio::select! {
                 biased;
@@ -152,6 +206,10 @@ impl Batcher {
             let Some(first) = first else {
                 return;
             };
+            if self.class == Class::Report && self.incoming.len() + 1 < BATCH_OPS_MAX {
+                sleep_until(quiet_until.max(first.queued_at + REPORT_DELAY)).await;
+                quiet_until = first.queued_at.max(quiet_until) + REPORT_INTERVAL;
+            }
             self.gather(first.queued_at + GATHER_MAX, &mut in_flight)
                 .await;
             let acquiring = Arc::clone(&slots).acquire_owned();
@@ -251,7 +309,7 @@ async fn send(consensus: &dyn Consensus, batch: Vec<QueuedProposal>, metrics: &C
     let (ops, answers): (Vec<Op>, Vec<_>) = batch
         .into_iter()
         .map(|queued| {
-            let name = name_of(&queued.op);
+            let name = inner_op(&queued.op).name();
             (queued.op, (name, queued.done))
         })
         .unzip();
@@ -278,13 +336,13 @@ async fn send(consensus: &dyn Consensus, batch: Vec<QueuedProposal>, metrics: &C
     }
 }
 
-/// Returns the name of an operation; for an audited one, the name of the operation inside it.
-fn name_of(op: &Op) -> &'static str {
+/// Returns the operation inside an audited one, and any other operation itself.
+fn inner_op(op: &Op) -> &Op {
     let Op::Audited(audited) = op else {
-        return op.name();
+        return op;
     };
     let inner = audited.command.as_ref().and_then(|one| one.op.as_ref());
-    inner.unwrap_or(op).name()
+    inner.unwrap_or(op)
 }
 
 /// Combines one or more operations into one command.

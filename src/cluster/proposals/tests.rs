@@ -158,7 +158,7 @@ async fn an_abandoned_proposal_is_not_made_later() {
     occupy(&cluster, &log, &mut tasks).await;
     for _ in 0..3 {
         let time_limit = Duration::from_millis(10);
-        let given_up = tokio::time::timeout(time_limit, cluster.propose(report(1))).await;
+        let given_up = tokio::time::timeout(time_limit, cluster.propose(tick())).await;
         assert!(given_up.is_err());
     }
     log.gate.add_permits(100);
@@ -256,6 +256,7 @@ async fn a_change_of_another_feature_level_shares_no_entry() {
         answer
     });
     let mut batcher = Batcher {
+        class: Class::Administration,
         incoming,
         next: None,
         metrics: ClusterMetrics::default(),
@@ -302,4 +303,36 @@ async fn an_audited_command_is_counted_under_its_own_name() {
     prometheus_client::encoding::text::encode(&mut text, &registry).unwrap();
     let line = "commands_total{command=\"Tick\",result=\"applied\"} 2\n";
     assert!(text.contains(line), "{text}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_revocation_does_not_wait_for_a_storm_of_registrations_and_reports() {
+    let log = Gated::new(0);
+    let cluster = cluster(&log);
+    let mut tasks = JoinSet::new();
+    let mut propose = |op| {
+        let cluster = cluster.clone();
+        tasks.spawn(async move { cluster.propose(op).await });
+    };
+    for _ in 0..2 * QUEUE_DEPTH {
+        propose(Op::RegisterNode(pb::RegisterNode::default()));
+        propose(report(1));
+    }
+    tokio::time::sleep(QUEUE_WAIT_MAX / 2).await;
+    log.seen.lock().clear();
+    propose(Op::DeleteNode(pb::DeleteNode { node_id: 1 }));
+    tokio::time::sleep(REPORT_DELAY).await;
+    assert_eq!(log.entries(), [1]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn reports_share_entries_even_if_each_commit_is_fast() {
+    let log = Gated::new(100);
+    let cluster = cluster(&log);
+    let report_after = async |ms| {
+        tokio::time::sleep(Duration::from_millis(ms)).await;
+        cluster.propose(report(1)).await.unwrap();
+    };
+    futures::future::join_all([0, 0, 5, 10, 15].map(report_after)).await;
+    assert_eq!(log.entries(), [2, 3]);
 }
