@@ -8,7 +8,8 @@ use hydrascale_core::types::Timestamp;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{AcmeProgress, SetAcmeProgress};
 use hydrascale_raft::Role;
-use tokio::time::{sleep, timeout};
+use hydrascale_raft::timers::next_tick;
+use tokio::time::{sleep, timeout_at};
 
 use super::authority::{Authority, txt_record};
 use super::failure::Failure;
@@ -40,7 +41,7 @@ pub async fn next_change(cluster: &Cluster, seen: &State) {
             && matches!(&applied.change, AppliedChange::Change(change) if !change.acme)
         {}
     };
-    let _ = timeout(CHECK_INTERVAL, changed).await;
+    let _ = timeout_at(next_tick(CHECK_INTERVAL).deadline(), changed).await;
 }
 
 /// Task that orders and renews the certificate.

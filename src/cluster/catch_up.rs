@@ -4,6 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use hydrascale_raft::timers::next_tick;
 use parking_lot::Mutex;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
@@ -37,7 +38,7 @@ impl CaughtUp {
                     continue;
                 }
                 this.confirm(start);
-                sleep(CHECK_INTERVAL).await;
+                next_tick(CHECK_INTERVAL).await;
             }
         });
         caught_up

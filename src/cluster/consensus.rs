@@ -30,6 +30,11 @@ pub trait Consensus: Send + Sync + 'static {
     /// Returns the cluster status as seen by this replica.
     fn status(&self) -> Status;
 
+    /// Returns the time since the last proof of a working leader.
+    fn time_without_leader(&self) -> Duration {
+        Duration::from_millis(self.status().leaderless_ms)
+    }
+
     /// Returns the time since the last proof of a working leader once it exceeds the duration of an
     /// election, measured at this call.
     fn lacks_leader(&self) -> Option<Duration>;

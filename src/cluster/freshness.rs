@@ -4,9 +4,11 @@ use std::future::pending;
 use std::sync::Arc;
 use std::time::Duration;
 
+use hydrascale_raft::HEARTBEAT_INTERVAL;
+use hydrascale_raft::timers::ticks;
 use parking_lot::Mutex;
 use tokio::task::JoinSet;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, timeout};
 
 use super::consensus::Consensus;
 use super::error::ReadError;
@@ -17,11 +19,11 @@ const CONFIRMATION_AGE_MAX: Duration = Duration::from_millis(500);
 /// Timeout for a confirmation.
 const CONFIRMATION_TIMEOUT: Duration = Duration::from_secs(2);
 /// Time without a message of a leader after which none is asked.
-const CONTACT_LOST: Duration = Duration::from_millis(500);
+const CONTACT_LOST: Duration = HEARTBEAT_INTERVAL.saturating_mul(3);
 /// Age after which the local state no longer counts: longer than an election.
 const STATE_AGE_MAX: Duration = Duration::from_secs(10);
 /// Interval of the reads of a replica that gets no requests.
-const READ_INTERVAL: Duration = Duration::from_secs(1);
+const READ_INTERVAL: Duration = Duration::from_secs(2);
 
 /// Start of the latest read that the leader has confirmed.
 #[derive(Clone, Debug, Default)]
@@ -34,14 +36,13 @@ impl Freshness {
         let freshness = Self::default();
         let this = freshness.clone();
         tasks.spawn(async move {
+            let mut ticks = ticks(READ_INTERVAL);
             loop {
-                let (start, age) = (Instant::now(), this.age().unwrap_or(READ_INTERVAL));
-                if age < READ_INTERVAL {
-                    sleep(READ_INTERVAL.saturating_sub(age)).await;
-                } else if consensus.refresh().await {
+                ticks.tick().await;
+                let start = Instant::now();
+                let is_due = this.age().is_none_or(|age| age >= CONFIRMATION_AGE_MAX);
+                if is_due && consensus.refresh().await {
                     this.confirm(start);
-                } else {
-                    sleep(READ_INTERVAL).await;
                 }
             }
         });
@@ -63,7 +64,7 @@ impl Cluster {
     /// Returns the time for which [`Self::state`] may have missed changes. It has a meaning only
     /// if [`Self::has_caught_up`].
     pub fn state_age(&self) -> Duration {
-        let leaderless = Duration::from_millis(self.status().leaderless_ms);
+        let leaderless = self.inner.consensus.time_without_leader();
         leaderless.max(self.inner.freshness.age().unwrap_or_default())
     }
 
@@ -77,7 +78,7 @@ impl Cluster {
             let reason = reason.to_owned();
             return Err(ReadError { reason });
         }
-        let leaderless = || Duration::from_millis(self.status().leaderless_ms);
+        let leaderless = || self.inner.consensus.time_without_leader();
         let age = self.inner.freshness.age();
         if leaderless() < CONTACT_LOST && age.is_some_and(|age| age < CONFIRMATION_AGE_MAX) {
             return Ok(());

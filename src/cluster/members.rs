@@ -7,8 +7,9 @@ use hydrascale_core::types::ReplicaId;
 use hydrascale_proto::state::v1 as pb;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_raft::Role;
+use hydrascale_raft::timers::ticks;
 use tokio::task::JoinSet;
-use tokio::time::{Instant, MissedTickBehavior};
+use tokio::time::Instant;
 
 use super::error::ProposeError;
 use super::handle::Cluster;
@@ -22,8 +23,7 @@ const TRANSFER_INTERVAL: Duration = Duration::from_secs(5);
 pub fn spawn_membership_task(cluster: Cluster, tasks: &mut JoinSet<()>) {
     tasks.spawn(async move {
         let mut transfer_due = Instant::now();
-        let mut ticks = tokio::time::interval(CHECK_INTERVAL);
-        ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let mut ticks = ticks(CHECK_INTERVAL);
         loop {
             ticks.tick().await;
             let status = cluster.status();

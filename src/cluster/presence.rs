@@ -7,9 +7,10 @@ use std::time::Duration;
 use hydrascale_core::types::ReplicaId;
 use hydrascale_proto::state::v1 as pb;
 use hydrascale_proto::state::v1::command::Op;
+use hydrascale_raft::timers::ticks;
 use hydrascale_raft::{Role, Status};
 use tokio::task::JoinSet;
-use tokio::time::{Instant, MissedTickBehavior};
+use tokio::time::Instant;
 
 use super::error::ProposeError;
 use super::handle::Cluster;
@@ -27,8 +28,7 @@ const DOWN_AFTER_MAX: Duration = Duration::from_secs(20);
 pub fn spawn_presence(cluster: Cluster, timing_multiplier: u32, tasks: &mut JoinSet<()>) {
     tasks.spawn(async move {
         let mut timers = ContactTimers::new(down_after(timing_multiplier));
-        let mut ticks = tokio::time::interval(CHECK_INTERVAL);
-        ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let mut ticks = ticks(CHECK_INTERVAL);
         loop {
             ticks.tick().await;
             let status = cluster.status();

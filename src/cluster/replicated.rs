@@ -42,6 +42,10 @@ impl Consensus for Replica {
         status
     }
 
+    fn time_without_leader(&self) -> Duration {
+        Self::time_without_leader(self)
+    }
+
     fn lacks_leader(&self) -> Option<Duration> {
         Self::lacks_leader(self)
     }

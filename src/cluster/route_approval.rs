@@ -15,9 +15,9 @@ use hydrascale_core::types::NodeId;
 use hydrascale_proto::state::v1 as pb;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_raft::Role;
+use hydrascale_raft::timers::ticks;
 use tokio::sync::broadcast::error::RecvError;
 use tokio::task::JoinSet;
-use tokio::time::{MissedTickBehavior, interval};
 
 use super::error::ProposeError;
 use super::handle::Cluster;
@@ -56,8 +56,7 @@ impl RouteApprover {
 
     async fn run(mut self) {
         let mut changes = self.cluster.subscribe();
-        let mut ticks = interval(CHECK_INTERVAL);
-        ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let mut ticks = ticks(CHECK_INTERVAL);
         loop {
             tokio::select! {
                 received = changes.recv() => match received {

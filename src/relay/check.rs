@@ -15,7 +15,8 @@ use std::time::Duration;
 use futures::future::join_all;
 use hydrascale_core::state::{Relay, Replica, State};
 use hydrascale_core::types::ReplicaId;
-use tokio::time::{Instant, sleep};
+use hydrascale_raft::timers::next_tick;
+use tokio::time::Instant;
 
 use self::finding::{duplicates, judge};
 use crate::Identity;
@@ -191,7 +192,7 @@ pub async fn run(
 ) {
     let mut history = History::default();
     loop {
-        sleep(TICK).await;
+        next_tick(TICK).await;
         let relays = Announced::all(&state());
         history.forget_others(&relays, server);
         let failures = history.warnings(FAILURES_MIN);

@@ -17,11 +17,12 @@ use hydrascale_net::reloadable::Reloadable;
 use hydrascale_proto::state::v1 as pb;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_raft::Role;
+use hydrascale_raft::timers::next_tick;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::registry::Registry;
 use tokio::sync::Notify;
 use tokio::task::JoinSet;
-use tokio::time::{Instant, timeout};
+use tokio::time::{Instant, timeout_at};
 
 use self::fetch::fetch;
 
@@ -83,7 +84,10 @@ pub(super) fn spawn(
             } else {
                 updater = None;
             }
-            if timeout(CHECK_INTERVAL, reload.notified()).await.is_ok() {
+            if timeout_at(next_tick(CHECK_INTERVAL).deadline(), reload.notified())
+                .await
+                .is_ok()
+            {
                 if updater.is_none() && !config.get().derp_sources.sources.is_empty() {
                     tracing::info!(
                         "DERP maps not read: only the leader of an upgraded cluster reads them"

@@ -18,8 +18,8 @@ use hydrascale_core::dns::ExtraRecord;
 use hydrascale_core::state::ExtraRecords;
 use hydrascale_proto::state::v1 as pb;
 use hydrascale_proto::state::v1::command::Op;
+use hydrascale_raft::timers::next_tick;
 use tokio::task::JoinSet;
-use tokio::time::sleep;
 
 use super::policy_file::read_text;
 use super::reload::Reloader;
@@ -207,7 +207,7 @@ async fn follow(path: Option<PathBuf>, data_dir: PathBuf, cluster: Cluster) {
             Some(follower) => follower.step(&cluster).await,
             None => cluster.set_replica_alarm(ALARM, None).await,
         }
-        sleep(READ_INTERVAL).await;
+        next_tick(READ_INTERVAL).await;
     }
 }
 

@@ -19,10 +19,11 @@ use hydrascale_core::state::{POLICY_BYTES_MAX, State};
 use hydrascale_net::reloadable::Reloadable;
 use hydrascale_proto::state::v1::SetPolicy;
 use hydrascale_proto::state::v1::command::Op;
+use hydrascale_raft::timers::next_tick;
 use tokio::io::AsyncReadExt;
 use tokio::sync::{Notify, oneshot};
 use tokio::task::JoinSet;
-use tokio::time::{sleep, timeout};
+use tokio::time::{sleep, timeout_at};
 
 /// Delay between attempts while the cluster accepts no changes.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
@@ -255,7 +256,10 @@ async fn run(
     let mut failure = None;
     loop {
         cluster.set_replica_alarm(ALARM, failure.as_deref()).await;
-        if timeout(ALARM_INTERVAL, reload.notified()).await.is_err() {
+        if timeout_at(next_tick(ALARM_INTERVAL).deadline(), reload.notified())
+            .await
+            .is_err()
+        {
             continue;
         }
         failure = None;

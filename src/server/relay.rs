@@ -18,6 +18,7 @@ use hydrascale_net::certificate::CertificateFiles;
 use hydrascale_net::clock::now;
 use hydrascale_proto::state::v1 as pb;
 use hydrascale_raft::Keyring;
+use hydrascale_raft::timers::{next_tick, ticks};
 use hydrascale_relay::check;
 use hydrascale_relay::derp::{
     Admission, BootstrapDns, CertificateSource, DenyReason, OpenAdmission, RelayConfig,
@@ -26,7 +27,7 @@ use hydrascale_relay::derp::{
 use tokio::sync::broadcast::error::RecvError;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
-use tokio::time::{Instant, MissedTickBehavior, interval, timeout};
+use tokio::time::{Instant, timeout};
 
 use super::error::ServeError;
 use super::{noise_key, sealing};
@@ -186,7 +187,7 @@ pub(super) fn spawn_shared_certificate(
     present();
     tasks.spawn(async move {
         loop {
-            tokio::time::sleep(KEY_CHECK_INTERVAL).await;
+            next_tick(KEY_CHECK_INTERVAL).await;
             present();
         }
     });
@@ -248,8 +249,7 @@ fn verdict_for(state: &State, key: &NodeKey, now: Timestamp) -> Verdict {
 pub(super) fn spawn_evictor(cluster: Cluster, relay: RelayHandle, tasks: &mut JoinSet<()>) {
     tasks.spawn(async move {
         let mut changes = cluster.subscribe();
-        let mut ticks = interval(EVICTION_INTERVAL);
-        ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let mut ticks = ticks(EVICTION_INTERVAL);
         loop {
             let received = tokio::select! {
                 received = changes.recv() => received,
@@ -276,8 +276,7 @@ pub(super) fn spawn_evictor(cluster: Cluster, relay: RelayHandle, tasks: &mut Jo
 /// not receive it. It also closes the relay of a replica that has halted.
 pub(super) fn spawn_drainer(cluster: Cluster, relay: RelayHandle, tasks: &mut JoinSet<()>) {
     tasks.spawn(async move {
-        let mut ticks = interval(DRAIN_CHECK_INTERVAL);
-        ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let mut ticks = ticks(DRAIN_CHECK_INTERVAL);
         let mut drained: Option<DrainProgress> = None;
         loop {
             ticks.tick().await;

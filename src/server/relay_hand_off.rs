@@ -8,9 +8,9 @@ use std::time::Duration;
 
 use hydrascale_cluster::Cluster;
 use hydrascale_config::{Config, PublicAddress, RelayPortKind};
+use hydrascale_raft::timers::next_tick;
 use hydrascale_relay::derp::RelayHandle;
 use tokio::task::JoinSet;
-use tokio::time::sleep;
 
 /// Time without a leader after which the connections are closed: longer than an election, and than
 /// a balancer needs to notice that the replica is not ready.
@@ -53,7 +53,7 @@ async fn hand_off(lacks_leader: impl Fn() -> Option<Duration>, relay: RelayHandl
             relay.close_gradually(CLOSE_DURATION).await;
         }
         was_cut_off = is_cut_off;
-        sleep(CHECK_INTERVAL).await;
+        next_tick(CHECK_INTERVAL).await;
     }
 }
 

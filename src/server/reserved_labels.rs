@@ -13,8 +13,9 @@ use hydrascale_net::reloadable::Reloadable;
 use hydrascale_proto::state::v1::ReserveLabels;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_raft::Role;
+use hydrascale_raft::timers::next_tick;
 use tokio::task::JoinSet;
-use tokio::time::timeout;
+use tokio::time::timeout_at;
 
 /// Interval at which the labels are compared without a change: this replica may have become leader.
 const CHECK_INTERVAL: Duration = Duration::from_secs(2);
@@ -33,7 +34,7 @@ pub(super) fn spawn(dns: Reloadable<DnsConfig>, cluster: Cluster, tasks: &mut Jo
                 {}
             };
             // Both outcomes lead to the next comparison.
-            let _ = timeout(CHECK_INTERVAL, changed).await;
+            let _ = timeout_at(next_tick(CHECK_INTERVAL).deadline(), changed).await;
         }
     });
 }

@@ -8,10 +8,10 @@ use hydrascale_cluster::{Cluster, NoiseKeyError, NoiseKeySource, unseal_noise_ke
 use hydrascale_config::SealingKeySource;
 use hydrascale_net::reloadable::Reloadable;
 use hydrascale_net::tasks::joined;
+use hydrascale_raft::timers::ticks;
 use hydrascale_raft::{KeyId, Keyring, UnsealError};
 use tokio::sync::{Notify, oneshot};
 use tokio::task::{JoinSet, spawn_blocking};
-use tokio::time::{MissedTickBehavior, interval};
 
 use super::sealing_source;
 
@@ -45,8 +45,7 @@ pub(super) fn spawn(
     let (lost, answer) = oneshot::channel();
     let cluster = cluster.clone();
     tasks.spawn(async move {
-        let mut ticks = interval(CHECK_INTERVAL);
-        ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let mut ticks = ticks(CHECK_INTERVAL);
         loop {
             tokio::select! {
                 () = reload.notified() => {

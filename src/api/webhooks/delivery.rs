@@ -14,6 +14,7 @@ use hydrascale_net::reloadable::Reloadable;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{DequeueEvents, WebhookProvider, WebhookRow};
 use hydrascale_raft::Role;
+use hydrascale_raft::timers::next_tick;
 use reqwest::StatusCode;
 use tokio::time::{sleep, timeout};
 
@@ -22,8 +23,8 @@ use super::options::{Field, SecretError, WebhookOptions};
 use super::payload::{Names, Size, sign};
 use super::transport::{Http, Post, Transport, TransportError};
 
-/// Interval at which the queues and the leader role are checked.
-const POLL_INTERVAL: Duration = Duration::from_millis(250);
+/// Interval at which the leader role is checked. The queues are also checked after each entry.
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// Time that an endpoint has to answer, including the connection.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(15);
 /// Pause after a chat message: Slack and Google Chat accept one per second.
@@ -103,13 +104,17 @@ impl Delivery {
 
     async fn run_queues(&self) {
         let (mut running, mut busy) = (FuturesUnordered::new(), BTreeSet::new());
+        let mut applied = 0;
         loop {
+            let has_webhooks = self.cluster.state().webhooks().iter().next().is_some();
             tokio::select! {
                 Some(id) = running.next() => {
                     busy.remove(&id);
                 }
-                () = sleep(POLL_INTERVAL) => {}
+                () = self.cluster.wait_applied(applied + 1), if has_webhooks => {}
+                () = next_tick(POLL_INTERVAL) => {}
             }
+            applied = self.cluster.applied_index();
             let state = self.cluster.state();
             self.metrics.observe(state.webhooks());
             for id in state.webhooks().iter().map(|webhook| webhook.id) {
@@ -201,7 +206,7 @@ impl Delivery {
 
     async fn run_alarms(&self) {
         loop {
-            sleep(ALARM_INTERVAL).await;
+            next_tick(ALARM_INTERVAL).await;
             if self.is_leader() {
                 let state = self.cluster.state();
                 self.clear_alarms_of_deleted(&state).await;

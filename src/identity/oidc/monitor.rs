@@ -4,7 +4,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::{join, join_all};
-use tokio::time::{Instant, sleep};
+use hydrascale_raft::timers::next_tick;
+use tokio::time::Instant;
 
 use super::context::Sso;
 use super::failure::{Failure, Reason};
@@ -60,7 +61,7 @@ impl Sso {
         };
         let (mut since, mut pause) = (Instant::now(), LEADER_CHANGE_DELAY);
         loop {
-            sleep(TICK).await;
+            next_tick(TICK).await;
             if !self.is_leader() || !self.is_on() {
                 (since, pause) = (Instant::now(), LEADER_CHANGE_DELAY);
             } else if since.elapsed() >= pause.min(interval) {
@@ -78,7 +79,7 @@ impl Sso {
 
     async fn run_alarms(&self) {
         loop {
-            sleep(TICK).await;
+            next_tick(TICK).await;
             self.callbacks_by_link.retain_recent();
             self.update_alarms().await;
         }
