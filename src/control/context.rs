@@ -18,7 +18,7 @@ use super::lock_limits::LockLimiter;
 use super::login_watch::LoginWatch;
 use super::metrics::{ControlMetrics, Limit};
 use super::options::ControlOptions;
-use super::pacer::Pacer;
+use super::pacer::{Pacer, names_protocol};
 use super::rate_limits::{LoginLimiter, NodeLimiter, SourceLimiter};
 
 /// Shared context of all client requests. Cloning is cheap.
@@ -42,6 +42,7 @@ struct Inner {
     source_limiter: SourceLimiter,
     unknown_source_limiter: SourceLimiter,
     tls_pacer: Pacer,
+    web_tls_pacer: Pacer,
     noise_pacer: Pacer,
     large_bodies: Semaphore,
     anonymous_large_bodies: Semaphore,
@@ -71,6 +72,7 @@ impl Control {
             source_limiter: SourceLimiter::new(metrics.clone()),
             unknown_source_limiter: SourceLimiter::of_unknown_sources(metrics.clone()),
             tls_pacer: Pacer::default(),
+            web_tls_pacer: Pacer::default(),
             noise_pacer: Pacer::default(),
             large_bodies: Semaphore::new(limits::LARGE_BODIES_MAX),
             anonymous_large_bodies: Semaphore::new(limits::LARGE_BODIES_MAX),
@@ -116,8 +118,13 @@ impl Control {
         &self.inner.cluster
     }
 
-    pub(super) fn tls_pacer(&self) -> &Pacer {
-        &self.inner.tls_pacer
+    /// Returns the pacer of the TLS handshake that starts with these bytes. Browsers and API clients
+    /// have their own, so that an administrator does not wait for a storm of nodes.
+    pub(super) fn tls_pacer(&self, first_bytes: &[u8]) -> &Pacer {
+        match names_protocol(first_bytes) {
+            true => &self.inner.web_tls_pacer,
+            false => &self.inner.tls_pacer,
+        }
     }
 
     /// Returns the pacer of Noise handshakes. It is separate from the pacer of TLS handshakes, so

@@ -124,8 +124,11 @@ async fn drive<T: AsyncRead + AsyncWrite + Unpin>(
     mut connection: Connection<T>,
 ) -> SessionEnd {
     let mut work = Work::new();
-    let silent =
-        keep_alive::wait_for_ping_timeout(connection.ping_pong(), session.progress.clone());
+    let silent = keep_alive::wait_for_ping_timeout(
+        connection.ping_pong(),
+        session.pings,
+        session.progress.clone(),
+    );
     work.push(Box::pin(silent.map(|()| Event::Silent)));
     work.push(Box::pin(leave(Arc::clone(session))));
     let wakeups = Wakeups::new();

@@ -6,10 +6,10 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use h2::{Ping, PingPong};
-use hydrascale_net::timers::coarse_deadline;
-use tokio::time::{sleep_until, timeout};
+use hydrascale_raft::timers::coarse_deadline;
+use tokio::time::{Instant, sleep_until, timeout};
 
-/// Time between an answer and the next ping: below the idle limits of common load balancers. The
+/// Time between two pings: below the idle limits of common load balancers. The
 /// read timeouts in `deploy/nginx.conf` and `deploy/Caddyfile` must be longer.
 const INTERVAL: Duration = Duration::from_secs(25);
 /// Timeout for the answer.
@@ -31,16 +31,38 @@ impl Progress {
     }
 }
 
+/// Times at which a session is pinged.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct PingTimes {
+    first: Instant,
+}
+
+impl PingTimes {
+    /// Starts after a random part of the interval, so that clients that connected together are
+    /// pinged at different times.
+    pub(super) fn new() -> Self {
+        let first = coarse_deadline(INTERVAL.mul_f64(rand::random()));
+        Self { first }
+    }
+
+    /// Returns the time of the last ping up to `latest`, but at least the time of the first one.
+    pub(super) fn last_until(self, latest: Instant) -> Instant {
+        let seconds = latest.saturating_duration_since(self.first).as_secs();
+        self.first + Duration::from_secs(seconds - seconds % INTERVAL.as_secs())
+    }
+}
+
 /// Resolves when the client does not answer a ping, unless a large frame is in transmission: on a
 /// slow link the ping arrives long after it was sent.
-///
-/// The first ping follows after a random part of the interval, so that clients that connected
-/// together are pinged at different times.
-pub(super) async fn wait_for_ping_timeout(pings: Option<PingPong>, progress: Progress) {
+pub(super) async fn wait_for_ping_timeout(
+    pings: Option<PingPong>,
+    times: PingTimes,
+    progress: Progress,
+) {
     let Some(mut pings) = pings else {
         return std::future::pending().await;
     };
-    sleep_until(coarse_deadline(INTERVAL.mul_f64(rand::random()))).await;
+    sleep_until(times.first).await;
     loop {
         let mut pong = std::pin::pin!(pings.ping(Ping::opaque()));
         loop {
@@ -53,7 +75,7 @@ pub(super) async fn wait_for_ping_timeout(pings: Option<PingPong>, progress: Pro
                 Err(_) => return,
             }
         }
-        sleep_until(coarse_deadline(INTERVAL)).await;
+        sleep_until(times.last_until(Instant::now() + INTERVAL)).await;
     }
 }
 
@@ -61,9 +83,18 @@ pub(super) async fn wait_for_ping_timeout(pings: Option<PingPong>, progress: Pro
 mod tests {
     use tokio::io::duplex;
     use tokio::task::JoinSet;
-    use tokio::time::{Instant, sleep};
+    use tokio::time::sleep;
 
     use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_keep_alive_is_sent_with_every_second_ping() {
+        let times = PingTimes::new();
+        for seconds in [50, 55, 60] {
+            let due = times.first + Duration::from_secs(seconds);
+            assert_eq!(times.last_until(due), times.first + 2 * INTERVAL);
+        }
+    }
 
     #[tokio::test(start_paused = true)]
     async fn a_client_is_silent_once_it_neither_answers_nor_takes_anything() {
@@ -84,7 +115,7 @@ mod tests {
                 taken.note();
             }
         });
-        wait_for_ping_timeout(pings, progress).await;
+        wait_for_ping_timeout(pings, PingTimes::new(), progress).await;
         let silent = start.elapsed();
         assert!(
             silent >= 10 * TIMEOUT && silent <= 13 * TIMEOUT,

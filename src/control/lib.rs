@@ -26,6 +26,7 @@ mod map;
 mod metrics;
 pub mod noise;
 mod options;
+mod overload;
 mod pacer;
 mod plain;
 mod rate_limits;

@@ -36,6 +36,15 @@ pub const VERIFY_BODY_BYTES_MAX: usize = 4 * 1024;
 /// response to the client's HTTP/2 preface: the client itself gives up after 10 s.
 pub const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 
+/// Waiting time for a Noise handshake or for a first netmap above which further clients are
+/// refused. A shorter wait costs less than a second attempt.
+pub const QUEUE_DELAY_MAX: Duration = Duration::from_secs(4);
+/// Time after which a connection that still waits for its TLS handshake is closed: its client would
+/// give up before the session starts.
+pub const TLS_WAIT_MAX: Duration = Duration::from_secs(8);
+/// Minimum `Retry-After` of an overloaded replica.
+pub const OVERLOAD_RETRY_SECONDS: u32 = 2;
+
 /// Maximum number of open requests in one session, as in Go's server: clients never open a second
 /// connection, so a small number would lock them out.
 pub const REQUESTS_PER_SESSION_MAX: u32 = 250;
@@ -86,7 +95,7 @@ pub const IDENTITY_REQUESTS_PER_SECOND: u32 = 2;
 /// Burst of these requests, such as parallel jobs on one build host.
 pub const IDENTITY_REQUESTS_BURST: u32 = 60;
 /// Changes of the Hostinfo, the disco key or the capability version per second and node: each costs
-/// all its peers a message and a rebuild.
+/// all its peers a message with the whole node.
 pub const NODE_CHANGES_PER_SECOND: u32 = 1;
 /// Burst of these changes, such as the routes that an app connector learns after its start.
 pub const NODE_CHANGES_BURST: u32 = 100;

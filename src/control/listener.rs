@@ -25,7 +25,8 @@ use tower::util::ServiceExt;
 
 use super::context::Control;
 use super::limits::{
-    BUFFER_BYTES_MAX, HANDSHAKE_TIMEOUT, HEAD_BYTES_MAX, HEAD_TIMEOUT, UNSENT_BYTES_MAX,
+    BUFFER_BYTES_MAX, HANDSHAKE_TIMEOUT, HEAD_BYTES_MAX, HEAD_TIMEOUT, TLS_WAIT_MAX,
+    UNSENT_BYTES_MAX,
 };
 use super::metrics::Limit;
 use super::request_limit::limit_requests;
@@ -34,6 +35,8 @@ use super::request_limit::limit_requests;
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 /// First byte of a TLS connection. No HTTP request starts with it.
 const TLS_HANDSHAKE: u8 = 0x16;
+/// Number of bytes that are searched for a ClientHello; one with post-quantum keys has about 2,000.
+const CLIENT_HELLO_BYTES: usize = 4096;
 
 /// Protocols of a listener below HTTP.
 #[derive(Clone)]
@@ -158,6 +161,9 @@ async fn serve_tcp(
     if is_tls && let Transport::PlainOr(take) = &transport {
         return take(tcp, connection);
     }
+    if is_tls && !wait_for_tls_turn(&control, &tcp).await {
+        return control.metrics().limit_hit(Limit::Overload);
+    }
     let socket;
     (socket, connection.socket) = Socket::new(tcp);
     match transport {
@@ -194,6 +200,17 @@ async fn first_byte(control: &Control, tcp: &TcpStream, limit: Duration) -> Opti
     peeked.is_ok_and(|len| len > 0).then_some(first[0])
 }
 
+/// Waits until the TLS handshake may start. Returns false if that takes too long.
+async fn wait_for_tls_turn(control: &Control, tcp: &TcpStream) -> bool {
+    let pacer = {
+        let mut first_bytes = vec![0; CLIENT_HELLO_BYTES];
+        let len = tcp.peek(&mut first_bytes).await.unwrap_or(0);
+        first_bytes.truncate(len);
+        control.tls_pacer(&first_bytes)
+    };
+    timeout(TLS_WAIT_MAX, pacer.wait()).await.is_ok()
+}
+
 /// Serves the stream that results from `handshake`, if there is one.
 async fn serve_tls(
     control: &Control,
@@ -201,7 +218,6 @@ async fn serve_tls(
     connection: Connection,
     router: Router,
 ) {
-    control.tls_pacer().wait().await;
     match timeout(HANDSHAKE_TIMEOUT, handshake).await {
         Ok(Ok(Some(stream))) => serve_connection(control, stream, connection, router).await,
         Ok(Ok(None)) => {}

@@ -57,7 +57,7 @@ impl Stream {
             Ok(stream) => stream,
             Err(error) => return tracing::debug!(%error, "map stream not started"),
         };
-        let mut sink = H2Sink::new(stream, self.session.progress.clone());
+        let mut sink = H2Sink::new(stream, self.session.progress.clone(), self.session.pings);
         let span = tracing::info_span!(
             "map_stream",
             node.id = self.request.node_id.0,
@@ -93,6 +93,8 @@ pub(super) async fn handle(
     let is_report = !request.stream && request.omit_peers;
     if is_report {
         session.note_separate_update();
+    } else {
+        session.control.admit_map()?;
     }
     // Before the report is compared and stamped: a lagging replica compares it with outdated
     // values, and stamps it as older than the node's move to this replica.
@@ -192,7 +194,7 @@ fn map_kind(
     }
 }
 
-/// Limits the rate of updates for which peers get the full node or rebuild their netmap.
+/// Limits the rate of updates for which peers get the full node.
 ///
 /// # Errors
 /// Returns the response to send instead. The client repeats its request with its newest values.

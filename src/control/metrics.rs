@@ -61,6 +61,8 @@ pub enum Limit {
     LoginSources,
     /// `SSH_REQUESTS_PER_SECOND`
     SshAsks,
+    /// `QUEUE_DELAY_MAX`, `TLS_WAIT_MAX`, or a full queue of registrations
+    Overload,
     /// `BARRIER_TIMEOUT`
     Barrier,
     /// `STALE_SERVICE_MAX`

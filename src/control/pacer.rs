@@ -3,18 +3,21 @@
 //! The runtime runs tasks in the order in which they were woken. After a replica has failed,
 //! thousands of handshakes would be ahead of every API request and Raft heartbeat.
 
+use std::time::Duration;
+
 use hydrascale_net::blocking::processors;
-use tokio::sync::Semaphore;
+use hydrascale_net::queue::Queue;
 use tokio::task::yield_now;
+use tokio_rustls::rustls::server::Acceptor;
 
 /// Queue from which one handshake per processor starts in each round of the runtime. No handshake
 /// keeps its place while it waits for its client, so slow clients delay no others.
 #[derive(Debug)]
-pub(super) struct Pacer(Semaphore);
+pub(super) struct Pacer(Queue);
 
 impl Default for Pacer {
     fn default() -> Self {
-        Self(Semaphore::new(processors()))
+        Self(Queue::new(processors()))
     }
 }
 
@@ -24,6 +27,22 @@ impl Pacer {
         let _turn = self.0.acquire().await;
         yield_now().await;
     }
+
+    /// Returns the waiting time of the oldest handshake.
+    pub(super) fn delay(&self) -> Duration {
+        self.0.delay()
+    }
+}
+
+/// Returns true if the bytes are a ClientHello with an application protocol (RFC 7301). Browsers and
+/// API clients name one. Tailscale clients name none when they open a session
+/// (`control/controlhttp`).
+pub(super) fn names_protocol(mut first_bytes: &[u8]) -> bool {
+    let mut acceptor = Acceptor::default();
+    let accepted = acceptor
+        .read_tls(&mut first_bytes)
+        .map(|_| acceptor.accept());
+    matches!(accepted, Ok(Ok(Some(it))) if it.client_hello().alpn().is_some())
 }
 
 #[cfg(test)]
@@ -32,13 +51,30 @@ mod tests {
     use std::sync::atomic::{AtomicUsize, Ordering};
 
     use tokio::task::JoinSet;
+    use tokio_rustls::rustls::{ClientConfig, ClientConnection, RootCertStore};
 
     use super::*;
+
+    #[test]
+    fn an_api_client_is_told_from_a_tailscale_client_by_its_client_hello() {
+        let hello = |protocols| {
+            let config = ClientConfig::builder().with_root_certificates(RootCertStore::empty());
+            let config = Arc::new(config.with_no_client_auth());
+            let (name, mut bytes) = ("example.org".try_into().unwrap(), Vec::new());
+            let mut client = ClientConnection::new_with_alpn(config, name, protocols).unwrap();
+            client.write_tls(&mut bytes).unwrap();
+            bytes
+        };
+        let of_browser = hello(vec![b"http/1.1".to_vec()]);
+        assert!(names_protocol(&of_browser));
+        assert!(!names_protocol(&of_browser[..40]));
+        assert!(!names_protocol(&hello(Vec::new())));
+    }
 
     #[tokio::test]
     async fn a_later_task_does_not_wait_for_a_storm_of_handshakes() {
         const STORM: usize = 1000;
-        let pacer = Arc::new(Pacer(Semaphore::new(1)));
+        let pacer = Arc::new(Pacer(Queue::new(1)));
         let started = Arc::new(AtomicUsize::new(0));
         let mut handshakes = JoinSet::new();
         for _ in 0..STORM {

@@ -122,6 +122,9 @@ impl Registration {
             };
             step = self.decide(&state);
         }
+        if matches!(step, Step::Admit(_, None) | Step::Begin) {
+            self.session.control.admit_registration()?;
+        }
         match step {
             Step::Verify(_, None) => Ok(answer::refused(step::INVALID_KEY)),
             Step::Logout => self.log_out().await,

@@ -1,5 +1,7 @@
 //! Rate limit of the HTTP requests on the public listeners, by their source.
 
+use std::time::Duration;
+
 use axum::Router;
 use axum::extract::{Request, State};
 use axum::http::{StatusCode, Version, header};
@@ -8,11 +10,12 @@ use axum::response::{IntoResponse, Response};
 use hydrascale_budget::Source;
 use hydrascale_net::acceptor::Connection;
 use hydrascale_net::client_address::ClientAddress;
+use hydrascale_net::retry_after::retry_after;
 
 use super::context::Control;
 
-/// Seconds after which a refused source can send a request again, even under overload.
-const RETRY_AFTER: &str = "3";
+/// Time after which a refused source can send a request again, even under overload.
+const RETRY_AFTER: Duration = Duration::from_secs(3);
 
 /// Makes `router` count each request towards the budget of its connection, and adds the extension
 /// [`ClientAddress`]. The requests must have the extension [`Connection`].
@@ -38,8 +41,11 @@ async fn charge(State(control): State<Control>, mut request: Request, next: Next
             connection.permit.close();
         }
         let head = [
-            (header::RETRY_AFTER, RETRY_AFTER),
-            (header::CONNECTION, "close"),
+            (
+                header::RETRY_AFTER,
+                retry_after(RETRY_AFTER, rand::random()).to_string(),
+            ),
+            (header::CONNECTION, "close".to_owned()),
         ];
         return (StatusCode::TOO_MANY_REQUESTS, head, refusal.to_string()).into_response();
     }

@@ -27,7 +27,7 @@ use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
 use super::context::Control;
-use super::keep_alive::Progress;
+use super::keep_alive::{PingTimes, Progress};
 use super::limits::{
     ANONYMOUS_BODY_BYTES_MAX, ANONYMOUS_LARGE_BODY_BYTES, BODIES_PER_SESSION_MAX, BODY_BYTES_MAX,
     BODY_TIMEOUT, LARGE_BODIES_MAX, LARGE_BODY_BYTES, LOGIN_RECHECK, STALE_SERVICE_MAX,
@@ -62,6 +62,7 @@ pub(super) struct Session {
     pub(super) peer: Peer,
     /// Transmission progress of large frames.
     pub(super) progress: Progress,
+    pub(super) pings: PingTimes,
     /// Slots for bodies that are being read.
     bodies: Semaphore,
     /// Rate limiter for requests about SSH logins.
@@ -84,6 +85,7 @@ impl Session {
             control,
             peer,
             progress: Progress::default(),
+            pings: PingTimes::new(),
             bodies: Semaphore::new(BODIES_PER_SESSION_MAX),
             ssh_requests: LoginLimiter::of_session(),
             updated_separately: AtomicBool::new(false),

@@ -9,6 +9,7 @@ mod lock;
 mod logins;
 mod logs;
 mod map;
+mod overload;
 mod plain;
 mod register;
 mod reports;

@@ -1,6 +1,7 @@
 //! `/ts2021`: upgrade from an HTTP/1.1 request to a Noise session.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use axum::extract::ws::{CloseFrame, Message, WebSocket, WebSocketUpgrade, close_code};
 use axum::extract::{FromRequestParts, Request, State};
@@ -9,6 +10,7 @@ use axum::response::{IntoResponse, Response};
 use bytes::BytesMut;
 use hydrascale_net::acceptor::Connection;
 use hydrascale_net::client_address::{ClientAddress, report_refusal};
+use hydrascale_net::retry_after::retry_after;
 use hydrascale_net::websocket::WebSocketIo;
 use hyper::upgrade::OnUpgrade;
 use hyper_util::rt::TokioIo;
@@ -16,10 +18,10 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::time::timeout;
 
 use super::context::Control;
-use super::http2;
-use super::limits::HANDSHAKE_TIMEOUT;
+use super::limits::{HANDSHAKE_TIMEOUT, OVERLOAD_RETRY_SECONDS, QUEUE_DELAY_MAX};
 use super::metrics::{Handshake, Limit};
 use super::session::Peer;
+use super::{http2, overload};
 use crate::noise;
 use crate::noise::upgrade::PROTOCOL;
 use crate::noise::{Accepted, Initiation, NoiseStream, UpgradeRequest};
@@ -37,6 +39,12 @@ pub(super) async fn upgrade(State(control): State<Control>, request: Request) ->
     let (mut parts, _body) = request.into_parts();
     if control.refuses_sessions() {
         return plain_error(StatusCode::SERVICE_UNAVAILABLE, "this replica is draining");
+    }
+    if control.noise_pacer().delay() > QUEUE_DELAY_MAX {
+        control.metrics().limit_hit(Limit::Overload);
+        let wait = Duration::from_secs(OVERLOAD_RETRY_SECONDS.into());
+        let head = [(header::RETRY_AFTER, retry_after(wait, rand::random()))];
+        return (StatusCode::SERVICE_UNAVAILABLE, head, overload::REFUSAL).into_response();
     }
     control.noise_pacer().wait().await;
     match UpgradeRequest::parse(&parts.method, &parts.uri, &parts.headers) {

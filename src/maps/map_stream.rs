@@ -17,6 +17,7 @@ mod duplicates;
 mod feed;
 mod full_maps;
 mod headscale_metrics;
+mod joins;
 mod metrics;
 mod once_map;
 mod one_shots;
@@ -29,6 +30,7 @@ mod stream;
 mod tests;
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use hydrascale_core::netmap::{Basis, KeepAlive, NetmapConfig};
 use hydrascale_core::state::State;
@@ -199,6 +201,11 @@ impl MapStreams {
     /// Returns the configuration from which netmaps are built.
     pub fn config(&self) -> Arc<NetmapConfig> {
         self.inner.context.config.get()
+    }
+
+    /// Returns the time for which the oldest new stream has waited for its turn to get a full map.
+    pub fn queue_delay(&self) -> Duration {
+        self.inner.context.full_maps.queue_delay()
     }
 
     /// Returns the number of open streams.

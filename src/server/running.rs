@@ -309,6 +309,7 @@ fn serve_clients(
     tasks.spawn(Arc::clone(&sso).run());
     let (webhooks, webhook_metrics) = webhooks::spawn(reloader, cluster, &options, tasks);
     let control = Control::new(cluster.clone(), streams.clone(), options, metrics.clone());
+    tasks.spawn(control.clone().report_overload());
     let policy_mode = reloader.select(|config| config.policy.mode);
     let api_state = ApiState::remote(cluster, &streams, policy_mode, &webhooks)
         .with_oidc(oidc, config.server_url.as_str());

@@ -6,9 +6,9 @@ use std::task::{Context, Poll};
 use bytes::Bytes;
 use h2::SendStream;
 use hydrascale_maps::map_stream::{FrameSink, SinkError};
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 
-use crate::keep_alive::Progress;
+use crate::keep_alive::{PingTimes, Progress};
 use crate::limits::STALL_TIMEOUT;
 
 /// Part of the client's window that is reserved for the next small frames, in bytes. Each
@@ -20,11 +20,20 @@ const RESERVED_BYTES: usize = 4096;
 pub(super) struct H2Sink {
     stream: SendStream<Bytes>,
     progress: Progress,
+    pings: PingTimes,
 }
 
 impl H2Sink {
-    pub(super) const fn new(stream: SendStream<Bytes>, progress: Progress) -> Self {
-        Self { stream, progress }
+    pub(super) const fn new(
+        stream: SendStream<Bytes>,
+        progress: Progress,
+        pings: PingTimes,
+    ) -> Self {
+        Self {
+            stream,
+            progress,
+            pings,
+        }
     }
 
     /// Returns the number of bytes that can be sent, once there are any; `None` if the request has
@@ -77,6 +86,11 @@ impl FrameSink for H2Sink {
         sent.map_err(|_| SinkError::Closed)
     }
 
+    /// A keep-alive at the time of a ping shares its wake-up and its packet.
+    fn keep_alive_time(&self, latest: Instant) -> Instant {
+        self.pings.last_until(latest)
+    }
+
     async fn closed(&mut self) {
         // A reset and a lost connection are equivalent for a map stream.
         let _ = poll_fn(|cx| self.stream.poll_reset(cx)).await;
@@ -114,6 +128,7 @@ mod tests {
         let sink = H2Sink::new(
             respond.send_response(Response::new(()), false).unwrap(),
             Progress::default(),
+            PingTimes::new(),
         );
         (sink, answer.await.unwrap().into_body())
     }

@@ -11,7 +11,7 @@ use hydrascale_core::netmap::{KeepAlive, NetmapConfig};
 use hydrascale_core::state::State;
 use hydrascale_core::tailcfg::PingRequest;
 use hydrascale_net::reloadable::Reloadable;
-use hydrascale_net::timers::coarse_deadline;
+use hydrascale_raft::timers::coarse_deadline;
 use rand::Rng;
 use tokio::sync::broadcast::error::RecvError;
 use tokio::sync::{broadcast, watch};
@@ -33,6 +33,9 @@ use crate::c2n::{C2n, Inbox};
 const KEEP_ALIVE_SECONDS: RangeInclusive<u64> = 51..=60;
 /// Period over which streams leave a cut-off or drained replica, each at a random moment.
 const HAND_OFF_SPREAD: Duration = Duration::from_secs(15);
+/// Time after which a client is made to store a wider packet filter. That costs it a rebuild of its
+/// netmap, which all joins of this time share.
+pub(super) const STORE_FILTER_AFTER: Duration = Duration::from_secs(5 * 60);
 
 /// Destination of a stream's frames.
 pub trait FrameSink: Send {
@@ -44,6 +47,11 @@ pub trait FrameSink: Send {
 
     /// Resolves when the client has disconnected.
     fn closed(&mut self) -> impl Future<Output = ()> + Send;
+
+    /// Returns the cheapest time for a keep-alive that is due at `latest`.
+    fn keep_alive_time(&self, latest: Instant) -> Instant {
+        latest
+    }
 }
 
 /// Reason why a frame was not sent completely.
@@ -87,6 +95,7 @@ pub(super) struct Driver<'a> {
     assume_degraded: bool,
     keep_alive_at: Instant,
     leave_at: Option<Instant>,
+    store_at: Option<Instant>,
 }
 
 impl<'a> Driver<'a> {
@@ -108,6 +117,7 @@ impl<'a> Driver<'a> {
             stream: MapStream::new(request, found),
             keep_alive_at: next_keep_alive(),
             leave_at: None,
+            store_at: None,
         }
     }
 
@@ -142,9 +152,13 @@ impl<'a> Driver<'a> {
         if self.stream.has_new_warnings() {
             return Event::Warnings;
         }
-        let due = self
-            .keep_alive_at
-            .min(self.leave_at.unwrap_or(self.keep_alive_at));
+        let store_at = || {
+            self.store_at
+                .unwrap_or_else(|| coarse_deadline(STORE_FILTER_AFTER))
+        };
+        self.store_at = self.stream.has_unstored_filter().then(store_at);
+        let deadlines = [self.leave_at, self.store_at].into_iter().flatten();
+        let due = deadlines.fold(self.keep_alive_at, Instant::min);
         if timer.is_elapsed() || timer.deadline() > due {
             timer.as_mut().reset(due);
         }
@@ -168,20 +182,7 @@ impl<'a> Driver<'a> {
             Event::Timer => MessageKind::KeepAlive,
         };
         let step = match event {
-            Event::Item(Ok(Item::Delta(_, delta)))
-                if self.stream.has_sent(delta.basis().version()) =>
-            {
-                Step::Idle
-            }
-            Event::Item(Ok(Item::Delta(since, delta))) if self.stream.has_sent(since) => {
-                self.compute_delta_step(delta, sink).await?
-            }
-            Event::Item(Ok(Item::Reset(version))) if self.stream.has_sent(version) => Step::Idle,
-            Event::Item(Ok(Item::Delta(..) | Item::Reset(_))) => {
-                self.context.metrics.resent_full_map();
-                Step::SendFullMap(None)
-            }
-            Event::Item(Ok(Item::Wake)) => Step::Idle,
+            Event::Item(Ok(item)) => self.item_step(item, sink).await?,
             // The next item shows whether a delta was missed.
             Event::Item(Err(RecvError::Lagged(_))) => {
                 self.context.metrics.bound_hit(Bound::Deltas);
@@ -208,11 +209,38 @@ impl<'a> Driver<'a> {
         self.perform(kind, step, sink).await
     }
 
+    /// Returns the step that an item of the feed requires.
+    async fn item_step(
+        &mut self,
+        item: Item,
+        sink: &mut impl FrameSink,
+    ) -> Result<Step, StreamEnd> {
+        let has_sent = |version| self.stream.has_sent(version);
+        match item {
+            Item::Wake => return Ok(Step::Idle),
+            Item::Reset(version) if has_sent(version) => return Ok(Step::Idle),
+            Item::Reset(_) => {}
+            Item::Joining { after, .. } if !has_sent(after + 1) => return Ok(Step::Idle),
+            Item::Delta(since, delta) | Item::Joining { since, delta, .. } => {
+                if has_sent(delta.basis().version()) {
+                    return Ok(Step::Idle);
+                } else if has_sent(since) && !has_sent(delta.version_before() + 1) {
+                    return self.compute_delta_step(delta, sink).await;
+                }
+            }
+        }
+        self.context.metrics.resent_full_map();
+        Ok(Step::SendFullMap(None))
+    }
+
     /// Returns the step that is due now.
-    fn timer_step(&self) -> Result<Step, StreamEnd> {
+    fn timer_step(&mut self) -> Result<Step, StreamEnd> {
         let now = Instant::now();
         if self.leave_at.is_some_and(|at| at <= now) {
             return Err(StreamEnd::HandedOff);
+        }
+        if self.store_at.is_some_and(|at| at <= now) {
+            return Ok(self.stream.store_filter());
         }
         if now < self.keep_alive_at {
             return Ok(Step::Idle);
@@ -268,7 +296,13 @@ impl<'a> Driver<'a> {
         // Changes applied after this reach the stream as items.
         let (needed, _) = self.context.cluster.changed();
         let context = self.context;
-        let acquiring = context.full_maps.acquire_slot();
+        let is_established = self.stream.is_established();
+        let acquiring = async {
+            match is_established {
+                true => context.full_maps.acquire_slot().await,
+                false => context.full_maps.acquire_first_slot().await,
+            }
+        };
         let mut slot = self.wait_with_keep_alives(acquiring, sink).await?;
         let mut service = *self.service.borrow_and_update();
         if std::mem::take(&mut self.assume_degraded) && service == ServiceState::Normal {
@@ -353,7 +387,7 @@ impl<'a> Driver<'a> {
             SinkError::Closed => StreamEnd::Closed,
             SinkError::Stalled => StreamEnd::Stalled,
         })?;
-        self.keep_alive_at = next_keep_alive();
+        self.keep_alive_at = sink.keep_alive_time(next_keep_alive());
         Ok(())
     }
 }
@@ -398,7 +432,7 @@ enum Event {
     ServiceState,
     Warnings,
     Config,
-    /// A keep-alive or the end of the stream may be due.
+    /// A keep-alive, the storing of the filter, or the end of the stream may be due.
     Timer,
     Closed,
 }

@@ -12,12 +12,14 @@ use hydrascale_net::blocking::spawn_blocking;
 use hydrascale_net::reloadable::Reloadable;
 use hydrascale_net::tasks::joined;
 use hydrascale_proto::state::v1::UpdateNode;
+use hydrascale_raft::timers::{coarse_deadline, next_tick};
 use tokio::sync::broadcast::error::RecvError;
 use tokio::sync::{broadcast, watch};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until, timeout_at};
 
 use super::headscale_metrics::HeadscaleMetrics;
+use super::joins::Joins;
 use super::service_state::ServiceState;
 use super::shared_delta::SharedDelta;
 use super::{Clock, duplicates};
@@ -49,6 +51,13 @@ const TIME_CHECK_INTERVAL: Duration = Duration::from_secs(2);
 pub(super) enum Item {
     /// Changes since this [`Basis::version`], at which the previous item ended.
     Delta(u64, Arc<SharedDelta>),
+    /// A delta for the streams that started after the version `after`. The others do not know the
+    /// nodes that it changes, and get them later in one delta ([`Joins`]).
+    Joining {
+        after: u64,
+        since: u64,
+        delta: Arc<SharedDelta>,
+    },
     /// Anything may have changed up to this version: streams send a new full map.
     Reset(u64),
     /// The service state or the configuration has changed. Streams check both after every item,
@@ -83,6 +92,7 @@ impl Feed {
             committed: (index, state),
             reports: Arc::default(),
             sent_version: index,
+            joins: None,
             basis: first,
             published,
             items: items.clone(),
@@ -136,6 +146,7 @@ struct Batcher {
     reports: Reports,
     /// Version at which the previous item ended.
     sent_version: u64,
+    joins: Option<Joins>,
     basis: Arc<Basis>,
     published: watch::Sender<Arc<Basis>>,
     items: broadcast::Sender<Item>,
@@ -165,12 +176,16 @@ impl Batcher {
         mut reports: watch::Receiver<Reports>,
     ) {
         let mut quiet_until = Instant::now();
-        let mut check_at = quiet_until + TIME_CHECK_INTERVAL;
+        let mut check_at = coarse_deadline(TIME_CHECK_INTERVAL);
         loop {
+            let announce_at = self.joins.as_ref().map(|joins| joins.deadline);
             tokio::select! {
                 biased;
+                () = sleep_until(announce_at.unwrap_or(check_at)), if announce_at.is_some() => {
+                    self.announce_joins().await;
+                }
                 () = sleep_until(check_at) => {
-                    check_at = Instant::now() + TIME_CHECK_INTERVAL;
+                    check_at = coarse_deadline(TIME_CHECK_INTERVAL);
                     self.check_time();
                 }
                 received = changes.recv() => if !self.take(received) {
@@ -188,7 +203,8 @@ impl Batcher {
             let Some(published) = self.publish(reports).await else {
                 return;
             };
-            if published {
+            // The delay of joins must not add to the window of the delta that announces them.
+            if published && (self.joins.is_none() || window > BATCH_WINDOW) {
                 quiet_until = Instant::now() + window;
             }
         }
@@ -258,16 +274,53 @@ impl Batcher {
         log_policy_error(&self.basis);
         self.published.send_replace(Arc::clone(&self.basis));
         let concerns = reset || delta.concerns_clients();
-        if concerns {
-            let since = std::mem::replace(&mut self.sent_version, self.basis.version());
-            let item = match reset {
-                true => Item::Reset(self.sent_version),
-                false => Item::Delta(since, Arc::new(delta)),
-            };
-            // There is no receiver while no stream is open.
-            let _ = self.items.send(item);
+        if reset {
+            (self.sent_version, self.joins) = (self.basis.version(), None);
+            self.send(Item::Reset(self.sent_version));
+        } else if concerns {
+            self.send_delta(delta).await;
         }
         Some(concerns)
+    }
+
+    /// Sends a delta, or adds it to the joins that are announced later.
+    async fn send_delta(&mut self, delta: Delta) {
+        let since = std::mem::replace(&mut self.sent_version, self.basis.version());
+        if let Some(joins) = &mut self.joins
+            && joins.try_add(&delta)
+        {
+            let (after, is_due) = (joins.version_before(), joins.has_reachable_node());
+            let delta = Arc::new(SharedDelta::new(delta));
+            self.send(Item::Joining {
+                after,
+                since,
+                delta,
+            });
+            if is_due {
+                self.announce_joins().await;
+            }
+            return;
+        }
+        self.announce_joins().await;
+        self.joins = Joins::start(since, &delta, Instant::now());
+        if self.joins.is_none() {
+            self.send(Item::Delta(since, Arc::new(SharedDelta::new(delta))));
+        }
+    }
+
+    async fn announce_joins(&mut self) {
+        let Some(joins) = self.joins.take() else {
+            return;
+        };
+        let (since, now) = (joins.since, self.clock.now());
+        if let Some(delta) = joined(spawn_blocking(move || joins.into_delta(now)).await) {
+            self.send(Item::Delta(since, Arc::new(SharedDelta::new(delta))));
+        }
+    }
+
+    fn send(&self, item: Item) {
+        // There is no receiver while no stream is open.
+        let _ = self.items.send(item);
     }
 }
 
@@ -297,7 +350,7 @@ fn compute_delta(
     mut change: Change,
     mut reset: bool,
     now: Timestamp,
-) -> (SharedDelta, bool) {
+) -> (Delta, bool) {
     let reported = old_reports.iter().chain(reports.iter());
     let reported: Vec<NodeId> = reported.map(|report| NodeId(report.node_id)).collect();
     if !reported.is_empty() {
@@ -311,7 +364,7 @@ fn compute_delta(
     };
     after.revision = before.revision + u64::from(reset || !reported.is_empty());
     let delta = Delta::new(before, Arc::new(after), change, now);
-    (SharedDelta::new(delta), reset)
+    (delta, reset)
 }
 
 /// Logs a policy in force that this version cannot apply: it may be from a later version, or older
@@ -343,7 +396,7 @@ async fn watch_cluster(
                 reports.send_replace(Arc::new(pending));
             }
         }
-        sleep_until(Instant::now() + SERVICE_CHECK_INTERVAL).await;
+        next_tick(SERVICE_CHECK_INTERVAL).await;
     }
 }
 

@@ -13,6 +13,7 @@ use hydrascale_core::netmap::{Basis, Encoding, FullMapBuilder, NetmapConfig, Pag
 use hydrascale_core::state::Node;
 use hydrascale_core::tailcfg::MapResponse;
 use hydrascale_core::types::{NodeId, Timestamp};
+use hydrascale_net::queue::Queue;
 use parking_lot::Mutex;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, SemaphorePermit};
 
@@ -46,6 +47,8 @@ const SHARED_BYTES_MAX: usize = 128 * 1024 * 1024;
 /// Admission control for full maps, and the state from which concurrent ones are built.
 pub(super) struct FullMaps {
     slots: Semaphore,
+    /// New streams, of which only the first waits for a slot.
+    new_streams: Queue,
     compute_limit: ComputeLimit,
     memory: FrameMemory,
     /// State from which the last full map was built; `None` while no slot is taken.
@@ -64,11 +67,24 @@ impl FullMaps {
     pub(super) fn new(metrics: MapMetrics) -> Self {
         Self {
             slots: Semaphore::new(SLOTS),
+            new_streams: Queue::new(1),
             compute_limit: ComputeLimit::new(),
             memory: FrameMemory::new(metrics.clone()),
             newest: Mutex::default(),
             metrics,
         }
+    }
+
+    /// Waits for a slot for the first map of a stream. Established streams go ahead, because their
+    /// full maps may revoke access.
+    pub(super) async fn acquire_first_slot(&self) -> Slot<'_> {
+        let _turn = self.new_streams.acquire().await;
+        self.acquire_slot().await
+    }
+
+    /// Returns the waiting time of the oldest new stream.
+    pub(super) fn queue_delay(&self) -> Duration {
+        self.new_streams.delay()
     }
 
     /// Waits for a free slot.

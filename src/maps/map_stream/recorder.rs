@@ -12,8 +12,8 @@ use hydrascale_cluster::{Cluster, ProposeError};
 use hydrascale_core::state::{MapStream, MapStreamNo, State};
 use hydrascale_core::types::{NodeId, ReplicaId};
 use hydrascale_net::tasks::joined;
+use hydrascale_raft::timers::ticks;
 use tokio::task::JoinSet;
-use tokio::time::{MissedTickBehavior, interval};
 
 use super::duplicates::is_client_running;
 use super::metrics::{Bound, MapMetrics};
@@ -141,8 +141,7 @@ impl Recorder {
     }
 
     pub(super) async fn run(mut self) {
-        let mut ticks = interval(COMPARE_INTERVAL);
-        ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let mut ticks = ticks(COMPARE_INTERVAL);
         loop {
             tokio::select! {
                 changed = self.registry.changed() => self.due.extend(changed),

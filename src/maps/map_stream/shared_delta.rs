@@ -40,9 +40,14 @@ impl SharedDelta {
         self.delta.basis()
     }
 
-    /// Returns true if the change may concern any client.
-    pub(super) fn concerns_clients(&self) -> bool {
-        self.delta.concerns_clients()
+    /// Returns the [`Basis::version`] before the change.
+    pub(super) fn version_before(&self) -> u64 {
+        self.delta.before().version()
+    }
+
+    /// Returns true if the viewer gets a packet filter that its client does not store by itself.
+    pub(super) fn outdates_stored_filter(&self, viewer: NodeId) -> bool {
+        self.delta.outdates_stored_filter(viewer)
     }
 
     /// Returns true if several clients have started or stopped using one node.

@@ -3,7 +3,9 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use hydrascale_core::netmap::{Basis, DeltaFrames, Encoding, NetmapConfig, encode, logout_message};
+use hydrascale_core::netmap::{
+    Basis, DeltaFrames, Encoding, NetmapConfig, encode, logout_message, rebuild_message,
+};
 use hydrascale_core::state::{Node, State};
 use hydrascale_core::tailcfg::{MapResponse, PingRequest, TkaInfo};
 use hydrascale_core::types::{NodeId, NodeKey, Timestamp};
@@ -60,6 +62,8 @@ pub(super) struct MapStream {
     service: ServiceState,
     /// True if the last full map was for an expired node, which gets no deltas.
     is_expired: bool,
+    /// True if the client has a wider packet filter than the one that it has stored.
+    has_unstored_filter: bool,
     /// True if several clients run with the keys of the node.
     is_duplicated: bool,
     /// True if the client shows the warning about that.
@@ -110,6 +114,7 @@ impl MapStream {
             basis: None,
             service: ServiceState::Normal,
             is_expired: false,
+            has_unstored_filter: false,
             is_duplicated: false,
             shows_duplicate: false,
             notice: None,
@@ -155,13 +160,29 @@ impl MapStream {
         (self.service, self.is_expired) = (service, is_expired);
         self.sent_version = basis.version();
         self.basis = Some(Arc::clone(basis));
-        self.found = None;
+        (self.found, self.has_unstored_filter) = (None, false);
         Step::Send(shared.frame(viewer, &message, &peers, self.encoding()))
     }
 
     /// Returns true if the client has received all changes up to this version.
     pub(super) const fn has_sent(&self, version: u64) -> bool {
         self.sent_version >= version
+    }
+
+    /// Returns true if the client has received a full map.
+    pub(super) const fn is_established(&self) -> bool {
+        self.basis.is_some()
+    }
+
+    /// Returns true if the client needs [`Self::store_filter`].
+    pub(super) const fn has_unstored_filter(&self) -> bool {
+        self.has_unstored_filter
+    }
+
+    /// Returns the message that makes the client store its packet filter.
+    pub(super) fn store_filter(&mut self) -> Step {
+        self.has_unstored_filter = false;
+        Step::Send(encode(&rebuild_message(), self.encoding()))
     }
 
     /// Returns true if computing the step for a delta takes long.
@@ -192,6 +213,9 @@ impl MapStream {
         };
         self.sent_version = basis.version();
         self.basis = Some(Arc::clone(basis));
+        if !self.has_unstored_filter && step != Step::Idle {
+            self.has_unstored_filter = delta.outdates_stored_filter(self.request.node_id);
+        }
         if delta.may_change_user_of(self.request.node_id) {
             self.notice = AccountNotice::of(&basis.state, self.request.node_id);
         }

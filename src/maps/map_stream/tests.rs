@@ -2,6 +2,7 @@
 //! only advances while all tasks wait.
 
 mod duplicates;
+mod joins;
 mod lifetime;
 mod messages;
 mod pace;
@@ -20,6 +21,7 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::feed::BATCH_WINDOW;
+use super::joins::JOIN_DELAY_MAX;
 use super::{FrameSink, MapKind, MapStreams, SinkError, StreamEnd, StreamRequest};
 
 const NOW: Timestamp = Timestamp::from_unix_ms(1_800_000_000_000);
@@ -105,6 +107,7 @@ impl Tailnet {
         for seed in 1..=count {
             tailnet.register(seed).await;
         }
+        sleep(JOIN_DELAY_MAX).await;
         settle().await;
         tailnet
     }

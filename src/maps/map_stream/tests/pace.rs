@@ -231,6 +231,32 @@ async fn the_first_message_of_a_single_map_is_the_map_however_long_it_takes() {
     assert!(next(&mut single).await.node.is_some());
 }
 
+#[tokio::test(start_paused = true)]
+async fn an_expired_node_loses_its_peers_before_new_streams_get_their_maps() {
+    let mut tailnet = Tailnet::with_nodes(9).await;
+    let mut established = tailnet.stream(NodeId(1));
+    settled(&mut established).await;
+    let streams = tailnet.streams.clone();
+    let mut slots = Vec::new();
+    for _ in 0..SLOTS {
+        slots.push(streams.inner.context.full_maps.acquire_slot().await);
+    }
+    (2..=9).for_each(|id| tailnet.serve_to(request(NodeId(id)), StalledSink));
+    settled(&mut established).await;
+    let expire = pb::SetNodeExpiry {
+        node_id: 1,
+        expires_at_ms: Some(NOW.unix_ms() - 1),
+    };
+    tailnet
+        .cluster
+        .propose(Op::SetNodeExpiry(expire))
+        .await
+        .unwrap();
+    settle().await;
+    slots.truncate(SLOTS - 2);
+    assert_eq!(settled(&mut established).await[0].peers_removed.len(), 8);
+}
+
 /// Lock that the clock of netmaps waits for.
 static CLOCK: Mutex<()> = Mutex::new(());
 

@@ -1,0 +1,82 @@
+//! New nodes whose announcement to their peers is delayed until they can be reached.
+//!
+//! A client registers, opens its map stream and reports its home relay within a moment. Each step
+//! would cost every peer a message.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use hydrascale_core::netmap::{Basis, Delta};
+use hydrascale_core::state::{Change, NodeChange};
+use hydrascale_core::types::{NodeId, Timestamp};
+use tokio::time::Instant;
+
+/// Time after which a new node is announced although it has not reported its home relay: enough
+/// for the three round trips of a distant client.
+pub(super) const JOIN_DELAY_MAX: Duration = Duration::from_millis(500);
+
+/// Consecutive deltas that contain only new nodes and their reports.
+pub(super) struct Joins {
+    /// Version at which the last item before them ended.
+    pub(super) since: u64,
+    /// Time at which they are announced at the latest.
+    pub(super) deadline: Instant,
+    before: Arc<Basis>,
+    after: Arc<Basis>,
+    change: Change,
+}
+
+impl Joins {
+    /// Starts with `delta`; `None` if it must be sent at once.
+    pub(super) fn start(since: u64, delta: &Delta, now: Instant) -> Option<Self> {
+        let mut joins = Self {
+            since,
+            deadline: now + JOIN_DELAY_MAX,
+            before: Arc::clone(delta.before()),
+            after: Arc::clone(delta.before()),
+            change: Change::default(),
+        };
+        (joins.try_add(delta) && !joins.has_reachable_node()).then_some(joins)
+    }
+
+    /// Adds the next delta. Returns false if it changes anything but new nodes.
+    pub(super) fn try_add(&mut self, delta: &Delta) -> bool {
+        let change = delta.change();
+        let is_joining = |(id, it): (&NodeId, &NodeChange)| {
+            it.added || self.change.nodes.contains_key(id) && !it.removed
+        };
+        if !change.nodes.iter().all(is_joining) {
+            return false;
+        }
+        // A registration also uses a key or ends a login.
+        let of_joins = Change {
+            nodes: change.nodes.clone(),
+            keys: change.keys,
+            pending_logins: change.pending_logins.clone(),
+            ..Change::default()
+        };
+        if of_joins != *change {
+            return false;
+        }
+        self.change.merge(of_joins);
+        self.after = Arc::clone(delta.basis());
+        true
+    }
+
+    /// Returns the version of the last basis without the new nodes.
+    pub(super) fn version_before(&self) -> u64 {
+        self.before.version()
+    }
+
+    /// Returns true if a new node is ready for traffic, so that its peers need it now.
+    pub(super) fn has_reachable_node(&self) -> bool {
+        let state = &self.after.state;
+        let mut nodes = self.change.nodes.keys().filter_map(|id| state.node(*id));
+        nodes.any(|node| node.home_derp.is_some() && node.disco_key.is_some())
+    }
+
+    /// Returns all deltas as one.
+    pub(super) fn into_delta(self, now: Timestamp) -> Delta {
+        Delta::new(self.before, self.after, self.change, now)
+    }
+}
