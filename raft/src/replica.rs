@@ -5,6 +5,7 @@ mod listener;
 mod observe;
 mod open;
 mod service;
+mod silence;
 mod start;
 mod stop;
 

@@ -7,6 +7,7 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 
+use hydrascale_budget::Intercepted;
 use hydrascale_rpc::join_server::JoinServer;
 use hydrascale_rpc::peer_server::PeerServer;
 use hyper::body::Incoming;
@@ -23,6 +24,7 @@ use tonic::codegen::Service;
 use tonic::codegen::http::{HeaderValue, Request, Response};
 
 use super::service::PeerService;
+use super::silence::Silence;
 use crate::counters::Counters;
 use crate::membership::invite::JoinService;
 use crate::replication::core::IN_FLIGHT_MAX;
@@ -125,7 +127,7 @@ impl Connections {
             request.extensions_mut().insert(info.clone());
             services.clone().call(request, caller)
         });
-        let silence = self.timing.reachable_within();
+        let (silence, ping_interval) = (Silence::default(), self.timing.reachable_within());
         let (streams, stream_window, connection_window) = if certified {
             (STREAMS_MAX, STREAM_WINDOW, CONNECTION_WINDOW)
         } else {
@@ -140,14 +142,17 @@ impl Connections {
             .initial_stream_window_size(stream_window)
             .initial_connection_window_size(connection_window)
             .max_concurrent_streams(streams)
-            .keep_alive_interval(silence)
-            .keep_alive_timeout(silence)
-            .serve_connection(TokioIo::new(stream), service);
+            .keep_alive_interval((!certified).then_some(ping_interval))
+            .keep_alive_timeout(ping_interval)
+            .serve_connection(TokioIo::new(Intercepted::new(stream, &silence)), service);
         let mut connection = pin!(connection);
         let ended = tokio::select! {
             biased;
             () = exhausted.notified() => return self.services.counters.requests_refused.add_one(),
             ended = connection.as_mut() => ended,
+            () = silence.wait(self.timing.idle_check()), if certified => {
+                return tracing::debug!("silent peer connection closed");
+            }
             () = self.drain.cancelled() => {
                 connection.as_mut().graceful_shutdown();
                 connection.await

@@ -465,6 +465,6 @@ fn connect_error(status: &Status) -> Option<&(dyn Error + 'static)> {
     None
 }
 
-/// HTTP/2 pings detect dead connections.
+/// HTTP/2 pings detect dead connections, also for the other replica (`replica/silence.rs`).
 const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(2);
 const KEEP_ALIVE_TIMEOUT: Duration = Duration::from_secs(3);
