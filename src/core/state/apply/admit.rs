@@ -80,9 +80,8 @@ impl Txn<'_> {
         registration: &Registration<'_>,
         credential: &Credential<'_>,
     ) -> Result<NodeId, Refusal> {
-        let wanted = hostinfo::parse(registration.hostinfo_json)?
-            .decoded
-            .request_tags;
+        let hostinfo = hostinfo::parse(registration.hostinfo_json)?;
+        let wanted = hostinfo.decoded.request_tags.clone();
         let (state, node) = self.find_node(registration, credential, &wanted)?;
         let validity = self.check_credential(credential, node.as_deref(), &wanted);
         let kind = match validity {
@@ -112,7 +111,7 @@ impl Txn<'_> {
                     user_id: credential.user.filter(|_| owner == Owner::User),
                     tags: permitted?,
                 };
-                self.store_login(node.as_deref(), &admission)
+                self.store_login(node.as_deref(), &admission, hostinfo)
             }
             // The checks have the reasons of the other refusals.
             (

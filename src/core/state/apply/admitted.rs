@@ -9,7 +9,8 @@ use super::admit::{Credential, Registration};
 use super::result::refuse;
 use super::txn::Txn;
 use crate::reason;
-use crate::state::{Node, PreAuthKey, hostinfo, names};
+use crate::state::hostinfo::{self, ParsedHostinfo};
+use crate::state::{Node, PreAuthKey, names};
 use crate::types::{NodeId, Timestamp, UserId};
 
 /// Login that the rules accept.
@@ -33,12 +34,13 @@ impl Txn<'_> {
         &mut self,
         node: Option<&Node>,
         admission: &Admission<'_>,
+        hostinfo: ParsedHostinfo,
     ) -> Result<NodeId, Refusal> {
         self.check_node_limits(node, admission.user_id, admission.credential.key)?;
         self.use_key(admission.credential.key);
         match node {
             Some(node) => self.renew_node(node, admission),
-            None => self.add_node(admission),
+            None => self.add_node(admission, hostinfo),
         }
     }
 
@@ -152,7 +154,11 @@ impl Txn<'_> {
         Ok(())
     }
 
-    fn add_node(&mut self, admission: &Admission<'_>) -> Result<NodeId, Refusal> {
+    fn add_node(
+        &mut self,
+        admission: &Admission<'_>,
+        reported: ParsedHostinfo,
+    ) -> Result<NodeId, Refusal> {
         let (registration, credential) = (admission.registration, admission.credential);
         let sibling = self
             .state
@@ -161,7 +167,7 @@ impl Txn<'_> {
             .cloned();
         let parsed = match &sibling {
             Some(sibling) => hostinfo::parse_replacement(registration.hostinfo_json, sibling)?,
-            None => hostinfo::parse(registration.hostinfo_json)?,
+            None => reported,
         };
         let home_derp = parsed
             .decoded
