@@ -14,7 +14,7 @@ use hydrascale_raft::{COMMAND_BYTES_MAX, FEATURE_LEVELS};
 use prost::Message;
 use tokio::sync::{Semaphore, mpsc, oneshot};
 use tokio::task::JoinSet;
-use tokio::time::{Instant, sleep_until, timeout_at};
+use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 use tracing::{Instrument, Span};
 
 use super::consensus::Consensus;
@@ -42,9 +42,15 @@ const IN_FLIGHT_MAX: usize = 4;
 const GATHER_MAX: Duration = Duration::from_millis(10);
 /// Time that a report waits for others: the first request of a client causes two at once.
 const REPORT_DELAY: Duration = Duration::from_millis(1);
-/// Minimum time between two entries of reports that are not full. Map streams batch changes for
-/// longer than that, so peers hardly get them later.
-const REPORT_INTERVAL: Duration = Duration::from_millis(25);
+/// Minimum time between two entries of reports that are not full. Map streams batch changes for as
+/// long, so peers hardly get them later.
+const REPORT_INTERVAL: Duration = Duration::from_millis(50);
+/// [`GATHER_MAX`] for registrations, whose commits are slow when they come in a storm.
+const REGISTRATION_GATHER_MAX: Duration = Duration::from_millis(50);
+/// Time after a commit for which registrations wait for as many others as were in progress then.
+const ROUND_WAIT_MAX: Duration = Duration::from_millis(20);
+/// Interval at which they are counted meanwhile.
+const ROUND_CHECK_INTERVAL: Duration = Duration::from_millis(1);
 
 /// Kind of proposals that share a queue.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -103,12 +109,7 @@ impl Proposals {
     ) -> Self {
         let mut spawn = |class| {
             let (queue, incoming) = mpsc::channel(QUEUE_DEPTH);
-            let batcher = Batcher {
-                class,
-                incoming,
-                next: None,
-                metrics: metrics.clone(),
-            };
+            let batcher = Batcher::new(class, incoming, metrics.clone());
             tasks.spawn(batcher.run(Arc::clone(&consensus)));
             queue
         };
@@ -186,19 +187,39 @@ struct Batcher {
     incoming: mpsc::Receiver<QueuedProposal>,
     /// Proposal that did not fit into the last batch.
     next: Option<QueuedProposal>,
+    /// Number of proposals that were in progress at the last commit, and its time.
+    round: usize,
+    committed_at: Instant,
+    /// Time before which reports are sent only in full batches.
+    quiet_until: Instant,
     metrics: ClusterMetrics,
 }
 
 impl Batcher {
+    fn new(
+        class: Class,
+        incoming: mpsc::Receiver<QueuedProposal>,
+        metrics: ClusterMetrics,
+    ) -> Self {
+        Self {
+            class,
+            incoming,
+            next: None,
+            round: 0,
+            committed_at: Instant::now(),
+            quiet_until: Instant::now(),
+            metrics,
+        }
+    }
+
     async fn run(mut self, consensus: Arc<dyn Consensus>) {
         let slots = Arc::new(Semaphore::new(IN_FLIGHT_MAX));
         let mut in_flight = JoinSet::new();
-        let mut quiet_until = Instant::now();
         loop {
             let first = tokio::select! {
                 biased;
                 Some(finished) = in_flight.join_next() => {
-                    joined(finished);
+                    self.note_commit(joined(finished).unwrap_or(0));
                     continue;
                 }
                 first = self.next_queued() => first,
@@ -206,12 +227,7 @@ impl Batcher {
             let Some(first) = first else {
                 return;
             };
-            if self.class == Class::Report && self.incoming.len() + 1 < BATCH_OPS_MAX {
-                sleep_until(quiet_until.max(first.queued_at + REPORT_DELAY)).await;
-                quiet_until = first.queued_at.max(quiet_until) + REPORT_INTERVAL;
-            }
-            self.gather(first.queued_at + GATHER_MAX, &mut in_flight)
-                .await;
+            self.gather(first.queued_at, &mut in_flight).await;
             let acquiring = Arc::clone(&slots).acquire_owned();
             let slot = match timeout_at(first.queued_at + QUEUE_WAIT_MAX, acquiring).await {
                 Ok(Ok(slot)) => slot,
@@ -229,21 +245,58 @@ impl Batcher {
             let metrics = self.metrics.clone();
             let span = span_of(&batch);
             let sending = async move {
+                let size = batch.len();
                 send(&*consensus, batch, &metrics).await;
                 drop(slot);
+                size
             };
             in_flight.spawn(sending.instrument(span));
         }
     }
 
-    /// Waits for the entries in flight until `deadline`, unless a full batch is queued. Each entry
-    /// costs every replica messages and a sync, whatever its size.
-    async fn gather(&self, deadline: Instant, in_flight: &mut JoinSet<()>) {
-        while self.incoming.len() < BATCH_OPS_MAX
+    /// Waits for proposals that can share the entry of the one that was queued at `queued_at`. Each
+    /// entry costs every replica messages and a sync, whatever its size.
+    async fn gather(&mut self, queued_at: Instant, in_flight: &mut JoinSet<usize>) {
+        match self.class {
+            Class::Administration => self.await_commits(queued_at + GATHER_MAX, in_flight).await,
+            Class::Registration => {
+                self.await_commits(queued_at + REGISTRATION_GATHER_MAX, in_flight)
+                    .await;
+                while self.queued() < self.round.min(BATCH_OPS_MAX)
+                    && self.committed_at.elapsed() < ROUND_WAIT_MAX
+                {
+                    sleep(ROUND_CHECK_INTERVAL).await;
+                }
+            }
+            // A report that has waited for the last entry, but did not fit, does not wait again.
+            Class::Report
+                if self.queued() < BATCH_OPS_MAX
+                    && queued_at + REPORT_INTERVAL >= self.quiet_until =>
+            {
+                let due = self.quiet_until.max(queued_at + REPORT_DELAY);
+                sleep_until(due).await;
+                self.quiet_until = due + REPORT_INTERVAL;
+            }
+            Class::Report => {}
+        }
+    }
+
+    /// Waits for the entries in flight until `deadline`, unless a full batch is queued.
+    async fn await_commits(&mut self, deadline: Instant, in_flight: &mut JoinSet<usize>) {
+        while self.queued() < BATCH_OPS_MAX
             && let Ok(Some(finished)) = timeout_at(deadline, in_flight.join_next()).await
         {
-            joined(finished);
+            self.note_commit(joined(finished).unwrap_or(0) + self.queued());
         }
+    }
+
+    /// Returns the number of queued proposals, including the first, which was taken already.
+    fn queued(&self) -> usize {
+        self.incoming.len() + 1
+    }
+
+    fn note_commit(&mut self, in_progress: usize) {
+        (self.round, self.committed_at) = (in_progress, Instant::now());
     }
 
     /// Returns the next proposal whose caller still waits; `None` if there will be no more.

@@ -100,7 +100,7 @@ async fn occupy(cluster: &Cluster, log: &Gated, tasks: &mut JoinSet<()>) {
             let _ = cluster.propose(tick()).await;
         });
         while log.seen.lock().len() < taken {
-            tokio::time::sleep(GATHER_MAX).await;
+            sleep(GATHER_MAX).await;
         }
     }
 }
@@ -255,12 +255,7 @@ async fn a_change_of_another_feature_level_shares_no_entry() {
         assert!(queue.try_send(queued).is_ok());
         answer
     });
-    let mut batcher = Batcher {
-        class: Class::Administration,
-        incoming,
-        next: None,
-        metrics: ClusterMetrics::default(),
-    };
+    let mut batcher = Batcher::new(Class::Administration, incoming, ClusterMetrics::default());
     for expected in [2, 2, 1] {
         let first = batcher.next_queued().await.unwrap();
         assert_eq!(batcher.collect_batch(first).len(), expected);
@@ -275,14 +270,14 @@ async fn proposals_during_a_commit_share_the_next_entry_unless_the_commit_is_slo
     let mut propose = async |pause| {
         let cluster = cluster.clone();
         tasks.spawn(async move { cluster.propose(tick()).await });
-        tokio::time::sleep(pause).await;
+        sleep(pause).await;
     };
     for _ in 0..3 {
         propose(GATHER_MAX / 5).await;
     }
     assert_eq!(log.entries(), [1]);
     log.gate.add_permits(1);
-    tokio::time::sleep(GATHER_MAX / 5).await;
+    sleep(GATHER_MAX / 5).await;
     assert_eq!(log.entries(), [1, 2]);
     propose(2 * GATHER_MAX).await;
     assert_eq!(log.entries(), [1, 2, 1]);
@@ -318,10 +313,10 @@ async fn a_revocation_does_not_wait_for_a_storm_of_registrations_and_reports() {
         propose(Op::RegisterNode(pb::RegisterNode::default()));
         propose(report(1));
     }
-    tokio::time::sleep(QUEUE_WAIT_MAX / 2).await;
+    sleep(QUEUE_WAIT_MAX / 2).await;
     log.seen.lock().clear();
     propose(Op::DeleteNode(pb::DeleteNode { node_id: 1 }));
-    tokio::time::sleep(REPORT_DELAY).await;
+    sleep(REPORT_DELAY).await;
     assert_eq!(log.entries(), [1]);
 }
 
@@ -330,9 +325,22 @@ async fn reports_share_entries_even_if_each_commit_is_fast() {
     let log = Gated::new(100);
     let cluster = cluster(&log);
     let report_after = async |ms| {
-        tokio::time::sleep(Duration::from_millis(ms)).await;
+        sleep(Duration::from_millis(ms)).await;
         cluster.propose(report(1)).await.unwrap();
     };
     futures::future::join_all([0, 0, 5, 10, 15].map(report_after)).await;
     assert_eq!(log.entries(), [2, 3]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn registrations_wait_for_others_only_after_a_commit_of_several() {
+    let log = Gated::new(100);
+    let cluster = cluster(&log);
+    let register_after = async |ms| {
+        sleep(Duration::from_millis(ms)).await;
+        let op = Op::RegisterNode(pb::RegisterNode::default());
+        cluster.propose(op).await.unwrap();
+    };
+    futures::future::join_all([1, 1, 1, 3, 6, 9, 100, 103].map(register_after)).await;
+    assert_eq!(log.entries(), [3, 3, 1, 1]);
 }
