@@ -64,6 +64,22 @@ impl Change {
         *self == Self::default()
     }
 
+    /// Returns true if only new nodes and the reports of nodes are among the changes. No
+    /// administrator's revocation and no failover of a router is routine.
+    pub fn is_routine(&self) -> bool {
+        // A registration also uses a key or ends a login.
+        let of_nodes = Self {
+            nodes: self.nodes.clone(),
+            keys: self.keys,
+            pending_logins: self.pending_logins.clone(),
+            ..Self::default()
+        };
+        let is_routine = |it: &NodeChange| {
+            !(it.removed || it.full || it.routes || it.attributes || it.node_key || it.expiry)
+        };
+        of_nodes == *self && self.nodes.values().all(is_routine)
+    }
+
     /// Adds the changes of a later command.
     pub fn merge(&mut self, later: Self) {
         for (id, change) in later.nodes {

@@ -298,6 +298,8 @@ impl<'a> Driver<'a> {
         let context = self.context;
         let is_established = self.stream.is_established();
         let acquiring = async {
+            // No slot is taken while the feed still collects changes.
+            context.feed.basis_at(needed).await;
             match is_established {
                 true => context.full_maps.acquire_slot().await,
                 false => context.full_maps.acquire_first_slot().await,

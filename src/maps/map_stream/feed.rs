@@ -34,6 +34,15 @@ const WINDOW_PER_STREAM: Duration = Duration::from_micros(40);
 /// Length of the window per changed node in the last delta. Many of them indicate a storm, in
 /// which fewer states mean fewer encodings of the same peers.
 const WINDOW_PER_NODE: Duration = Duration::from_millis(2);
+/// Number of changed nodes in one window from which the changes count as a storm.
+const STORM_NODES_MIN: usize = 3;
+/// Time without a change at which a storm has ended: longer than the pause between two log entries
+/// of reports.
+const STORM_GAP: Duration = Duration::from_millis(100);
+/// Time per open stream for which the routine changes of a storm are batched, and its maximum. With
+/// shorter windows the deltas slow the storm down, and a longer storm needs more deltas.
+const STORM_WINDOW_PER_STREAM: Duration = Duration::from_millis(20);
+pub(super) const STORM_WINDOW_MAX: Duration = Duration::from_secs(1);
 /// Number of deltas that a slow stream may lag before it gets a new full map; at most one is
 /// published per [`BATCH_WINDOW`].
 pub(super) const DELTAS_KEPT: usize = 256;
@@ -167,6 +176,20 @@ struct Batch {
     change: Change,
     /// True if anything may have changed.
     reset: bool,
+    /// True if a change is not routine ([`Change::is_routine`]).
+    is_urgent: bool,
+    /// Time of the last change.
+    changed_at: Option<Instant>,
+}
+
+impl Batch {
+    /// Returns the time until which further changes of a storm are awaited, if there is one.
+    fn storm_end(&self, start: Instant, streams: usize) -> Option<Instant> {
+        let window = times(STORM_WINDOW_PER_STREAM, streams).min(STORM_WINDOW_MAX);
+        let end = (self.changed_at? + STORM_GAP).min(start + window);
+        let is_storm = self.change.nodes.len() >= STORM_NODES_MIN;
+        (is_storm && !self.is_urgent && !self.reset).then_some(end)
+    }
 }
 
 impl Batcher {
@@ -193,19 +216,38 @@ impl Batcher {
                 },
                 Ok(()) = reports.changed() => {}
             }
-            while let Ok(next) = timeout_at(quiet_until, changes.recv()).await {
-                if !self.take(next) {
-                    return;
-                }
+            if !self.collect(&mut changes, quiet_until).await {
+                return;
             }
             let window = batch_window(self.items.receiver_count(), self.batch.change.nodes.len());
             let reports = Arc::clone(&reports.borrow_and_update());
             let Some(published) = self.publish(reports).await else {
                 return;
             };
-            // The delay of joins must not add to the window of the delta that announces them.
-            if published && (self.joins.is_none() || window > BATCH_WINDOW) {
+            // The steps of a single join cost its peers nothing, so they need no window.
+            let is_one_join = self.joins.as_ref().is_some_and(Joins::is_single);
+            if published && !is_one_join {
                 quiet_until = Instant::now() + window;
+            }
+        }
+    }
+
+    /// Adds the changes until `quiet_until`, and in a storm for longer. Returns false if no more will
+    /// follow.
+    async fn collect(
+        &mut self,
+        changes: &mut broadcast::Receiver<Arc<Applied>>,
+        quiet_until: Instant,
+    ) -> bool {
+        let start = Instant::now();
+        loop {
+            let storm_end = self.batch.storm_end(start, self.items.receiver_count());
+            let end = storm_end.map_or(quiet_until, |end| end.max(quiet_until));
+            let Ok(next) = timeout_at(end, changes.recv()).await else {
+                return true;
+            };
+            if !self.take(next) {
+                return false;
             }
         }
     }
@@ -217,7 +259,11 @@ impl Batcher {
             Ok(applied) if applied.index <= self.basis.index => true,
             Ok(applied) => {
                 match &applied.change {
-                    AppliedChange::Change(change) => self.batch.change.merge(change.clone()),
+                    AppliedChange::Change(change) => {
+                        self.batch.is_urgent |= !change.is_routine();
+                        self.batch.changed_at = Some(Instant::now());
+                        self.batch.change.merge(change.clone());
+                    }
                     AppliedChange::Reset => {
                         self.batch.reset |= !is_planted(Bug::NoResetAfterSnapshot)
                     }
@@ -258,9 +304,9 @@ impl Batcher {
             std::mem::replace(&mut self.reports, Arc::clone(&reports)),
             reports,
         ];
-        let change = std::mem::take(&mut self.batch.change);
+        let Batch { change, reset, .. } = std::mem::take(&mut self.batch);
         // Settings affect every message and change very rarely.
-        let reset = std::mem::take(&mut self.batch.reset) || change.settings;
+        let reset = reset || change.settings;
         let before = Arc::clone(&self.basis);
         let (nodes, start) = (change.nodes.len(), Instant::now());
         // On a blocking thread: a policy with many rules takes long, and heartbeats must not wait.
@@ -326,10 +372,12 @@ impl Batcher {
 
 /// Returns the time in which changes are batched after a delta of `nodes` to `streams`.
 fn batch_window(streams: usize, nodes: usize) -> Duration {
-    let times =
-        |each: Duration, count| each.saturating_mul(u32::try_from(count).unwrap_or(u32::MAX));
     let window = times(WINDOW_PER_STREAM, streams) + times(WINDOW_PER_NODE, nodes);
     window.clamp(BATCH_WINDOW, BATCH_WINDOW_MAX)
+}
+
+fn times(each: Duration, count: usize) -> Duration {
+    each.saturating_mul(u32::try_from(count).unwrap_or(u32::MAX))
 }
 
 /// Sends [`Item::Wake`] after each change of a value.

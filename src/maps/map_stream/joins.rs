@@ -42,23 +42,12 @@ impl Joins {
     /// Adds the next delta. Returns false if it changes anything but new nodes.
     pub(super) fn try_add(&mut self, delta: &Delta) -> bool {
         let change = delta.change();
-        let is_joining = |(id, it): (&NodeId, &NodeChange)| {
-            it.added || self.change.nodes.contains_key(id) && !it.removed
-        };
-        if !change.nodes.iter().all(is_joining) {
+        let is_joining =
+            |(id, it): (&NodeId, &NodeChange)| it.added || self.change.nodes.contains_key(id);
+        if !change.nodes.iter().all(is_joining) || !change.is_routine() {
             return false;
         }
-        // A registration also uses a key or ends a login.
-        let of_joins = Change {
-            nodes: change.nodes.clone(),
-            keys: change.keys,
-            pending_logins: change.pending_logins.clone(),
-            ..Change::default()
-        };
-        if of_joins != *change {
-            return false;
-        }
-        self.change.merge(of_joins);
+        self.change.merge(change.clone());
         self.after = Arc::clone(delta.basis());
         true
     }
@@ -66,6 +55,11 @@ impl Joins {
     /// Returns the version of the last basis without the new nodes.
     pub(super) fn version_before(&self) -> u64 {
         self.before.version()
+    }
+
+    /// Returns true if only one node joins.
+    pub(super) fn is_single(&self) -> bool {
+        self.change.nodes.len() == 1
     }
 
     /// Returns true if a new node is ready for traffic, so that its peers need it now.

@@ -5,7 +5,7 @@ use parking_lot::Mutex;
 
 use super::*;
 use crate::map_stream::Bound;
-use crate::map_stream::feed::DELTAS_KEPT;
+use crate::map_stream::feed::{DELTAS_KEPT, STORM_WINDOW_MAX};
 use crate::map_stream::full_maps::{SLOT_TIME_MAX, SLOTS, SLOW_BYTES_MAX};
 
 const KEEP_ALIVE: &[u8] = b"\x12\0\0\0{\"KeepAlive\":true}";
@@ -255,6 +255,24 @@ async fn an_expired_node_loses_its_peers_before_new_streams_get_their_maps() {
     settle().await;
     slots.truncate(SLOTS - 2);
     assert_eq!(settled(&mut established).await[0].peers_removed.len(), 8);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_storm_of_reports_costs_one_delta_per_second_and_delays_no_revocation() {
+    let mut tailnet = Tailnet::with_nodes(60).await;
+    let mut streams: Vec<_> = (1..=60).map(|id| tailnet.stream(NodeId(id))).collect();
+    sleep(STORM_WINDOW_MAX).await;
+    settled(&mut streams[0]).await;
+    for step in 1..=360 {
+        tailnet.update_endpoint(NodeId(2 + u64::from(step % 50)), step);
+        sleep(STORM_WINDOW_MAX / 100).await;
+    }
+    let deltas = std::iter::from_fn(|| streams[0].try_recv().ok()).count();
+    assert!((3..=5).contains(&deltas), "{deltas}");
+    let start = Instant::now();
+    tailnet.delete(NodeId(60)).await;
+    assert_eq!(next(&mut streams[0]).await.peers_removed, [NodeId(60)]);
+    assert_eq!(start.elapsed(), Duration::ZERO);
 }
 
 /// Lock that the clock of netmaps waits for.
