@@ -20,6 +20,7 @@ use super::metrics::{ControlMetrics, Limit};
 use super::options::ControlOptions;
 use super::pacer::{Pacer, names_protocol};
 use super::rate_limits::{LoginLimiter, NodeLimiter, SourceLimiter};
+use super::read_rounds::ReadRounds;
 
 /// Shared context of all client requests. Cloning is cheap.
 #[derive(Clone)]
@@ -44,6 +45,7 @@ struct Inner {
     tls_pacer: Pacer,
     web_tls_pacer: Pacer,
     noise_pacer: Pacer,
+    read_rounds: ReadRounds,
     large_bodies: Semaphore,
     anonymous_large_bodies: Semaphore,
     drain: CancellationToken,
@@ -74,6 +76,7 @@ impl Control {
             tls_pacer: Pacer::default(),
             web_tls_pacer: Pacer::default(),
             noise_pacer: Pacer::default(),
+            read_rounds: ReadRounds::new(),
             large_bodies: Semaphore::new(limits::LARGE_BODIES_MAX),
             anonymous_large_bodies: Semaphore::new(limits::LARGE_BODIES_MAX),
             drain: CancellationToken::new(),
@@ -131,6 +134,10 @@ impl Control {
     /// that a health check on a new connection does not wait for them.
     pub(super) fn noise_pacer(&self) -> &Pacer {
         &self.inner.noise_pacer
+    }
+
+    pub(super) fn read_rounds(&self) -> &ReadRounds {
+        &self.inner.read_rounds
     }
 
     pub(super) fn streams(&self) -> &MapStreams {

@@ -30,6 +30,7 @@ mod overload;
 mod pacer;
 mod plain;
 mod rate_limits;
+mod read_rounds;
 mod register;
 mod reply;
 mod request_limit;

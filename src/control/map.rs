@@ -236,6 +236,7 @@ async fn wait_for_read_barrier(session: &Session) -> Result<bool, Reply> {
         return Ok(true);
     }
     let control = &session.control;
+    control.read_rounds().wait().await;
     let fresh = timeout(BARRIER_TIMEOUT, control.cluster().linearizable()).await;
     let reason = match fresh {
         Ok(Ok(_)) => return Ok(true),
