@@ -14,11 +14,14 @@ mod policy;
 mod tests;
 
 use std::convert::Infallible;
+use std::iter::Sum;
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Error, Result, ensure};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
+use serde::{Deserialize, Serialize};
 use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 use tokio::time::sleep;
@@ -66,31 +69,57 @@ pub struct Start {
 }
 
 /// Counters of one client or of all.
-#[derive(Clone, Copy, Debug, Default)]
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
 pub struct Traffic {
     /// Messages on map streams, including keep-alives.
     pub messages: usize,
     /// Bytes of these messages, compressed and with their length prefix.
     pub bytes: usize,
+    /// Part of these bytes that belongs to full maps.
+    pub full_map_bytes: usize,
+    /// Messages that are neither full maps nor keep-alives.
+    pub deltas: usize,
     /// Failed attempts and lost streams.
     pub retries: usize,
+    /// Attempts that failed with status 429 or 503.
+    pub refusals: usize,
+}
+
+impl Sum for Traffic {
+    fn sum<I: Iterator<Item = Self>>(all: I) -> Self {
+        all.fold(Self::default(), |sum, one| Self {
+            messages: sum.messages + one.messages,
+            bytes: sum.bytes + one.bytes,
+            full_map_bytes: sum.full_map_bytes + one.full_map_bytes,
+            deltas: sum.deltas + one.deltas,
+            retries: sum.retries + one.retries,
+            refusals: sum.refusals + one.refusals,
+        })
+    }
 }
 
 impl Traffic {
     /// Returns the counters of `size` clients as figures.
-    pub fn figures(&self, size: usize) -> [Figure; 3] {
+    pub fn figures(&self, size: usize) -> [Figure; 4] {
         let each = |count: usize| count as f64 / size as f64;
         [
             Figure::new("bytes per client", each(self.bytes), "B"),
             Figure::new("messages per client", each(self.messages), "1"),
             Figure::new("attempts per client", 1.0 + each(self.retries), "1"),
+            Figure::new("refusals per client", each(self.refusals), "1"),
         ]
     }
 }
 
+/// Nodes of one part of a fleet with their addresses, from which the model is computed.
+#[derive(Clone, Serialize, Deserialize)]
+pub struct Nodes(Vec<(StandardNode, Vec<String>)>);
+
 /// Simulated clients. Their connections are closed on drop.
 pub struct Fleet {
     plan: Arc<Plan>,
+    /// Numbers of the clients among the nodes of the plan.
+    numbers: Range<usize>,
     clients: Vec<Arc<Client>>,
     tasks: JoinSet<Result<Infallible>>,
 }
@@ -101,9 +130,18 @@ impl Fleet {
     /// # Errors
     /// The plan is incomplete, or its first server is not a control server.
     pub async fn new(plan: Plan) -> Result<Self> {
+        let numbers = 0..plan.size;
+        Self::part(plan, numbers).await
+    }
+
+    /// Like [`Fleet::new`], for some nodes of the plan. Use [`Fleet::converge_with`] to check them.
+    ///
+    /// # Errors
+    /// As [`Fleet::new`].
+    pub async fn part(plan: Plan, numbers: Range<usize>) -> Result<Self> {
         let first = plan.servers.first().context("no server address given")?;
         let (needed, given) = (plan.policy.auth_keys(plan.size), plan.auth_keys.len());
-        ensure!(plan.size > 0, "a fleet needs at least one node");
+        ensure!(!numbers.is_empty(), "a fleet needs at least one node");
         ensure!(
             given >= needed,
             "{needed} pre-auth keys are needed, {given} are given"
@@ -118,7 +156,7 @@ impl Fleet {
         let plan = Arc::new(plan);
         // Names must differ from the names of earlier fleets, or the server would change them.
         let name: u32 = rand::random();
-        let clients = (0..plan.size).map(|number| {
+        let clients = numbers.clone().map(|number| {
             let identity = Identity::generate(&mut rand::rng());
             let hostname = format!("n{name:08x}-{number}");
             let node = StandardNode::new(identity, hostname, number.try_into()?);
@@ -132,6 +170,7 @@ impl Fleet {
         Ok(Self {
             clients: clients.collect::<Result<_>>()?,
             plan,
+            numbers,
             tasks: JoinSet::new(),
         })
     }
@@ -142,7 +181,7 @@ impl Fleet {
     /// A registration is refused, or fails for longer than the time limit.
     pub async fn register(&self) -> Result<()> {
         let servers = self.plan.servers.iter().cycle();
-        stream::iter(self.clients.iter().zip(servers).enumerate())
+        stream::iter(self.numbers.clone().zip(self.clients.iter().zip(servers)))
             .map(async |(number, (client, server))| {
                 let registered = client.register(server).await;
                 registered.with_context(|| format!("node {number}"))
@@ -161,7 +200,7 @@ impl Fleet {
             AT_A_TIME
         };
         let turns = Arc::new(Semaphore::new(turns));
-        for (number, client) in self.clients.iter().enumerate() {
+        for (number, client) in self.numbers.clone().zip(&self.clients) {
             client.disconnect();
             let index = start.server.unwrap_or(number) % self.plan.servers.len();
             let server = self.plan.servers[index].clone();
@@ -193,10 +232,19 @@ impl Fleet {
     /// # Errors
     /// A client fails, or a netmap still differs after the time limit.
     pub async fn converge(&mut self) -> Result<Instant> {
-        let mut addresses = vec![Vec::new(); self.plan.size];
-        self.until_all(|number, status| {
+        let nodes = self.nodes().await?;
+        self.converge_with(&[nodes]).await
+    }
+
+    /// Waits until every client knows its addresses, and returns the nodes.
+    ///
+    /// # Errors
+    /// A client fails, or the time limit passes.
+    pub async fn nodes(&mut self) -> Result<Nodes> {
+        let mut addresses = vec![Vec::new(); self.clients.len()];
+        self.until_all(|index, status| {
             let own = status.netmap.node.as_ref().context("it has no full map")?;
-            addresses[number].clone_from(&own.addresses);
+            addresses[index].clone_from(&own.addresses);
             Ok(())
         })
         .await?;
@@ -204,10 +252,32 @@ impl Fleet {
             .clients
             .iter()
             .map(|client| client.status().node.clone());
-        let model = Model::new(self.plan.policy, &nodes.zip(addresses).collect::<Vec<_>>())?;
-        self.until_all(|number, status| model.check(number, &status.netmap))
+        Ok(Nodes(nodes.zip(addresses).collect()))
+    }
+
+    /// Like [`Fleet::converge`], with the nodes of all connected parts in the order of their numbers.
+    ///
+    /// # Errors
+    /// As [`Fleet::converge`].
+    pub async fn converge_with(&mut self, parts: &[Nodes]) -> Result<Instant> {
+        let nodes: Vec<_> = parts.iter().flat_map(|part| &part.0).cloned().collect();
+        ensure!(
+            nodes.len() >= self.numbers.end,
+            "the nodes of a part are missing"
+        );
+        let (model, first) = (Model::new(self.plan.policy, &nodes)?, self.numbers.start);
+        self.until_all(|index, status| model.check(first + index, &status.netmap))
             .await?;
         self.latest(|status| status.changed_at)
+    }
+
+    /// Changes an endpoint of the client at `index`, and reports it.
+    ///
+    /// # Errors
+    /// There is no such client, or the report fails.
+    pub async fn change_endpoint(&self, index: usize) -> Result<()> {
+        let client = self.clients.get(index).context("the fleet is too small")?;
+        client.change_endpoint().await.map(drop)
     }
 
     /// Lets the clients read their streams for `duration`.
@@ -227,14 +297,7 @@ impl Fleet {
 
     /// Returns the sums of all clients' counters.
     pub fn traffic(&self) -> Traffic {
-        let mut sum = Traffic::default();
-        for client in &self.clients {
-            let traffic = client.status().traffic;
-            sum.messages += traffic.messages;
-            sum.bytes += traffic.bytes;
-            sum.retries += traffic.retries;
-        }
-        sum
+        self.clients.iter().map(|it| it.status().traffic).sum()
     }
 
     /// Waits until `check` accepts all clients in sequence without a wait between them. It resumes
@@ -243,7 +306,7 @@ impl Fleet {
         &mut self,
         mut check: impl FnMut(usize, &Status) -> Result<()>,
     ) -> Result<()> {
-        let size = self.plan.size;
+        let size = self.clients.len();
         let (mut first, mut furthest, mut advanced_at) = (0, 0, Instant::now());
         loop {
             let failed = (first..size).chain(0..first).find_map(|number| {
@@ -263,10 +326,10 @@ impl Fleet {
         }
     }
 
-    fn explain(&self, number: usize, error: &Error) -> Error {
-        let limit = self.plan.limit;
+    fn explain(&self, index: usize, error: &Error) -> Error {
+        let (number, limit) = (self.numbers.start + index, self.plan.limit);
         let text = format!("node {number} has a wrong netmap after {limit:?}: {error}");
-        Error::msg(match &self.clients[number].status().failure {
+        Error::msg(match &self.clients[index].status().failure {
             Some(failure) => format!("{text}; its last failure: {failure}"),
             None => text,
         })

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use anyhow::{Context as _, Result, bail, ensure};
+use anyhow::{Context as _, Error, Result, ensure};
 use bytes::Bytes;
 use data_encoding::{BASE64, HEXLOWER};
 use h2::{RecvStream, client::SendRequest};
@@ -17,6 +17,7 @@ use super::{
     handshake::{CAPVER, Initiator, RESPONSE_BYTES},
     identity::Identity,
     map::MapStream,
+    overload::{Overload, retry_after, status_error},
     record::Records,
     server::{Server, Wire},
 };
@@ -185,7 +186,13 @@ impl Connection {
             key => text.replace(key, "<pre-auth key>"),
         };
         let answer = self.post("/machine/register", &body).await;
-        let answer = answer.map_err(|error| anyhow::Error::msg(redact(format!("{error:#}"))))?;
+        let answer = answer.map_err(|error| match error.downcast() {
+            Ok(Overload { text, retry_after }) => Error::new(Overload {
+                text: redact(text),
+                retry_after,
+            }),
+            Err(error) => Error::msg(redact(format!("{error:#}"))),
+        })?;
         let answer: Value = serde_json::from_slice(&answer)?;
         let text = |name: &str| answer[name].as_str().unwrap_or_default().to_owned();
         Ok(Registered {
@@ -271,11 +278,10 @@ impl Connection {
         let (head, mut body) = answer.await?.into_parts();
         if head.status != http::StatusCode::OK {
             let text = read_all(&mut body).await.unwrap_or_default();
-            bail!(
-                "{path} returned {}: {}",
-                head.status,
-                String::from_utf8_lossy(&text).trim()
-            );
+            let text = String::from_utf8_lossy(&text);
+            let text = format!("{path} returned {}: {}", head.status, text.trim());
+            let status = head.status.as_str();
+            return Err(status_error(status, text, retry_after(path, &head)));
         }
         Ok(body)
     }
@@ -289,11 +295,12 @@ async fn exchange_heads(wire: &mut Box<dyn Wire>, request: &str, status: u16) ->
     let mut line = Vec::new();
     head.read_until(b'\n', &mut line).await?;
     ensure!(!line.is_empty(), "the server closed the connection");
-    ensure!(
-        line.starts_with(format!("HTTP/1.1 {status}").as_bytes()),
-        "expected status {status}, got \"{:.80}\"",
-        line.trim_ascii().escape_ascii().to_string()
-    );
+    if !line.starts_with(format!("HTTP/1.1 {status}").as_bytes()) {
+        let got = line.trim_ascii().escape_ascii().to_string();
+        let text = format!("expected status {status}, got \"{got:.80}\"");
+        let status = got.split(' ').nth(1).unwrap_or_default();
+        return Err(status_error(status, text, None));
+    }
     while line != b"\r\n" {
         line.clear();
         let len = head.read_until(b'\n', &mut line).await?;

@@ -2,12 +2,13 @@ use std::fmt;
 
 use data_encoding::HEXLOWER;
 use rand::RngCore;
+use serde::{Deserialize, Serialize};
 
 /// Keys of a simulated node.
 ///
 /// Node and disco keys are random bytes without a private key: a control server never uses the
 /// private keys.
-#[derive(Clone)]
+#[derive(Clone, Serialize, Deserialize)]
 pub struct Identity {
     machine_private: [u8; 32],
     node: [u8; 32],

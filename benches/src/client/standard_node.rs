@@ -3,6 +3,7 @@
 use std::net::Ipv4Addr;
 
 use anyhow::Result;
+use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::{Connection, Identity, MapStream, Registered, Registration, connection::hostinfo};
@@ -14,7 +15,7 @@ const WIREGUARD_PORT: u16 = 41641;
 const REGIONS: u32 = 3;
 
 /// Keys of a node and the data that it reports.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct StandardNode {
     pub(crate) identity: Identity,
     pub(crate) hostname: String,

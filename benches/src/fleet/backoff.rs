@@ -5,15 +5,17 @@ use std::time::Duration;
 use anyhow::{Error, Result};
 use tokio::time::{Instant, sleep};
 
-/// Delay before the third attempt; the second starts at once.
-const DELAY_MIN: Duration = Duration::from_millis(50);
+use crate::client::Overload;
+
+/// Delay after the first failure, and longest delay, as in the official client.
+const DELAY_MIN: Duration = Duration::from_millis(10);
 const DELAY_MAX: Duration = Duration::from_secs(30);
 
 /// Consecutive failures of one operation.
 pub(super) struct Backoff {
     limit: Duration,
     first_failure: Option<Instant>,
-    delay: Duration,
+    failures: u32,
 }
 
 impl Backoff {
@@ -22,24 +24,27 @@ impl Backoff {
         Self {
             limit,
             first_failure: None,
-            delay: Duration::ZERO,
+            failures: 0,
         }
     }
 
-    /// Waits until the next attempt is due. The delay doubles each time, and varies by half.
+    /// Waits until the next attempt is due. Unless the server sets the delay, it grows with the
+    /// square of the number of failures, and varies by half.
     ///
     /// # Errors
     /// Returns `failure` if the next attempt would start after the time limit.
     pub(super) async fn wait(&mut self, failure: Error) -> Result<()> {
-        let delay = self.delay.mul_f64(rand::random_range(0.5..1.5));
+        let overload = failure.downcast_ref::<Overload>();
+        let delay = overload.and_then(|it| it.retry_after).unwrap_or_else(|| {
+            self.failures += 1;
+            let mean = DELAY_MAX.min(DELAY_MIN * self.failures.saturating_pow(2));
+            mean.mul_f64(rand::random_range(0.5..1.5))
+        });
         let first_failure = self.first_failure.get_or_insert_with(Instant::now);
         if first_failure.elapsed() + delay > self.limit {
             return Err(failure);
         }
-        self.delay = (self.delay * 2).clamp(DELAY_MIN, DELAY_MAX);
-        if !delay.is_zero() {
-            sleep(delay).await;
-        }
+        sleep(delay).await;
         Ok(())
     }
 }
@@ -51,14 +56,14 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn the_first_retry_is_immediate_and_later_ones_slow_down_until_the_limit() {
+    async fn retries_slow_down_until_the_limit() {
         let (begin, limit) = (Instant::now(), Duration::from_secs(10));
         let mut backoff = Backoff::new(limit);
         let mut starts = Vec::new();
         while backoff.wait(anyhow!("failed")).await.is_ok() {
             starts.push(begin.elapsed());
         }
-        assert_eq!(starts[0], Duration::ZERO);
-        assert!((8..=9).contains(&starts.len()), "{starts:?}");
+        assert!(starts[0] < 2 * DELAY_MIN);
+        assert!((11..=17).contains(&starts.len()), "{starts:?}");
     }
 }

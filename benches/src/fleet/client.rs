@@ -13,7 +13,7 @@ use super::backoff::Backoff;
 use super::message::{Digest, Message};
 use super::netmap::Netmap;
 use super::{Plan, Traffic};
-use crate::client::{CAPVER, Connection, MapStream, Server, StandardNode};
+use crate::client::{CAPVER, Connection, MapStream, Overload, Server, StandardNode};
 use crate::limit::{DIAL_LIMIT, SILENCE_LIMIT, within};
 
 /// Client with its node. The fleet reads its status while its task runs.
@@ -110,7 +110,7 @@ impl Client {
             let Err(error) = self.attempt(server, &mut turn).await;
             if self.disconnect() {
                 if !reconnects {
-                    return Err(error.context("lost the map stream"));
+                    return Err(error.context(format!("lost the map stream from {first}")));
                 }
                 (backoff, server) = (Backoff::new(self.plan.limit), None);
             }
@@ -156,7 +156,7 @@ impl Client {
             self.read(&mut stream).await?;
         }
         turn.take();
-        let (never, ()) = tokio::try_join!(self.follow(stream), self.report_once(connection))?;
+        let (never, ()) = tokio::try_join!(self.follow(stream), self.keep_reporting(connection))?;
         Ok(never)
     }
 
@@ -167,14 +167,14 @@ impl Client {
         opened.with_context(|| format!("connect to {server}"))
     }
 
-    /// Tries all servers in random order.
+    /// Tries the servers in random order until one responds, as a load balancer would.
     async fn open_any(&self) -> Result<Connection> {
         let mut servers: Vec<&Server> = self.plan.servers.iter().collect();
         servers.shuffle(&mut rand::rng());
         let mut opened = Err(anyhow!("no server address given"));
         for server in servers {
             opened = self.open(server).await;
-            if opened.is_ok() {
+            if opened.as_ref().err().is_none_or(Error::is::<Overload>) {
                 break;
             }
         }
@@ -213,27 +213,49 @@ impl Client {
         Ok(())
     }
 
+    /// Repeats a failed report without closing the stream, as the official client does.
+    async fn keep_reporting(&self, connection: Connection) -> Result<()> {
+        let mut backoff = Backoff::new(self.plan.limit);
+        while let Err(error) = self.report_once(connection.clone()).await {
+            self.retry(&mut backoff, error.context("report the endpoints"))
+                .await?;
+        }
+        Ok(())
+    }
+
     async fn follow(&self, mut stream: MapStream) -> Result<Infallible> {
+        let (begin, mut messages) = (Instant::now(), 0_u64);
         loop {
-            self.read(&mut stream).await?;
+            let last = Instant::now();
+            self.read(&mut stream).await.with_context(|| {
+                let (age, silence) = (begin.elapsed(), last.elapsed());
+                format!(
+                    "{age:.1?} and {messages} messages after the full map, silent for {silence:.1?}"
+                )
+            })?;
+            messages += 1;
         }
     }
 
     async fn read(&self, stream: &mut MapStream) -> Result<()> {
         let packed = within(SILENCE_LIMIT, stream.next_packed()).await?;
-        let packed = packed.context("the server ended the stream")?;
+        let packed = packed.context("the server ended the stream without an error")?;
         let now = Instant::now();
         let message = Message::decode(&packed)?;
         let mut status = self.status();
         status.traffic.messages += 1;
-        status.traffic.bytes += size_of::<u32>() + packed.len();
+        let bytes = size_of::<u32>() + packed.len();
+        status.traffic.bytes += bytes;
         if message.keep_alive {
             return Ok(());
         }
         status.netmap.apply(&message);
         status.changed_at = Some(now);
-        if message.node.is_some() {
-            status.full_map_at.get_or_insert(now);
+        if status.full_map_at.is_some() {
+            status.traffic.deltas += 1;
+        } else if message.node.is_some() {
+            status.full_map_at = Some(now);
+            status.traffic.full_map_bytes += bytes;
         }
         if let Some(arrivals) = &mut status.arrivals {
             arrivals.extend(message.changed_endpoints().map(|digest| (digest, now)));
@@ -247,6 +269,7 @@ impl Client {
             return Err(error);
         }
         self.status().traffic.retries += 1;
+        self.status().traffic.refusals += usize::from(error.is::<Overload>());
         self.status().failure = Some(format!("{error:#}"));
         backoff.wait(error).await
     }

@@ -52,6 +52,20 @@ async fn a_server_with_a_key_but_without_noise_is_reported() {
 }
 
 #[tokio::test]
+async fn an_upgrade_with_status_503_is_repeated_and_counted() {
+    let key = "09".repeat(32);
+    let with_key = format!("HTTP/1.1 200 OK\r\n\r\n{{\"publicKey\":\"mkey:{key}\"}}");
+    let mut plan = plan(serve(&with_key).await);
+    plan.servers
+        .push(serve("HTTP/1.1 503 Service Unavailable\r\n\r\n").await);
+    plan.limit = Duration::from_millis(50);
+    let mut fleet = Fleet::part(plan, 1..2).await.unwrap();
+    fleet.connect(Start::default()).await;
+    assert!(failure(fleet.hold(DIAL_LIMIT).await).contains("HTTP/1.1 503"));
+    assert!(fleet.traffic().refusals > 1);
+}
+
+#[tokio::test]
 async fn too_few_keys_for_the_policy_are_reported() {
     let plan = Plan {
         policy: Policy::Isolated,
