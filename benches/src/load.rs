@@ -8,6 +8,7 @@ mod process;
 mod register;
 mod statistics;
 mod streams;
+mod threads;
 
 pub use closed_loop::{Rate, closed_loop};
 pub use figure::Figure;
@@ -18,3 +19,4 @@ pub use process::{
 pub use register::{Connected, Registrations};
 pub use statistics::{millis, quantile};
 pub use streams::Streams;
+pub use threads::Activity;
