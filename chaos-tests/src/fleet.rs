@@ -1,5 +1,7 @@
 //! Users, keys and policy for a fleet of simulated clients.
 
+use std::net::SocketAddr;
+use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result};
@@ -12,7 +14,7 @@ use crate::cluster::{Cluster, Tls};
 use crate::rest::Rest;
 
 /// Time without progress after which a fleet fails. Overloaded replicas stall for a long time.
-const LIMIT: Duration = Duration::from_secs(180);
+pub const LIMIT: Duration = Duration::from_secs(180);
 /// Number of users that are created at a time.
 const USERS_AT_A_TIME: usize = 32;
 /// User who owns the tag of the shared servers, and no node.
@@ -28,15 +30,22 @@ pub async fn prepare(cluster: &Cluster, policy: Policy, size: usize) -> Result<P
         Policy::AllowAll => vec![cluster.create_auth_key("people").await?],
         Policy::Isolated => isolate(cluster, policy.auth_keys(size)).await?,
     };
-    let balancer = Server::resolve(&Tls::Replicas.url(), Some(&cluster.certificate())).await?;
-    let replicas = cluster.client_addresses().into_iter();
     Ok(Plan {
-        servers: replicas.map(|address| balancer.at(address)).collect(),
+        servers: servers(&cluster.certificate(), &cluster.client_addresses()).await?,
         policy,
         auth_keys,
         size,
         limit: LIMIT,
     })
+}
+
+/// Returns the replicas at `addresses`, which have the balancer's certificate.
+///
+/// # Errors
+/// Returns an error if the certificate cannot be read.
+pub async fn servers(certificate: &Path, addresses: &[SocketAddr]) -> Result<Vec<Server>> {
+    let balancer = Server::resolve(&Tls::Replicas.url(), Some(certificate)).await?;
+    Ok(addresses.iter().map(|it| balancer.at(*it)).collect())
 }
 
 /// Creates the users and the policy of [`Policy::Isolated`], and returns `count` pre-auth keys.

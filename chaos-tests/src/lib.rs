@@ -18,6 +18,7 @@ pub mod certificate;
 pub mod checker;
 pub mod clients;
 pub mod cluster;
+pub mod costs;
 pub mod coverage;
 pub mod etcd;
 pub mod fleet;

@@ -5,6 +5,7 @@
 mod balancer;
 mod compose;
 mod console;
+mod costs;
 mod crash;
 mod doctor;
 mod failover;
@@ -37,6 +38,7 @@ fn main() -> ExitCode {
         balancer::group(),
         compose::group(),
         console::group(),
+        costs::group(),
         crash::group(),
         doctor::group(),
         failover::group(),

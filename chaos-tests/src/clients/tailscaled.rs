@@ -14,6 +14,7 @@ use tokio::time::{Instant, sleep, timeout};
 use super::options::ClientOptions;
 use crate::{
     address::ACME_ADDRESS,
+    cluster::sum_of,
     http::{self, Endpoint},
     process::Process,
     program::Program,
@@ -30,6 +31,7 @@ const SOCKET: &str = "--socket=tailscaled.sock";
 /// The WireGuard port is this plus the user id: as with an installed client, it is the same
 /// after a restart.
 const PORT_BASE: u32 = 20_000;
+const REBUILDS: &str = "controlclient_map_response_handled_full_rebuild";
 
 /// Running `tailscaled`.
 pub struct Tailscaled {
@@ -171,6 +173,17 @@ impl Tailscaled {
     /// Returns an error if the command fails.
     pub async fn status(&self) -> Result<Value> {
         Ok(serde_json::from_str(&self.run("status --json").await?)?)
+    }
+
+    /// Returns how often the client has rebuilt its whole netmap instead of applying a delta.
+    ///
+    /// # Errors
+    /// Returns an error if the client has no netmap, or is too old to count rebuilds.
+    pub async fn rebuilds(&self) -> Result<f64> {
+        let rebuilds = sum_of(&self.run("debug metrics").await?, REBUILDS);
+        // The full map counts too.
+        ensure!(rebuilds > 0.0, "the client does not count {REBUILDS}");
+        Ok(rebuilds)
     }
 
     /// Waits until `peer` answers a ping through the WireGuard tunnel.
