@@ -4,6 +4,7 @@
 mod memory;
 mod prober;
 mod reconnect;
+mod revoker;
 
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
@@ -85,9 +86,7 @@ impl Pair<'_> {
     async fn measure(&self) -> Result<Vec<Sample>> {
         let mut samples = Vec::new();
         for side in self.bench.sides(&[Side::Current, Side::Baseline]) {
-            if side == Side::Current || self.needs_spread_streams() {
-                samples.extend(self.measure_side(side).await?);
-            }
+            samples.extend(self.measure_side(side).await?);
         }
         // After the fleets: with their sockets, the write loop would exceed the limit of open files.
         if self.has(FAN_OUT) && !self.bench.sides(&[Side::Floor]).is_empty() {
@@ -98,6 +97,9 @@ impl Pair<'_> {
 
     async fn measure_side(&self, side: Side) -> Result<Vec<Sample>> {
         let mut cluster = self.bench.cluster(side, 3, OPTIONS).await?;
+        if self.has(RECONNECT) {
+            reconnect::check_capacity(&cluster, self.n)?;
+        }
         let pids = cluster.pids();
         let mut memory = Memory::of_empty(&pids)?;
         let plan = fleet::prepare(&cluster, Policy::Isolated, self.n);
@@ -120,9 +122,9 @@ impl Pair<'_> {
                 .await;
             self.timed(side, "opened the streams", fleet.converge())
                 .await?;
+            fleet.hold(SETTLE).await?;
         }
         let retries = fleet.traffic().retries;
-        fleet.hold(SETTLE).await?;
         if self.has(MEMORY) {
             samples.extend(self.samples(MEMORY, side, &memory.figures(&pids, self.n)?));
         }
@@ -137,8 +139,8 @@ impl Pair<'_> {
             lost == 0,
             "{side} lost streams during a measurement: {lost} retries"
         );
-        if self.has(RECONNECT) && side == Side::Current {
-            samples.extend(reconnect::measure(self, &mut cluster, &mut fleet).await?);
+        if self.has(RECONNECT) {
+            samples.extend(reconnect::measure(self, side, &mut cluster, &mut fleet).await?);
         }
         Ok(samples)
     }

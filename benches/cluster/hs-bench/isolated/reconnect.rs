@@ -7,8 +7,10 @@ use anyhow::{Result, bail};
 use hydrascale_benches::fleet::{Fleet, Start};
 use hydrascale_benches::load::{Figure, cpu_time};
 use hydrascale_chaos_tests::cluster::Cluster;
+use hydrascale_chaos_tests::log::Mark;
 
 use super::prober::Prober;
+use super::revoker::Revoker;
 use super::{Pair, RECONNECT, SETTLE};
 use crate::bench::{Sample, Side};
 
@@ -17,19 +19,33 @@ const CALM: Duration = Duration::from_secs(10);
 const MOVES_MAX: usize = 3;
 const API_P99: &str = "api p99";
 
+/// Fails if a replica has logged at its start that it admits fewer than `n` clients.
+pub(super) fn check_capacity(cluster: &Cluster, n: usize) -> Result<()> {
+    let log = cluster.replica(0)?.log()?;
+    let lines = log.lines_since(Mark::START, |line| line.contains("connection limits"));
+    let mut words = lines.iter().flat_map(|line| line.text.split(' '));
+    let limit = words.find_map(|word| word.strip_prefix("connections=")?.parse::<usize>().ok());
+    if let Some(limit) = limit.filter(|limit| *limit < n) {
+        bail!("a replica admits only {limit} clients; raise `ulimit -Hn` or lower --sizes");
+    }
+    Ok(())
+}
+
 /// Kills the leader in even pairs and a follower in odd ones. The latency of the API before the kill
 /// is returned as [`Side::Floor`].
 pub(super) async fn measure(
     pair: &Pair<'_>,
+    side: Side,
     cluster: &mut Cluster,
     fleet: &mut Fleet,
 ) -> Result<Vec<Sample>> {
     let leader = cluster.leader().await?;
     let victim = (leader + pair.number % 2) % cluster.size();
     let moving = move_streams(cluster, victim, fleet, pair.n);
-    pair.timed(Side::Current, "moved the streams to one replica", moving)
+    pair.timed(side, "moved the streams to one replica", moving)
         .await?;
 
+    let revoker = Revoker::prepare(cluster, victim).await?;
     let prober = Prober::start(cluster, (victim + 1) % cluster.size()).await?;
     fleet.hold(SETTLE).await?;
     let calm_since = Instant::now();
@@ -37,8 +53,12 @@ pub(super) async fn measure(
     let was_leader = cluster.leader().await? == victim;
     let mut survivors = cluster.pids();
     survivors.remove(victim);
-    let work = kill(cluster, victim, &survivors, fleet);
+    let work = async {
+        revoker.begin();
+        kill(cluster, victim, &survivors, fleet).await
+    };
     let (outage, mut figures) = pair.bench.profiled(RECONNECT, &survivors, work).await??;
+    figures.extend(revoker.finish().await?);
     let probes = prober.finish().await?;
     fleet.converge().await?;
 
@@ -49,8 +69,10 @@ pub(super) async fn measure(
     ));
     let calm = probes.p99(calm_since..calm_since + CALM)?;
     figures.push(Figure::millis(API_P99, probes.p99(outage)?));
-    let mut samples = pair.samples(RECONNECT, Side::Current, &figures);
-    samples.extend(pair.samples(RECONNECT, Side::Floor, &[Figure::millis(API_P99, calm)]));
+    let mut samples = pair.samples(RECONNECT, side, &figures);
+    if side == Side::Current {
+        samples.extend(pair.samples(RECONNECT, Side::Floor, &[Figure::millis(API_P99, calm)]));
+    }
     Ok(samples)
 }
 
@@ -84,6 +106,7 @@ async fn kill(
 ) -> Result<(Range<Instant>, Vec<Figure>)> {
     let own = [std::process::id()];
     let (server_before, generator_before) = (cpu_time(survivors)?, cpu_time(&own)?);
+    let refusals = fleet.traffic().refusals;
     let killed = Instant::now();
     cluster.kill(victim).await?;
     let complete = fleet.full_maps(killed).await?;
@@ -91,6 +114,11 @@ async fn kill(
         Figure::seconds("wall", complete - killed),
         Figure::seconds("cpu", cpu_time(survivors)? - server_before),
         Figure::seconds("generator cpu", cpu_time(&own)? - generator_before),
+        Figure::new(
+            "refusals",
+            (fleet.traffic().refusals - refusals) as f64,
+            "1",
+        ),
     ];
     Ok((killed..complete, figures))
 }
