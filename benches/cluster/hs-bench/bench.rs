@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 use std::{fmt, fs};
 
-use anyhow::Result;
+use anyhow::{Context as _, Result};
 use clap::ValueEnum;
 use hydrascale_benches::load::Figure;
 use hydrascale_chaos_tests::cluster::{Cluster, Options};
@@ -31,6 +31,9 @@ pub(crate) enum Side {
     /// Minimal work that the task requires on this machine
     Floor,
 }
+
+/// Sides that are versions of the server.
+pub(crate) const VERSIONS: [Side; 2] = [Side::Current, Side::Baseline];
 
 impl fmt::Display for Side {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -134,6 +137,27 @@ impl Bench {
             ));
         }
         missing
+    }
+
+    /// Records the missing pairs of a workload at size `n`. `measure` runs one side.
+    pub(crate) async fn compare(
+        &self,
+        workload: &'static str,
+        n: usize,
+        pairs: usize,
+        sides: &[Side],
+        measure: impl AsyncFn(Side) -> Result<Vec<Figure>>,
+    ) -> Result<()> {
+        for pair in self.missing_pairs(workload, n, pairs) {
+            let mut samples = Vec::new();
+            for side in self.sides(sides) {
+                let figures = Box::pin(measure(side)).await;
+                let figures = figures.with_context(|| format!("side {side}, n = {n}"))?;
+                samples.extend(Sample::all(workload, n, side, &figures));
+            }
+            self.record(pair, &samples)?;
+        }
+        Ok(())
     }
 
     /// Returns true if the run is not a regular measurement of a commit.

@@ -1,10 +1,11 @@
-//! Row `relay`: packets per CPU-second of the relay, of `derper` and of a TLS proxy.
+//! Row `relay`: packets per CPU-second and latency of the relay, of `derper` and of a TLS proxy.
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail, ensure};
+use hydrascale_benches::load::Figure;
 use hydrascale_chaos_tests::address::{RELAY_PORT, replica_ip};
 use hydrascale_chaos_tests::cluster::Options;
 use hydrascale_chaos_tests::process::Process;
@@ -13,7 +14,7 @@ use serde::Deserialize;
 use tokio::net::TcpStream;
 use tokio::process::Command;
 
-use crate::bench::{Bench, Sample, Side};
+use crate::bench::{Bench, Side};
 
 const WORKLOAD: &str = "relay";
 const SIDES: [Side; 4] = [Side::Current, Side::Baseline, Side::Derper, Side::Floor];
@@ -21,6 +22,9 @@ const SIDES: [Side; 4] = [Side::Current, Side::Baseline, Side::Derper, Side::Flo
 const SIZES: [usize; 3] = [1, 10, 100];
 /// Size that is measured only once, for the plot.
 const PLOT_SIZE: usize = 10;
+/// Packets in flight per pair under load: the depth of a client's queue in the relays.
+const WINDOW: usize = 32;
+const PAIRS: usize = 5;
 const SECONDS: Duration = Duration::from_secs(3);
 /// Time limit until `derper` or the proxy listens.
 const START_LIMIT: Duration = Duration::from_secs(20);
@@ -30,33 +34,31 @@ const START_LIMIT: Duration = Duration::from_secs(20);
 struct Figures {
     packets_per_cpu_s: f64,
     packets_per_s: f64,
+    p50_ms: f64,
     p99_ms: f64,
 }
 
-/// Measures every side at every size.
+/// Measures every side at every size, and then with a single packet in flight.
 pub(crate) async fn run(bench: &Bench) -> Result<()> {
     for n in bench.sizes(&SIZES) {
-        let count = if n == PLOT_SIZE { 1 } else { 5 };
-        for pair in bench.missing_pairs(WORKLOAD, n, count) {
-            let mut samples = Vec::new();
-            for side in bench.sides(&SIDES) {
-                let figures = measure(bench, side, n).await;
-                let figures = figures.with_context(|| format!("side {side}, n = {n}"))?;
-                samples.extend(figures.samples(side, n));
-            }
-            bench.record(pair, &samples)?;
-        }
+        let pairs = if n == PLOT_SIZE { 1 } else { PAIRS };
+        let loaded = async |side| Ok(measure(bench, side, n, WINDOW).await?.throughput());
+        bench.compare(WORKLOAD, n, pairs, &SIDES, loaded).await?;
     }
-    Ok(())
+    let single = async |side| Ok(measure(bench, side, 1, 1).await?.latency());
+    bench
+        .compare("relay-latency", 1, PAIRS, &SIDES, single)
+        .await
 }
 
-async fn measure(bench: &Bench, side: Side, n: usize) -> Result<Figures> {
+async fn measure(bench: &Bench, side: Side, n: usize, window: usize) -> Result<Figures> {
     let address = SocketAddr::from((replica_ip(0), RELAY_PORT));
     let mut load = Command::new(derp_load(bench)?);
     let seconds = bench.seconds(SECONDS).as_secs_f64();
     load.args([
         "run",
         &format!("--pairs={n}"),
+        &format!("--window={window}"),
         &format!("--seconds={seconds}"),
     ]);
     match side {
@@ -135,19 +137,18 @@ fn derp_load(bench: &Bench) -> Result<PathBuf> {
 }
 
 impl Figures {
-    fn samples(&self, side: Side, n: usize) -> [Sample; 3] {
-        [
-            ("per_cpu_second", self.packets_per_cpu_s, "packets/CPU-s"),
-            ("rate", self.packets_per_s, "packets/s"),
-            ("p99", self.p99_ms, "ms"),
+    fn throughput(&self) -> Vec<Figure> {
+        vec![
+            Figure::new("per_cpu_second", self.packets_per_cpu_s, "packets/CPU-s"),
+            Figure::new("rate", self.packets_per_s, "packets/s"),
+            Figure::new("p99", self.p99_ms, "ms"),
         ]
-        .map(|(metric, value, unit)| Sample {
-            workload: WORKLOAD,
-            n,
-            side,
-            metric,
-            value,
-            unit,
-        })
+    }
+
+    fn latency(&self) -> Vec<Figure> {
+        vec![
+            Figure::new("p50", self.p50_ms, "ms"),
+            Figure::new("p99", self.p99_ms, "ms"),
+        ]
     }
 }
