@@ -1,5 +1,6 @@
-//! `hs-bench report`: tables and a plot of the results of one commit.
+//! `hs-bench report`: tables and plots of the results of one commit.
 
+mod peers;
 mod plot;
 mod series;
 mod table;
@@ -11,13 +12,11 @@ use anyhow::{Context as _, Result, ensure};
 
 use crate::results::{self, Results};
 
-const PLOT_FILE: &str = "cost.svg";
-
-/// Prints the tables of `file`, or else of this commit's results, and writes the plot into the
+/// Prints the tables of `file`, or else of this commit's results, and writes the plots into the
 /// folder of the results.
 ///
 /// # Errors
-/// There are no results, or the plot cannot be written.
+/// There are no results, or a plot cannot be written.
 pub(crate) fn run(folder: Option<&Path>, file: Option<&Path>) -> Result<()> {
     let results = Results::open(folder)?;
     let file = file.map_or_else(|| results.file(), Path::to_owned);
@@ -28,9 +27,13 @@ pub(crate) fn run(folder: Option<&Path>, file: Option<&Path>) -> Result<()> {
     for (name, metrics) in &workloads {
         println!("### {name}\n\n{}", table::build(metrics));
     }
-    let plot = results.folder().join(PLOT_FILE);
-    fs::write(&plot, plot::build(&workloads)?)
-        .with_context(|| format!("write {}", plot.display()))?;
-    println!("Plot: {}", plot.display());
+    for (name, svg) in [
+        ("cost.svg", plot::build(&workloads)?),
+        ("peers.svg", peers::build(&workloads)?),
+    ] {
+        let plot = results.folder().join(name);
+        fs::write(&plot, svg).with_context(|| format!("write {}", plot.display()))?;
+        println!("Plot: {}", plot.display());
+    }
     Ok(())
 }

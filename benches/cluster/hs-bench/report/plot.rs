@@ -20,11 +20,13 @@ const PANELS: &[(&str, &str, &str)] = &[
     ("idle", "cpu", "streams"),
     ("relay", "per_cpu_second", "pairs of clients"),
     ("start", "time", "stored nodes"),
+    ("scale", "resident per replica", "streams"),
+    ("scale", "cpu per change and receiver", "streams"),
 ];
 const COLUMNS: usize = 2;
 /// Width and height of a panel in pixels.
 const PANEL_SIZE: (u32, u32) = (440, 290);
-const FONT: &str = "sans-serif";
+pub(super) const FONT: &str = "sans-serif";
 /// Factor by which the axes extend beyond the outermost points.
 const X_MARGIN: f64 = 1.3;
 const Y_MARGIN: f64 = 2.0;
@@ -113,7 +115,7 @@ fn ticks(range: &Range<f64>) -> Vec<f64> {
     all.filter(|tick| range.contains(tick)).collect()
 }
 
-const fn color(side: Side) -> RGBColor {
+pub(super) const fn color(side: Side) -> RGBColor {
     match side {
         Side::Current => RGBColor(0, 114, 178),
         Side::Baseline => RGBColor(213, 94, 0),
