@@ -261,6 +261,7 @@ BENCH := $(CARGO_TARGET_DIR)/release/hs-bench $(if $(RESULTS),--results $(RESULT
 bench: setup-build
 	@.ci/packages namespace etcd
 	@$(STAGE) derper .ci/tailscale derper
+	@$(STAGE) tailscale .ci/tailscale
 	@$(STAGE) bench-build $(RELEASE_BUILD) --bin hs-bench --bin hs-load --bin derp-load
 	@$(STAGE) predecessor-build .ci/predecessor $(BASELINE_COMMIT) release
 	@$(STAGE) bench $(BENCH) $(ROW) $(ARGS) --baseline $(BASELINE_SERVER)-release

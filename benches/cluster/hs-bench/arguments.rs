@@ -10,16 +10,21 @@ use hydrascale_chaos_tests::program::Program;
 
 use crate::bench::Side;
 
-const ROWS: [&str; 9] = [
+const ROWS: [&str; 14] = [
     "floor",
+    "small",
+    "budget",
     "registrations",
     "storm",
+    "burst",
+    "client",
     "fan-out",
     "reconnect",
     "memory",
     "idle",
     "relay",
     "start",
+    "scale",
 ];
 
 /// Measure the server beside an earlier version, its peers and the limits of the machine
@@ -59,11 +64,14 @@ pub(crate) struct Arguments {
 
 #[derive(Subcommand)]
 pub(crate) enum Command {
-    /// Print the results as Markdown tables, and plot them into cost.svg
+    /// Print the results as Markdown tables, and plot them into cost.svg and peers.svg
     Report {
         /// File with results [default: the file of this commit]
         file: Option<PathBuf>,
     },
+    /// Run a part of the fleet of the row `scale`
+    #[command(hide = true)]
+    Part,
 }
 
 impl Arguments {
@@ -114,7 +122,8 @@ impl Arguments {
     }
 }
 
-fn installed(program: Program) -> Result<PathBuf> {
+/// Returns the path of a program, or an error that says how to install it.
+pub(crate) fn installed(program: Program) -> Result<PathBuf> {
     match program.missing() {
         Some(remedy) => bail!("missing {remedy}"),
         None => Ok(program.path()),

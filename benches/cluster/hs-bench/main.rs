@@ -9,6 +9,9 @@
 
 mod arguments;
 mod bench;
+mod budget;
+mod burst;
+mod client;
 mod floor;
 mod isolated;
 mod profile;
@@ -16,6 +19,8 @@ mod registrations;
 mod relay;
 mod report;
 mod results;
+mod scale;
+mod small;
 mod start;
 mod storm;
 
@@ -37,13 +42,18 @@ type Run = for<'a> fn(&'a Bench) -> LocalBoxFuture<'a, Result<()>>;
 /// The rows of each module, in the order in which they run.
 const MODULES: &[(&[&str], Run)] = &[
     (&["floor"], |bench| floor::run(bench).boxed_local()),
+    (&["small"], |bench| small::run(bench).boxed_local()),
+    (&["budget"], |bench| budget::run(bench).boxed_local()),
     (&["registrations"], |bench| {
         registrations::run(bench).boxed_local()
     }),
     (&["storm"], |bench| storm::run(bench).boxed_local()),
+    (&["burst"], |bench| burst::run(bench).boxed_local()),
+    (&["client"], |bench| client::run(bench).boxed_local()),
     (&isolated::ROWS, |bench| isolated::run(bench).boxed_local()),
     (&["relay"], |bench| relay::run(bench).boxed_local()),
     (&["start"], |bench| start::run(bench).boxed_local()),
+    (&["scale"], |bench| scale::run(bench).boxed_local()),
 ];
 
 fn main() -> ExitCode {
@@ -54,8 +64,11 @@ fn main() -> ExitCode {
 }
 
 fn run(arguments: Arguments) -> Result<ExitCode> {
-    if let Some(Command::Report { file }) = &arguments.command {
-        report::run(arguments.results.as_deref(), file.as_deref())?;
+    if let Some(command) = &arguments.command {
+        match command {
+            Command::Report { file } => report::run(arguments.results.as_deref(), file.as_deref())?,
+            Command::Part => scale::serve_part()?,
+        }
         return Ok(ExitCode::SUCCESS);
     }
     arguments.check()?;

@@ -1,0 +1,135 @@
+//! Row `scale`: many streams on three voters and two non-voting replicas, with isolated users.
+
+mod parts;
+
+use std::fs;
+use std::path::Path;
+use std::time::{Duration, Instant};
+
+use anyhow::{Result, ensure};
+use futures::FutureExt as _;
+use hydrascale_benches::fleet::{Fleet, Plan, Policy, Start};
+use hydrascale_benches::load::{Activity, Figure, cpu_time};
+use hydrascale_chaos_tests::fleet;
+use tokio::time::sleep;
+
+use self::parts::Parts;
+pub(crate) use self::parts::serve_part;
+use crate::bench::{Bench, Side};
+use crate::small::{idle_figures, mean_size};
+use crate::storm::OPTIONS;
+
+const WORKLOAD: &str = "scale";
+const SIZES: [usize; 4] = [100, 1000, 10_000, 30_000];
+const NON_VOTING: usize = 2;
+/// Time after the last message in which the replicas finish their work and release memory.
+const SETTLE: Duration = Duration::from_secs(3);
+const IDLE: Duration = Duration::from_secs(10);
+/// Number of changed endpoints: two at each replica.
+const CHANGES: usize = 10;
+/// Time between two changes, per stream and at least. Changes that overlap would share their
+/// messages, and so look cheaper.
+const PAUSE_PER_STREAM: Duration = Duration::from_micros(70);
+const PAUSE_MIN: Duration = Duration::from_millis(400);
+
+pub(crate) async fn run(bench: &Bench) -> Result<()> {
+    for n in bench.sizes(&SIZES) {
+        let one = async |side| measure(bench, side, n).await;
+        bench.compare(WORKLOAD, n, 1, &[Side::Current], one).await?;
+    }
+    Ok(())
+}
+
+async fn measure(bench: &Bench, side: Side, n: usize) -> Result<Vec<Figure>> {
+    ensure!(
+        Policy::Isolated.auth_keys(n) > 1,
+        "{n} nodes include no node of a user; use more nodes"
+    );
+    let mut cluster = bench.cluster(side, 3, OPTIONS).await?;
+    for _ in 0..NON_VOTING {
+        cluster.grow_non_voting().await?;
+    }
+    let pids = cluster.pids();
+    let plan = fleet::prepare(&cluster, Policy::Isolated, n).await?;
+    let (begin, cpu_before) = (Instant::now(), cpu_time(&pids)?);
+    let mut parts = Parts::start(&cluster, &plan).await?;
+    let joined = parts.converge().await?;
+    let took = begin.elapsed();
+    bench
+        .context()
+        .step(&format!("{n} nodes joined in {took:.1?}"));
+    let mut figures = vec![
+        Figure::seconds("join wall", took),
+        Figure::seconds("join cpu", cpu_time(&pids)? - cpu_before),
+        Figure::new("join retries", joined.retries as f64, "1"),
+    ];
+
+    sleep(SETTLE).await;
+    let idle = Activity::during(&pids, sleep(bench.seconds(IDLE)).map(Ok)).await?;
+    figures.extend(idle_figures(&cluster, &idle)?);
+    figures.push(mean_size("peak per replica", &cluster, |it| {
+        it.memory("VmHWM")
+    })?);
+    figures.push(mean_size("data per replica", &cluster, |it| {
+        Ok(file_bytes(&it.data()))
+    })?);
+
+    let before = parts.converge().await?;
+    let work = Activity::during(&pids, change_endpoints(&mut parts, n));
+    let busy = bench.profiled(WORKLOAD, &pids, work).await??;
+    let after = parts.converge().await?;
+    let lost = after.retries - joined.retries;
+    ensure!(
+        lost == 0,
+        "streams were lost after the join: {lost} retries"
+    );
+    let cpu = busy
+        .iter()
+        .zip(&idle)
+        .map(|(busy, idle)| busy.cpu_above(idle));
+    let micros = cpu.sum::<Duration>().as_secs_f64() * 1e6;
+    let (bytes, deltas) = (after.bytes - before.bytes, after.deltas - before.deltas);
+    let each = |metric, sum, unit| Figure::new(metric, sum / (CHANGES * (n - 1)) as f64, unit);
+    figures.extend([
+        each("cpu per change and receiver", micros, "us"),
+        each("bytes per change and receiver", bytes as f64, "B"),
+        each("deltas per change and receiver", deltas as f64, "1"),
+        full_map("full map of a user's node", &plan, 1).await?,
+        full_map("full map of a shared server", &plan, 0).await?,
+    ]);
+    Ok(figures)
+}
+
+/// Changes one endpoint each of several shared servers, so that the model shows a missed change.
+async fn change_endpoints(parts: &mut Parts, n: usize) -> Result<()> {
+    for number in 0..CHANGES {
+        parts.change_endpoint(number).await?;
+        sleep(PAUSE_MIN.max(PAUSE_PER_STREAM.mul_f64(n as f64))).await;
+    }
+    Ok(())
+}
+
+/// Returns the size of the full map of one more node, which joins with the pre-auth key at `key`.
+async fn full_map(metric: &'static str, plan: &Plan, key: usize) -> Result<Figure> {
+    let plan = Plan {
+        auth_keys: vec![plan.auth_keys[key].clone()],
+        size: 1,
+        ..plan.clone()
+    };
+    let mut fleet = Fleet::new(plan).await?;
+    fleet.connect(Start::default()).await;
+    fleet.nodes().await?;
+    Ok(Figure::new(
+        metric,
+        fleet.traffic().full_map_bytes as f64,
+        "B",
+    ))
+}
+
+/// Returns the length of a file, or of all files in a folder. The database may delete files meanwhile.
+fn file_bytes(path: &Path) -> u64 {
+    match fs::read_dir(path) {
+        Ok(entries) => entries.flatten().map(|it| file_bytes(&it.path())).sum(),
+        Err(_) => path.metadata().map_or(0, |it| it.len()),
+    }
+}

@@ -1,0 +1,60 @@
+//! Row `small`: three replicas, and a single replica, with a few idle nodes.
+
+use std::time::Duration;
+
+use anyhow::Result;
+use hydrascale_benches::load::{Activity, Figure};
+use hydrascale_chaos_tests::cluster::{Cluster, Replica};
+use hydrascale_chaos_tests::costs::{Event, SmallTailnet};
+
+use crate::bench::{Bench, Side, VERSIONS};
+use crate::storm::OPTIONS;
+
+/// Number of nodes of a small tailnet.
+pub(crate) const NODES: usize = 20;
+const SECONDS: Duration = Duration::from_secs(20);
+const PAIRS: usize = 3;
+const MIB: f64 = 1024.0 * 1024.0;
+
+pub(crate) async fn run(bench: &Bench) -> Result<()> {
+    for n in bench.sizes(&[NODES]) {
+        for (workload, replicas) in [("small", 3), ("small-single", 1)] {
+            let one = async |side| measure(bench, side, replicas, n).await;
+            bench.compare(workload, n, PAIRS, &VERSIONS, one).await?;
+        }
+    }
+    Ok(())
+}
+
+async fn measure(bench: &Bench, side: Side, replicas: usize, n: usize) -> Result<Vec<Figure>> {
+    let cluster = bench.cluster(side, replicas, OPTIONS).await?;
+    let mut tailnet = SmallTailnet::start(&cluster, n, 0).await?;
+    let (pids, seconds) = (cluster.pids(), bench.seconds(SECONDS).as_secs());
+    let work = Activity::during(&pids, tailnet.run(Event::IdleSecond, seconds.try_into()?));
+    idle_figures(&cluster, &bench.profiled("small", &pids, work).await??)
+}
+
+/// Returns the idle work of all replicas together, and their mean memory.
+pub(crate) fn idle_figures(cluster: &Cluster, idle: &[Activity]) -> Result<Vec<Figure>> {
+    let percent = || idle.iter().map(|it| it.share() * 100.0);
+    let busiest = percent().fold(0.0, f64::max);
+    let wake_ups = idle.iter().map(Activity::wake_up_rate).sum();
+    Ok(vec![
+        Figure::new("idle cpu", percent().sum(), "% of a core"),
+        Figure::new("idle cpu of the busiest replica", busiest, "% of a core"),
+        Figure::new("idle wake-ups", wake_ups, "1/s"),
+        mean_size("resident per replica", cluster, |it| it.memory("VmRSS"))?,
+        mean_size("anonymous per replica", cluster, |it| it.memory("RssAnon"))?,
+    ])
+}
+
+/// Returns the mean of a number of bytes over the replicas.
+pub(crate) fn mean_size(
+    metric: &'static str,
+    cluster: &Cluster,
+    bytes: impl Fn(&Replica) -> Result<u64>,
+) -> Result<Figure> {
+    let sum = cluster.replicas().iter().map(bytes).sum::<Result<u64>>()?;
+    let mean = sum as f64 / cluster.size() as f64;
+    Ok(Figure::new(metric, mean / MIB, "MiB"))
+}
