@@ -259,7 +259,7 @@ crash-loop:
 # (`hs-bench --help`). Both versions of the server link the shared RocksDB library of the tests.
 BENCH := $(CARGO_TARGET_DIR)/release/hs-bench $(if $(RESULTS),--results $(RESULTS))
 bench: setup-build
-	@.ci/packages namespace etcd
+	@.ci/packages namespace etcd perf
 	@$(STAGE) derper .ci/tailscale derper
 	@$(STAGE) tailscale .ci/tailscale
 	@$(STAGE) bench-build $(RELEASE_BUILD) --bin hs-bench --bin hs-load --bin derp-load
