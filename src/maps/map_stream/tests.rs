@@ -236,8 +236,10 @@ async fn next(frames: &mut mpsc::Receiver<Bytes>) -> MapResponse {
 async fn settled(frames: &mut mpsc::Receiver<Bytes>) -> Vec<MapResponse> {
     settle().await;
     let mut messages = Vec::new();
-    while let Ok(frame) = frames.try_recv() {
-        messages.push(message(&frame));
+    while let Ok(mut rest) = frames.try_recv() {
+        while let Some(len) = rest.first_chunk().map(|len| u32::from_le_bytes(*len)) {
+            messages.push(message(&rest.split_to(4 + len as usize)));
+        }
     }
     messages
 }

@@ -6,7 +6,7 @@ use hydrascale_proto::state::v1::command::Op;
 use crate::netmap::testing::client::Client;
 use crate::netmap::testing::{World, frames_for, full_map};
 use crate::netmap::{DeltaFrames, Encoding};
-use crate::types::NodeId;
+use crate::types::{NodeId, Timestamp};
 
 /// Creates the nodes 1 of alice and 2 of bob.
 fn world() -> World {
@@ -55,7 +55,8 @@ fn peers_get_a_creation_time_that_a_reset_of_the_time_has_moved() {
     let reset = Op::ResetTime(pb::ResetTime { time_ms });
     let (followed, fresh) = followed_and_fresh(&mut world, reset);
     let created = followed.peers[&NodeId(2)].created;
-    assert_eq!(created.unwrap().unix_ms(), time_ms);
+    let created: Timestamp = serde_json::from_value(serde_json::json!(created)).unwrap();
+    assert_eq!(created.unix_ms(), time_ms);
     assert_eq!(followed.peers, fresh.peers);
 }
 
