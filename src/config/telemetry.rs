@@ -12,6 +12,7 @@
 mod log_lines;
 mod logs;
 mod one_line;
+mod output;
 mod replica_id;
 mod traces;
 
@@ -19,6 +20,7 @@ mod traces;
 pub use self::log_lines::LogLines;
 pub use self::logs::set_log_level;
 pub use self::logs::{Telemetry, TelemetryError, init};
+pub use self::output::dropped_log_lines;
 pub use self::replica_id::set_replica_id;
 #[cfg(any(test, feature = "testing"))]
 pub use self::traces::testing;

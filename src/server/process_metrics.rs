@@ -3,6 +3,7 @@
 
 use std::{fmt, fs};
 
+use hydrascale_config::telemetry::dropped_log_lines;
 use rustix::process::{Resource, getrlimit};
 
 use super::collector::Scrape;
@@ -18,6 +19,12 @@ pub(super) fn collect(scrape: &mut Scrape<'_>) -> fmt::Result {
     if let Some(cpu) = sum(seconds(&stat, 14), seconds(&stat, 15)) {
         scrape.counter("process_cpu_seconds", "User and system CPU time", cpu)?;
     }
+    let help = "Log lines that were dropped because their reader was too slow";
+    scrape.counter(
+        "process_dropped_log_lines",
+        help,
+        dropped_log_lines() as f64,
+    )?;
     let bytes = |name| value(&status, name).map(|kib| kib * 1024.0);
     let open = fs::read_dir("/proc/self/fd")
         .ok()

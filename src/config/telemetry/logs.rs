@@ -6,6 +6,7 @@ use std::sync::OnceLock;
 use hydrascale_core::types::ReplicaId;
 use opentelemetry_otlp::ExporterBuildError;
 use opentelemetry_sdk::trace::SdkTracerProvider;
+use tracing_appender::non_blocking::WorkerGuard;
 use tracing_subscriber::filter::{EnvFilter, LevelFilter};
 use tracing_subscriber::fmt::MakeWriter;
 use tracing_subscriber::layer::SubscriberExt;
@@ -13,6 +14,7 @@ use tracing_subscriber::util::{SubscriberInitExt, TryInitError};
 use tracing_subscriber::{Layer, Registry, reload};
 
 use super::one_line::OneLine;
+use super::output::queued;
 use super::replica_id::{JsonWithReplicaId, REPLICA_ID, TimeAndReplicaId};
 use super::traces::{self, own_spans};
 use crate::{LogConfig, LogFormat, OtlpConfig};
@@ -40,10 +42,11 @@ pub enum TelemetryError {
     Twice(#[source] TryInitError),
 }
 
-/// Owner of the trace exporter, which is flushed on drop.
+/// Owner of the trace exporter and the queued log lines, which are flushed on drop.
 #[must_use]
 pub struct Telemetry {
     provider: Option<SdkTracerProvider>,
+    _queued_lines: WorkerGuard,
 }
 
 /// Initializes logs and traces for the whole process. Must be called inside a runtime if OTLP is
@@ -56,12 +59,16 @@ pub fn init(
     otlp: Option<&OtlpConfig>,
     replica_name: &str,
 ) -> Result<Telemetry, TelemetryError> {
-    let lines = match log.format {
-        LogFormat::Json => json_lines(std::io::stdout, &REPLICA_ID),
+    let (lines, guard) = match log.format {
+        LogFormat::Json => {
+            let (output, guard) = queued(std::io::stdout);
+            (json_lines(output, &REPLICA_ID), guard)
+        }
         // On a terminal, the environment variable NO_COLOR controls colors.
         LogFormat::Text => {
             let colors_allowed = std::io::stderr().is_terminal();
-            text_lines(std::io::stderr, colors_allowed, &REPLICA_ID)
+            let (output, guard) = queued(std::io::stderr);
+            (text_lines(output, colors_allowed, &REPLICA_ID), guard)
         }
     };
     let provider = otlp.map(|config| {
@@ -79,7 +86,10 @@ pub fn init(
         .try_init()
         .map_err(TelemetryError::Twice)?;
     FILTER.get_or_init(|| handle);
-    Ok(Telemetry { provider })
+    Ok(Telemetry {
+        provider,
+        _queued_lines: guard,
+    })
 }
 
 /// Changes the minimum level of log lines; does nothing before [`init`].

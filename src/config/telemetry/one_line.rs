@@ -15,6 +15,13 @@ pub(super) struct OneLine<W> {
 impl<'a, M: MakeWriter<'a>> MakeWriter<'a> for OneLine<M> {
     type Writer = OneLine<M::Writer>;
 
+    fn make_writer_for(&'a self, event: &tracing::Metadata<'_>) -> Self::Writer {
+        OneLine {
+            inner: self.inner.make_writer_for(event),
+            has_colors: self.has_colors,
+        }
+    }
+
     fn make_writer(&'a self) -> Self::Writer {
         OneLine {
             inner: self.inner.make_writer(),

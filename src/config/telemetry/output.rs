@@ -1,0 +1,50 @@
+//! Output of log lines from a thread of its own. A slow reader, such as a busy journal, would
+//! otherwise stop every thread that logs, and the heartbeats with them.
+
+use std::io::Write;
+use std::sync::OnceLock;
+
+use tracing::Level;
+use tracing_appender::non_blocking::{ErrorCounter, NonBlockingBuilder, WorkerGuard};
+use tracing_subscriber::fmt::MakeWriter;
+use tracing_subscriber::fmt::writer::MakeWriterExt;
+
+/// Maximum number of lines that wait for the reader: some seconds of a storm, in about 4 MiB.
+const QUEUED_LINES_MAX: usize = 16 * 1024;
+
+static DROPPED: OnceLock<ErrorCounter> = OnceLock::new();
+
+/// Returns the number of log lines that were dropped because their reader was too slow.
+pub fn dropped_log_lines() -> usize {
+    DROPPED.get().map_or(0, ErrorCounter::dropped_lines)
+}
+
+/// Returns a writer that queues its lines, and a guard that writes the rest when it is dropped.
+/// Errors are written directly, because the process may exit right after one.
+pub(super) fn queued<W: Write + Send + 'static>(
+    output: impl Fn() -> W + Send + Sync + 'static,
+) -> (
+    impl for<'a> MakeWriter<'a> + Send + Sync + 'static,
+    WorkerGuard,
+) {
+    let builder = NonBlockingBuilder::default().buffered_lines_limit(QUEUED_LINES_MAX);
+    let (queue, guard) = builder.thread_name("log").finish(output());
+    DROPPED.get_or_init(|| queue.error_counter());
+    (output.with_max_level(Level::ERROR).or_else(queue), guard)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_log_that_is_not_read_does_not_stop_the_replica() {
+        let (unread, pipe) = std::io::pipe().unwrap();
+        let (writer, _guard) = queued(move || pipe.try_clone().unwrap());
+        for _ in 0..3 * QUEUED_LINES_MAX {
+            writer.make_writer().write_all(&[b'x'; 100]).unwrap();
+        }
+        assert!(dropped_log_lines() >= QUEUED_LINES_MAX);
+        drop(unread);
+    }
+}
