@@ -45,6 +45,7 @@ struct Inner {
     tls_pacer: Pacer,
     web_tls_pacer: Pacer,
     noise_pacer: Pacer,
+    frame_pacer: Arc<Pacer>,
     read_rounds: ReadRounds,
     large_bodies: Semaphore,
     anonymous_large_bodies: Semaphore,
@@ -76,6 +77,7 @@ impl Control {
             tls_pacer: Pacer::default(),
             web_tls_pacer: Pacer::default(),
             noise_pacer: Pacer::default(),
+            frame_pacer: Arc::default(),
             read_rounds: ReadRounds::new(),
             large_bodies: Semaphore::new(limits::LARGE_BODIES_MAX),
             anonymous_large_bodies: Semaphore::new(limits::LARGE_BODIES_MAX),
@@ -134,6 +136,11 @@ impl Control {
     /// that a health check on a new connection does not wait for them.
     pub(super) fn noise_pacer(&self) -> &Pacer {
         &self.inner.noise_pacer
+    }
+
+    /// Returns the pacer of the large pieces of netmaps.
+    pub(super) fn frame_pacer(&self) -> Arc<Pacer> {
+        Arc::clone(&self.inner.frame_pacer)
     }
 
     pub(super) fn read_rounds(&self) -> &ReadRounds {

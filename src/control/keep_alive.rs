@@ -15,8 +15,7 @@ const INTERVAL: Duration = Duration::from_secs(25);
 /// Timeout for the answer.
 const TIMEOUT: Duration = Duration::from_secs(20);
 
-/// Counter of the pieces of large frames that the connection has accepted after their first piece.
-/// Clones share the counter.
+/// Counter of the pieces of large frames that the connection has accepted. Clones share the counter.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Progress(Arc<AtomicU64>);
 

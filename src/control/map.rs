@@ -57,7 +57,13 @@ impl Stream {
             Ok(stream) => stream,
             Err(error) => return tracing::debug!(%error, "map stream not started"),
         };
-        let mut sink = H2Sink::new(stream, self.session.progress.clone(), self.session.pings);
+        let pacer = self.session.control.frame_pacer();
+        let mut sink = H2Sink::new(
+            stream,
+            self.session.progress.clone(),
+            self.session.pings,
+            pacer,
+        );
         let span = tracing::info_span!(
             "map_stream",
             node.id = self.request.node_id.0,

@@ -1,7 +1,7 @@
-//! Pacing of handshakes, so that a storm of new connections does not delay the established ones.
+//! Pacing of handshakes and large netmaps, so that a storm of them does not delay other work.
 //!
-//! The runtime runs tasks in the order in which they were woken. After a replica has failed,
-//! thousands of handshakes would be ahead of every API request and Raft heartbeat.
+//! The runtime runs tasks in the order in which they were woken. Thousands of handshakes, or a large
+//! delta for thousands of streams, would be ahead of every API request and Raft heartbeat.
 
 use std::time::Duration;
 
@@ -10,7 +10,7 @@ use hydrascale_net::queue::Queue;
 use tokio::task::yield_now;
 use tokio_rustls::rustls::server::Acceptor;
 
-/// Queue from which one handshake per processor starts in each round of the runtime. No handshake
+/// Queue from which one task per processor continues in each round of the runtime. No task
 /// keeps its place while it waits for its client, so slow clients delay no others.
 #[derive(Debug)]
 pub(super) struct Pacer(Queue);
@@ -22,13 +22,13 @@ impl Default for Pacer {
 }
 
 impl Pacer {
-    /// Waits for the earlier handshakes, and for the other tasks that are ready to run.
+    /// Waits for the earlier tasks of this queue, and for the other tasks that are ready to run.
     pub(super) async fn wait(&self) {
         let _turn = self.0.acquire().await;
         yield_now().await;
     }
 
-    /// Returns the waiting time of the oldest handshake.
+    /// Returns the waiting time of the oldest task.
     pub(super) fn delay(&self) -> Duration {
         self.0.delay()
     }

@@ -1,6 +1,7 @@
 //! Sends the frames of a map stream over HTTP/2, only as fast as the client reads.
 
 use std::future::poll_fn;
+use std::sync::Arc;
 use std::task::{Context, Poll};
 
 use bytes::Bytes;
@@ -10,10 +11,13 @@ use tokio::time::{Instant, timeout};
 
 use crate::keep_alive::{PingTimes, Progress};
 use crate::limits::STALL_TIMEOUT;
+use crate::pacer::Pacer;
 
 /// Part of the client's window that is reserved for the next small frames, in bytes. Each
 /// reservation wakes the task once more.
 const RESERVED_BYTES: usize = 4096;
+/// Size from which the encryption of a piece takes as long as a small request, in bytes.
+const PACED_BYTES_MIN: usize = 16 * 1024;
 
 /// Sending half of one request. Dropping it ends the response regularly; a reset would look like a
 /// fault to the client.
@@ -21,6 +25,7 @@ pub(super) struct H2Sink {
     stream: SendStream<Bytes>,
     progress: Progress,
     pings: PingTimes,
+    pacer: Arc<Pacer>,
 }
 
 impl H2Sink {
@@ -28,11 +33,13 @@ impl H2Sink {
         stream: SendStream<Bytes>,
         progress: Progress,
         pings: PingTimes,
+        pacer: Arc<Pacer>,
     ) -> Self {
         Self {
             stream,
             progress,
             pings,
+            pacer,
         }
     }
 
@@ -56,7 +63,11 @@ impl H2Sink {
                 .await
                 .map_err(|_| SinkError::Stalled)?
                 .ok_or(SinkError::Closed)?;
-            if frame.len() < len {
+            let is_large = capacity.min(frame.len()) >= PACED_BYTES_MIN;
+            if is_large {
+                self.pacer.wait().await;
+            }
+            if is_large || frame.len() < len {
                 self.progress.note();
             }
             let mut piece = frame.split_to(capacity.min(frame.len()));
@@ -129,6 +140,7 @@ mod tests {
             respond.send_response(Response::new(()), false).unwrap(),
             Progress::default(),
             PingTimes::new(),
+            Arc::default(),
         );
         (sink, answer.await.unwrap().into_body())
     }
