@@ -2,18 +2,26 @@
 
 use std::{
     path::{Path, PathBuf},
-    sync::Arc,
+    sync::{Arc, LazyLock},
     time::{Duration, Instant},
 };
 
 use anyhow::{Context as _, Result};
 use tokio::io::{AsyncBufReadExt as _, AsyncRead, AsyncWriteExt as _, BufReader, BufWriter};
+use tokio::runtime::{Builder, Runtime};
 
 use crate::wait;
 
 /// Limit of lines kept in memory per process. A client with debug logging writes some hundred lines
 /// per second at most; the file contains all lines.
 const LINES_MAX: usize = 500_000;
+
+/// Runtime that reads all logs. The tasks of a load generator must not delay that, because a process
+/// may wait while its pipe is full.
+static READERS: LazyLock<Runtime> = LazyLock::new(|| {
+    let runtime = Builder::new_multi_thread().worker_threads(1).build();
+    runtime.expect("a test can start a thread")
+});
 
 /// One line with its arrival time.
 #[derive(Clone, Debug)]
@@ -67,7 +75,7 @@ impl Log {
         // Asynchronous, so that a disk that stalls for seconds delays only this stream.
         let mut file = BufWriter::new(tokio::fs::File::from_std(file));
         let log = self.clone();
-        tokio::spawn(async move {
+        READERS.spawn(async move {
             let mut reader = BufReader::new(stream);
             let mut line = Vec::new();
             while reader

@@ -7,7 +7,7 @@ use std::time::Instant;
 use anyhow::{Context as _, Error, Result, anyhow, bail};
 use parking_lot::{Mutex, MutexGuard};
 use rand::seq::SliceRandom as _;
-use tokio::sync::OwnedSemaphorePermit;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use super::backoff::Backoff;
 use super::message::{Digest, Message};
@@ -15,6 +15,9 @@ use super::netmap::Netmap;
 use super::{Plan, Traffic};
 use crate::client::{CAPVER, Connection, MapStream, Overload, Server, StandardNode};
 use crate::limit::{DIAL_LIMIT, SILENCE_LIMIT, within};
+
+/// Compressed size from which decoding a message takes longer than a handshake, in bytes.
+const LARGE_MESSAGE_BYTES: usize = 8 * 1024;
 
 /// Client with its node. The fleet reads its status while its task runs.
 pub(super) struct Client {
@@ -241,6 +244,9 @@ impl Client {
         let packed = within(SILENCE_LIMIT, stream.next_packed()).await?;
         let packed = packed.context("the server ended the stream without an error")?;
         let now = Instant::now();
+        if packed.len() >= LARGE_MESSAGE_BYTES {
+            wait_for_decoder().await?;
+        }
         let message = Message::decode(&packed)?;
         let mut status = self.status();
         status.traffic.messages += 1;
@@ -281,4 +287,13 @@ impl Client {
     fn auth_key(&self) -> &str {
         &self.plan.auth_keys[self.plan.policy.auth_key_of(self.number)]
     }
+}
+
+/// Lets the other tasks run before a large message is decoded. A real client answers pings while
+/// others decode their netmaps; here thousands of netmaps would be ahead of its answer.
+async fn wait_for_decoder() -> Result<()> {
+    static TURNS: Semaphore = Semaphore::const_new(2);
+    let _turn = TURNS.acquire().await?;
+    tokio::task::yield_now().await;
+    Ok(())
 }
