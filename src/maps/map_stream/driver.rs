@@ -265,9 +265,10 @@ impl<'a> Driver<'a> {
             let step = stream.delta(&shared.config.get(), &delta, shared.clock.now());
             (stream, step)
         };
-        let computing = self.wait_with_keep_alives(context.delta_compute_limit.run(compute), sink);
+        let computing = async { Some(context.delta_compute_limit.run(compute).await?.0) };
+        let computing = self.wait_with_keep_alives(computing, sink);
         let computed = Box::pin(computing).await?;
-        let ((stream, step), _permit) = computed.ok_or(StreamEnd::Stopped)?;
+        let (stream, step) = computed.ok_or(StreamEnd::Stopped)?;
         self.stream = stream;
         Ok(step)
     }
@@ -338,18 +339,24 @@ impl<'a> Driver<'a> {
     ) -> Result<T, StreamEnd> {
         let mut preparation = pin!(preparation);
         loop {
-            tokio::select! {
+            let (kind, frame) = tokio::select! {
                 biased;
                 prepared = &mut preparation => return Ok(prepared),
                 () = sink.closed() => return Err(StreamEnd::Closed),
                 Some(request) = self.requests.next() => {
-                    let frame = self.stream.request_frame(*request);
-                    self.send(MessageKind::Request, frame, sink).await?;
+                    (MessageKind::Request, self.stream.request_frame(*request))
                 }
                 () = sleep_until(self.keep_alive_at), if self.kind == MapKind::Stream => {
-                    let frame = self.context.keep_alive.frame(self.stream.encoding());
-                    self.send(MessageKind::KeepAlive, frame, sink).await?;
+                    (MessageKind::KeepAlive, self.context.keep_alive.frame(self.stream.encoding()))
                 }
+            };
+            // The preparation may have a turn that other streams wait for, so it continues while
+            // this client does not read.
+            let mut sending = pin!(self.send(kind, frame, sink));
+            tokio::select! {
+                biased;
+                sent = &mut sending => sent?,
+                prepared = &mut preparation => return sending.await.map(|()| prepared),
             }
         }
     }

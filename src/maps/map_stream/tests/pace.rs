@@ -6,7 +6,7 @@ use parking_lot::Mutex;
 use super::*;
 use crate::map_stream::Bound;
 use crate::map_stream::feed::{DELTAS_KEPT, STORM_WINDOW_MAX};
-use crate::map_stream::full_maps::{SLOT_TIME_MAX, SLOTS, SLOW_BYTES_MAX};
+use crate::map_stream::full_maps::{SLOT_TIME_MAX, SLOTS, SLOW_BYTES_MAX, Slot};
 
 const KEEP_ALIVE: &[u8] = b"\x12\0\0\0{\"KeepAlive\":true}";
 
@@ -219,10 +219,7 @@ async fn unread_single_maps_of_one_node_do_not_add_up() {
 async fn the_first_message_of_a_single_map_is_the_map_however_long_it_takes() {
     let mut tailnet = Tailnet::with_nodes(1).await;
     let streams = tailnet.streams.clone();
-    let mut slots = Vec::new();
-    for _ in 0..SLOTS {
-        slots.push(streams.inner.context.full_maps.acquire_slot().await);
-    }
+    let slots = take_all_slots(&streams).await;
     let mut single = tailnet.stream_with(once(NodeId(1)), 4);
     let mut stream = tailnet.stream(NodeId(1));
     assert!(next(&mut stream).await.keep_alive);
@@ -237,10 +234,7 @@ async fn an_expired_node_loses_its_peers_before_new_streams_get_their_maps() {
     let mut established = tailnet.stream(NodeId(1));
     settled(&mut established).await;
     let streams = tailnet.streams.clone();
-    let mut slots = Vec::new();
-    for _ in 0..SLOTS {
-        slots.push(streams.inner.context.full_maps.acquire_slot().await);
-    }
+    let mut slots = take_all_slots(&streams).await;
     (2..=9).for_each(|id| tailnet.serve_to(request(NodeId(id)), StalledSink));
     settled(&mut established).await;
     let expire = pb::SetNodeExpiry {
@@ -273,6 +267,23 @@ async fn a_storm_of_reports_costs_one_delta_per_second_and_delays_no_revocation(
     tailnet.delete(NodeId(60)).await;
     assert_eq!(next(&mut streams[0]).await.peers_removed, [NodeId(60)]);
     assert_eq!(start.elapsed(), Duration::ZERO);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_queued_client_that_reads_no_keep_alive_does_not_block_the_queue() {
+    let mut tailnet = Tailnet::with_nodes(2).await;
+    let streams = tailnet.streams.clone();
+    let slots = take_all_slots(&streams).await;
+    tailnet.serve_to(request(NodeId(1)), StalledSink);
+    sleep(Duration::from_secs(61)).await;
+    drop(slots);
+    let mut frames = tailnet.stream(NodeId(2));
+    assert!(next(&mut frames).await.node.is_some());
+}
+
+async fn take_all_slots(streams: &MapStreams) -> Vec<Slot<'_>> {
+    let full_maps = &streams.inner.context.full_maps;
+    futures::future::join_all((0..SLOTS).map(|_| full_maps.acquire_slot())).await
 }
 
 /// Lock that the clock of netmaps waits for.
