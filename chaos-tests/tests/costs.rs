@@ -10,9 +10,10 @@ use hydrascale_chaos_tests::tailnet::Tailnet;
 use hydrascale_chaos_tests::{Context, Group, scenarios};
 use tokio::time::sleep;
 
-const LOG_ENTRIES_PER_JOIN_MAX: f64 = 4.0;
-/// Limit for the sum of three replicas.
-const WAKE_UPS_PER_IDLE_SECOND_MAX: f64 = 2000.0;
+/// The registration, the map stream with the disco key, and the first report.
+const LOG_ENTRIES_PER_JOIN_MAX: f64 = 3.0;
+/// Limit for the sum of three replicas: about twice the usual number.
+const WAKE_UPS_PER_IDLE_SECOND_MAX: f64 = 280.0;
 
 const LIMIT: Duration = Duration::from_secs(180);
 const NODES: usize = 20;
