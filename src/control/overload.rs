@@ -17,7 +17,7 @@ pub(super) const REFUSAL: &str = "this replica is overloaded with new clients; t
 /// Subject of the alarm, before the id of the replica.
 const ALARM: &str = "overload of replica ";
 const ALARM_TEXT: &str = "it has refused new clients in the last minute, and they try again; if \
-    this lasts, add processors or non-voting replicas";
+    this lasts, add processors, bandwidth or non-voting replicas";
 /// Time for which the alarm stays after the last refusal.
 const ALARM_DURATION: Duration = Duration::from_secs(60);
 /// Interval at which the alarm is updated.

@@ -6,7 +6,6 @@ use std::sync::OnceLock;
 use hydrascale_core::types::ReplicaId;
 use opentelemetry_otlp::ExporterBuildError;
 use opentelemetry_sdk::trace::SdkTracerProvider;
-use tracing_appender::non_blocking::WorkerGuard;
 use tracing_subscriber::filter::{EnvFilter, LevelFilter};
 use tracing_subscriber::fmt::MakeWriter;
 use tracing_subscriber::layer::SubscriberExt;
@@ -14,7 +13,7 @@ use tracing_subscriber::util::{SubscriberInitExt, TryInitError};
 use tracing_subscriber::{Layer, Registry, reload};
 
 use super::one_line::OneLine;
-use super::output::queued;
+use super::output::{Flush, queued};
 use super::replica_id::{JsonWithReplicaId, REPLICA_ID, TimeAndReplicaId};
 use super::traces::{self, own_spans};
 use crate::{LogConfig, LogFormat, OtlpConfig};
@@ -46,7 +45,7 @@ pub enum TelemetryError {
 #[must_use]
 pub struct Telemetry {
     provider: Option<SdkTracerProvider>,
-    _queued_lines: WorkerGuard,
+    _queued_lines: Flush,
 }
 
 /// Initializes logs and traces for the whole process. Must be called inside a runtime if OTLP is

@@ -2,15 +2,20 @@
 //! otherwise stop every thread that logs, and the heartbeats with them.
 
 use std::io::Write;
-use std::sync::OnceLock;
+use std::sync::{OnceLock, mpsc};
+use std::thread;
+use std::time::Duration;
 
-use tracing::Level;
 use tracing_appender::non_blocking::{ErrorCounter, NonBlockingBuilder, WorkerGuard};
 use tracing_subscriber::fmt::MakeWriter;
 use tracing_subscriber::fmt::writer::MakeWriterExt;
 
 /// Maximum number of lines that wait for the reader: some seconds of a storm, in about 4 MiB.
 const QUEUED_LINES_MAX: usize = 16 * 1024;
+/// Time for which a stopping replica waits for the reader.
+const FLUSH_TIMEOUT: Duration = Duration::from_secs(2);
+/// Module whose lines are written directly, because it ends the process without a flush.
+const EXITING_MODULE: &str = "hydrascale_raft::fatal";
 
 static DROPPED: OnceLock<ErrorCounter> = OnceLock::new();
 
@@ -20,17 +25,30 @@ pub fn dropped_log_lines() -> usize {
 }
 
 /// Returns a writer that queues its lines, and a guard that writes the rest when it is dropped.
-/// Errors are written directly, because the process may exit right after one.
 pub(super) fn queued<W: Write + Send + 'static>(
     output: impl Fn() -> W + Send + Sync + 'static,
-) -> (
-    impl for<'a> MakeWriter<'a> + Send + Sync + 'static,
-    WorkerGuard,
-) {
+) -> (impl for<'a> MakeWriter<'a> + Send + Sync + 'static, Flush) {
     let builder = NonBlockingBuilder::default().buffered_lines_limit(QUEUED_LINES_MAX);
     let (queue, guard) = builder.thread_name("log").finish(output());
     DROPPED.get_or_init(|| queue.error_counter());
-    (output.with_max_level(Level::ERROR).or_else(queue), guard)
+    let direct = output.with_filter(|event| event.target() == EXITING_MODULE);
+    (direct.or_else(queue), Flush(Some(guard)))
+}
+
+/// Guard that writes the queued lines when it is dropped.
+pub(super) struct Flush(Option<WorkerGuard>);
+
+impl Drop for Flush {
+    fn drop(&mut self) {
+        // With a full queue the library prints a message, possibly to the pipe that is not read.
+        let (guard, (done, is_done)) = (self.0.take(), mpsc::sync_channel::<()>(0));
+        if thread::Builder::new()
+            .spawn(move || drop((guard, done)))
+            .is_ok()
+        {
+            let _ = is_done.recv_timeout(FLUSH_TIMEOUT);
+        }
+    }
 }
 
 #[cfg(test)]
