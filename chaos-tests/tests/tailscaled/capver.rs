@@ -30,7 +30,7 @@ pub(crate) async fn newest(context: Context) -> Result<()> {
         let (_open, map) = connect(&tailnet, replica, &peer, capver).await?;
         ensure!(map["Peers"][0]["Cap"] == CAPVER, "{map}");
         stream
-            .until(|delta| delta["PeersChangedPatch"][0]["Cap"] == capver)
+            .until(|delta| delta["PeersChanged"][0]["Cap"] == capver)
             .await?;
     }
 
