@@ -59,8 +59,10 @@ mod tests {
     fn a_log_that_is_not_read_does_not_stop_the_replica() {
         let (unread, pipe) = std::io::pipe().unwrap();
         let (writer, _guard) = queued(move || pipe.try_clone().unwrap());
-        for _ in 0..3 * QUEUED_LINES_MAX {
-            writer.make_writer().write_all(&[b'x'; 100]).unwrap();
+        let subscriber = tracing_subscriber::fmt().with_writer(writer).finish();
+        let _default = tracing::subscriber::set_default(subscriber);
+        for line in 0..3 * QUEUED_LINES_MAX {
+            tracing::error!(line, "nobody reads this");
         }
         assert!(dropped_log_lines() >= QUEUED_LINES_MAX);
         drop(unread);
