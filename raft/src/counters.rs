@@ -86,7 +86,8 @@ counters! {
     leaderships,
     /// Attempts of this replica to transfer leadership because its clock was off.
     clock_handovers,
-    /// Attempts of this replica to become leader because the leader's process had ended.
+    /// Attempts of this replica to become leader because the leader's process had ended or did not
+    /// respond.
     successions,
     /// Appends to the log.
     log_appends,

@@ -2,12 +2,15 @@
 //!
 //! Waking an idle process costs more than the work of most timers. All ticks are therefore multiples
 //! of their period after one instant: timers of 250 ms, 500 ms and 2 s wake the process four times a
-//! second in all.
+//! second in all. That instant is a full minute of the wall clock, so a follower's timers expire when
+//! the leader's heartbeat arrives. A wrong clock only costs further wake-ups.
 
 use std::sync::LazyLock;
 use std::time::Duration;
 
 use tokio::time::{Instant, Interval, MissedTickBehavior, Sleep, interval_at, sleep_until};
+
+use crate::WallClock;
 
 /// Waits for the next tick, which is at most `period` away.
 pub fn next_tick(period: Duration) -> Sleep {
@@ -33,8 +36,14 @@ pub fn last_tick(at: Instant, period: Duration) -> Instant {
     at - Duration::from_nanos(u64::try_from(rest).unwrap_or(0))
 }
 
+fn last_full_minute(clock: &WallClock) -> Instant {
+    let since = Duration::from_millis(clock.now_ms().rem_euclid(60_000).unsigned_abs());
+    let now = Instant::now();
+    now.checked_sub(since).unwrap_or(now)
+}
+
 fn epoch() -> Instant {
-    static EPOCH: LazyLock<Instant> = LazyLock::new(Instant::now);
+    static EPOCH: LazyLock<Instant> = LazyLock::new(|| last_full_minute(&WallClock::default()));
     // The ticks of a test with a paused clock must not depend on the tests before it.
     #[cfg(any(test, feature = "testing"))]
     {
@@ -66,5 +75,13 @@ mod tests {
         assert!(start.elapsed() < SECOND, "the first tick is immediate");
         assert_eq!(later.tick().await, start + SECOND);
         assert_eq!(next_tick(SECOND).deadline(), start + 2 * SECOND);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn replicas_that_start_at_different_times_have_the_same_ticks() {
+        let at = |ms| WallClock::new(move || std::time::UNIX_EPOCH + Duration::from_millis(ms));
+        let first = last_full_minute(&at(121_100));
+        sleep(Duration::from_millis(730)).await;
+        assert_eq!(last_full_minute(&at(121_830)), first);
     }
 }

@@ -100,6 +100,19 @@ async fn a_follower_that_was_cut_off_does_not_disturb_the_leader_when_it_is_back
     );
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_leader_that_answers_no_replica_is_replaced_before_the_election_timeout() {
+    let (cluster, links) = three_with_links().await;
+    // No replica has an election timer after this.
+    let leader = cluster.lasting_leader().await;
+    links.isolate(leader);
+    cluster.replicas[1 + leader % 2].add("k", 1).await;
+    let successions = cluster
+        .running()
+        .map(|it| it.replica().metrics().successions);
+    assert!(successions.sum::<u64>() > 0);
+}
+
 /// Starts three replicas with a separate link for each ordered pair.
 async fn three_with_links() -> (TestCluster, Links) {
     let mut cluster = TestCluster::three().await;

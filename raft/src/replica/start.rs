@@ -259,6 +259,7 @@ async fn build_core(
         divergence: Divergence::default(),
         snapshots: Some(storage.snapshots()).into(),
         contact: LeaderContact::new(),
+        unresponsive: Default::default(),
         inbound: Inbound::default(),
         activity: Activity::new(timing),
         probes: Probes::default(),

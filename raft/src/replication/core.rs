@@ -80,6 +80,8 @@ pub(crate) struct Core {
     pub(crate) guard: Guard,
     pub(crate) removed_replicas: RemovedReplicas,
     pub(crate) contact: LeaderContact,
+    /// Absent leader that has not answered a probe.
+    pub(crate) unresponsive: watch::Sender<Option<u64>>,
     pub(crate) inbound: Inbound,
     pub(crate) activity: Activity,
     pub(crate) probes: Probes,

@@ -1,9 +1,9 @@
-//! Fast failover when the leader's process has ended.
+//! Fast failover when the leader's process has ended or is frozen.
 //!
-//! An election timeout handles a leader that does not respond, which may be due to a slow disk or a
-//! busy host. A host that refuses connections to the leader's port is different: the process is not
-//! running. Once a majority of the voters confirms this, one of them takes over as in a leadership
-//! transfer.
+//! An election timeout handles a leader that is slow, for example because of its disk. A leader
+//! whose port refuses connections, or that does not even answer a probe, is different: its process
+//! is not running. Once a majority of the voters confirms this, one of them takes over as in a
+//! leadership transfer.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,10 +13,13 @@ use futures::future::ready;
 use futures::stream::FuturesUnordered;
 use hydrascale_proto::raft::v1::IdentifyRequest;
 use openraft::raft::TransferLeaderRequest;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, sleep_until};
 
 use super::Core;
 use crate::timing::Timing;
+
+/// Number of round trips that a distant leader has for its answer, beyond [`Timing::silence`].
+const ROUND_TRIPS_TO_ANSWER: u32 = 4;
 
 /// Monitors the leader, until the replica stops.
 pub(crate) async fn watch_leader(core: Arc<Core>) {
@@ -24,12 +27,21 @@ pub(crate) async fn watch_leader(core: Arc<Core>) {
     loop {
         let changed = core.inbound.changed();
         if let Some(leader) = core.leader() {
-            core.replace_if_gone(leader).await;
+            tokio::select! {
+                biased;
+                () = core.replace_if_gone(leader) => {}
+                () = core.await_unanswered_probe(leader) => core.replace_unresponsive(leader).await,
+            }
         }
+        let follows = core.leader().is_some_and(|leader| leader != core.id());
+        let overdue_at = core.contact.last() + core.timing.silence();
         tokio::select! {
             biased;
             () = changed => {}
-            () = checks.tick() => {}
+            // Moves the timer below while the process is awake, so that it does not expire.
+            () = core.contact.renewed(), if follows && core.activity.is_idle() => {}
+            () = sleep_until(overdue_at.into()), if follows => {}
+            () = checks.tick(), if !follows => {}
         }
     }
 }
@@ -77,11 +89,54 @@ impl Core {
         }
     }
 
-    /// Returns true if this replica's leader is `suspect`, is absent, and its port refuses
-    /// connections. A leader may be absent only for the requesting replica, and may have been
-    /// replaced.
+    /// Probes `leader` until it fails to answer in time.
+    async fn await_unanswered_probe(&self, leader: u64) {
+        loop {
+            let distance = self.round_trip_to(leader) * ROUND_TRIPS_TO_ANSWER;
+            let (timeout, request) = (self.config.request_timeout, IdentifyRequest::default());
+            tokio::select! {
+                biased;
+                Ok(_) = self.lanes.identify(leader, timeout, request) => {}
+                () = self.sleep_in_steps(self.timing.silence() + distance) => return,
+            }
+            sleep(self.timing.probe()).await;
+        }
+    }
+
+    /// Sleeps so that a freeze of this process counts as one short step. Replicas on a host that
+    /// pauses all of them must not suspect each other.
+    async fn sleep_in_steps(&self, duration: Duration) {
+        let step = self.timing.leader_check();
+        for _ in 0..duration.as_millis() / step.as_millis() {
+            sleep(step).await;
+        }
+    }
+
+    /// Treats `leader` as ended for as long as it is absent.
+    async fn replace_unresponsive(&self, leader: u64) {
+        self.unresponsive.send_replace(Some(leader));
+        sleep(self.absence_before_failover(leader)).await;
+        self.replace_if_gone(leader).await;
+        self.unresponsive.send_replace(None);
+    }
+
+    /// Returns true if this replica's leader is `suspect`, is absent, and refuses connections or has
+    /// not answered a probe. A leader may be absent only for the requesting replica, and may have
+    /// been replaced.
     pub(crate) async fn misses(&self, suspect: u64) -> bool {
-        self.absence_of(suspect).is_some() && self.lanes.is_refused(suspect).await
+        let mut unresponsive = self.unresponsive.subscribe();
+        let is_silent = async {
+            unresponsive
+                .wait_for(|id| *id == Some(suspect))
+                .await
+                .is_ok()
+        };
+        self.absence_of(suspect).is_some()
+            && tokio::select! {
+                biased;
+                true = is_silent => true,
+                is_refused = self.lanes.is_refused(suspect) => is_refused,
+            }
     }
 
     /// Returns the time for which `leader` has had no connection to this replica, or for which its
@@ -101,8 +156,12 @@ impl Core {
             .filter(|id| *id != leader && *id < self.id());
         let before_me = u32::try_from(rivals.count()).unwrap_or(u32::MAX);
         // A distant voter notices the absence later.
-        let round_trip = self.probes.last(leader).map(|last| last.round_trip());
-        self.timing.failover_turn().saturating_mul(before_me) + round_trip.unwrap_or_default()
+        self.timing.failover_turn().saturating_mul(before_me) + self.round_trip_to(leader)
+    }
+
+    fn round_trip_to(&self, replica: u64) -> Duration {
+        let last = self.probes.last(replica);
+        last.map(|last| last.round_trip()).unwrap_or_default()
     }
 
     async fn is_gone_for_a_majority(&self, leader: u64) -> bool {
@@ -145,7 +204,7 @@ impl Core {
         }
         tracing::warn!(
             raft.leader = leader,
-            "leader process not running, requesting leadership"
+            "leader has ended or does not respond, requesting leadership"
         );
         self.counters.successions.add_one();
         // Requires no log index: the voters compare the logs when they vote.

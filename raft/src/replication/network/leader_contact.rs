@@ -3,6 +3,8 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
+use tokio::sync::Notify;
+
 use crate::timing::now;
 
 /// Time of the last accepted message of a leader; cheap to update with each message.
@@ -10,6 +12,7 @@ use crate::timing::now;
 pub(crate) struct LeaderContact {
     start: Instant,
     after_ms: AtomicU64,
+    renewed: Notify,
 }
 
 impl LeaderContact {
@@ -18,12 +21,19 @@ impl LeaderContact {
         Self {
             start: now(),
             after_ms: AtomicU64::new(0),
+            renewed: Notify::new(),
         }
     }
 
     /// Records a message from a leader now.
     pub(crate) fn renew(&self) {
         self.renew_at(now());
+        self.renewed.notify_waiters();
+    }
+
+    /// Waits for the next message from a leader.
+    pub(crate) async fn renewed(&self) {
+        self.renewed.notified().await;
     }
 
     /// Records a message from a leader at that time.
