@@ -97,6 +97,9 @@ dns:
   # Instead of extra_records: a JSON list of such records. A change of the file takes effect within
   # seconds, for all replicas. If the replicas' files differ, the most recently changed one applies.
   # extra_records_path: records.json
+  # Public addresses of the ingresses. The provider below publishes them for the names that have
+  # Funnel on; see FUNNEL.md.
+  # funnel_addresses: [203.0.113.10]
   # Certificates for `tailscale cert` and `tailscale serve`; see FEATURES.md. Configure one provider,
   # the same on all replicas.
   # certificates:
@@ -122,6 +125,13 @@ policy:
 node:
   # Lifetime of a node's key, such as 180d; 0 = no expiry. Keys of tagged nodes never expire.
   expiry: 0
+  # Time before the expiry of its key from which a client shows a warning, at most a quarter of
+  # `expiry`; 0 = never. Default: 7d, or 0 if a provider has use_expiry_from_token.
+  # expiry_warning: 7d
+  # Older clients tell their users to update; see FEATURES.md. Default: none.
+  # client_version:
+  #   minimum: 1.90.0 # older clients cannot log in; those that are logged in keep their access
+  #   recommended: 1.102.5
   # Maximum number of nodes of one user; 0 = no limit. Tagged nodes do not count.
   max_per_user: 0
   ephemeral:
@@ -175,6 +185,7 @@ derp:
 webhooks:
   # Networks in which endpoints can have a private address or use plain HTTP, such as
   # [10.0.0.7/32]. Without an entry, events go only to public addresses, with HTTPS.
+  # The same holds for the issuers of federated identities.
   allowed_networks: []
 
 # Retention of the audit log, and a syslog server to which this replica sends all records.

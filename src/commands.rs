@@ -28,12 +28,14 @@ use std::ffi::OsString;
 use clap::error::ErrorKind;
 use clap::{CommandFactory, FromArgMatches};
 use hydrascale_cli::{
-    Context, Output, Spelling, apikeys, audit, auth, certificate, debug, dns, health, login, nodes,
-    oauth_clients, oidc, policy, preauthkeys, routes, users, webhooks,
+    Context, Output, Spelling, apikeys, audit, auth, certificate, debug, dns, federated_identities,
+    health, login, nodes, oauth_clients, oidc, policy, preauthkeys, routes, services, users,
+    webhooks,
 };
 use hydrascale_config::{ClientConfig, Config, Environment, OutputForm};
 use hydrascale_demo::DemoArgs;
 use hydrascale_doctor::Found;
+use hydrascale_ingress::IngressArgs;
 use hydrascale_net::version::VersionInfo;
 
 use crate::server::ServeError;
@@ -53,6 +55,8 @@ pub struct Hooks {
     pub serve: fn(Config) -> anyhow::Result<()>,
     /// Runs a small cluster on this host.
     pub demo: fn(DemoArgs, &Environment) -> anyhow::Result<()>,
+    /// Runs an ingress of Funnel until a signal stops it.
+    pub ingress: fn(&IngressArgs) -> anyhow::Result<()>,
     /// Output of `version`.
     pub version: VersionInfo,
 }
@@ -148,6 +152,7 @@ fn execute(
     match cli.command {
         Command::Serve(args) => (hooks.serve)(load(args)?),
         Command::Demo(args) => (hooks.demo)(args, environment),
+        Command::Ingress(args) => (hooks.ingress)(&args),
         Command::Configtest(args) => config::test(&load(args)?, out),
         Command::Doctor(args) => {
             let mut context = Context::new(environment, cli.global, out, None);
@@ -175,12 +180,14 @@ fn execute(
         | Command::Policy(_)
         | Command::Apikeys(_)
         | Command::OauthClients(_)
+        | Command::FederatedIdentities(_)
         | Command::Oidc(_)
         | Command::Login(_)
         | Command::Logout
         | Command::Whoami
         | Command::Audit(_)
         | Command::Dns(_)
+        | Command::Services(_)
         | Command::Webhooks(_)
         | Command::Certificate(_)
         | Command::Cluster(_)
@@ -213,6 +220,7 @@ fn default_form(command: &Command, program: &str) -> Option<OutputForm> {
             | Command::Auth(_)
             | Command::Apikeys(_)
             | Command::OauthClients(_)
+            | Command::FederatedIdentities(_)
             | Command::Debug(_)
             | Command::Health
     );
@@ -237,10 +245,12 @@ async fn run_async(command: Command, context: &mut Context<'_, '_>) -> anyhow::R
         Command::Auth(command) => auth::run(command, context).await,
         Command::Policy(command) => policy::run(command, context).await,
         Command::Apikeys(command) => apikeys::run(command, context).await,
+        Command::FederatedIdentities(command) => federated_identities::run(command, context).await,
         Command::OauthClients(command) => oauth_clients::run(command, context).await,
         Command::Audit(command) => audit::run(command, context).await,
         Command::Certificate(command) => certificate::run(command, context).await,
         Command::Dns(command) => dns::run(command, context).await,
+        Command::Services(command) => services::run(command, context).await,
         Command::Webhooks(command) => webhooks::run(command, context).await,
         Command::Cluster(command) => cluster::run(command, context).await,
         Command::Backup(command) => backup::run(command, context).await,
@@ -254,6 +264,7 @@ async fn run_async(command: Command, context: &mut Context<'_, '_>) -> anyhow::R
         Command::Health => health::run(context).await,
         Command::Serve(_)
         | Command::Demo(_)
+        | Command::Ingress(_)
         | Command::Configtest(_)
         | Command::Doctor(_)
         | Command::Config(_)

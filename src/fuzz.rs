@@ -13,7 +13,7 @@ use hydrascale_relay::{derp, stun};
 pub type Target = fn(&[u8]);
 
 /// Targets by name.
-pub const TARGETS: [(&str, Target); 11] = [
+pub const TARGETS: [(&str, Target); 12] = [
     ("noise", hydrascale_control::fuzz::noise),
     ("session", hydrascale_control::fuzz::session),
     ("requests", hydrascale_control::fuzz::requests),
@@ -21,6 +21,7 @@ pub const TARGETS: [(&str, Target); 11] = [
     ("websocket", derp::fuzz::websocket),
     ("stun", stun::fuzz),
     ("proxy-protocol", proxy_header),
+    ("ingress", hydrascale_ingress::fuzz),
     ("hujson", policy),
     ("configuration", configuration),
     ("replica-rpc", hydrascale_raft::fuzz),

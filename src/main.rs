@@ -10,8 +10,9 @@ use anyhow::Context;
 use hydrascale::commands::{self, Hooks};
 use hydrascale::server;
 use hydrascale_cli::Output;
-use hydrascale_config::{Config, Environment, telemetry};
+use hydrascale_config::{Config, Environment, LogConfig, LogFormat, telemetry};
 use hydrascale_demo::DemoArgs;
+use hydrascale_ingress::IngressArgs;
 use mimalloc::MiMalloc;
 use rustix::process::{self, Resource, Rlimit, setrlimit};
 use tokio::runtime::{Builder, Runtime};
@@ -32,6 +33,7 @@ fn main() -> ExitCode {
     let hooks = Hooks {
         serve,
         demo: run_demo,
+        ingress,
         version: server::version(),
     };
     let (mut stdout, mut stderr) = (io::stdout(), io::stderr());
@@ -77,6 +79,21 @@ fn serve(config: Config) -> anyhow::Result<()> {
         let reload = Arc::new(Notify::new());
         let _guard = tokio::spawn(handle_signals(stop.clone(), reload.clone())?);
         Ok(server::serve(config, stop, reload).await?)
+    };
+    run_to_end(runtime()?, serving, SHUTDOWN_TIMEOUT)
+}
+
+fn ingress(args: &IngressArgs) -> anyhow::Result<()> {
+    let serving = async {
+        let log = LogConfig {
+            level: args.log_level,
+            format: LogFormat::Text,
+        };
+        let _telemetry = telemetry::init(&log, None, "ingress")?;
+        server::raise_open_files_limit();
+        let stop = CancellationToken::new();
+        let _guard = tokio::spawn(handle_signals(stop.clone(), Arc::default())?);
+        Ok(hydrascale_ingress::run(args, stop).await?)
     };
     run_to_end(runtime()?, serving, SHUTDOWN_TIMEOUT)
 }

@@ -55,6 +55,7 @@ use tokio_util::sync::CancellationToken;
 
 pub(crate) use self::boot::raft_config;
 pub use self::boot::{BootError, NewClusterRefused};
+pub use self::capacity::raise_open_files_limit;
 pub use self::error::ServeError;
 pub(crate) use self::file_checks::check_files;
 pub(crate) use self::headscale_data::decline_import;
@@ -83,7 +84,7 @@ pub async fn serve(
     stop: CancellationToken,
     reload: Arc<Notify>,
 ) -> Result<(), ServeError> {
-    capacity::raise_open_files_limit();
+    raise_open_files_limit();
     for notice in config.notices.iter().chain(&check_reachability(&config)) {
         tracing::warn!("{}", notice.0);
     }

@@ -1,11 +1,13 @@
 //! Every table is bounded: by a limit, by a deadline, or by a decision of an administrator.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use hydrascale_core::state::{State, table_name};
 use hydrascale_core::types::Timestamp;
 use hydrascale_machine::Row;
+use hydrascale_proto::state::v1::RefusedClientsRow;
+use prost::Message;
 
 use crate::Invariant::Bounded;
 use crate::Violation;
@@ -14,6 +16,7 @@ use crate::violation::require;
 /// Longest time for which a policy can accept the approval of an SSH login.
 const SSH_APPROVAL_LIFE: Duration = Duration::from_hours(168);
 const WEBHOOKS_MAX: usize = 16;
+const REFUSED_CLIENTS_MAX: usize = 32;
 /// Maximum length of the queue of a webhook.
 pub(crate) const QUEUED_EVENTS_MAX: usize = 20_000;
 
@@ -46,6 +49,8 @@ fn rows_max(state: &State, table: &str) -> usize {
         "tailnet" | "acme" | "derp_sources" | "extra_records" | "overrides" | "pending_lock"
         | "token_keys" => 1,
         "map_streams" | "node_locks" | "node_marks" | "routers" => state.node_count(),
+        "service_reports" | "service_regions" => state.node_count(),
+        "services" => 1000,
         // A subnet has this row only if it has two routers.
         "primaries" => {
             state
@@ -64,7 +69,8 @@ fn rows_max(state: &State, table: &str) -> usize {
         "lock_updates" => 1950,
         "sign_ins" => 2048,
         "ssh_approvals" => 4096,
-        "dns_challenges" => 16_384,
+        "dns_challenges" | "funnel_records" => 16_384,
+        "refused_clients" => 1,
         // One row has the counters.
         "webhooks" => WEBHOOKS_MAX + 1,
         "events" => QUEUED_EVENTS_MAX * state.webhooks().iter().count(),
@@ -80,6 +86,20 @@ fn rows_max(state: &State, table: &str) -> usize {
 }
 
 pub(crate) fn check_tables(state: &State, rows: &[Row], found: &mut Vec<Violation>) {
+    let lists = rows
+        .iter()
+        .filter(|row| table_name(&row.key) == Some("refused_clients"));
+    for list in lists.filter_map(|row| RefusedClientsRow::decode(row.value.clone()).ok()) {
+        let devices: BTreeSet<_> = list.clients.iter().map(|it| &it.machine_key).collect();
+        require!(
+            found,
+            Bounded,
+            devices.len() == list.clients.len() && devices.len() <= REFUSED_CLIENTS_MAX,
+            "the list of refused clients has {} entries for {} devices",
+            list.clients.len(),
+            devices.len()
+        );
+    }
     for (table, TableSize { rows, .. }) in table_sizes(rows.iter().cloned()) {
         let max = rows_max(state, table);
         require!(
@@ -176,6 +196,19 @@ mod tests {
             invariants(check_stored(rows.into_values().collect())),
             [Bounded]
         );
+    }
+
+    #[test]
+    fn a_refused_client_that_is_listed_twice_is_reported() {
+        use hydrascale_proto::state::v1::{RecordRefusedClient, RefusedClient};
+        let client = Some(RefusedClient {
+            machine_key: vec![1; 32].into(),
+            ..Default::default()
+        });
+        let world = World::new().with(Op::RecordRefusedClient(RecordRefusedClient { client }));
+        let twice = |it: &mut RefusedClientsRow| it.clients.extend_from_within(..);
+        let state = crate::testing::edited(&world.state, "refused_clients", twice);
+        assert_eq!(invariants(check_stored(state.rows().collect())), [Bounded]);
     }
 
     #[test]

@@ -149,6 +149,12 @@ fn unlisted_status(
             "presence",
             it.online || before.is_online(id) == after.is_online(id),
         ),
+        (
+            "region for services",
+            it.online
+                || it.home_derp
+                || before.services().region_of(old) == after.services().region_of(new),
+        ),
         ("primary routes", it.routes || keeps_primaries),
         (
             "duplication",
@@ -216,6 +222,8 @@ fn unlisted_flag(step: &Step<'_>) -> Option<&'static str> {
         ("added records", it.extra_records || old.added_dns_records() == new.added_dns_records()),
         ("DNS overrides", it.dns_overrides || old.dns_overrides() == new.dns_overrides()),
         ("DNS challenges", it.dns_challenges || old.dns_challenges().eq(new.dns_challenges())),
+        ("services", it.services || old.services().iter().eq(new.services().iter())),
+        ("hosts", it.services || old.services().reports().eq(new.services().reports())),
         ("alarms", it.alarms || old.alarms().eq(new.alarms())),
     ])
 }

@@ -26,7 +26,13 @@ pub(crate) fn check(it: &Operation<'_>, found: &mut Vec<Violation>) {
     if it.after.webhooks().iter().next().is_none() {
         return;
     }
-    let occurred = [node_events(it), user_events(it), other_events(it)].concat();
+    let occurred = [
+        node_events(it),
+        user_events(it),
+        service_events(it),
+        other_events(it),
+    ]
+    .concat();
     for webhook in it.after.webhooks().iter() {
         let id = webhook.id;
         let mut added = added_events(it, id, found);
@@ -141,6 +147,37 @@ fn node_events(it: &Operation<'_>) -> Vec<Event> {
                 ),
             ],
         ));
+    }
+    events
+}
+
+fn service_events(it: &Operation<'_>) -> Vec<Event> {
+    let (before, after) = (it.before.services(), it.after.services());
+    let deleted = before.iter().filter(|old| after.get(&old.name).is_none());
+    let mut events: Vec<Event> = deleted.map(|_| (ServiceDeleted, 0)).collect();
+    for new in after.iter() {
+        let old = before.get(&new.name);
+        let is_put = matches!(it.op, Op::PutService(_)) && old != Some(new);
+        let kinds = [
+            (ServiceCreated, old.is_none()),
+            (ServiceUpdated, old.is_some() && is_put),
+        ];
+        events.extend(occurred(0, kinds));
+        for node in it.after.nodes() {
+            let decision = new.decisions.get(&node.id);
+            let is_decided = decision != old.and_then(|old| old.decisions.get(&node.id));
+            let [advertised, advertises] =
+                [before, after].map(|it| it.advertised(node.id, &new.name).is_some());
+            let kinds = [
+                (ServiceHostApproved, is_decided && decision == Some(&true)),
+                (ServiceHostRefused, is_decided && decision == Some(&false)),
+                (
+                    ServiceHostAdvertised,
+                    !advertised && advertises && !node.tags.is_empty(),
+                ),
+            ];
+            events.extend(occurred(node.id.0, kinds));
+        }
     }
     events
 }

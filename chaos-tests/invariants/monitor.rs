@@ -8,7 +8,7 @@ use crate::Invariant::Atomic;
 use crate::credentials::Credentials;
 use crate::ids::Ids;
 use crate::violation::require;
-use crate::{Violation, audit, bounds, change, check_state, events};
+use crate::{Violation, address_pools, audit, bounds, change, check_state, events};
 
 /// Command with its effect.
 #[derive(Clone, Copy, Debug)]
@@ -67,6 +67,7 @@ impl Monitor {
                 continue;
             }
             events::check(it, &mut found);
+            address_pools::check(it, &mut found);
             // Most commands find no deadline due.
             if position > 0 || !deadlines.writes.is_empty() {
                 self.credentials.observe(it, step.ctx.index, &mut found);

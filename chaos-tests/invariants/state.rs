@@ -5,6 +5,7 @@ use std::net::IpAddr;
 
 use hydrascale_core::rights::Rights;
 use hydrascale_core::state::{Node, State};
+use hydrascale_core::types::NodeId;
 
 use crate::Invariant::{References, Reload, Revocation, Unique};
 use crate::Violation;
@@ -16,6 +17,7 @@ pub fn check_state(state: &State) -> Vec<Violation> {
     let mut found = Vec::new();
     check_unique(state, &mut found);
     check_references(state, &mut found);
+    check_hosts(state, &mut found);
     for node in state.nodes() {
         check_node(state, node, &mut found);
     }
@@ -58,12 +60,13 @@ fn unique<T: Debug + Ord>(what: &str, values: impl Iterator<Item = T>, found: &m
 
 fn check_unique(state: &State, found: &mut Vec<Violation>) {
     unique("node key", state.nodes().map(|it| it.node_key), found);
-    unique("address", state.nodes().flat_map(|it| addresses(it)), found);
-    unique(
-        "label",
-        state.nodes().map(|it| it.given_name.to_ascii_lowercase()),
-        found,
-    );
+    let services = || state.services().iter();
+    let of_services = services().flat_map(|it| it.addresses.iter().copied());
+    let of_nodes = state.nodes().flat_map(|it| addresses(it));
+    unique("address", of_nodes.chain(of_services), found);
+    let labels = state.nodes().map(|it| it.given_name.to_ascii_lowercase());
+    let of_services = services().map(|it| it.label().to_owned());
+    unique("label", labels.chain(of_services), found);
     // An import keeps the nodes of headscale, which has allowed several per device and user.
     let devices = state
         .nodes()
@@ -169,6 +172,23 @@ fn check_node(state: &State, node: &Node, found: &mut Vec<Violation>) {
     );
 }
 
+/// Checks that services name only existing nodes, and approve only tagged ones.
+fn check_hosts(state: &State, found: &mut Vec<Violation>) {
+    let services = state.services();
+    let decisions = services.iter().flat_map(|it| it.decisions.clone());
+    let reports = services.reports().map(|it| (NodeId(it.node_id), false));
+    for (id, is_approved) in decisions.chain(reports) {
+        let node = state.node(id);
+        let is_valid = node.is_some_and(|node| !(is_approved && node.tags.is_empty()));
+        require!(
+            found,
+            References,
+            is_valid,
+            "host {id} of a service is missing, or is approved without tags"
+        );
+    }
+}
+
 fn check_references(state: &State, found: &mut Vec<Violation>) {
     let nodes = state.nodes().map(|it| ("node", it.user_id));
     let pre_auth = state.pre_auth_keys().map(|it| ("pre-auth key", it.user_id));
@@ -191,6 +211,15 @@ fn check_references(state: &State, found: &mut Vec<Violation>) {
             References,
             state.node(id).is_some(),
             "{kind} refers to the missing node {id}"
+        );
+    }
+    for client in state.oauth_clients().filter(|it| it.trust.is_some()) {
+        require!(
+            found,
+            Revocation,
+            client.secret_hash.is_empty() && client.imported_hash.is_empty(),
+            "federated identity {} has a secret",
+            client.id
         );
     }
     for token in state.oauth_tokens() {

@@ -25,6 +25,8 @@ pub enum Invariant {
     Events,
     /// No table grows beyond its limit, and no row outlives its deadline.
     Bounded,
+    /// A new address of a node is in the pools of its command, and in no smaller pool of others.
+    Pools,
 }
 
 impl fmt::Display for Invariant {
@@ -40,6 +42,7 @@ impl fmt::Display for Invariant {
             Self::Audit => "audit log",
             Self::Events => "events",
             Self::Bounded => "bounded state",
+            Self::Pools => "address pools",
         })
     }
 }

@@ -18,6 +18,7 @@ mod mix;
 mod nodes;
 mod policy;
 pub(crate) mod reflect;
+mod services;
 mod users;
 mod webhooks;
 mod wrappers;
@@ -77,6 +78,7 @@ commands! {
     InitTokenKey 1 init_token_key,
     RetireTokenKey 1 retire_token_key,
     SetAlarm 1 set_alarm,
+    RecordRefusedClient 1 record_refused_client,
     ReplicaUp 3 replica_up,
     ReplicaDown 2 replica_down,
     RemoveReplica 1 remove_replica,
@@ -91,6 +93,7 @@ commands! {
     OverrideDns 1 override_dns,
     PatchSplitDns 1 patch_split_dns,
     AddDnsChallenge 2 add_dns_challenge,
+    SetFunnelRecords 1 set_funnel_records,
     DeleteDnsChallenge 2 delete_dns_challenge,
     SetAcmeMode 1 set_acme_mode,
     ConfigureAcme 1 configure_acme,
@@ -152,6 +155,11 @@ commands! {
     ApproveRoutes 3 approve_routes,
     SetRouterHealth 3 set_router_health,
     BackfillAddresses 1 backfill_addresses,
+
+    PutService 3 put_service,
+    DeleteService 1 delete_service,
+    DecideServiceHost 3 decide_service_host,
+    ReportServices 4 report_services,
 
     SetPolicy 6 set_policy,
     ImportRows 4 import_rows,

@@ -5,7 +5,10 @@
 //! set-dns -> publisher -> state <- zone <- name_server <- certificate authority
 //!                      -> provider (rfc2136) -> other name servers <- certificate authority
 //! ```
+//!
+//! The same name servers get the addresses of the names that have Funnel on (`funnel`).
 
+mod funnel;
 mod metrics;
 mod name_server;
 mod provider;
@@ -17,8 +20,9 @@ mod zone;
 #[cfg(test)]
 mod tests;
 
+pub use self::funnel::{BasisSource, FunnelNames, FunnelPublisher};
 pub use self::metrics::DnsMetrics;
 pub use self::name_server::NameServer;
-pub use self::provider::{Provider, ProviderError, TxtRecord};
+pub use self::provider::{AddressUpdate, Provider, ProviderError, TxtRecord};
 pub use self::publisher::{PublishError, Publisher};
 pub use self::rfc2136::Rfc2136;

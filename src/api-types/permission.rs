@@ -1,6 +1,6 @@
 //! Permission of a route.
 
-use hydrascale_core::rights::Area::AuthKeys;
+use hydrascale_core::rights::Area::{AuthKeys, FederatedKeys, OauthKeys};
 use hydrascale_core::rights::{Area, Rights};
 
 use self::Permission::{Any, Operate, Read, Write};
@@ -16,10 +16,13 @@ pub enum Permission {
     Write(Area),
     /// The effect is not a command, so the request is recorded before it is executed.
     Operate(Area),
-    /// Like `Read` of pre-auth keys or of OAuth clients; the handler requires the one that applies.
+    /// Like `Read` of pre-auth keys, OAuth clients or federated identities; the handler requires the
+    /// one that applies.
     ReadKeys,
     /// The same for `Write`.
     WriteKeys,
+    /// Like `Write` of OAuth clients or of federated identities.
+    WriteClients,
 }
 
 impl Permission {
@@ -31,25 +34,26 @@ impl Permission {
             Write(area) | Operate(area) => Rights::write(area),
             Self::ReadKeys => Rights::read(AuthKeys),
             Self::WriteKeys => Rights::write(AuthKeys),
+            Self::WriteClients => Rights::write(OauthKeys),
         }
     }
 
     /// Returns the rights that the route needs from a caller who has `held`.
     pub fn rights_for(self, held: Rights) -> Rights {
-        let other = match self {
-            Self::ReadKeys => Rights::read(Area::OauthKeys),
-            Self::WriteKeys => Rights::write(Area::OauthKeys),
+        let others = match self {
+            Self::ReadKeys => [OauthKeys, FederatedKeys].map(Rights::read),
+            Self::WriteKeys | Self::WriteClients => [OauthKeys, FederatedKeys].map(Rights::write),
             Any | Read(_) | Write(_) | Operate(_) => return self.rights(),
         };
-        if held.covers(other) {
-            other
-        } else {
-            self.rights()
-        }
+        let other = others.into_iter().find(|other| held.covers(*other));
+        other.unwrap_or_else(|| self.rights())
     }
 
     /// Returns true if the route changes something or reveals secrets.
     pub const fn has_effect(self) -> bool {
-        matches!(self, Write(_) | Operate(_) | Self::WriteKeys)
+        matches!(
+            self,
+            Write(_) | Operate(_) | Self::WriteKeys | Self::WriteClients
+        )
     }
 }

@@ -5,7 +5,9 @@ use axum::extract::{RawPathParams, Request};
 use axum::http::StatusCode;
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
-use hydrascale_api_types::Permission::{Any, Operate, Read, ReadKeys, Write, WriteKeys};
+use hydrascale_api_types::Permission::{
+    Any, Operate, Read, ReadKeys, Write, WriteClients, WriteKeys,
+};
 use hydrascale_api_types::Route;
 use hydrascale_cluster::{AuditEvent, Cluster, audit_name, with_limit};
 use hydrascale_core::rights::Rights;
@@ -53,7 +55,7 @@ pub(super) async fn run(
             cluster.audit_request(&event).await;
             next.run(request).await
         }
-        (Ok(()), Any | Read(_) | Write(_) | ReadKeys | WriteKeys) => {
+        (Ok(()), Any | Read(_) | Write(_) | ReadKeys | WriteKeys | WriteClients) => {
             let limit = match permission.has_effect() {
                 true => caller.limit(cluster, state).await,
                 false => None,
@@ -64,7 +66,7 @@ pub(super) async fn run(
     };
     let status = response.status();
     match response.extensions().get::<ApiError>() {
-        Some(error) if status == StatusCode::FORBIDDEN => {
+        Some(error) if error.is_audited_with_text() => {
             cluster.audit_refusal(event, &error.to_string());
         }
         _ if permission.has_effect()
@@ -121,7 +123,11 @@ fn check_owner(
 /// Describes the parameters of the path. If they name a user, also returns the rights of its role:
 /// a caller must not demote, suspend or delete a user who has rights that the caller lacks.
 fn find_target(state: &State, action: &str, path: Option<&RawPathParams>) -> (String, Rights) {
-    let kind = action.split('.').next().unwrap_or_default();
+    let kind = match action.split('.').next().unwrap_or_default() {
+        // A service has a name; the ID in its paths is that of a host.
+        "service" => "node",
+        kind => kind,
+    };
     let (mut parts, mut rights) = (Vec::new(), Rights::NONE);
     for (name, value) in path.into_iter().flatten() {
         let name = if name == "id" { kind } else { name };

@@ -6,7 +6,7 @@ use axum::Json;
 use axum::extract::{Path, State as AxumState};
 use hydrascale_api_types::c2n::{self as endpoints, ClientAnswer, LogRequest};
 use hydrascale_core::state::{Node, State};
-use hydrascale_maps::c2n::{AskError, ECHO};
+use hydrascale_maps::c2n::{AskError, ECHO, split_answer};
 use serde_json::Value;
 use tokio::time::Instant;
 
@@ -17,8 +17,6 @@ use super::state::{ApiState, ReadState};
 
 /// Time that a client has to answer: less than the default timeout of the command line.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(4);
-/// Maximum number of headers in an answer; clients send up to three.
-const HEADERS_MAX: usize = 32;
 /// Maximum length of a client's text in an error, in characters: errors are logged.
 const QUOTED_CHARS_MAX: usize = 200;
 
@@ -103,13 +101,9 @@ enum AnswerError {
 
 /// Returns the printable body of a successful HTTP response.
 fn body(http: &[u8]) -> Result<String, AnswerError> {
-    let mut headers = [httparse::EMPTY_HEADER; HEADERS_MAX];
-    let mut response = httparse::Response::new(&mut headers);
-    let Ok(httparse::Status::Complete(head)) = response.parse(http) else {
-        return Err(AnswerError::NotHttp);
-    };
-    let text = printable(&String::from_utf8_lossy(&http[head..]));
-    if response.code == Some(200) {
+    let (status, body) = split_answer(http).ok_or(AnswerError::NotHttp)?;
+    let text = printable(&String::from_utf8_lossy(body));
+    if status == 200 {
         Ok(text)
     } else {
         Err(AnswerError::Failed(text))

@@ -9,7 +9,7 @@ use hydrascale_core::policy::Owner;
 use hydrascale_core::rights::{OwnerLimit, Rights};
 use hydrascale_core::state::{ApiKey, State, User};
 use hydrascale_core::types::UserId;
-use hydrascale_proto::state::v1::OauthTokenRow;
+use hydrascale_proto::state::v1::{OauthClientRow, OauthTokenRow};
 
 use super::error::{ApiError, ErrorKind};
 
@@ -77,7 +77,7 @@ impl Caller {
         let mut tags = token.tags.clone();
         tags.retain(|tag| limit.covers(Rights::ALL) || client.tags.contains(tag));
         Some(Self {
-            name: format!("OAuth client {}", client.id),
+            name: client_name(client),
             rights,
             owners: None,
             key: None,
@@ -200,5 +200,13 @@ impl Caller {
         let lacking = needed.without(self.rights);
         let detail = format!("{subject} needs the permission {lacking}, but {cause}");
         Err(ApiError::new(ErrorKind::Forbidden, detail))
+    }
+}
+
+/// Returns the name of an OAuth client or a federated identity in the audit log.
+pub(super) fn client_name(client: &OauthClientRow) -> String {
+    match client.trust {
+        Some(_) => format!("federated identity {}", client.id),
+        None => format!("OAuth client {}", client.id),
     }
 }

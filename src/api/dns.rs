@@ -10,7 +10,7 @@ use hydrascale_api_types::dns::{
 };
 use hydrascale_cluster::AuditEvent;
 use hydrascale_config::parse_ascii_domain;
-use hydrascale_core::dns::{configured_records, node_by_name};
+use hydrascale_core::dns::{configured_records, node_by_name, service_by_name};
 use hydrascale_core::tailcfg::DnsRecord;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{AddDnsRecord, DeleteDnsRecords};
@@ -52,9 +52,18 @@ async fn create(
     JsonBody(body): JsonBody<CreateRequest>,
 ) -> Result<Json<RecordResponse>, ApiError> {
     let record = parse_record(body)?;
-    if let Some(node) = node_by_name(&state, &record.name, &api.streams.config().dns.base_domain) {
+    let config = api.streams.config();
+    let base_domain = &config.dns.base_domain;
+    if let Some(node) = node_by_name(&state, &record.name, base_domain) {
         let (name, id) = (&record.name, node.id);
         let detail = format!("{name} is the name of node {id}: choose another or rename the node");
+        return Err(ApiError::new(ErrorKind::Conflict, detail).at("body.name"));
+    }
+    if let Some(service) = service_by_name(&state, &record.name, base_domain) {
+        let detail = format!(
+            "{} is the name of {}: choose another",
+            record.name, service.name
+        );
         return Err(ApiError::new(ErrorKind::Conflict, detail).at("body.name"));
     }
     AuditEvent::set_target(format!("name {}, value {}", record.name, record.value));

@@ -80,6 +80,8 @@ pub(super) struct ApiError {
     location: Option<String>,
     /// True if the values are valid, but the state forbids the change.
     is_precondition: bool,
+    /// True if the audit log gets the text: no address is left, or a valid name is taken.
+    has_safe_text: bool,
 }
 
 impl ApiError {
@@ -94,6 +96,7 @@ impl ApiError {
             detail: detail.into(),
             location: None,
             is_precondition: false,
+            has_safe_text: false,
         }
     }
 
@@ -122,6 +125,17 @@ impl ApiError {
     /// Returns true if the error is about an invalid value, but does not name its field.
     pub(super) fn lacks_field(&self) -> bool {
         self.kind == ErrorKind::BadRequest && self.location.is_none() && !self.is_precondition
+    }
+
+    /// Lets the audit log have the text of a conflict, which must repeat only validated input.
+    pub(super) fn audit_conflict(mut self) -> Self {
+        self.has_safe_text |= self.kind == ErrorKind::Conflict;
+        self
+    }
+
+    /// Returns true if the audit log gets the text, which repeats no input of the request.
+    pub(super) fn is_audited_with_text(&self) -> bool {
+        self.kind == ErrorKind::Forbidden || self.has_safe_text
     }
 
     /// Logs the error of a handler. Texts about invalid requests are omitted: they repeat the
@@ -166,6 +180,7 @@ impl From<Refusal> for ApiError {
         };
         Self {
             is_precondition: refusal.code() == RefusalCode::Precondition,
+            has_safe_text: refusal.code() == RefusalCode::AddressesExhausted,
             ..Self::new(kind, refusal.message)
         }
     }

@@ -189,6 +189,11 @@ impl ApiLimits {
         if state.has_secret(secret) || state.unverified_hash(secret).is_some() {
             return Ok(());
         }
+        self.count_invalid(source)
+    }
+
+    /// Counts a request whose credential the local state does not accept.
+    pub(super) fn count_invalid(&self, source: Option<&ClientAddress>) -> Result<(), ApiError> {
         let has_room = self.sources.len() < SOURCES_MAX;
         let network = source
             .and_then(|address| address.network())

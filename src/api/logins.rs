@@ -67,13 +67,17 @@ async fn approve_for(
     auth_id: &AuthId,
 ) -> Result<Json<NodeResponse>, ApiError> {
     let user_id = find_user(state, user)?;
+    let login = state.pending_login(auth_id.as_str());
+    let wanted = login.map(|it| it.requested_tags()).unwrap_or_default();
+    let owner = Owner::of(state.user(user_id).map(AsRef::as_ref), &wanted);
     let op = Op::ApproveLogin(ApproveLogin {
         auth_id: auth_id.to_string(),
         user_id: user_id.0,
         method: RegisterMethod::Cli.into(),
         expires_at_ms: None,
         entropy: rand::random(),
-        tag_grant: tag_grant(&api.cluster, state, user_id, auth_id).await?,
+        tag_grant: tag_grant(&api.cluster, state, user_id, &wanted).await?,
+        address_pools: api.cluster.address_pools(state, owner).await,
     });
     let done = api.cluster.propose(op).await?;
     node_after(api, NodeId(done.id), NodeView::Single)
@@ -84,18 +88,14 @@ async fn tag_grant(
     cluster: &Cluster,
     state: &State,
     user: UserId,
-    auth_id: &AuthId,
+    wanted: &[String],
 ) -> Result<Option<TagGrant>, ApiError> {
-    let login = state.pending_login(auth_id.as_str());
-    let wanted = login
-        .map(|login| login.requested_tags())
-        .unwrap_or_default();
     let Some(user) = state.user(user).filter(|_| !wanted.is_empty()) else {
         return Ok(None);
     };
     let permissions = cluster.policy(state).await.permissions();
     let permissions = permissions.map_err(|errors| unreadable_policy(&errors))?;
-    Ok(Some(permissions.grant(Owner::User(user), &wanted)))
+    Ok(Some(permissions.grant(Owner::User(user), wanted)))
 }
 
 /// Approves an SSH login. A node registration is refused, because it needs an owner.

@@ -228,6 +228,22 @@ pub(super) async fn propose_tags(
         let detail = "cannot remove all tags from node: it would have no owner";
         return Err(ApiError::bad_request(detail).at("body.tags"));
     }
+    check_tags_defined(api, state, &tags).await?;
+    AuditEvent::extend_target(&format!("tags [{}]", tags.join(" ")));
+    let op = Op::SetNodeTags(SetNodeTags {
+        node_id: node_id.0,
+        tags,
+    });
+    api.cluster.propose(op).await?;
+    Ok(())
+}
+
+/// Refuses tags that the policy in force does not define.
+pub(super) async fn check_tags_defined(
+    api: &ApiState,
+    state: &State,
+    tags: &[String],
+) -> Result<(), ApiError> {
     let permissions = permissions(api, state).await?;
     let unknown: Vec<&str> = tags
         .iter()
@@ -239,12 +255,6 @@ pub(super) async fn propose_tags(
         let detail = format!("{refused}: add them to tagOwners in the policy");
         return Err(ApiError::bad_request(detail).at("body.tags"));
     }
-    AuditEvent::extend_target(&format!("tags [{}]", tags.join(" ")));
-    let op = Op::SetNodeTags(SetNodeTags {
-        node_id: node_id.0,
-        tags,
-    });
-    api.cluster.propose(op).await?;
     Ok(())
 }
 
@@ -301,6 +311,7 @@ async fn backfill_addresses(
     }
     let op = Op::BackfillAddresses(BackfillAddresses {
         entropy: rand::random(),
+        pools: permissions(&api, &before).await?.backfill_pools(&before),
     });
     api.cluster.propose(op).await?;
     let after = api.cluster.state();

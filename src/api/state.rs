@@ -8,6 +8,7 @@ use axum::http::request::Parts;
 use hydrascale_cluster::{AuditEvent, Cluster};
 use hydrascale_config::{OidcConfig, PolicyMode};
 use hydrascale_core::state::State;
+use hydrascale_identity::federation::Issuers;
 use hydrascale_maps::map_stream::MapStreams;
 use hydrascale_net::client_address::{ClientAddress, report_refusal};
 use hydrascale_net::clock::Clock;
@@ -48,6 +49,8 @@ pub struct ApiState {
     pub server_url: Arc<str>,
     /// Limits of the callers.
     pub limits: Arc<ApiLimits>,
+    /// Keys of the issuers of federated identities.
+    pub issuers: Arc<Issuers>,
     pub(super) node_list: NodeList,
 }
 
@@ -69,6 +72,7 @@ impl ApiState {
             oidc: Reloadable::default(),
             server_url: Arc::default(),
             limits: Arc::default(),
+            issuers: Arc::new(webhooks.issuers()),
             node_list: NodeList::default(),
         }
     }

@@ -71,9 +71,14 @@ impl TestTailnet {
 
     /// Returns the routes of the API.
     pub fn router(&self, access: Access) -> Router {
+        router(self.api_state(access))
+    }
+
+    /// Returns the state of the API's handlers.
+    pub fn api_state(&self, access: Access) -> ApiState {
         let control = self.control.clone();
         let clock = Clock::new(move || control.now());
-        router(ApiState {
+        ApiState {
             access,
             clock,
             oidc: self.oidc.clone().into(),
@@ -83,7 +88,7 @@ impl TestTailnet {
                 self.policy_mode.into(),
                 &WebhookOptions::for_tests(),
             )
-        })
+        }
     }
 
     /// Sends a request with local trust; returns the status and the body, null if empty.

@@ -12,6 +12,7 @@ mod posture;
 mod services;
 mod settings;
 mod tailnet;
+mod token_exchange;
 pub(super) mod unsupported;
 mod users;
 mod webhooks;

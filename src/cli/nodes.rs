@@ -2,6 +2,8 @@
 
 mod list;
 
+use std::net::Ipv4Addr;
+
 use anyhow::ensure;
 use clap::{Args, Subcommand};
 use hydrascale_api_types::logins::REGISTER_NODE;
@@ -10,6 +12,7 @@ use hydrascale_api_types::nodes::{
     MOVE_NODE, MoveRequest, NodeResponse, RENAME_NODE, RoutesRequest, SET_APPROVED_ROUTES,
     SET_TAGS, TagsRequest,
 };
+use hydrascale_api_types::v2::devices::{AddressRequest, SET_IPV4};
 use hydrascale_api_types::{Call, NoBody};
 use hydrascale_core::types::Timestamp;
 use hydrascale_net::clock;
@@ -52,6 +55,14 @@ pub enum NodesCommand {
         node: NodeArgs,
         /// New name, which must be a DNS label
         new_name: String,
+    },
+    /// Set the IPv4 address of a node; its open connections over IPv4 end
+    SetIp {
+        /// Node to change.
+        #[command(flatten)]
+        node: NodeArgs,
+        /// New address, which must be free and inside prefixes.v4
+        ipv4: Ipv4Addr,
     },
     /// Give a node to another user
     #[command(visible_alias = "mv")]
@@ -151,6 +162,7 @@ pub async fn run(
             let call = RENAME_NODE.call([&node.identifier, &new_name]);
             update(context, call, &NoBody, &format!("{noun} renamed")).await
         }
+        NodesCommand::SetIp { node, ipv4 } => set_ip(node.identifier, ipv4, context).await,
         NodesCommand::Move { node, user } => {
             let user = users::find_id(context.api()?, &user).await?;
             let call = MOVE_NODE.call([&node.identifier]);
@@ -191,6 +203,14 @@ async fn update<Q: Serialize>(
 ) -> anyhow::Result<()> {
     let answer = context.api()?.send(call, body).await?;
     context.out.result(sentence, &answer.node)
+}
+
+async fn set_ip(id: u64, ipv4: Ipv4Addr, context: &mut Context<'_, '_>) -> anyhow::Result<()> {
+    let body = AddressRequest { ipv4 };
+    context.api()?.send(SET_IPV4.call([&id]), &body).await?;
+    let call = GET_NODE.call([&id]);
+    let node = context.api()?.call(call).await?.node;
+    context.out.result("Node address changed", &node)
 }
 
 async fn list_routes(id: Option<u64>, context: &mut Context<'_, '_>) -> anyhow::Result<()> {

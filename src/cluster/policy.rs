@@ -1,9 +1,22 @@
 //! Parsed form of the policy in force, shared by all callers.
 
-use hydrascale_core::policy::ParsedPolicy;
+use hydrascale_core::policy::{Owner, ParsedPolicy};
 use hydrascale_core::state::State;
 use hydrascale_net::blocking::spawn_blocking;
+use hydrascale_proto::state::v1::AddressPools;
 use tokio::sync::Mutex;
+
+use super::handle::Cluster;
+
+impl Cluster {
+    /// Returns the ranges for the IPv4 address of a new node of this owner; `None` if the policy
+    /// in force in `state` has no pools, or this version cannot parse it.
+    pub async fn address_pools(&self, state: &State, owner: Owner<'_>) -> Option<AddressPools> {
+        state.policy()?;
+        let permissions = self.policy(state).await.permissions();
+        permissions.ok()?.address_pools(owner)
+    }
+}
 
 /// Newest parsed policy. A caller that needs it while it is being parsed waits for the result.
 #[derive(Default)]

@@ -3,7 +3,7 @@
 
 use hydrascale_api_types::cluster::{AnnouncedStatus, ClusterReport, MemberReport};
 use hydrascale_core::state::State;
-use hydrascale_core::types::ReplicaId;
+use hydrascale_core::types::{ReplicaId, Timestamp};
 use hydrascale_raft::{KeyId, Levels, MemberStatus, Status};
 
 use super::config_report::Configs;
@@ -31,6 +31,7 @@ impl Cluster {
         configs.0.insert(self.replica_id(), &own);
         let mut report = report(status, &state);
         report.warnings.extend(self.acme_warnings(&state));
+        report.warnings.extend(refused_clients(&state, self.now()));
         report.warnings.extend(configs.warnings());
         report
             .warnings
@@ -92,6 +93,23 @@ fn failing_routers(state: &State) -> Option<String> {
             names.join(", "),
             state.failing_routers().count()
         )
+    })
+}
+
+/// Returns a warning that names the clients that were refused as too old.
+fn refused_clients(state: &State, now: Timestamp) -> Option<String> {
+    let names = state.refused_clients(now).map(|client| {
+        let unknown = if client.has_credential {
+            ""
+        } else {
+            ", unauthenticated"
+        };
+        let (name, version, source) = (&client.name, &client.version, &client.source);
+        format!("{name} ({version}, from {source}{unknown})")
+    });
+    let names = names.collect::<Vec<_>>().join(", ");
+    (!names.is_empty()).then(|| {
+        format!("clients refused as too old in the last day: {names}; update Tailscale on them")
     })
 }
 
@@ -270,7 +288,6 @@ fn differing_versions(members: &[MemberReport]) -> Option<String> {
 
 #[cfg(test)]
 mod tests {
-    use hydrascale_core::types::Timestamp;
     use hydrascale_proto::state::v1 as pb;
     use hydrascale_proto::state::v1::command::Op;
 

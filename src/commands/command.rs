@@ -11,6 +11,7 @@ use hydrascale_cli::auth::AuthCommand;
 use hydrascale_cli::certificate::CertificateCommand;
 use hydrascale_cli::debug::DebugCommand;
 use hydrascale_cli::dns::DnsCommand;
+use hydrascale_cli::federated_identities::FederatedIdentitiesCommand;
 use hydrascale_cli::login::LoginArgs;
 use hydrascale_cli::nodes::NodesCommand;
 use hydrascale_cli::oauth_clients::OauthClientsCommand;
@@ -18,10 +19,12 @@ use hydrascale_cli::oidc::OidcCommand;
 use hydrascale_cli::policy::PolicyCommand;
 use hydrascale_cli::preauthkeys::PreauthkeysCommand;
 use hydrascale_cli::routes::RoutesCommand;
+use hydrascale_cli::services::ServicesCommand;
 use hydrascale_cli::users::UsersCommand;
 use hydrascale_cli::webhooks::WebhooksCommand;
 use hydrascale_demo::DemoArgs;
 use hydrascale_doctor::DoctorArgs;
+use hydrascale_ingress::IngressArgs;
 
 use super::args::NewTailnetArgs;
 use super::backup::BackupCommand;
@@ -52,6 +55,11 @@ pub(super) enum Command {
         #[arg(long, default_value = "0.0.0.0:3478")]
         listen: SocketAddr,
     },
+    /// Pass TLS connections from the internet to the nodes that have Funnel on
+    ///
+    /// Runs beside a tailscaled whose tag has the attribute "funnel-ingress" in the policy. It needs
+    /// no configuration file.
+    Ingress(IngressArgs),
     /// Check the configuration and the files that it names, and list the ports that will be open
     Configtest(NewTailnetArgs),
     /// Check an installation, and print the remedy for each problem
@@ -105,6 +113,9 @@ pub(super) enum Command {
     /// Manage OAuth clients, with which programs use API v2
     #[command(subcommand, visible_aliases = ["oauth-client", "oauthclients", "oauthclient", "oauth"])]
     OauthClients(OauthClientsCommand),
+    /// Manage federated identities, with which workloads log in without a stored secret
+    #[command(subcommand, visible_aliases = ["federated-identity", "federated"])]
+    FederatedIdentities(FederatedIdentitiesCommand),
     /// Test single sign-on, and manage its grace period
     #[command(subcommand)]
     Oidc(OidcCommand),
@@ -114,6 +125,9 @@ pub(super) enum Command {
     /// Manage additional DNS records
     #[command(subcommand)]
     Dns(DnsCommand),
+    /// Manage services, which have one address on several hosts
+    #[command(subcommand, visible_alias = "service")]
+    Services(ServicesCommand),
     /// Manage webhooks, which receive events
     #[command(subcommand, visible_alias = "webhook")]
     Webhooks(WebhooksCommand),

@@ -35,6 +35,7 @@ fn hooks() -> Hooks {
     Hooks {
         serve: |config: Config| anyhow::bail!("serves {}", config.server_url),
         demo: |args: DemoArgs, _| anyhow::bail!("shows {} replicas", args.replicas),
+        ingress: |_| Ok(()),
         version: VersionInfo {
             version: "0.1.0".to_owned(),
             commit: "abc".to_owned(),

@@ -1,7 +1,8 @@
 //! DNS provider that publishes the challenges for certificates of nodes (`dns.certificates`).
 
+use std::collections::BTreeSet;
 use std::fmt;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::path::{Path, PathBuf};
 
 use data_encoding::BASE64;
@@ -15,6 +16,8 @@ use super::reader::Reader;
 const PROVIDER: &str = "dns.certificates.provider";
 /// Tolerated difference between the clocks of a replica and a name server (RFC 8945, section 10).
 const FUDGE_S: u16 = 300;
+/// Maximum number of addresses of ingresses. More belong behind a load balancer.
+const FUNNEL_ADDRESSES_MAX: usize = 16;
 
 /// Publisher of the TXT records of ACME DNS-01 challenges.
 #[derive(Clone, Debug)]
@@ -79,6 +82,22 @@ impl DnsProviderConfig {
         reader.fail_key(PROVIDER, problem);
         None
     }
+}
+
+pub(super) fn read_funnel_addresses(reader: &mut Reader<'_>) -> BTreeSet<IpAddr> {
+    const KEY: &str = "dns.funnel_addresses";
+    let addresses = BTreeSet::from_iter(reader.parse_list(KEY, |text| {
+        let ip = text.parse().ok().map(|ip: IpAddr| ip.to_canonical());
+        ip.filter(|ip| !ip.is_unspecified() && !ip.is_multicast())
+            .ok_or("must be the public IPv4 or IPv6 address of an ingress or of its load balancer")
+    }));
+    if addresses.len() > FUNNEL_ADDRESSES_MAX {
+        let problem = format!("can have at most {FUNNEL_ADDRESSES_MAX} addresses");
+        reader.fail_key(KEY, problem);
+    } else if !addresses.is_empty() && reader.setting(PROVIDER).is_none() {
+        reader.notice(format!("{KEY}: no effect unless {PROVIDER} is set"));
+    }
+    addresses
 }
 
 fn read_builtin(reader: &mut Reader<'_>, zone: Name) -> Option<BuiltinDnsConfig> {

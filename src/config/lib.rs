@@ -49,6 +49,8 @@ mod webhooks;
 #[cfg(test)]
 mod tests;
 
+use std::collections::BTreeSet;
+use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -113,6 +115,9 @@ pub struct Config {
     pub dns: DnsConfig,
     /// Publisher of the challenges for certificates of nodes; absent = no certificates.
     pub dns_provider: Option<DnsProviderConfig>,
+    /// Public addresses of the ingresses, which the provider publishes for the names with Funnel on
+    /// (`dns.funnel_addresses`).
+    pub funnel_addresses: BTreeSet<IpAddr>,
     /// File of additional DNS records (`dns.extra_records_path`), read again when it changes.
     pub extra_records_path: Option<PathBuf>,
     /// Relay and STUN server of this replica.
@@ -190,12 +195,12 @@ impl Config {
         let tls = TlsFiles::read(&mut reader);
         let noise_key_import = reader.path("noise.private_key_path");
         let tailnet = TailnetConfig::read(&mut reader);
-        let features = tailnet::read_features(&mut reader);
         let extra_records_path = reader.path("dns.extra_records_path");
         let mut dns = dns::read(&mut reader, &server_url, extra_records_path.is_some());
         let dns_provider = DnsProviderConfig::read(&mut reader, &dns.base_domain);
         dns.certificates = dns_provider.is_some();
         let provider = dns_provider.as_ref();
+        let funnel_addresses = dns_provider::read_funnel_addresses(&mut reader);
         let acme = AcmeConfig::read(&mut reader, &server_url, provider, &dns.base_domain);
         let headscale_database = HeadscaleDatabase::read(&mut reader);
         let headscale_file = headscale_database
@@ -214,6 +219,7 @@ impl Config {
         let derp_sources = DerpSourcesConfig::read(&mut reader, &server_url);
         let backup = BackupConfig::read(&mut reader);
         let oidc = OidcConfig::read(&mut reader);
+        let features = tailnet::read_features(&mut reader, &oidc);
         let policy = PolicyConfig::read(&mut reader);
         let probes = ProbeConfig::read(&mut reader);
         let webhooks = WebhooksConfig::read(&mut reader);
@@ -238,6 +244,7 @@ impl Config {
             features,
             dns,
             dns_provider,
+            funnel_addresses,
             extra_records_path,
             derp,
             derp_sources,

@@ -4,11 +4,13 @@ use std::time::Duration;
 
 use hydrascale_core::netmap::FeatureConfig;
 use hydrascale_core::state::Settings;
+use hydrascale_core::types::Release;
 use ipnet::{IpNet, Ipv4Net, Ipv6Net};
 use serde::Serialize;
 
 use super::compat::is_set;
 use super::duration::parse_prometheus_duration;
+use super::oidc::OidcConfig;
 use super::reader::Reader;
 
 /// Range of a file of headscale 0.22 that names none.
@@ -19,6 +21,8 @@ const FORMER_EXPIRY: Duration = Duration::from_hours(180 * 24);
 const EPHEMERAL_INACTIVITY: Duration = Duration::from_secs(120);
 /// Lower limit, so that an ephemeral node survives a missed keep-alive (60 s) and the reconnection.
 const EPHEMERAL_INACTIVITY_MIN: Duration = Duration::from_secs(65);
+/// Default of `node.expiry_warning`.
+const EXPIRY_WARNING: Duration = Duration::from_hours(7 * 24);
 /// Default of `tuning.register_cache_expiration`.
 const LOGIN_TTL: Duration = Duration::from_secs(15 * 60);
 /// Time for which a node counts as online after its map stream closed.
@@ -211,8 +215,17 @@ fn read_node_expiry(reader: &mut Reader<'_>) -> Option<Duration> {
 }
 
 /// Reads the features that are announced to clients.
-pub(super) fn read_features(reader: &mut Reader<'_>) -> FeatureConfig {
+pub(super) fn read_features(reader: &mut Reader<'_>, oidc: &OidcConfig) -> FeatureConfig {
+    let release =
+        |text: &str| Release::parse(text).ok_or("must be a release of Tailscale, such as 1.90.0");
+    // Keys that expire with an ID token would have the warning all the time.
+    let has_short_keys = oidc.providers.iter().any(|it| it.use_expiry_from_token);
+    let expiry_warning = reader.parse("node.expiry_warning", parse_prometheus_duration);
+    let expiry_warning = expiry_warning.or_else(|| (!has_short_keys).then_some(EXPIRY_WARNING));
     FeatureConfig {
+        minimum_release: reader.parse("node.client_version.minimum", release),
+        recommended_release: reader.parse("node.client_version.recommended", release),
+        expiry_warning: expiry_warning.unwrap_or_default(),
         logtail: reader.bool("logtail.enabled").unwrap_or(false),
         taildrop: reader.bool("taildrop.enabled").unwrap_or(true),
         auto_update: reader.bool("auto_update.enabled").unwrap_or(false),

@@ -445,3 +445,21 @@ fn backups_need_a_directory_and_have_defaults_for_the_rest() {
     assert!(text.contains("must be a minute or more"), "{text}");
     assert!(text.contains("must be a whole number from 1"), "{text}");
 }
+
+#[test]
+fn messages_to_users_have_defaults_and_are_validated() {
+    let features = check(MINIMAL).unwrap().features;
+    assert_eq!(
+        (features.minimum_release, features.recommended_release),
+        (None, None)
+    );
+    assert_eq!(features.expiry_warning.as_secs(), 7 * 86_400);
+    let with = |keys: &str| format!("{MINIMAL}\nnode: {{{keys}}}\n");
+    let keys = "expiry_warning: 0, client_version: {minimum: 1.90, recommended: 1.102.5}";
+    let features = check(&with(keys)).unwrap().features;
+    assert_eq!(features.minimum_release.unwrap().to_string(), "1.90.0");
+    assert_eq!(features.recommended_release.unwrap().to_string(), "1.102.5");
+    assert!(features.expiry_warning.is_zero());
+    let errors = errors(&with("client_version: {minimum: latest}"));
+    assert!(errors.contains("such as 1.90.0"), "{errors}");
+}

@@ -40,6 +40,8 @@ struct Inner {
     token_key_creation: Arc<Mutex<()>>,
     login_limiter: LoginLimiter,
     ssh_check_limiter: LoginLimiter,
+    refusal_limiter: LoginLimiter,
+    unknown_refusal_limiter: LoginLimiter,
     source_limiter: SourceLimiter,
     unknown_source_limiter: SourceLimiter,
     tls_pacer: Pacer,
@@ -72,6 +74,8 @@ impl Control {
             token_key_creation: Arc::default(),
             login_limiter: LoginLimiter::new(),
             ssh_check_limiter: LoginLimiter::new(),
+            refusal_limiter: LoginLimiter::of_refused_clients(),
+            unknown_refusal_limiter: LoginLimiter::of_refused_clients(),
             source_limiter: SourceLimiter::new(metrics.clone()),
             unknown_source_limiter: SourceLimiter::of_unknown_sources(metrics.clone()),
             tls_pacer: Pacer::default(),
@@ -189,6 +193,14 @@ impl Control {
             &self.inner.source_limiter
         } else {
             &self.inner.unknown_source_limiter
+        }
+    }
+
+    pub(super) fn refusal_limiter(&self, has_credential: bool) -> &LoginLimiter {
+        if has_credential {
+            &self.inner.refusal_limiter
+        } else {
+            &self.inner.unknown_refusal_limiter
         }
     }
 

@@ -28,11 +28,11 @@ use super::metrics::{Handshake, Limit, SessionEnd};
 use super::reply::Reply;
 use super::session::{Peer, Session};
 use super::wakeups::Wakeups;
-use super::{c2n, diagnostics, https, keep_alive, map, register, ssh};
+use super::{c2n, diagnostics, https, keep_alive, map, old_clients, register, ssh};
 use crate::noise::NoiseStream;
 
 /// Oldest capability version that is served, as in headscale: Tailscale 1.80.
-const OLDEST_SERVED_CAPVER: u16 = 113;
+pub(super) const OLDEST_SERVED_CAPVER: u16 = 113;
 /// Size of the compression table for request headers, in bytes: requests of one client hardly
 /// differ.
 const HEADER_TABLE_BYTES: u32 = 1024;
@@ -332,7 +332,7 @@ async fn answer(
 ) -> Answer {
     let reply = match route {
         Route::Register | Route::Map if session.peer.capver < OLDEST_SERVED_CAPVER => {
-            unsupported_client(session.peer.capver)
+            Box::pin(old_clients::refuse_unsupported(session, body)).await
         }
         Route::Register => register::handle(session, body).await,
         Route::Map => match map::handle(session, body).await {
@@ -369,14 +369,6 @@ async fn answer(
         Route::Unknown => Reply::text(StatusCode::NOT_FOUND, "not found"),
     };
     Answer::Complete(reply)
-}
-
-fn unsupported_client(capver: u16) -> Reply {
-    let reason = format!(
-        "unsupported client version: capability version {capver}; {OLDEST_SERVED_CAPVER} \
-         (Tailscale 1.80) or newer is required"
-    );
-    Reply::text(StatusCode::BAD_REQUEST, reason)
 }
 
 /// Route inside a session. The authority is ignored: clients send several.

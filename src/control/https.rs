@@ -4,7 +4,8 @@ use axum::http::StatusCode;
 use data_encoding::BASE64URL_NOPAD;
 use h2::RecvStream;
 use hydrascale_acme::dns_challenge::PublishError;
-use hydrascale_core::types::NodeKey;
+use hydrascale_core::policy::FUNNEL;
+use hydrascale_core::types::{NodeId, NodeKey};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
@@ -22,9 +23,13 @@ An administrator can set dns.certificates.provider on the control server.
 Plain HTTP works now, and is encrypted inside the tailnet:
 
     tailscale serve --bg --http=80 TARGET";
+const NO_INGRESS: &str = "\
+Nothing was configured: Funnel needs an ingress, and the policy of this tailnet names none.
+An administrator can run `hydrascale ingress` on a node with a public address, and give the tag of
+that node the attribute \"funnel-ingress\" in nodeAttrs.";
 const NO_FUNNEL: &str = "\
-Nothing was configured: Funnel needs the public ingress servers of Tailscale's hosted service.
-Use `tailscale serve` inside the tailnet, or a reverse proxy on a node with a public address.";
+Nothing was configured: the policy does not allow Funnel on this node.
+An administrator can give the node the attribute \"funnel\" in nodeAttrs.";
 
 /// `tailcfg.QueryFeatureRequest`.
 #[derive(Default, Deserialize)]
@@ -55,11 +60,11 @@ struct SetDnsRequest {
 /// Tells a node that a feature works, or the reason why it does not.
 pub(super) async fn query_feature(session: &Session, body: RecvStream) -> Result<Reply, Reply> {
     let request: QueryFeatureRequest = session.read_message(body).await?;
-    session.authenticate(&request.node_key).await?;
+    let node = session.authenticate(&request.node_key).await?;
     let text = match request.feature.as_str() {
         "serve" if session.control.options().challenges.is_some() => "",
         "serve" => NO_CERTIFICATES,
-        "funnel" => NO_FUNNEL,
+        "funnel" => funnel_obstacle(session, node.id).await?,
         _ => return Err(bad_request("Feature must be serve or funnel")),
     };
     Ok(Reply::json(&QueryFeatureResponse {
@@ -68,7 +73,21 @@ pub(super) async fn query_feature(session: &Session, body: RecvStream) -> Result
     }))
 }
 
-/// Publishes a challenge for the node's own name.
+/// Returns the reason why a node cannot use Funnel; empty if it can.
+async fn funnel_obstacle(session: &Session, node: NodeId) -> Result<&'static str, Reply> {
+    // The client decides by its netmap, so the newest basis of this replica is recent enough.
+    let basis = session.control.streams().basis_at(0).await;
+    let basis = basis.ok_or_else(|| Reply::unavailable("this replica is stopping"))?;
+    Ok(if !basis.engine.has_ingress_tags() {
+        NO_INGRESS
+    } else if !basis.engine.attributes(node).contains_key(FUNNEL) {
+        NO_FUNNEL
+    } else {
+        ""
+    })
+}
+
+/// Publishes a challenge for the node's own name, or for the name of a service that it hosts.
 pub(super) async fn set_dns(session: &Session, body: RecvStream) -> Result<Reply, Reply> {
     let control = &session.control;
     let request: SetDnsRequest = session.read_message(body).await?;
@@ -92,8 +111,9 @@ pub(super) async fn set_dns(session: &Session, body: RecvStream) -> Result<Reply
     if node.is_expired(state.effective_now(control.now())) {
         return Err(Reply::forbidden("the node key has expired; log in again"));
     }
-    check_record(&request, &publisher.name_for(&node))?;
-    let published = publisher.publish(&node, &request.value).await;
+    let names = publisher.names_for(&state, &node).await;
+    let name = check_record(&request, &names)?;
+    let published = publisher.publish(&node, name, &request.value).await;
     published.map_err(|error| match &error {
         PublishError::TooMany(wait) => {
             let wait_s = u32::try_from(wait.as_secs() + 1).unwrap_or(u32::MAX);
@@ -104,7 +124,8 @@ pub(super) async fn set_dns(session: &Session, body: RecvStream) -> Result<Reply
     Ok(Reply::json(&json!({})))
 }
 
-fn check_record(request: &SetDnsRequest, own_name: &str) -> Result<(), Reply> {
+/// Validates a request; returns the one of the node's names that it is for.
+fn check_record<'a>(request: &SetDnsRequest, names: &'a [String]) -> Result<&'a String, Reply> {
     if request.r#type != "TXT" {
         return Err(bad_request("Type must be TXT"));
     }
@@ -113,10 +134,8 @@ fn check_record(request: &SetDnsRequest, own_name: &str) -> Result<(), Reply> {
         return Err(bad_request("Value must be a SHA-256 digest in base64url"));
     }
     let name = request.name.strip_suffix('.').unwrap_or(&request.name);
-    if !name.eq_ignore_ascii_case(own_name) {
-        return Err(Reply::forbidden(format!("Name must be {own_name}")));
-    }
-    Ok(())
+    let found = names.iter().find(|own| own.eq_ignore_ascii_case(name));
+    found.ok_or_else(|| Reply::forbidden(format!("Name must be {:.1000}", names.join(" or "))))
 }
 
 fn bad_request(text: &str) -> Reply {

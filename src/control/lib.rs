@@ -25,6 +25,7 @@ mod login_watch;
 mod map;
 mod metrics;
 pub mod noise;
+mod old_clients;
 mod options;
 mod overload;
 mod pacer;

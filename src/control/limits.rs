@@ -154,3 +154,14 @@ pub const DRAIN_GRACE: Duration = Duration::from_secs(2);
 pub const DRAIN_NOTICE: Duration = Duration::from_secs(1);
 /// Time after which a shutdown no longer waits for clients.
 pub const SHUT_DOWN_MAX: Duration = Duration::from_secs(15);
+
+/// Maximum size of a request that is read only to name a client that is too old. A real one takes
+/// a few KiB.
+pub(super) const REFUSED_BODY_BYTES_MAX: usize = 32 * 1024;
+/// Interval at which this replica lists clients that it has refused as too old, after a burst. Each
+/// entry is a replicated write that an unknown client can cause.
+pub(super) const REFUSED_CLIENT_INTERVAL: Duration = Duration::from_secs(10);
+/// Size of that burst.
+pub(super) const REFUSED_CLIENTS_BURST: u32 = 10;
+/// Maximum time for which such a client waits for its entry to be written.
+pub(super) const REFUSED_CLIENT_WAIT_MAX: Duration = Duration::from_secs(1);

@@ -21,7 +21,7 @@ use hydrascale_core::lock::UpdateHash;
 use hydrascale_core::netmap::{Encoding, encode, unknown_node_message};
 use hydrascale_core::state::{Lock, MAX_HOSTINFO_BYTES, Node, Processes, State};
 use hydrascale_core::tailcfg::MapRequest;
-use hydrascale_core::types::NodeId;
+use hydrascale_core::types::{NodeId, Release};
 use hydrascale_machine::{Bug, is_planted};
 use hydrascale_maps::map_stream::{MapKind, StreamEnd, StreamRequest};
 use hydrascale_proto::state::v1 as pb;
@@ -138,6 +138,10 @@ pub(super) async fn handle(
         kind: map_kind(session, found.lock(), &request, stale)?,
         zstd: request.compress == "zstd",
         capver: session.peer.capver,
+        release: request
+            .hostinfo
+            .as_ref()
+            .and_then(|it| Release::parse(&it.ipn_version)),
         stale,
         process: Processes::number(request.disco_key),
     };

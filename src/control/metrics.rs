@@ -53,6 +53,8 @@ pub enum Limit {
     IdentityRequests,
     /// `NODE_CHANGES_PER_SECOND`
     NodeChanges,
+    /// `REFUSED_CLIENT_INTERVAL`
+    RefusedClients,
     /// `AUDIENCE_BYTES_MAX`
     AudienceBytes,
     /// Limits of `NodeAttributes::updated`

@@ -10,9 +10,9 @@ use hydrascale_core::types::NodeId;
 
 use super::limits::{
     IDENTITY_REQUESTS_BURST, IDENTITY_REQUESTS_PER_SECOND, LOGIN_SOURCES_MAX, LOGINS_BURST,
-    LOGINS_PER_SECOND, NODE_CHANGES_BURST, NODE_CHANGES_PER_SECOND, SOURCE_LOGINS_BURST,
-    SOURCE_LOGINS_PER_SECOND, SSH_REQUESTS_BURST, SSH_REQUESTS_PER_SECOND,
-    UNKNOWN_SOURCE_LOGIN_INTERVAL, UNKNOWN_SOURCE_LOGINS_BURST,
+    LOGINS_PER_SECOND, NODE_CHANGES_BURST, NODE_CHANGES_PER_SECOND, REFUSED_CLIENT_INTERVAL,
+    REFUSED_CLIENTS_BURST, SOURCE_LOGINS_BURST, SOURCE_LOGINS_PER_SECOND, SSH_REQUESTS_BURST,
+    SSH_REQUESTS_PER_SECOND, UNKNOWN_SOURCE_LOGIN_INTERVAL, UNKNOWN_SOURCE_LOGINS_BURST,
 };
 use super::metrics::{ControlMetrics, Limit};
 
@@ -37,6 +37,16 @@ impl LoginLimiter {
         const BURST: NonZeroU32 =
             NonZeroU32::new(SSH_REQUESTS_BURST).expect("the burst is not zero");
         Self::with(RATE, BURST)
+    }
+
+    /// Creates the limiter for entries in the list of clients that are too old.
+    pub(super) fn of_refused_clients() -> Self {
+        const BURST: NonZeroU32 =
+            NonZeroU32::new(REFUSED_CLIENTS_BURST).expect("the burst is not zero");
+        let quota = Quota::with_period(REFUSED_CLIENT_INTERVAL).expect("the interval is not zero");
+        Self {
+            limiter: RateLimiter::direct(quota.allow_burst(BURST)),
+        }
     }
 
     fn with(rate: NonZeroU32, burst: NonZeroU32) -> Self {

@@ -5,6 +5,7 @@
 
 mod answer;
 mod audit;
+mod auth_key;
 mod lock;
 mod login_hostinfo;
 mod step;
@@ -20,14 +21,16 @@ use hydrascale_cluster::ProposeError;
 use hydrascale_core::state::secret::{AuthId, SecretText};
 use hydrascale_core::state::{Node, State};
 use hydrascale_core::tailcfg::{RegisterRequest, RegisterResponse};
+use hydrascale_core::types::Release;
 use hydrascale_proto::state::v1 as pb;
 use hydrascale_proto::state::v1::RefusalCode;
 use hydrascale_proto::state::v1::command::Op;
 
+pub(super) use self::audit::valid_key;
 use self::step::Step;
-use self::tags::RequestedTags;
 use super::limits::{REGISTRATION_BYTES_MAX, REQUESTED_TAGS_MAX};
 use super::metrics::Limit;
+use super::old_clients;
 use super::reply::Reply;
 use super::session::{Session, decode, raw_hostinfo};
 
@@ -67,6 +70,9 @@ async fn read(session: &Arc<Session>, body: RecvStream) -> Result<Registration, 
     }
     // Decoded, it can take eight times the memory of its text.
     let hostinfo = request.hostinfo.take();
+    let release = hostinfo
+        .as_ref()
+        .and_then(|it| Release::parse(&it.ipn_version));
     let mut requested_tags = hostinfo.map(|it| it.request_tags).unwrap_or_default();
     if requested_tags.len() > REQUESTED_TAGS_MAX {
         session.control.metrics().limit_hit(Limit::BodyBytes);
@@ -83,6 +89,7 @@ async fn read(session: &Arc<Session>, body: RecvStream) -> Result<Registration, 
         request,
         hostinfo_json,
         requested_tags,
+        release,
     })
 }
 
@@ -95,6 +102,8 @@ struct Registration {
     hostinfo_json: Bytes,
     /// `tailcfg.Hostinfo.RequestTags`.
     requested_tags: Vec<String>,
+    /// `tailcfg.Hostinfo.IPNVersion`.
+    release: Option<Release>,
 }
 
 impl Registration {
@@ -123,6 +132,16 @@ impl Registration {
             step = self.decide(&state);
         }
         if matches!(step, Step::Admit(_, None) | Step::Begin) {
+            if let Some(error) = old_clients::login_error(&self.session, self.release) {
+                let has_key = matches!(step, Step::Admit(..));
+                Box::pin(old_clients::record(
+                    &self.session,
+                    &self.hostinfo_json,
+                    has_key,
+                ))
+                .await;
+                return Ok(answer::refused(error));
+            }
             self.session.control.admit_registration()?;
         }
         match step {
@@ -134,8 +153,9 @@ impl Registration {
             Step::KeyExpired => Ok(answer::key_expired()),
             Step::Refuse(text) => Ok(answer::refused(text)),
             Step::Refresh(node) => {
-                let op = self.registration(None, None);
-                self.register(op, Some(node)).await
+                let op = Op::RegisterNode(self.registration(None));
+                let result = cluster.propose(op).await;
+                self.answer_registration(result, Some(node))
             }
             Step::Admit(key, known) => self.admit(&state, key, known).await,
             Step::Wait(auth_id) => self.wait(auth_id).await,
@@ -165,50 +185,6 @@ impl Registration {
         Ok(answer::key_expired())
     }
 
-    /// Admits a node with an auth key, unless its tags or a limit forbid it: clients repeat such a
-    /// request forever, and it must not cost a log entry each time.
-    async fn admit(
-        &self,
-        state: &State,
-        key: SecretText,
-        known: Option<Arc<Node>>,
-    ) -> Result<RegisterResponse, Reply> {
-        if known.is_none()
-            && let Some(response) = self.resign_before_admission().await?
-        {
-            return Ok(response);
-        }
-        let mut tags = self.requested_tags(state, &key).await;
-        let refusal = |state: &State, tags: &RequestedTags<'_>| {
-            let is_new_device = state
-                .nodes_by_machine(self.session.peer.machine_key)
-                .count()
-                == 0;
-            if is_new_device && tags.refused.is_empty() && !state.limits_nodes() {
-                return None;
-            }
-            let op = self.registration(Some(&key), tags.grant.clone());
-            state.would_refuse(&op, self.session.control.now())
-        };
-        if refusal(state, &tags).is_some() {
-            let newest = match (self.session.control.cluster().linearizable().await, &known) {
-                (Ok(newest), _) => newest,
-                (Err(_), Some(node)) => return Ok(answer::authorized(state, node)),
-                (Err(error), None) => return Err(Reply::unavailable(error.to_string())),
-            };
-            tags = self.requested_tags(&newest, &key).await;
-            if let Some(refusal) = refusal(&newest, &tags) {
-                return Ok(self.refused(&refusal));
-            }
-        }
-        let op = self.registration(Some(&key), tags.grant);
-        if self.may_change_owner(state, &key) {
-            let event = self.audit_event(state);
-            return event.scope(self.register(op, known)).await;
-        }
-        self.register(op, known).await
-    }
-
     fn refused(&self, refusal: &pb::Refusal) -> RegisterResponse {
         if refusal.code() == RefusalCode::NodeLimit {
             self.session.control.metrics().limit_hit(Limit::Nodes);
@@ -216,17 +192,9 @@ impl Registration {
         answer::from_refusal(refusal)
     }
 
-    async fn requested_tags(&self, state: &State, key: &SecretText) -> RequestedTags<'_> {
-        let wanted = &self.requested_tags;
-        let Some(key) = step::verified_key(state, key) else {
-            return RequestedTags::default();
-        };
-        let cluster = self.session.control.cluster();
-        RequestedTags::of(cluster, state, key, wanted).await
-    }
-
-    fn registration(&self, key: Option<&SecretText>, tag_grant: Option<pb::TagGrant>) -> Op {
-        Op::RegisterNode(pb::RegisterNode {
+    /// Returns the command without the decisions of the policy.
+    fn registration(&self, key: Option<&SecretText>) -> pb::RegisterNode {
+        pb::RegisterNode {
             machine_key: self.machine_key(),
             node_key: self.node_key(),
             hostinfo_json: self.hostinfo_json.clone(),
@@ -235,16 +203,21 @@ impl Registration {
             requested_expiry_ms: self.requested_expiry_ms(),
             auth_key: key.and_then(|key| self.key_proof(key)),
             entropy: rand::random(),
-            tag_grant,
+            tag_grant: None,
+            address_pools: None,
             lock: self.node_lock(),
-        })
+        }
     }
 
-    /// Admits a node with an auth key, or refreshes it. `known` is the node if it is already
-    /// admitted: it is served even if the cluster accepts no writes.
-    async fn register(&self, op: Op, known: Option<Arc<Node>>) -> Result<RegisterResponse, Reply> {
+    /// Returns the response for the result of [`Self::registration`]. `known` is the node if it is
+    /// already admitted: it is served even if the cluster accepts no writes.
+    fn answer_registration(
+        &self,
+        result: Result<pb::Done, ProposeError>,
+        known: Option<Arc<Node>>,
+    ) -> Result<RegisterResponse, Reply> {
         let cluster = self.session.control.cluster();
-        match cluster.propose(op).await {
+        match result {
             Ok(done) => {
                 tracing::info!(node.id = done.id, "node registered");
                 self.answer_for(&cluster.state(), done.id)

@@ -131,6 +131,18 @@ impl TestServer {
         }
     }
 
+    /// Returns this replica with another configuration of netmaps.
+    pub(super) fn with_config(self, config: NetmapConfig) -> Self {
+        let streams = MapStreams::new(self.cluster.clone(), config.into(), || NOW);
+        let (cluster, options) = (self.cluster.clone(), self.control.options().clone());
+        let control = Control::new(cluster, streams, options, ControlMetrics::default());
+        Self {
+            router: test_router(&control),
+            control,
+            ..self
+        }
+    }
+
     /// Opens a connection to the client port.
     pub(super) fn connect(&self) -> DuplexStream {
         let (near, far) = duplex(64 * 1024);

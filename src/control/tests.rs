@@ -1,5 +1,6 @@
 //! End-to-end tests: a client that speaks the whole protocol to one or more replicas.
 
+mod address_pools;
 mod c2n;
 mod hostile;
 mod https;
@@ -9,6 +10,7 @@ mod lock;
 mod logins;
 mod logs;
 mod map;
+mod old_clients;
 mod overload;
 mod plain;
 mod register;

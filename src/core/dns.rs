@@ -12,9 +12,9 @@ use ipnet::{Ipv4Net, Ipv6Net};
 pub use self::config::{DnsConfig, ExtraRecord};
 use self::nextdns::NextDns;
 pub use self::settings::DnsSettings;
-use crate::state::{Node, Settings, State};
+use crate::state::{Node, Service, Settings, State};
 use crate::tailcfg::{self, CapMap, DnsRecord, Resolver};
-use crate::types::Timestamp;
+use crate::types::{NodeId, Timestamp};
 
 /// Start of the name of an ACME DNS-01 challenge; the name of the certificate follows.
 pub const CHALLENGE_PREFIX: &str = "_acme-challenge.";
@@ -42,14 +42,62 @@ pub fn node_by_name<'a>(state: &'a State, name: &str, base_domain: &str) -> Opti
     (domain == base_domain).then_some(&**node)
 }
 
+/// Returns the service with this name, which is in lower case and has no trailing dot.
+pub fn service_by_name<'a>(state: &'a State, name: &str, base_domain: &str) -> Option<&'a Service> {
+    let (label, domain) = name.split_once('.').unwrap_or((name, ""));
+    let service = state.services().with_label(label)?;
+    (domain == base_domain).then_some(&**service)
+}
+
+/// Returns the node with this name, or the nodes that advertise the service with this name.
+pub fn nodes_with_name<'a>(
+    state: &'a State,
+    name: &str,
+    base_domain: &str,
+) -> impl Iterator<Item = NodeId> + use<'a> {
+    let service = service_by_name(state, name, base_domain).into_iter();
+    let hosts = service.flat_map(|service| state.services().advertisers(&service.name));
+    let node = node_by_name(state, name, base_domain);
+    node.map(|node| node.id).into_iter().chain(hosts)
+}
+
 /// Returns a domain of the settings in the form that clients get. The API stores it as written.
 pub fn normal_domain(domain: &str) -> String {
     domain.trim_matches('.').to_ascii_lowercase()
 }
 
-/// Returns the name of the TXT records with which a node proves its name, without a trailing dot.
-pub fn challenge_name(node: &Node, base_domain: &str) -> String {
-    format!("{CHALLENGE_PREFIX}{}.{base_domain}", node.given_name)
+/// Returns the name of the TXT records with which a node proves its label or the label of a service,
+/// without a trailing dot.
+pub fn challenge_name(label: &str, base_domain: &str) -> String {
+    format!("{CHALLENGE_PREFIX}{label}.{base_domain}")
+}
+
+/// Returns the MagicDNS name of a service, without a trailing dot.
+pub fn service_name(service: &Service, base_domain: &str) -> String {
+    let name = format!("{}.{base_domain}", service.label());
+    name.trim_end_matches('.').to_owned()
+}
+
+/// Adds the records of the services that a node knows, and lets it get certificates for those that
+/// it hosts.
+pub(crate) fn add_services<'a>(
+    dns: &mut tailcfg::DnsConfig,
+    config: &DnsConfig,
+    known: impl Iterator<Item = &'a Service>,
+    hosted: impl Iterator<Item = &'a Service>,
+) {
+    let name = |service| service_name(service, &config.base_domain);
+    for service in known {
+        let records = service.addresses.iter().map(|address| DnsRecord {
+            name: name(service),
+            r#type: String::new(),
+            value: address.to_string(),
+        });
+        dns.extra_records.extend(records);
+    }
+    if config.certificates {
+        dns.cert_domains.extend(hosted.map(name));
+    }
 }
 
 /// Returns the `tailcfg.DNSConfig` of a node with these attributes. A node without access

@@ -12,6 +12,7 @@ mod dial_plan;
 
 mod frame;
 mod full_map;
+mod funnel;
 mod message_builder;
 mod narrowing;
 mod node;
@@ -19,6 +20,7 @@ mod outline;
 mod profile;
 mod routes;
 mod self_description;
+mod service_routes;
 
 mod text;
 mod visible_peers_diff;
@@ -27,6 +29,8 @@ mod visible_peers_diff;
 pub mod testing;
 #[cfg(test)]
 mod tests;
+
+use std::time::Duration;
 
 use serde::Serialize;
 
@@ -39,8 +43,10 @@ pub use self::node::{logout_message, unknown_node_message};
 pub use self::outline::Outline;
 pub use self::profile::{TAGGED_DEVICES, user_profile};
 pub use self::routes::{RouteTable, exit_routes};
+pub use self::service_routes::Placement;
 
 use crate::dns::DnsConfig;
+use crate::types::Release;
 
 /// Name of the only chunk of the packet filter (`tailcfg.MapResponse.PacketFilters`).
 const BASE_FILTER: &str = "base";
@@ -54,6 +60,14 @@ pub struct FeatureConfig {
     pub taildrop: bool,
     /// Default of the clients' automatic updates (`auto_update.enabled`).
     pub auto_update: bool,
+    /// Release below which clients cannot log in, and running ones get a warning
+    /// (`node.client_version.minimum`).
+    pub minimum_release: Option<Release>,
+    /// Release below which clients get a notice (`node.client_version.recommended`).
+    pub recommended_release: Option<Release>,
+    /// Time before the expiry of its key from which a node gets a warning (`node.expiry_warning`);
+    /// zero = never.
+    pub expiry_warning: Duration,
 }
 
 /// Configuration of netmaps; equal on all replicas.

@@ -14,8 +14,19 @@ hydrascale_machine::reasons! {
     acme_order_outdated() "another replica has continued the order of the certificate";
     address_in_use(ip, id) "address {ip} is in use by node {id}: choose another";
     address_not_allowed(ip) "address {ip} is reserved or outside prefixes.v4: choose another";
+    address_of_service(ip, name) "address {ip} is in use by the service {name}: choose another";
+    address_pool_invalid(pool) "ipPool {pool:?} is not an IPv4 network";
+    address_pools_exhausted(pools)
+        "failed to allocate IP: ipPool {pools} is full; ask an administrator to delete nodes or to \
+         add a range to this ipPool in the policy";
+    address_pools_outside_prefix(pools, prefix)
+        "failed to allocate IP: ipPool {pools} is outside prefixes.v4 ({prefix}); ask an \
+         administrator to correct the policy";
     addresses_exhausted(prefix)
         "failed to allocate IP: {prefix} is full; delete nodes or configure a wider prefix";
+    addresses_outside_pools_exhausted(prefix)
+        "failed to allocate IP: {prefix} is full apart from the ranges of ipPool in the policy; \
+         delete nodes or configure a wider prefix";
     api_key_not_found(id) "API key not found: no id {id}";
     attribute_assigned(name)
         "attribute {name:?} was set by an administrator: ask an administrator to change it";
@@ -50,6 +61,13 @@ hydrascale_machine::reasons! {
     duration_zero(field) "{field} is 0: set a positive time";
     endpoint_invalid(address) "endpoint {address:?} is not an address and a port";
     endpoint_type_too_large(kind, addr) "endpoint type {kind} of {addr} is above 255";
+    federated_claim_invalid(name)
+        "invalid claim rule {name:?}: names must be unique, sorted, and not iss, aud or sub";
+    federated_field_empty(field) "{field} of a federated identity must not be empty";
+    federated_identity_changed(id) "federated identity {id} was changed in the meantime: try again";
+    federated_token_expired() "the ID token has expired: request a new one";
+    funnel_records_invalid(name, max)
+        "the records of {name:?} need a DNS name and at most {max} IP addresses";
     home_derp_too_large(home) "home_derp {home} is above 65535";
     hostinfo_invalid()
         "Hostinfo is not understood: it is not valid JSON, or a field has the wrong type";
@@ -95,6 +113,8 @@ hydrascale_machine::reasons! {
     label_reserved_router(label)
         "node name {label:?} is reserved: Windows uses a host with this name as a router; choose \
          another";
+    label_reserved_service(label)
+        "node name {label:?} is reserved: the service svc:{label} has this name; choose another";
     label_reserved_unresolvable(label)
         "node name {label:?} is reserved: resolvers answer that it does not exist; choose another";
     label_too_long(length, max)
@@ -106,12 +126,18 @@ hydrascale_machine::reasons! {
     limit_excludes_node(id, limit)
         "node {id} is outside the limit of this credential, which is [{limit}]: use a credential \
          without such a limit";
+    limit_excludes_service(name, limit)
+        "{name} needs tags within the limit of this credential, which is [{limit}]: use such tags, \
+         or a credential without a limit";
     limit_excludes_tags(limit)
         "one of these tags is outside the limit of this credential, which is [{limit}]: use a \
          credential without such a limit";
     limit_keeps_expiry(id)
         "node {id} has a key expiry, which a credential that is limited to users or tags cannot \
          undo: ask an administrator";
+    limit_keeps_refusal(id, name)
+        "node {id} is refused as a host of {name}, which a credential that is limited to users or \
+         tags cannot undo: ask an administrator to run `services reset`";
     limit_keeps_revocation(id)
         "node {id} has lost its approval, which a credential that is limited to users or tags \
          cannot undo: ask an administrator";
@@ -173,6 +199,8 @@ hydrascale_machine::reasons! {
     noise_key_resealed()
         "the Noise key was resealed meanwhile: see `cluster status`, then try again";
     noise_key_too_short() "noise_private_key has fewer than 32 bytes";
+    oauth_client_kind_fixed(id)
+        "key {id} cannot change between OAuth client and federated identity: create a new one";
     oauth_client_not_found(id) "OAuth client {id} not found";
     owner_suspended() "this device belongs to a suspended user: ask an administrator";
     pepper_invalid(length) "secret_pepper has {length} bytes instead of 32";
@@ -191,6 +219,8 @@ hydrascale_machine::reasons! {
     provider_id_taken(provider_id) "user already exists: provider id {provider_id:?}";
     provider_unknown(other) "provider {other:?} is neither \"\" nor \"oidc\"";
     provider_user_renamed() "cannot edit OIDC user: rename it at the identity provider";
+    refused_client_invalid(max)
+        "a refused client needs a machine key, and printable texts of at most {max} bytes";
     region_id_too_large(wanted) "wanted_region_id {wanted} is above 65535";
     region_ids_exhausted() "DERP region ids are used up";
     relay_hostname_empty() "relay hostname is empty: set derp.public_host";
@@ -220,6 +250,26 @@ hydrascale_machine::reasons! {
     scim_user_too_long(max) "the limit of {max} bytes in a user is exceeded; provision fewer";
     scim_user_without_id() "the SCIM user has no id";
     scim_value_taken(attribute, value) "{attribute} \"{value}\" is already in use";
+    service_address_invalid(text)
+        "invalid address {text:?}: a service has one IPv4 and one IPv6 address, such as 100.64.0.9";
+    service_address_not_allowed(ip)
+        "address {ip} is reserved or outside the prefixes of the tailnet: choose another";
+    service_exists(name) "the service {name} exists: choose another name, or update the service";
+    service_host_untagged(id)
+        "node {id} belongs to a user, and only tagged nodes can host services: give it a tag";
+    service_name_invalid(name)
+        "invalid service name {name:?}: write svc: and up to 63 lowercase letters, digits and, \
+         inside, dashes";
+    service_name_of_node(name, id)
+        "the DNS name of {name} belongs to node {id}: choose another name, or rename the node";
+    service_name_reserved(name)
+        "the DNS name of {name} is reserved or belongs to a DNS record: choose another name";
+    service_not_found(name) "there is no service {name:?}: see `services list`";
+    service_port_invalid(text)
+        "invalid port {text:?}: write tcp:443 or udp:5000-5010, or do-not-validate alone";
+    service_report_too_long(max, max_bytes)
+        "a node can advertise at most {max} services in {max_bytes} bytes: remove some";
+    service_too_long(max) "a service can have at most {max} bytes: shorten its annotations";
     sign_in_details_invalid(max) "a sign-in needs details, and has at most {max} bytes";
     sign_in_not_found() "the sign-in was used or has expired: sign in again";
     sign_in_of_other_account() "the sign-in belongs to another account";
@@ -257,18 +307,25 @@ hydrascale_machine::reasons! {
     too_many_alarms(max, max_bytes) "there can be at most {max} alarms of {max_bytes} bytes";
     too_many_attributes(max, max_bytes)
         "a node can have at most {max} such attributes of {max_bytes} bytes in total: delete some";
+    too_many_claim_rules(max) "too many claim rules: the limit is {max}";
     too_many_cli_logins() "too many command line logins are pending: try again later";
     too_many_dns_challenges() "too many DNS challenges are pending; try again in ten minutes";
     too_many_dns_records(count, max) "{count} DNS records are more than the maximum of {max}";
     too_many_endpoints(length, max)
         "{length} endpoints are more than the {max} that a node may have";
-    too_many_oauth_clients(max) "there are {max} OAuth clients already: delete one first";
+    too_many_funnel_names(max) "at most {max} names with Funnel can be published";
+    too_many_oauth_clients(max)
+        "there are {max} OAuth clients and federated identities already: delete one first";
     too_many_routes(routes, max) "{routes} routes are more than {max}";
     too_many_scim_groups(max) "the limit of {max} groups is exceeded; provision fewer";
     too_many_scim_members(max)
         "the limit of {max} members in all groups is exceeded; provision fewer";
     too_many_scim_users(max) "the limit of {max} users is exceeded; provision fewer";
     too_many_scopes(max) "too many scopes: the limit is {max}";
+    too_many_service_hosts(max)
+        "a service can have at most {max} approved or refused hosts: use autoApprovers";
+    too_many_service_ports(max) "a service can have at most {max} ports: use ranges";
+    too_many_services(max) "there can be at most {max} services: delete one first";
     too_many_tags(length, max) "{length} tags are more than {max}";
     too_many_webhooks(max) "there can be at most {max} webhooks: delete one first";
     user_has_node_on_device(id) "that user already has node {id} on this device: delete it first";

@@ -36,19 +36,21 @@ pub enum Area {
     Secrets,
     /// OAuth clients.
     OauthKeys,
+    /// Federated identities.
+    FederatedKeys,
     /// Webhooks.
     Webhooks,
-    /// Tailscale Services. There are none, but the Kubernetes operator's client has this scope.
+    /// Tailscale Services, and the approval of their hosts.
     Services,
 }
 
 use Area::{
-    ApiKeys, Audit, AuthKeys, Cluster, Devices, Dns, OauthKeys, Policy, Posture, Routes, Secrets,
-    Services, Settings, Users, Webhooks,
+    ApiKeys, Audit, AuthKeys, Cluster, Devices, Dns, FederatedKeys, OauthKeys, Policy, Posture,
+    Routes, Secrets, Services, Settings, Users, Webhooks,
 };
 
 /// Names of the scopes. The suffix `:read` limits a scope to reading.
-const SCOPES: [(&str, Area); 15] = [
+const SCOPES: [(&str, Area); 16] = [
     ("devices:core", Devices),
     ("devices:routes", Routes),
     ("devices:posture_attributes", Posture),
@@ -62,6 +64,7 @@ const SCOPES: [(&str, Area); 15] = [
     ("cluster", Cluster),
     ("cluster:secrets", Secrets),
     ("oauth_keys", OauthKeys),
+    ("federated_keys", FederatedKeys),
     ("webhooks", Webhooks),
     ("services", Services),
 ];
@@ -87,7 +90,7 @@ impl Rights {
         let writes: &[Area] = match role {
             UserRole::Owner => return Self::UNLIMITED,
             UserRole::Admin => return Self::ALL,
-            UserRole::NetworkAdmin => &[Policy, Dns, Routes, AuthKeys, ApiKeys, Webhooks],
+            UserRole::NetworkAdmin => &[Policy, Dns, Routes, AuthKeys, ApiKeys, Webhooks, Services],
             UserRole::ItAdmin => &[
                 Users, Devices, Posture, Settings, AuthKeys, ApiKeys, Webhooks,
             ],
@@ -283,7 +286,7 @@ mod tests {
             (
                 UserRole::NetworkAdmin,
                 "all:read, devices:routes, auth_keys, api_access_tokens, policy_file, dns, \
-                 webhooks",
+                 webhooks, services",
             ),
             (
                 UserRole::ItAdmin,

@@ -39,12 +39,14 @@ mod overrides;
 mod planted;
 mod provider;
 mod query;
+mod refused_clients;
 mod retention;
 mod routers;
 mod rows;
 mod schedule;
 mod scim;
 pub mod secret;
+mod services;
 mod sign_ins;
 mod ssh_login_limit;
 mod store;
@@ -64,7 +66,7 @@ mod unique;
 
 pub use self::apply::{
     Applied, ApplyContext, ApplyError, EXTRA_RECORDS_MAX, ExpiryChange, IMPORTED_ID_MAX, KeyKind,
-    POLICY_BYTES_MAX, decode_outcome, encode_outcome, login_not_found,
+    POLICY_BYTES_MAX, decode_outcome, encode_outcome, is_policy_changed, login_not_found,
 };
 pub use self::attributes::{AttributeError, AttributeKind, NodeAttributes};
 pub use self::audit::{AUDIT_TEXT_BYTES_MAX, AUDIT_TRIM_ACTION, AuditChain, AuditLog, audit_hash};
@@ -90,9 +92,13 @@ pub use self::oauth::OAUTH_TOKEN_LIFETIME;
 pub use self::origins::{LastIds, free_label, node_origin, storable_text};
 pub use self::provider::{USER_GROUPS_MAX, provider_group, provider_id};
 pub use self::query::MAX_PENDING_LOGINS;
+pub use self::routers::Availability;
 pub(crate) use self::routers::RouterRank;
 pub use self::rows::table_name;
 pub use self::scim::{Directories, Directory, ScimKey};
+pub use self::services::{
+    SERVICE_PREFIX, SERVICES_MAX, Service, Services, is_advertised_port, is_service_name,
+};
 pub use self::sign_ins::SIGN_IN_LIFE;
 pub use self::ssh_login_limit::SshLoginLimit;
 pub use self::store::State;

@@ -23,6 +23,7 @@ mod node;
 mod notice;
 mod precise_time;
 mod register;
+mod services;
 mod ssh;
 mod tka;
 mod user;
@@ -42,6 +43,7 @@ pub use notice::{
 };
 pub use precise_time::PreciseTime;
 pub use register::{AuthSecret, RegisterAuth, RegisterRequest, RegisterResponse};
+pub use services::{VipService, VipServicesResponse};
 pub use ssh::{SshAction, SshPolicy, SshPrincipal, SshRecorderFailureAction, SshRule};
 pub use tka::{TkaRequest, TkaResponse, TkaSignInfo};
 pub use user::{Login, User, UserProfile};

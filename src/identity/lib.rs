@@ -1,4 +1,6 @@
-//! Identity providers: single sign-on with OpenID Connect, and provisioning with SCIM.
+//! Identity providers: single sign-on with OpenID Connect, provisioning with SCIM, and tokens of
+//! workloads.
 
+pub mod federation;
 pub mod oidc;
 pub mod scim;

@@ -1,4 +1,5 @@
-//! Requests from the control plane to clients ("c2n"), and the probes of subnet routers.
+//! Requests from the control plane to clients ("c2n"), the probes of subnet routers, and the
+//! reports of the hosts of services.
 //!
 //! ```text
 //! asking replica --Request--> replica with the map stream --PingRequest--> client
@@ -7,14 +8,18 @@
 //!
 //! None of these messages is in the log. Design decisions: `c2n/DESIGN.md`.
 
+mod answer;
 mod exchange;
 mod inbox;
 mod links;
 mod metrics;
 mod pending;
 mod probes;
+mod service_reports;
 
+pub use self::answer::split_answer;
 pub use self::exchange::{ANSWER_BYTES_MAX, AnswerError, AskError, C2n, ECHO};
 pub(crate) use self::inbox::Inbox;
 pub use self::metrics::C2nMetrics;
 pub use self::probes::Prober;
+pub use self::service_reports::ServiceReporter;

@@ -19,6 +19,7 @@ mod full_maps;
 mod headscale_metrics;
 mod joins;
 mod metrics;
+mod notices;
 mod once_map;
 mod one_shots;
 mod recorder;

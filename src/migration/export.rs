@@ -145,6 +145,8 @@ fn hash(imported: &str) -> Option<String> {
 fn omitted(state: &State, document: &Document) -> Vec<String> {
     let users = |has: fn(&state::User) -> bool| state.users().filter(|it| has(it)).count();
     let keys = document.pre_auth_keys.iter();
+    let identities = state.oauth_clients().filter(|it| it.trust.is_some());
+    let identities = identities.count();
     sentences([
         (
             "secrets of pre-auth keys created here",
@@ -157,8 +159,9 @@ fn omitted(state: &State, document: &Document) -> Vec<String> {
         ),
         (
             "OAuth clients created here",
-            state.oauth_clients().count() - document.oauth_clients.len(),
+            state.oauth_clients().count() - document.oauth_clients.len() - identities,
         ),
+        ("federated identities", identities),
         ("roles of users", users(|it| it.role != UserRole::Member)),
         (
             "groups of users at providers",
@@ -183,6 +186,7 @@ fn omitted(state: &State, document: &Document) -> Vec<String> {
             "DNS records added by command",
             state.added_dns_records().len(),
         ),
+        ("services", state.services().iter().count()),
         ("webhooks", state.webhooks().iter().count()),
         ("settings from the API", state.overridden_keys().len()),
         (

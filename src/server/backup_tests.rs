@@ -141,6 +141,7 @@ fn call(folder: &Path, words: &[&str]) -> (u8, String, String) {
     let hooks = Hooks {
         serve: |_| Ok(()),
         demo: |_, _| Ok(()),
+        ingress: |_| Ok(()),
         version: VersionInfo::default(),
     };
     let mut output = Output::new(&mut out, &mut err, &mut input, false);

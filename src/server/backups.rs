@@ -11,6 +11,7 @@ use hydrascale_cluster::{AuditEvent, BackupBytes, Cluster, ProposeError, ReadErr
 use hydrascale_config::BackupConfig;
 use hydrascale_core::types::{ReplicaId, Timestamp};
 use hydrascale_net::clock::now;
+use hydrascale_raft::timers::next_tick;
 use hydrascale_raft::{BackupError, chain};
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::gauge::Gauge;
@@ -81,7 +82,7 @@ pub(super) fn spawn(
             }
             // An earlier configuration may have left an alarm.
             loop {
-                sleep(CHECK_INTERVAL).await;
+                next_tick(CHECK_INTERVAL).await;
                 cluster.set_replica_alarm(ALARM, None).await;
             }
         }

@@ -18,7 +18,7 @@ const ANONYMOUS_BYTES: u64 = 2 << 20;
 
 /// Raises the soft limit on open files to the hard limit. The soft limit is often 1024, for programs
 /// that use `select(2)`. Go programs, including headscale, do the same.
-pub(super) fn raise_open_files_limit() {
+pub fn raise_open_files_limit() {
     let limit = getrlimit(Resource::Nofile);
     let raised = Rlimit {
         current: limit.maximum,

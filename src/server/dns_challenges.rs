@@ -1,10 +1,14 @@
-//! Starts the parts that publish the challenges for certificates of nodes.
+//! Starts the parts that publish the challenges for certificates of nodes, and the names
+//! with Funnel.
 
 use std::sync::Arc;
 
-use hydrascale_acme::dns_challenge::{NameServer, Provider, Publisher, Rfc2136};
+use hydrascale_acme::dns_challenge::{
+    FunnelNames, FunnelPublisher, NameServer, Provider, Publisher, Rfc2136,
+};
 use hydrascale_cluster::Cluster;
 use hydrascale_config::{Config, DnsProviderConfig};
+use hydrascale_maps::map_stream::MapStreams;
 use hydrascale_net::clock::now;
 use tokio::task::JoinSet;
 
@@ -14,6 +18,7 @@ pub(super) fn spawn(
     config: &Config,
     name_server: Option<NameServer>,
     cluster: &Cluster,
+    streams: MapStreams,
     tasks: &mut JoinSet<()>,
 ) -> Option<Arc<Publisher>> {
     let publisher = Arc::new(Publisher::new(
@@ -21,8 +26,19 @@ pub(super) fn spawn(
         &config.dns.base_domain,
         provider(config),
     ));
+    let funnel = FunnelNames {
+        base_domain: config.dns.base_domain.clone(),
+        addresses: config.funnel_addresses.clone(),
+        basis_at: Arc::new(move |index| {
+            let streams = streams.clone();
+            Box::pin(async move { streams.basis_at(index).await })
+        }),
+    };
+    let metrics = publisher.metrics().clone();
     if let Some(server) = name_server {
-        server.spawn(cluster.clone(), publisher.metrics().clone(), tasks);
+        server.spawn(cluster.clone(), funnel, metrics, tasks);
+    } else if let Some(provider) = provider(config) {
+        tasks.spawn(FunnelPublisher::new(cluster.clone(), funnel, provider, metrics).run());
     }
     let cleanup = Arc::clone(&publisher);
     tasks.spawn(async move { cleanup.run_cleanup(now).await });

@@ -20,6 +20,7 @@ use hydrascale_proto::state::v1 as pb;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_raft::timers::next_tick;
 use tokio::task::JoinSet;
+use tokio::time::sleep;
 
 use super::policy_file::read_text;
 use super::reload::Reloader;
@@ -207,7 +208,11 @@ async fn follow(path: Option<PathBuf>, data_dir: PathBuf, cluster: Cluster) {
             Some(follower) => follower.step(&cluster).await,
             None => cluster.set_replica_alarm(ALARM, None).await,
         }
-        next_tick(READ_INTERVAL).await;
+        match follower.as_ref().is_some_and(|it| it.logged.is_some()) {
+            // The next tick can be too early for the writer of a half-written file.
+            true => sleep(READ_INTERVAL).await,
+            false => next_tick(READ_INTERVAL).await,
+        }
     }
 }
 

@@ -9,8 +9,9 @@ use hydrascale_net::reloadable::Reloadable;
 use hydrascale_proto::state::v1::DeletePreAuthKey;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_raft::Role;
+use hydrascale_raft::timers::coarse_deadline;
 use tokio::task::JoinSet;
-use tokio::time::sleep;
+use tokio::time::sleep_until;
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(60);
 
@@ -18,7 +19,7 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(60);
 pub(super) fn spawn(config: Reloadable<TailnetConfig>, cluster: Cluster, tasks: &mut JoinSet<()>) {
     tasks.spawn(async move {
         loop {
-            sleep(CHECK_INTERVAL).await;
+            sleep_until(coarse_deadline(CHECK_INTERVAL)).await;
             if cluster.status().role == Role::Leader {
                 let config = config.get();
                 let [revoked, expired] = [config.revoked_retention, config.expired_retention]

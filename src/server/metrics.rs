@@ -16,6 +16,7 @@ use hydrascale_api::webhooks::WebhookMetrics;
 use hydrascale_budget::Budget;
 use hydrascale_cluster::Cluster;
 use hydrascale_control::ControlMetrics;
+use hydrascale_identity::federation::Issuers;
 use hydrascale_identity::oidc::OidcMetrics;
 use hydrascale_identity::scim::ScimMetrics;
 use hydrascale_maps::map_stream::MapStreams;
@@ -60,6 +61,8 @@ pub(super) struct MetricsSources {
     pub(super) webhooks: WebhookMetrics,
     /// Limits of the APIs.
     pub(super) api: Arc<ApiLimits>,
+    /// Keys of the issuers of federated identities.
+    pub(super) issuers: Arc<Issuers>,
     /// Control protocol.
     pub(super) control: ControlMetrics,
     /// Challenges for certificates of nodes, if these are on.
@@ -86,6 +89,7 @@ pub(super) fn metrics_router(sources: MetricsSources) -> Router {
         scim,
         webhooks,
         api,
+        issuers,
         control,
         dns,
         backups,
@@ -98,6 +102,7 @@ pub(super) fn metrics_router(sources: MetricsSources) -> Router {
     scim.register(&mut own);
     webhooks.register(&mut own);
     api.register(&mut own);
+    issuers.register(&mut own);
     control.register(&mut own);
     if let Some(dns) = dns {
         dns.register(&mut own);

@@ -24,7 +24,7 @@ use hydrascale_core::types::RegionId;
 use hydrascale_identity::oidc::Sso;
 use hydrascale_identity::scim;
 use hydrascale_identity::scim::ScimMetrics;
-use hydrascale_maps::c2n::Prober;
+use hydrascale_maps::c2n::{Prober, ServiceReporter};
 use hydrascale_maps::map_stream::MapStreams;
 use hydrascale_net::clock::Clock;
 use hydrascale_net::tasks::Tasks;
@@ -156,6 +156,7 @@ impl RunningReplica {
                 scim: clients.scim_metrics.clone(),
                 webhooks: clients.webhook_metrics.clone(),
                 api: Arc::clone(&clients.api_limits),
+                issuers: Arc::clone(&clients.issuers),
                 control: clients.metrics.clone(),
                 oidc: clients.sso.metrics().clone(),
                 dns: clients.dns_metrics.clone(),
@@ -266,6 +267,7 @@ struct ClientServices {
     scim_metrics: ScimMetrics,
     webhook_metrics: WebhookMetrics,
     api_limits: Arc<hydrascale_api::ApiLimits>,
+    issuers: Arc<hydrascale_identity::federation::Issuers>,
     grpc_metrics: GrpcMetrics,
     http_metrics: HttpMetrics,
     metrics: ControlMetrics,
@@ -287,7 +289,13 @@ fn serve_clients(
         cluster.clock(),
     );
     let metrics = ControlMetrics::default();
-    let challenges = dns_challenges::spawn(config, listeners.name_server, cluster, tasks);
+    let challenges = dns_challenges::spawn(
+        config,
+        listeners.name_server,
+        cluster,
+        streams.clone(),
+        tasks,
+    );
     let dns_metrics = challenges.as_ref().map(|it| it.metrics().clone());
     let options = ControlOptions {
         base_domain: reloader.select(|config| config.dns.base_domain.clone()),
@@ -360,6 +368,7 @@ fn serve_clients(
         scim_metrics,
         webhook_metrics,
         api_limits: api_state.limits,
+        issuers: api_state.issuers,
         grpc_metrics,
         http_metrics,
         metrics,
@@ -384,6 +393,11 @@ fn spawn_prober(
     tasks: &mut JoinSet<()>,
 ) {
     let (cluster, c2n) = (cluster.clone(), Arc::clone(streams.c2n()));
+    let reporter = ServiceReporter {
+        cluster: cluster.clone(),
+        c2n: Arc::clone(&c2n),
+    };
+    tasks.spawn(reporter.run());
     tasks.spawn(reloader.select(|config| config.probes).run(move |config| {
         let prober = Prober {
             cluster: cluster.clone(),

@@ -13,11 +13,11 @@ use hydrascale_net::clock::now;
 use hydrascale_net::reloadable::Reloadable;
 use hydrascale_net::tasks::joined;
 use hydrascale_raft::chain;
+use hydrascale_raft::timers::ticks;
 use rustls::ServerConfig;
 use rustls::crypto::aws_lc_rs;
 use tokio::sync::Notify;
 use tokio::task::{JoinSet, spawn_blocking};
-use tokio::time::{MissedTickBehavior, interval};
 use tokio_rustls::TlsAcceptor;
 
 /// TLS settings of the client port, and the files of its certificate.
@@ -73,8 +73,7 @@ pub(super) fn spawn(
     let requested = Arc::clone(&reload);
     tasks.spawn(async move {
         let (mut tls, mut known) = (tls, paths.get());
-        let mut ticks = interval(CHECK_INTERVAL);
-        ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let mut ticks = ticks(CHECK_INTERVAL);
         ticks.tick().await; // the first tick is immediate, and the certificate was just loaded
         loop {
             tokio::select! {

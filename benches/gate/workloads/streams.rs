@@ -117,6 +117,7 @@ impl Streams {
             zstd: true,
             capver: CAPVER,
             stale: false,
+            release: None,
             process: 0,
         };
         let (server, state) = (self.server.clone(), self.cluster.state());

@@ -8,13 +8,13 @@
 
 use std::time::Duration;
 
-use hydrascale_core::state::{Node, PreAuthKey, RefreshDenial, RegisterMethod, SuspendedBy};
+use hydrascale_core::state::{Node, PreAuthKey, RefreshDenial, RegisterMethod, State, SuspendedBy};
 use hydrascale_core::types::{NodeId, NodeKey, UserId};
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::finish_sign_in::Decision;
 use hydrascale_proto::state::v1::import_step::Change;
 use hydrascale_proto::state::v1::refresh_user::Answer;
-use hydrascale_proto::state::v1::{ApproveLogin, NodeRow, RegisterNode};
+use hydrascale_proto::state::v1::{ApproveLogin, CreateOauthToken, NodeRow, RegisterNode, Trust};
 use prost::Message;
 
 use super::{Credential, SUSPENDERS};
@@ -35,7 +35,10 @@ pub(super) fn used(it: &Operation<'_>, found: &mut Vec<Violation>) -> Vec<Creden
     }
     match it.op {
         Op::RegisterNode(op) => used.extend(used_by_registration(it, op, found)),
-        Op::CreateOauthToken(op) => used.push(Credential::OauthClient(op.client_id.clone())),
+        Op::CreateOauthToken(op) => {
+            check_id_token(it, op, found);
+            used.push(Credential::OauthClient(op.client_id.clone()));
+        }
         Op::FinishSignIn(op) => used.push(Credential::SignIn(op.id.clone())),
         Op::DecideCliLogin(op) => used.push(Credential::CliLogin(op.id.clone())),
         Op::RedeemCliLogin(op) => {
@@ -53,6 +56,33 @@ pub(super) fn used(it: &Operation<'_>, found: &mut Vec<Violation>) -> Vec<Creden
         _ => {}
     }
     used
+}
+
+/// A federated identity gives a token only for an unexpired ID token that meets its current rules.
+fn check_id_token(it: &Operation<'_>, op: &CreateOauthToken, found: &mut Vec<Violation>) {
+    let Some(trust) = trust_of(&it.before, &op.client_id) else {
+        return;
+    };
+    let is_valid = op.id_token.as_ref().is_some_and(|proof| {
+        proof.trust.as_ref() == Some(trust) && proof.valid_until_ms > it.earlier.unix_ms()
+    });
+    require!(
+        found,
+        Revocation,
+        is_valid,
+        "federated identity {} gave a token without a valid ID token",
+        op.client_id
+    );
+}
+
+fn trust_of<'a>(state: &'a State, client_id: &str) -> Option<&'a Trust> {
+    state.oauth_client(client_id)?.trust.as_ref()
+}
+
+fn tokens_of(state: &State, client_id: &str) -> impl Iterator<Item = Credential> {
+    let tokens = state.oauth_tokens();
+    let tokens = tokens.filter(move |token| token.client_id == client_id);
+    tokens.map(|token| Credential::OauthToken(token.prefix.clone()))
 }
 
 fn used_by_registration(
@@ -142,14 +172,11 @@ fn ended_keys(it: &Operation<'_>) -> Vec<Credential> {
             let key = it.valid_key(op).filter(|key| !key.reusable);
             Vec::from_iter(key.map(|key| Credential::UseOfKey(key.id)))
         }
-        Op::DeleteOauthClient(op) => {
-            let tokens = before
-                .oauth_tokens()
-                .filter(|token| token.client_id == op.id);
-            let tokens = tokens.map(|token| Credential::OauthToken(token.prefix.clone()));
-            tokens
-                .chain([Credential::OauthClient(op.id.clone())])
-                .collect()
+        Op::DeleteOauthClient(op) => tokens_of(before, &op.id)
+            .chain([Credential::OauthClient(op.id.clone())])
+            .collect(),
+        Op::UpdateOauthClient(op) if trust_of(before, &op.id) != op.trust.as_ref() => {
+            tokens_of(before, &op.id).collect()
         }
         Op::DestroyUser(op) => {
             let user = Some(UserId(op.user_id));
@@ -294,7 +321,7 @@ impl Operation<'_> {
         is_valid.then_some(key)
     }
 
-    const fn approval(&self) -> Option<&ApproveLogin> {
+    pub(crate) const fn approval(&self) -> Option<&ApproveLogin> {
         match self.op {
             Op::ApproveLogin(op) => Some(op),
             Op::FinishSignIn(op) => match &op.decision {

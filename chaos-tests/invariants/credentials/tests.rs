@@ -150,3 +150,44 @@ fn only_the_source_of_a_suspension_ends_it() {
     world.clone().apply(by_admin.clone());
     assert_eq!(world.pretend(by_scim, by_admin), [Revocation]);
 }
+
+#[test]
+fn a_token_against_the_rules_of_a_federated_identity_is_reported() {
+    let trust = |subject: &str| v1::Trust {
+        issuer: "https://ci.example".into(),
+        audience: "tailnet".into(),
+        subject: subject.into(),
+        claims: Vec::new(),
+    };
+    let exchange = |subject, valid_until_ms| {
+        Op::CreateOauthToken(v1::CreateOauthToken {
+            prefix: OTHER_PREFIX.into(),
+            secret_hash: vec![6; 32].into(),
+            client_id: PREFIX.into(),
+            id_token: Some(v1::IdTokenProof {
+                trust: Some(trust(subject)),
+                valid_until_ms,
+            }),
+            ..Default::default()
+        })
+    };
+    let update = |subject| {
+        Op::UpdateOauthClient(v1::UpdateOauthClient {
+            id: PREFIX.into(),
+            trust: Some(trust(subject)),
+            ..Default::default()
+        })
+    };
+    let world = World::new().with(Op::CreateOauthClient(v1::CreateOauthClient {
+        id: PREFIX.into(),
+        secret_hash: vec![5; 32].into(),
+        trust: Some(trust("job")),
+        ..Default::default()
+    }));
+    let valid = exchange("job", i64::MAX);
+    for claimed in [exchange("other", i64::MAX), exchange("job", 0)] {
+        assert_eq!(world.clone().pretend(claimed, valid.clone()), [Revocation]);
+    }
+    let found = world.with(valid).pretend(update("other"), update("job"));
+    assert_eq!(found, [Revocation]);
+}

@@ -105,6 +105,13 @@ impl Draw<'_> {
         })
     }
 
+    pub(super) fn set_funnel_records(&self) -> Drawn<v1::SetFunnelRecords> {
+        Ok(v1::SetFunnelRecords {
+            name: format!("{}.tailnet.example", self.one_of(LABELS)),
+            addresses: self.texts(40, &["192.0.2.1", "192.0.2.2", "2001:db8::1"]),
+        })
+    }
+
     pub(super) fn set_acme_mode(&self) -> Drawn<v1::SetAcmeMode> {
         let mode = self.one_of([AcmeMode::Off, AcmeMode::TlsAndPlain, AcmeMode::TlsOnly]);
         Ok(v1::SetAcmeMode {

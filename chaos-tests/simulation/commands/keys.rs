@@ -1,4 +1,4 @@
-//! Pre-auth keys, API keys, and OAuth clients with their tokens.
+//! Pre-auth keys, API keys, and OAuth clients and federated identities with their tokens.
 
 use bytes::Bytes;
 use hydrascale_core::state::secret::{SecretKind, SecretText};
@@ -122,7 +122,22 @@ impl Draw<'_> {
             tags: self.maybe(60, || self.tags()).unwrap_or_default(),
             description: self.text(&["", "operator"]),
             creator_id: self.user_id().ok().filter(|_| self.chance(50)),
+            trust: self.maybe(40, || self.trust()),
         })
+    }
+
+    fn trust(&self) -> v1::Trust {
+        let rule = |name| v1::ClaimRule {
+            name,
+            pattern: self.text(&["main", "v*"]),
+        };
+        let names = self.texts(30, &["environment", "ref"]);
+        v1::Trust {
+            issuer: "https://ci.example".to_owned(),
+            audience: "tailnet".to_owned(),
+            subject: self.text(&["repo:acme/*", "repo:acme/app"]),
+            claims: names.into_iter().map(rule).collect(),
+        }
     }
 
     pub(super) fn oauth_client(&self) -> Drawn<&v1::OauthClientRow> {
@@ -131,8 +146,11 @@ impl Draw<'_> {
     }
 
     pub(super) fn update_oauth_client(&self) -> Drawn<v1::UpdateOauthClient> {
+        let client = self.oauth_client()?;
+        let changes_kind = self.chance(5);
         Ok(v1::UpdateOauthClient {
-            id: self.or_unknown(&self.oauth_client()?.id),
+            id: self.or_unknown(&client.id),
+            trust: (client.trust.is_some() != changes_kind).then(|| self.trust()),
             scopes: self.scopes(),
             tags: self.maybe(60, || self.tags()).unwrap_or_default(),
             description: self.text(&["", "pipeline"]),
@@ -153,6 +171,10 @@ impl Draw<'_> {
             client_id: self.or_unknown(&client.id),
             scopes: client.scopes.clone(),
             tags: self.subset(80, client.tags.clone()),
+            id_token: client.trust.clone().map(|trust| v1::IdTokenProof {
+                trust: Some(self.maybe(10, || self.trust()).unwrap_or(trust)),
+                valid_until_ms: self.expiry_ms(),
+            }),
         })
     }
 

@@ -61,6 +61,7 @@ impl Draw<'_> {
             Some(id) => self.state.user(id).map(|user| Owner::User(user)),
             None => Some(Owner::Tags(&key.tags)),
         };
+        let tags = [&key.tags[..], &device.wanted_tags].concat();
         Ok(v1::RegisterNode {
             machine_key: device.machine_key,
             node_key: bytes(device.node_key.as_bytes()),
@@ -71,6 +72,7 @@ impl Draw<'_> {
             auth_key: (known.is_none() || self.chance(85)).then(|| self.proof(key)),
             entropy: self.number(),
             tag_grant: self.tag_grant(owner, &device.wanted_tags),
+            address_pools: self.address_pools(key.user_id, &tags),
             lock: self.maybe(50, || self.node_lock(device.node_key, known)),
         })
     }
@@ -95,6 +97,16 @@ impl Draw<'_> {
         let owner = owner.filter(|_| !wanted.is_empty())?;
         let permissions = ParsedPolicy::of(self.state, None).permissions().ok()?;
         Some(permissions.grant(owner, wanted))
+    }
+
+    fn address_pools(&self, user: Option<UserId>, tags: &[String]) -> Option<v1::AddressPools> {
+        // Parsing the policy for every login would slow the simulation down.
+        self.state
+            .policy()
+            .filter(|it| it.text.contains("ipPool"))?;
+        let user = user.and_then(|id| self.state.user(id));
+        let permissions = ParsedPolicy::of(self.state, None).permissions().ok()?;
+        permissions.address_pools(Owner::of(user.map(AsRef::as_ref), tags))
     }
 
     fn new_auth_id(&self) -> String {
@@ -149,6 +161,7 @@ impl Draw<'_> {
             expires_at_ms: self.maybe(20, || self.expiry_ms()),
             entropy: self.number(),
             tag_grant: self.tag_grant(user.map(|user| Owner::User(user)), &wanted),
+            address_pools: self.address_pools(Some(UserId(user_id)), &wanted),
         })
     }
 
@@ -163,6 +176,19 @@ impl Draw<'_> {
             machine_key: device.machine_key,
             node_key: bytes(device.node_key.as_bytes()),
         })
+    }
+
+    pub(super) fn record_refused_client(&self) -> Drawn<v1::RecordRefusedClient> {
+        let known = self.known_node();
+        let client = Some(v1::RefusedClient {
+            machine_key: self.device(known).machine_key,
+            name: self.text(&["laptop", "old-phone"]),
+            version: self.text(&["1.78.1", "capability version 90"]),
+            source: "198.51.100.7".into(),
+            has_credential: known.is_some() || self.chance(30),
+            refused_at_ms: 0,
+        });
+        Ok(v1::RecordRefusedClient { client })
     }
 
     pub(super) fn start_sign_in(&self) -> Drawn<v1::StartSignIn> {

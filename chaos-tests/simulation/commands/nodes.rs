@@ -47,6 +47,7 @@ impl Draw<'_> {
             "sshHostKeys": self.texts(30, &["ssh-ed25519 AAAAC3NzaC1lZDI1NTE5"]),
             "AppConnector": self.chance(10),
             "ShieldsUp": self.chance(5),
+            "IngressEnabled": port == 40_001,
         });
         if has_net {
             hostinfo["NetInfo"] = json!({"PreferredDERP": self.region(), "WorkingUDP": true});
@@ -255,8 +256,11 @@ impl Draw<'_> {
     }
 
     pub(super) fn backfill_addresses(&self) -> Drawn<v1::BackfillAddresses> {
-        let entropy = self.number();
-        Ok(v1::BackfillAddresses { entropy })
+        let permissions = ParsedPolicy::of(self.state, None).permissions();
+        Ok(v1::BackfillAddresses {
+            entropy: self.number(),
+            pools: permissions.unwrap_or_default().backfill_pools(self.state),
+        })
     }
 }
 

@@ -92,6 +92,7 @@ impl Draw<'_> {
             "autoApprovers": {
                 "routes": {"10.0.0.0/8": approvers(), "192.168.0.0/24": approvers()},
                 "exitNode": approvers(),
+                "services": {"svc:web": self.texts(70, &TAGS), "tag:db": ["autogroup:tagged"]},
             },
         })
     }
@@ -132,6 +133,7 @@ impl Draw<'_> {
                 sources,
                 vec![self.one_of(["autogroup:internet", self.one_of(SUBNETS)])],
             ),
+            2 | 3 => (sources, vec![self.one_of(["svc:web", "svc:api"])]),
             _ => (sources, self.several(2, || self.selector())),
         }
     }
@@ -181,8 +183,23 @@ impl Draw<'_> {
     }
 
     fn node_attribute(&self) -> Value {
-        let attributes = ["funnel", "suggest-exit-node", "disable-ipv4", "drive:share"];
+        let attributes = [
+            "funnel",
+            "funnel-ingress",
+            "suggest-exit-node",
+            "disable-ipv4",
+            "drive:share",
+        ];
         let target = self.one_of(["*", self.one_of(TAGS), self.one_of(PEOPLE_SELECTORS)]);
+        if self.chance(40) {
+            let pools = [
+                "100.64.0.0/29",
+                "100.64.0.4/31",
+                "100.64.0.8/30",
+                "100.81.0.0/16",
+            ];
+            return json!({"target": [target], "ipPool": self.several(2, || self.one_of(pools))});
+        }
         json!({"target": [target], "attr": [self.one_of(attributes)]})
     }
 }

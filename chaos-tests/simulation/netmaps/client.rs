@@ -280,6 +280,7 @@ fn report(viewer: Viewer) -> Value {
         report["Hostinfo"] = json!({
             "OS": "linux",
             "RoutableIPs": routes[..world::choose(&[0, 1, 3]).unwrap_or(0)],
+            "IngressEnabled": world::chance(50),
             "NetInfo": { "PreferredDERP": world::random(900..903) },
         });
     }

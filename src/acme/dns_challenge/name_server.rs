@@ -12,6 +12,7 @@ use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 use tokio_util::task::AbortOnDropHandle;
 
+use super::funnel::FunnelNames;
 use super::metrics::{DnsMetrics, Limit};
 use super::tcp;
 use super::zone::{REQUEST_BYTES_MAX, Transport, Zone};
@@ -48,10 +49,17 @@ impl NameServer {
     }
 
     /// Starts the tasks that answer queries.
-    pub fn spawn(self, cluster: Cluster, metrics: DnsMetrics, tasks: &mut JoinSet<()>) {
+    pub fn spawn(
+        self,
+        cluster: Cluster,
+        funnel: FunnelNames,
+        metrics: DnsMetrics,
+        tasks: &mut JoinSet<()>,
+    ) {
         let zone = Arc::new(Zone {
             config: self.config,
             cluster,
+            funnel,
             metrics,
         });
         tasks.spawn(serve_udp(Arc::new(self.udp), Arc::clone(&zone)));

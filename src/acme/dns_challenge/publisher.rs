@@ -7,7 +7,7 @@ use governor::clock::{Clock, DefaultClock};
 use governor::{DefaultKeyedRateLimiter, Quota, RateLimiter};
 use hydrascale_cluster::{Cluster, ProposeError};
 use hydrascale_core::dns::challenge_name;
-use hydrascale_core::state::Node;
+use hydrascale_core::state::{Node, State};
 use hydrascale_core::types::{NodeId, Timestamp};
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{AddDnsChallenge, DeleteDnsChallenge, DnsChallenge};
@@ -80,29 +80,39 @@ impl Publisher {
         &self.metrics
     }
 
-    /// Returns the name at which the challenges of a node are published.
-    pub fn name_for(&self, node: &Node) -> String {
-        challenge_name(node, &self.base_domain)
+    /// Returns the names at which a node may publish challenges: for its own name, and for the
+    /// services that it hosts.
+    pub async fn names_for(&self, state: &State, node: &Node) -> Vec<String> {
+        let mut labels = vec![node.given_name.as_str()];
+        if state.services().report(node.id).is_some() {
+            let permissions = self.cluster.policy(state).await.permissions();
+            let permissions = permissions.unwrap_or_default();
+            let services = state.services().advertised_by(node.id);
+            let hosted = services.filter(|it| permissions.host_approval(it, node).is_approved());
+            labels.extend(hosted.map(|service| service.label()));
+        }
+        let name = |label| challenge_name(label, &self.base_domain);
+        labels.into_iter().map(name).collect()
     }
 
-    /// Publishes a challenge of the node, and waits until a certificate authority can see it.
+    /// Publishes a challenge of the node at one of [`Self::names_for`], and waits until a certificate
+    /// authority can see it.
     ///
     /// # Errors
     /// See [`PublishError`].
     ///
     /// # Cancel safety
     /// The challenge is stored before the provider gets it, so its record is always deleted later.
-    pub async fn publish(&self, node: &Node, value: &str) -> Result<(), PublishError> {
+    pub async fn publish(&self, node: &Node, name: &str, value: &str) -> Result<(), PublishError> {
         self.requests.check_key(&node.id).map_err(|until| {
             let wait = until.wait_time_from(DefaultClock::default().now());
             self.too_many(Limit::Requests, wait)
         })?;
         let slot = self.publications.try_acquire();
         let _slot = slot.map_err(|_| self.too_many(Limit::Publications, LIMIT_RETRY_DELAY))?;
-        let name = &self.name_for(node);
         let op = Op::AddDnsChallenge(AddDnsChallenge {
             node_id: node.id.0,
-            name: name.clone(),
+            name: name.to_owned(),
             value: value.to_owned(),
         });
         if let Err(error) = self.cluster.propose(op).await {
@@ -150,9 +160,12 @@ impl Publisher {
         for (id, challenge) in challenges {
             // Nodes may extend their challenges while earlier ones are deleted.
             let current = self.cluster.state();
-            let name = current.node(id).map(|node| self.name_for(node));
+            let names = match current.node(id) {
+                Some(node) => self.names_for(&current, node).await,
+                None => Vec::new(),
+            };
             let is_needed =
-                now.unix_ms() < challenge.expires_at_ms && name.as_ref() == Some(&challenge.name);
+                now.unix_ms() < challenge.expires_at_ms && names.contains(&challenge.name);
             if is_needed || !current.dns_challenges_of(id).contains(challenge) {
                 continue;
             }

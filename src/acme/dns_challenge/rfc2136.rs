@@ -1,7 +1,7 @@
 //! Provider for name servers that accept dynamic updates (RFC 2136) signed with TSIG (RFC 8945).
 
 use std::io;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
 use futures::future::{BoxFuture, join_all};
@@ -14,7 +14,9 @@ use hydrascale_core::types::Timestamp;
 use tokio::net::{TcpStream, lookup_host};
 use tokio::time::{Instant, sleep, timeout};
 
-use super::provider::{CHALLENGE_TTL_S, Provider, ProviderError, TxtRecord};
+use super::provider::{
+    ADDRESS_TTL_S, AddressUpdate, CHALLENGE_TTL_S, Provider, ProviderError, TxtRecord,
+};
 use super::tcp;
 
 /// Time for one request with its connection, or for the lookup of a server's addresses.
@@ -42,21 +44,18 @@ impl Rfc2136 {
         Self { config, clock }
     }
 
-    /// Sends an update: the class `IN` adds the record, and `NONE` deletes it.
-    async fn update(
-        &self,
-        record: TxtRecord<'_>,
-        class: DNSClass,
-        ttl_s: u32,
-    ) -> Result<(), ProviderError> {
+    /// Sends an update that adds and deletes these records.
+    async fn update(&self, add: Vec<Record>, delete: Vec<Record>) -> Result<(), ProviderError> {
         let Rfc2136Config {
             server, zone, key, ..
         } = &self.config;
-        let mut record = to_record(record)?;
-        (record.dns_class, record.ttl) = (class, ttl_s);
         let mut request = query(zone, RecordType::SOA);
         request.metadata.op_code = OpCode::Update;
-        request.add_update(record);
+        for mut record in delete {
+            (record.dns_class, record.ttl) = (DNSClass::NONE, 0);
+            request.add_update(record);
+        }
+        request.add_updates(add);
         let verifier = request.finalize(key, (self.clock)().unix_ms().unsigned_abs() / 1000)?;
         let (response, bytes) = self.ask_primary(&request).await?;
         let problem = if response.response_code != ResponseCode::NoError {
@@ -123,7 +122,7 @@ impl Rfc2136 {
 
 impl Provider for Rfc2136 {
     fn add<'a>(&'a self, record: TxtRecord<'a>) -> BoxFuture<'a, Result<(), ProviderError>> {
-        Box::pin(self.update(record, DNSClass::IN, CHALLENGE_TTL_S))
+        Box::pin(async move { self.update(vec![to_record(record)?], Vec::new()).await })
     }
 
     fn wait_visible<'a>(
@@ -134,7 +133,21 @@ impl Provider for Rfc2136 {
     }
 
     fn delete<'a>(&'a self, record: TxtRecord<'a>) -> BoxFuture<'a, Result<(), ProviderError>> {
-        Box::pin(self.update(record, DNSClass::NONE, 0))
+        Box::pin(async move { self.update(Vec::new(), vec![to_record(record)?]).await })
+    }
+
+    fn update_addresses<'a>(
+        &'a self,
+        update: AddressUpdate<'a>,
+    ) -> BoxFuture<'a, Result<(), ProviderError>> {
+        Box::pin(async move {
+            let name = Name::from_ascii(format!("{}.", update.name))?;
+            let record =
+                |ip: &IpAddr| Record::from_rdata(name.clone(), ADDRESS_TTL_S, (*ip).into());
+            let [add, delete] =
+                [update.add, update.delete].map(|it| it.iter().map(record).collect());
+            self.update(add, delete).await
+        })
     }
 }
 

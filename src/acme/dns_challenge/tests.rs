@@ -1,5 +1,7 @@
 //! Tests of the publisher, the zone and the RFC 2136 client over an in-memory cluster.
 
+mod funnel;
+
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,6 +12,7 @@ use hickory_proto::rr::rdata::tsig::TsigAlgorithm;
 use hickory_proto::rr::{Name, RecordType, TSigner};
 use hydrascale_cluster::{Cluster, LocalControl, plain_tailnet};
 use hydrascale_config::{BuiltinDnsConfig, HostPort, Rfc2136Config};
+use hydrascale_core::netmap::Basis;
 use hydrascale_core::types::{NodeId, ReplicaId, Timestamp};
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{
@@ -209,13 +212,15 @@ impl Site {
         let provider = Arc::<Mutex<Records>>::default();
         let shared = Box::new(Arc::clone(&provider));
         let publisher = Publisher::new(cluster.clone(), "tn.example", Some(shared));
+        let lagging = control.join_lagging(ReplicaId(2)).await.unwrap();
         let zone = Zone {
             config: BuiltinDnsConfig {
                 listen: "127.0.0.1:0".parse().unwrap(),
                 zone: name("tn.example"),
                 nameservers: vec![name("ns.example")],
             },
-            cluster: control.join_lagging(ReplicaId(2)).await.unwrap(),
+            funnel: funnel_names(&lagging, &[]),
+            cluster: lagging,
             metrics: DnsMetrics::default(),
         };
         Self {
@@ -229,9 +234,9 @@ impl Site {
 
     async fn publish(&self, value: &str) -> Result<(), PublishError> {
         let state = self.cluster.state();
-        self.publisher
-            .publish(state.node(NodeId(1)).unwrap(), value)
-            .await
+        let node = state.node(NodeId(1)).unwrap();
+        let names = self.publisher.names_for(&state, node).await;
+        self.publisher.publish(node, &names[0], value).await
     }
 
     async fn ask(&self, request: &Message) -> Message {
@@ -248,6 +253,18 @@ impl Site {
         let _ = self.publisher.clean_up(now).await;
         let stored = self.cluster.state().dns_challenges().count();
         (stored, self.provider.lock().values.len())
+    }
+}
+
+fn funnel_names(cluster: &Cluster, addresses: &[&str]) -> FunnelNames {
+    let cluster = cluster.clone();
+    FunnelNames {
+        base_domain: "tn.example".to_owned(),
+        addresses: addresses.iter().map(|it| it.parse().unwrap()).collect(),
+        basis_at: Arc::new(move |_| {
+            let (index, state) = cluster.changed();
+            Box::pin(ready(Some(Arc::new(Basis::of(index, state)))))
+        }),
     }
 }
 
@@ -312,6 +329,15 @@ impl Provider for Arc<Mutex<Records>> {
 
     fn wait_visible<'a>(&'a self, record: TxtRecord<'a>) -> Outcome<'a> {
         self.lock().run(|values| values.contains(record.value))
+    }
+
+    fn update_addresses<'a>(&'a self, update: AddressUpdate<'a>) -> Outcome<'a> {
+        let text = |ip| format!("{} {ip}", update.name);
+        self.lock().run(|values| {
+            values.retain(|value| update.delete.iter().all(|ip| text(ip) != *value));
+            values.extend(update.add.iter().map(text));
+            true
+        })
     }
 
     fn delete<'a>(&'a self, record: TxtRecord<'a>) -> Outcome<'a> {

@@ -1,4 +1,5 @@
-//! The base domain as the internet sees it: SOA, NS, and the TXT records of challenges.
+//! The base domain as the internet sees it: SOA, NS, the TXT records of challenges, and the
+//! addresses of names with Funnel on.
 //!
 //! All other names of the zone exist without records, so a response does not tell if a node exists.
 //! The name of the challenge for the cluster's own certificate is a second zone.
@@ -15,12 +16,13 @@ use hickory_proto::rr::{DNSClass, Name, RData, Record, RecordType};
 use hickory_proto::serialize::binary::BinDecodable;
 use hydrascale_cluster::Cluster;
 use hydrascale_config::BuiltinDnsConfig;
-use hydrascale_core::dns::{CHALLENGE_PREFIX, node_by_name};
+use hydrascale_core::dns::{CHALLENGE_PREFIX, nodes_with_name};
 use hydrascale_core::state::State;
 use tokio::time::timeout;
 
+use super::funnel::FunnelNames;
 use super::metrics::DnsMetrics;
-use super::provider::CHALLENGE_TTL_S;
+use super::provider::{ADDRESS_TTL_S, CHALLENGE_TTL_S};
 
 /// Maximum length of a request. A query with the longest name, a cookie and padding is shorter.
 pub(super) const REQUEST_BYTES_MAX: usize = 1024;
@@ -28,6 +30,9 @@ pub(super) const REQUEST_BYTES_MAX: usize = 1024;
 const APEX_TTL_S: u32 = 3600;
 /// Time for the leader to confirm the state. After it, the resolver should ask another replica.
 const READ_TIMEOUT: Duration = Duration::from_secs(2);
+/// Age of the state up to which addresses are answered: Funnel works without a leader, as long as
+/// replicas serve netmaps.
+const STATE_AGE_MAX: Duration = Duration::from_mins(15);
 
 /// Transport of a request, which limits the length of the response.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -40,6 +45,7 @@ pub(super) enum Transport {
 pub(super) struct Zone {
     pub(super) config: BuiltinDnsConfig,
     pub(super) cluster: Cluster,
+    pub(super) funnel: FunnelNames,
     pub(super) metrics: DnsMetrics,
 }
 
@@ -109,6 +115,7 @@ impl Zone {
             (RecordType::SOA | RecordType::ANY, true) => Ok(vec![self.soa(&zone, APEX_TTL_S)]),
             (RecordType::NS, true) => Ok(self.config.nameservers.iter().map(ns).collect()),
             (RecordType::TXT | RecordType::ANY, _) => self.challenges(name).await,
+            (RecordType::A | RecordType::AAAA, _) => self.addresses(name, *query_type).await,
             _ => Ok(Vec::new()),
         };
         Ok((zone, answers?))
@@ -145,15 +152,38 @@ impl Zone {
         };
         let state = self.confirmed_state().await?;
         let own = state.acme_challenge().filter(|it| it.record_name == wanted);
-        let records = node_by_name(&state, node_name, &to_text(&self.config.zone))
-            .into_iter()
-            .flat_map(|node| state.dns_challenges_of(node.id))
+        let records = nodes_with_name(&state, node_name, &to_text(&self.config.zone))
+            .flat_map(|id| state.dns_challenges_of(id))
             .filter(|challenge| challenge.name == wanted)
             .map(|challenge| &challenge.value)
             .chain(own.map(|it| &it.record_value))
             .filter_map(|value| TXT::try_from(value.clone()).ok())
             .map(|text| Record::from_rdata(name.clone(), CHALLENGE_TTL_S, RData::TXT(text)));
         Ok(records.collect())
+    }
+
+    /// Returns the addresses of the ingresses if the name has Funnel on.
+    async fn addresses(&self, name: &Name, kind: RecordType) -> Result<Vec<Record>, ResponseCode> {
+        if self.funnel.addresses.is_empty() {
+            return Ok(Vec::new());
+        }
+        let is_usable = self.cluster.has_caught_up()
+            && self.cluster.halted().is_none()
+            && self.cluster.state_age() <= STATE_AGE_MAX;
+        let newest = timeout(
+            READ_TIMEOUT,
+            (self.funnel.basis_at)(self.cluster.changed().0),
+        );
+        let Some(basis) = newest.await.ok().flatten().filter(|_| is_usable) else {
+            self.metrics.query_failures.inc();
+            return Err(ResponseCode::ServFail);
+        };
+        if !self.funnel.contains(&basis, &to_text(name)) {
+            return Ok(Vec::new());
+        }
+        let addresses = self.funnel.addresses.iter();
+        let all = addresses.map(|ip| Record::from_rdata(name.clone(), ADDRESS_TTL_S, (*ip).into()));
+        Ok(all.filter(|record| record.record_type() == kind).collect())
     }
 
     /// Returns the SOA record. No server transfers the zone, so its serial and timers are unused.

@@ -1,14 +1,18 @@
-//! Pre-auth keys and OAuth clients.
+//! Pre-auth keys, OAuth clients and federated identities.
 
-use hydrascale_core::rights::Area::OauthKeys;
+use std::collections::BTreeMap;
+
 use hydrascale_core::state::PreAuthKey;
 use hydrascale_core::types::Timestamp;
 use hydrascale_proto::state::v1::OauthClientRow;
 use serde::{Deserialize, Deserializer, Serialize};
 
 use crate::Method::{Delete, Get, Post, Put};
-use crate::Permission::{ReadKeys, Write, WriteKeys};
+use crate::Permission::{ReadKeys, WriteClients, WriteKeys};
 use crate::{Empty, Endpoint, NoBody};
+
+/// Key type of federated identities.
+pub const FEDERATED: &str = "federated";
 
 pub const LIST_KEYS: Endpoint<NoBody, KeysResponse, 1> =
     Endpoint::v2(Get, "/tailnet/{tailnet}/keys", ReadKeys, "key.list");
@@ -22,7 +26,7 @@ pub const GET_KEY: Endpoint<NoBody, KeyJson, 2> =
 pub const UPDATE_KEY: Endpoint<KeyRequest, KeyJson, 2> = Endpoint::v2(
     Put,
     "/tailnet/{tailnet}/keys/{id}",
-    Write(OauthKeys),
+    WriteClients,
     "key.update",
 );
 
@@ -47,6 +51,10 @@ pub struct KeyRequest {
     pub expiry_seconds: Option<u32>,
     pub scopes: Option<Vec<String>>,
     pub tags: Option<Vec<String>>,
+    pub issuer: Option<String>,
+    pub audience: Option<String>,
+    pub subject: Option<String>,
+    pub custom_claim_rules: Option<BTreeMap<String, String>>,
 }
 
 #[derive(Clone, Default, Serialize, Deserialize)]
@@ -76,7 +84,8 @@ fn null_as_empty<'de, D: Deserializer<'de>>(list: D) -> Result<Vec<String>, D::E
     Option::deserialize(list).map(Option::unwrap_or_default)
 }
 
-/// Pre-auth key or OAuth client, with the fields in the order of headscale's command line.
+/// Pre-auth key, OAuth client or federated identity, with the fields in the order of headscale's
+/// command line.
 #[derive(Clone, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct KeyJson {
@@ -104,6 +113,14 @@ pub struct KeyJson {
     pub updated: Option<Timestamp>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub user_id: Option<String>,
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub issuer: String,
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub audience: String,
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub subject: String,
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub custom_claim_rules: BTreeMap<String, String>,
 }
 
 impl KeyJson {
@@ -138,7 +155,7 @@ impl KeyJson {
     }
 
     pub fn of_client(client: &OauthClientRow) -> Self {
-        Self {
+        let key = Self {
             created: Timestamp::from_unix_ms(client.created_at_ms),
             description: client.description.clone(),
             id: client.id.clone(),
@@ -148,6 +165,20 @@ impl KeyJson {
             updated: client.updated_at_ms.map(Timestamp::from_unix_ms),
             user_id: client.creator_id.map(|id| id.to_string()),
             ..Default::default()
+        };
+        let Some(trust) = client.trust.clone() else {
+            return key;
+        };
+        let rules = trust.claims.into_iter();
+        Self {
+            key_type: FEDERATED.to_owned(),
+            issuer: trust.issuer,
+            audience: trust.audience,
+            subject: trust.subject,
+            custom_claim_rules: rules.map(|rule| (rule.name, rule.pattern)).collect(),
+            // Terraform would show a missing time as the year 1.
+            updated: key.updated.or(Some(key.created)),
+            ..key
         }
     }
 }

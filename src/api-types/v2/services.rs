@@ -1,42 +1,163 @@
-//! Tailscale Services. None can be created.
+//! Tailscale Services and their hosts.
+
+use std::collections::BTreeMap;
 
 use hydrascale_core::rights::Area::Services;
 use serde::{Deserialize, Serialize};
 
-use crate::Method::{Delete, Get, Put};
-use crate::Permission::{Any, Write};
+use crate::Method::{Delete, Get, Post, Put};
+use crate::Permission::{Read, Write};
 use crate::{Empty, Endpoint, NoBody};
 
-pub const LIST_SERVICES: Endpoint<NoBody, ServicesResponse, 1> =
-    Endpoint::v2(Get, "/tailnet/{tailnet}/vip-services", Any, "service.list");
-
-/// Newer path of [`LIST_SERVICES`].
-pub const LIST_SERVICES_BY_NEW_PATH: Endpoint<NoBody, ServicesResponse, 1> =
-    Endpoint::v2(Get, "/tailnet/{tailnet}/services", Any, "service.list");
-
-pub const GET_SERVICE: Endpoint<NoBody, Empty, 2> = Endpoint::v2(
+pub const LIST_SERVICES: Endpoint<NoBody, ServicesResponse, 1> = Endpoint::v2(
     Get,
-    "/tailnet/{tailnet}/vip-services/{id}",
-    Any,
+    "/tailnet/{tailnet}/services",
+    Read(Services),
+    "service.list",
+);
+
+pub const GET_SERVICE: Endpoint<NoBody, ServiceJson, 2> = Endpoint::v2(
+    Get,
+    "/tailnet/{tailnet}/services/{name}",
+    Read(Services),
     "service.get",
 );
 
-pub const SET_SERVICE: Endpoint<NoBody, Empty, 2> = Endpoint::v2(
+pub const SET_SERVICE: Endpoint<ServiceJson, ServiceJson, 2> = Endpoint::v2(
     Put,
-    "/tailnet/{tailnet}/vip-services/{id}",
+    "/tailnet/{tailnet}/services/{name}",
     Write(Services),
     "service.set",
 );
 
 pub const DELETE_SERVICE: Endpoint<NoBody, Empty, 2> = Endpoint::v2(
     Delete,
-    "/tailnet/{tailnet}/vip-services/{id}",
+    "/tailnet/{tailnet}/services/{name}",
     Write(Services),
     "service.delete",
 );
 
-#[derive(Clone, Default, Serialize, Deserialize)]
+/// Older path of [`LIST_SERVICES`].
+pub const LIST_VIP_SERVICES: Endpoint<NoBody, ServicesResponse, 1> = Endpoint::v2(
+    Get,
+    "/tailnet/{tailnet}/vip-services",
+    Read(Services),
+    "service.list",
+);
+
+/// Older path of [`GET_SERVICE`].
+pub const GET_VIP_SERVICE: Endpoint<NoBody, ServiceJson, 2> = Endpoint::v2(
+    Get,
+    "/tailnet/{tailnet}/vip-services/{name}",
+    Read(Services),
+    "service.get",
+);
+
+/// Older path of [`SET_SERVICE`].
+pub const SET_VIP_SERVICE: Endpoint<ServiceJson, ServiceJson, 2> = Endpoint::v2(
+    Put,
+    "/tailnet/{tailnet}/vip-services/{name}",
+    Write(Services),
+    "service.set",
+);
+
+/// Older path of [`DELETE_SERVICE`].
+pub const DELETE_VIP_SERVICE: Endpoint<NoBody, Empty, 2> = Endpoint::v2(
+    Delete,
+    "/tailnet/{tailnet}/vip-services/{name}",
+    Write(Services),
+    "service.delete",
+);
+
+/// Unlike [`SET_SERVICE`], it refuses a name that exists. Not part of Tailscale's API.
+pub const CREATE_SERVICE: Endpoint<ServiceJson, ServiceJson, 1> = Endpoint::v2(
+    Post,
+    "/tailnet/{tailnet}/services",
+    Write(Services),
+    "service.create",
+);
+
+pub const LIST_HOSTS: Endpoint<NoBody, HostsResponse, 2> = Endpoint::v2(
+    Get,
+    "/tailnet/{tailnet}/services/{name}/devices",
+    Read(Services),
+    "service.list_hosts",
+);
+
+pub const GET_APPROVAL: Endpoint<NoBody, Approval, 3> = Endpoint::v2(
+    Get,
+    "/tailnet/{tailnet}/services/{name}/device/{id}/approved",
+    Read(Services),
+    "service.get_approval",
+);
+
+pub const SET_APPROVAL: Endpoint<ApprovalRequest, Approval, 3> = Endpoint::v2(
+    Post,
+    "/tailnet/{tailnet}/services/{name}/device/{id}/approved",
+    Write(Services),
+    "service.set_approval",
+);
+
+/// Lets `autoApprovers` decide again. Not part of Tailscale's API.
+pub const RESET_APPROVAL: Endpoint<NoBody, Approval, 3> = Endpoint::v2(
+    Delete,
+    "/tailnet/{tailnet}/services/{name}/device/{id}/approved",
+    Write(Services),
+    "service.reset_approval",
+);
+
+/// Service. In a request every field is optional; a response has all.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct ServiceJson {
+    pub name: Option<String>,
+    pub display_name: Option<String>,
+    /// IPv4 before IPv6. A family that a request omits keeps its address, or gets a new one.
+    pub addrs: Option<Vec<String>>,
+    pub comment: Option<String>,
+    pub annotations: Option<BTreeMap<String, String>>,
+    pub ports: Option<Vec<String>>,
+    pub tags: Option<Vec<String>>,
+}
+
+#[derive(Clone, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ServicesResponse {
-    pub vip_services: [Empty; 0],
+    pub vip_services: Vec<ServiceJson>,
+}
+
+#[derive(Clone, Serialize, Deserialize)]
+pub struct HostsResponse {
+    pub hosts: Vec<HostJson>,
+}
+
+/// Node that advertises a service, or about which an administrator has decided.
+#[derive(Clone, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct HostJson {
+    pub node_id: String,
+    /// The same ID under the name that Tailscale's API reference gives.
+    #[serde(rename = "stableNodeID")]
+    pub stable_node_id: String,
+    /// `approved:manual`, `approved:auto` or `not-approved`.
+    pub approval_level: String,
+    /// `ready`, `draining`, `missing-ports` or `not-advertised`.
+    pub configured: String,
+    /// Name of the node. Not part of Tailscale's API.
+    pub name: String,
+    /// Reason why the host gets no connections, with the remedy; empty for a healthy host. Not part
+    /// of Tailscale's API.
+    pub problem: String,
+}
+
+#[derive(Clone, Serialize, Deserialize)]
+pub struct ApprovalRequest {
+    pub approved: bool,
+}
+
+#[derive(Clone, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Approval {
+    pub approved: bool,
+    pub auto_approved: bool,
 }

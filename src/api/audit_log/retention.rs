@@ -8,7 +8,8 @@ use hydrascale_core::types::Timestamp;
 use hydrascale_net::reloadable::Reloadable;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_raft::Role;
-use tokio::time::sleep;
+use hydrascale_raft::timers::coarse_deadline;
+use tokio::time::sleep_until;
 
 /// Time for which the log can exceed its limits.
 const CHECK_INTERVAL: Duration = Duration::from_secs(30);
@@ -16,7 +17,7 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(30);
 /// Deletes records while this replica is the leader. Never returns.
 pub async fn run(retention: Reloadable<AuditRetention>, cluster: Cluster) {
     loop {
-        sleep(CHECK_INTERVAL).await;
+        sleep_until(coarse_deadline(CHECK_INTERVAL)).await;
         if cluster.status().role == Role::Leader {
             trim(&cluster, *retention.get(), cluster.now()).await;
         }

@@ -1,4 +1,7 @@
-//! Routes under `/tailnet/-/keys`: pre-auth keys and OAuth clients, which have separate scopes.
+//! Routes under `/tailnet/-/keys`: pre-auth keys, OAuth clients and federated identities, which have
+//! separate scopes. "Client" stands for both of the latter.
+
+mod trust;
 
 #[cfg(test)]
 mod tests;
@@ -8,21 +11,22 @@ use std::collections::BTreeSet;
 use axum::extract::{Path, State as AxumState};
 use axum::{Extension, Json};
 use hydrascale_api_types::Empty;
-use hydrascale_api_types::v2::keys::{self as endpoints, KeyJson, KeyRequest, KeysResponse};
+use hydrascale_api_types::v2::keys::{
+    self as endpoints, FEDERATED, KeyJson, KeyRequest, KeysResponse,
+};
 use hydrascale_cluster::AuditEvent;
-use hydrascale_core::rights::Area::{self, AuthKeys, OauthKeys};
+use hydrascale_core::rights::Area::{self, AuthKeys, FederatedKeys, OauthKeys};
 use hydrascale_core::rights::Rights;
 use hydrascale_core::state::secret::SecretKind;
 use hydrascale_core::state::{PreAuthKey, State};
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{
     CreateOauthClient, CreatePreAuthKey, DeleteOauthClient, ExpirePreAuthKey, OauthClientRow,
-    UpdateOauthClient,
+    Trust, UpdateOauthClient,
 };
 
-use super::error::unsupported;
 use crate::body::JsonBody;
-use crate::caller::Caller;
+use crate::caller::{Caller, client_name};
 use crate::credential::new_secret;
 use crate::error::{ApiError, ErrorKind};
 use crate::preauthkeys::describe;
@@ -57,9 +61,9 @@ async fn list(
                 .map(|key| KeyJson::of_auth_key(key, now)),
         );
     }
-    if caller.rights.covers(Rights::read(OauthKeys)) {
-        keys.extend(state.oauth_clients().map(KeyJson::of_client));
-    }
+    let clients = state.oauth_clients();
+    let clients = clients.filter(|client| caller.rights.covers(Rights::read(area_of(client))));
+    keys.extend(clients.map(KeyJson::of_client));
     Json(KeysResponse { keys })
 }
 
@@ -81,10 +85,11 @@ async fn create(
     Extension(caller): Extension<Caller>,
     JsonBody(body): JsonBody<KeyRequest>,
 ) -> Result<Json<KeyJson>, ApiError> {
-    let key = if requested_area(&body, AuthKeys)? == AuthKeys {
+    let area = requested_area(&body, AuthKeys)?;
+    let key = if area == AuthKeys {
         create_auth_key(&api, &state, &caller, body).await?
     } else {
-        create_client(&api, &state, &caller, body).await?
+        create_client(&api, &state, &caller, area, body).await?
     };
     Ok(Json(key))
 }
@@ -148,11 +153,15 @@ async fn create_client(
     api: &ApiState,
     state: &State,
     caller: &Caller,
+    area: Area,
     body: KeyRequest,
 ) -> Result<KeyJson, ApiError> {
-    caller.require(Rights::write(OauthKeys), "creating an OAuth client")?;
+    caller.require(Rights::write(area), "creating this kind of key")?;
     let (secret, secret_hash) = new_secret(SecretKind::OauthClient, state)?;
-    let client = checked_client(api, state, caller, secret.prefix(), body).await?;
+    let trust =
+        (area == FederatedKeys).then(|| trust::requested(api, secret.prefix(), &body, None));
+    let trust = trust.transpose()?;
+    let client = checked_client(api, state, caller, secret.prefix(), trust, body).await?;
     let op = Op::CreateOauthClient(CreateOauthClient {
         id: client.id,
         secret_hash,
@@ -160,9 +169,10 @@ async fn create_client(
         tags: client.tags,
         description: client.description,
         creator_id: owner(caller).ok(),
+        trust: client.trust,
     });
     let mut key = store_client(api, secret.prefix(), op).await?;
-    key.key = Some(secret.expose().to_string());
+    key.key = (area == OauthKeys).then(|| secret.expose().to_string());
     Ok(key)
 }
 
@@ -173,13 +183,18 @@ async fn update(
     Path((_, id)): Path<(String, String)>,
     JsonBody(body): JsonBody<KeyRequest>,
 ) -> Result<Json<KeyJson>, ApiError> {
-    let area = requested_area(&body, OauthKeys)?;
-    let (OauthKeys, Key::Client(client)) = (area, find(&state, &caller, &id)?) else {
-        let detail = "only OAuth clients can be changed: create a new auth key instead";
-        return Err(ApiError::bad_request(detail).at("body.keyType"));
+    let client = match find(&state, &caller, &id)? {
+        Key::Client(client) if requested_area(&body, area_of(client))? == area_of(client) => client,
+        Key::Client(_) | Key::Auth(_) => {
+            let detail = "an auth key and the type of a key cannot be changed: create a new key";
+            return Err(ApiError::bad_request(detail).at("body.keyType"));
+        }
     };
     require_rights_of(&api, &state, &caller, client).await?;
-    let op = Op::UpdateOauthClient(checked_client(&api, &state, &caller, &id, body).await?);
+    let old = client.trust.as_ref();
+    let trust = old.map(|old| trust::requested(&api, &id, &body, Some(old)));
+    let changed = checked_client(&api, &state, &caller, &id, trust.transpose()?, body).await?;
+    let op = Op::UpdateOauthClient(changed);
     store_client(&api, &id, op).await.map(Json)
 }
 
@@ -202,7 +217,6 @@ async fn delete(
             })
         }
         Key::Client(client) => {
-            caller.require(Rights::write(OauthKeys), "deleting an OAuth client")?;
             require_rights_of(&api, &state, &caller, client).await?;
             Op::DeleteOauthClient(DeleteOauthClient { id })
         }
@@ -217,8 +231,13 @@ async fn checked_client(
     state: &State,
     caller: &Caller,
     id: &str,
+    trust: Option<Trust>,
     body: KeyRequest,
 ) -> Result<UpdateOauthClient, ApiError> {
+    let kind = match trust {
+        Some(_) => "federated identity",
+        None => trust::require_none(&body).map(|()| "OAuth client")?,
+    };
     let (mut scopes, tags) = (
         body.scopes.unwrap_or_default(),
         body.tags.unwrap_or_default(),
@@ -241,7 +260,7 @@ async fn checked_client(
     let allowed = require_client_tags(api, state, caller, &scopes, &tags).await;
     allowed.map_err(|error| error.at("body.tags"))?;
     AuditEvent::set_target(format!(
-        "OAuth client {id}, scopes [{}], tags [{}]",
+        "{kind} {id}, scopes [{}], tags [{}]",
         scopes.join(" "),
         tags.join(" ")
     ));
@@ -250,6 +269,7 @@ async fn checked_client(
         scopes,
         tags,
         description: checked_description(body.description)?,
+        trust,
     })
 }
 
@@ -270,7 +290,9 @@ async fn require_rights_of(
     client: &OauthClientRow,
 ) -> Result<(), ApiError> {
     let rights = Rights::of_scopes(&client.scopes).within(Rights::ALL);
-    caller.require(rights, "changing this OAuth client")?;
+    let subject = format!("changing {}", client_name(client));
+    caller.require(Rights::write(area_of(client)), &subject)?;
+    caller.require(rights, &subject)?;
     require_client_tags(api, state, caller, &client.scopes, &client.tags).await
 }
 
@@ -290,6 +312,7 @@ async fn require_client_tags(
         Area::Posture,
         AuthKeys,
         OauthKeys,
+        FederatedKeys,
     ];
     if tags.is_empty()
         && areas.into_iter().any(|it| rights.covers(Rights::write(it)))
@@ -307,8 +330,15 @@ fn requested_area(body: &KeyRequest, default: Area) -> Result<Area, ApiError> {
         "" => Ok(default),
         "auth" => Ok(AuthKeys),
         "client" => Ok(OauthKeys),
-        "federated" => Err(unsupported("federated identities; use an OAuth client")),
-        _ => Err(ApiError::bad_request("must be auth or client").at("body.keyType")),
+        FEDERATED => Ok(FederatedKeys),
+        _ => Err(ApiError::bad_request("must be auth, client or federated").at("body.keyType")),
+    }
+}
+
+const fn area_of(client: &OauthClientRow) -> Area {
+    match client.trust {
+        Some(_) => FederatedKeys,
+        None => OauthKeys,
     }
 }
 
@@ -329,7 +359,7 @@ enum Key<'a> {
 /// Finds a key among those that the caller may read.
 fn find<'a>(state: &'a State, caller: &Caller, id: &str) -> Result<Key<'a>, ApiError> {
     let reads = |area| caller.rights.covers(Rights::read(area));
-    if let Some(client) = state.oauth_client(id).filter(|_| reads(OauthKeys)) {
+    if let Some(client) = state.oauth_client(id).filter(|it| reads(area_of(it))) {
         return Ok(Key::Client(client));
     }
     let key = id.parse().ok().and_then(|id| state.pre_auth_key(id));

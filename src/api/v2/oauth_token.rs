@@ -1,4 +1,5 @@
-//! `POST /api/v2/oauth/token`: the client credentials grant of RFC 6749, section 4.4.
+//! `POST /api/v2/oauth/token`: the client credentials grant of RFC 6749, section 4.4. Its access
+//! tokens and errors are also those of the token exchange.
 
 use std::collections::BTreeSet;
 use std::num::NonZeroU32;
@@ -16,31 +17,29 @@ use hydrascale_core::rights::Rights;
 use hydrascale_core::state::OAUTH_TOKEN_LIFETIME;
 use hydrascale_core::state::secret::{SecretKind, SecretText};
 use hydrascale_proto::state::v1::command::Op;
-use hydrascale_proto::state::v1::{CreateOauthToken, OauthClientRow};
+use hydrascale_proto::state::v1::{CreateOauthToken, IdTokenProof, OauthClientRow};
 use serde::Deserialize;
 use serde_json::json;
 use tokio::time::timeout;
 
-use super::error::{render_error, unsupported};
+use super::token_exchange::exchange;
 use crate::credential::{new_secret, read_basic};
 use crate::error::{ApiError, ErrorKind};
 use crate::state::ApiState;
 
-/// Maximum size of the form: a secret, scopes and tags.
-const FORM_BYTES_MAX: usize = 8 * 1024;
+/// Maximum size of the form: a secret or an ID token, scopes and tags.
+const FORM_BYTES_MAX: usize = 16 * 1024;
 /// Maximum time in which the form must arrive; its sender is not authenticated yet.
 const FORM_WAIT_MAX: Duration = Duration::from_secs(10);
 /// Tokens per minute for one client on one replica. Each costs a log entry, even for a client that
 /// can only read.
 const TOKENS_PER_MINUTE_MAX: NonZeroU32 = NonZeroU32::new(300).unwrap();
 
-type Limiter = Arc<DefaultKeyedRateLimiter<String>>;
+pub(super) type Limiter = Arc<DefaultKeyedRateLimiter<String>>;
 
 /// Returns the routes, which authenticate their requests themselves.
 pub(crate) fn routes() -> Router<ApiState> {
     let limiter: Limiter = Arc::new(RateLimiter::keyed(Quota::per_minute(TOKENS_PER_MINUTE_MAX)));
-    let exchange =
-        || render_error(unsupported("federated identities; use an OAuth client").into_response());
     Router::new()
         .route("/api/v2/oauth/token", routing::post(issue))
         .route("/api/v2/oauth/token-exchange", routing::post(exchange))
@@ -48,10 +47,13 @@ pub(crate) fn routes() -> Router<ApiState> {
         .route_layer(DefaultBodyLimit::max(FORM_BYTES_MAX))
 }
 
-/// `client_id` is ignored: the secret contains it, and `tailscale up` sends a placeholder.
+/// Form of both routes.
 #[derive(Default, Deserialize)]
 #[serde(default)]
-struct TokenRequest {
+pub(super) struct TokenRequest {
+    /// Ignored with a secret: the secret contains it, and `tailscale up` sends a placeholder.
+    pub(super) client_id: String,
+    pub(super) jwt: String,
     grant_type: String,
     client_secret: String,
     scope: String,
@@ -80,14 +82,25 @@ async fn issue(
     let client = client
         .ok_or_else(invalid_client)
         .inspect_err(|error| api.record_refusal(&extensions, error))?;
-    let (scopes, tags) = narrow(client, &form)?;
+    grant(&api, &limiter, client, &form, None).await
+}
+
+/// Stores and returns an access token for an authenticated client.
+pub(super) async fn grant(
+    api: &ApiState,
+    limiter: &Limiter,
+    client: &OauthClientRow,
+    form: &TokenRequest,
+    id_token: Option<IdTokenProof>,
+) -> Result<Response, TokenError> {
+    let (scopes, tags) = narrow(client, form)?;
     limiter.retain_recent();
     if limiter.check_key(&client.id).is_err() {
         api.cluster.metrics().limit_hit(Limit::OauthTokens);
         let detail = "this client requests too many tokens: use each one until it expires";
         return Err(ApiError::new(ErrorKind::TooManyRequests, detail).into());
     }
-    let (token, secret_hash) = new_secret(SecretKind::OauthToken, &state)?;
+    let (token, secret_hash) = new_secret(SecretKind::OauthToken, &api.cluster.state())?;
     let body = json!({
         "access_token": token.expose().as_str(),
         "token_type": "Bearer",
@@ -100,15 +113,18 @@ async fn issue(
         client_id: client.id.clone(),
         scopes,
         tags,
+        id_token,
     });
     let stored = api.cluster.propose(op).await.map_err(ApiError::from);
-    stored.map_err(|error| error.with_kind(ErrorKind::NotFound, ErrorKind::Unauthorized))?;
+    stored.map_err(|error| {
+        let error = error.with_kind(ErrorKind::NotFound, ErrorKind::Unauthorized);
+        error.with_kind(ErrorKind::Forbidden, ErrorKind::Unauthorized)
+    })?;
     tracing::info!(client.id, "oauth token issued");
     Ok(([(CACHE_CONTROL, "no-store")], Json(body)).into_response())
 }
 
-async fn read(request: Request) -> Result<(TokenRequest, SecretText), TokenError> {
-    let (_, password) = read_basic(request.headers()).unwrap_or_default();
+pub(super) async fn read_form(request: Request) -> Result<TokenRequest, TokenError> {
     let form = timeout(
         FORM_WAIT_MAX,
         Form::<TokenRequest>::from_request(request, &()),
@@ -118,6 +134,12 @@ async fn read(request: Request) -> Result<(TokenRequest, SecretText), TokenError
             format!("the body must be a URL-encoded form of at most {FORM_BYTES_MAX} bytes");
         return Err(ApiError::bad_request(detail).into());
     };
+    Ok(form)
+}
+
+async fn read(request: Request) -> Result<(TokenRequest, SecretText), TokenError> {
+    let (_, password) = read_basic(request.headers()).unwrap_or_default();
+    let form = read_form(request).await?;
     if !matches!(form.grant_type.as_str(), "" | "client_credentials") {
         return Err(refusal(
             "unsupported_grant_type",
@@ -170,7 +192,9 @@ fn select(
 }
 
 /// Error with the body of RFC 6749, section 5.2.
-struct TokenError {
+#[derive(Debug, thiserror::Error)]
+#[error("{error}")]
+pub(super) struct TokenError {
     /// Error code if the request is invalid.
     code: &'static str,
     error: ApiError,

@@ -1,23 +1,179 @@
-//! Tailscale Services. None can be created, so the list is empty. The Kubernetes operator reads it
-//! to verify its credentials.
+//! Routes under `/services` and `/vip-services`.
 
-use axum::Json;
-use hydrascale_api_types::v2::services::{self as endpoints, ServicesResponse};
+mod hosts;
 
-use super::error::unsupported;
-use crate::error::ApiError;
+use axum::extract::{Path, State as AxumState};
+use axum::{Extension, Json};
+use hydrascale_api_types::Empty;
+use hydrascale_api_types::v2::services::{self as endpoints, ServiceJson, ServicesResponse};
+use hydrascale_cluster::AuditEvent;
+use hydrascale_core::rights::{Area, Rights};
+use hydrascale_core::state::{Service, State};
+use hydrascale_proto::state::v1::command::Op;
+use hydrascale_proto::state::v1::{
+    DeleteService, PutService, ServiceAnnotation, ServiceDefinition,
+};
+
+use crate::body::JsonBody;
+use crate::caller::Caller;
+use crate::error::{ApiError, ErrorKind};
+use crate::nodes::{check_tags_defined, permissions};
 use crate::routes::Routes;
+use crate::state::{ApiState, ReadState};
 
-pub(super) const FEATURE: &str = "Tailscale Services";
+/// Tailnet and name of a service.
+type ServicePath = Path<(String, String)>;
 
 pub(super) fn routes() -> Routes {
-    let list = || async { Json(ServicesResponse::default()) };
-    let absent = || async { ApiError::not_found(unsupported(FEATURE).to_string()) };
-    let refuse = || async { unsupported(FEATURE) };
     Routes::default()
         .serve(endpoints::LIST_SERVICES, list)
-        .serve(endpoints::LIST_SERVICES_BY_NEW_PATH, list)
-        .serve(endpoints::GET_SERVICE, absent)
-        .serve(endpoints::SET_SERVICE, refuse)
-        .serve(endpoints::DELETE_SERVICE, absent)
+        .serve(endpoints::CREATE_SERVICE, create)
+        .serve(endpoints::GET_SERVICE, get)
+        .serve(endpoints::SET_SERVICE, set)
+        .serve(endpoints::DELETE_SERVICE, delete)
+        .serve(endpoints::LIST_VIP_SERVICES, list)
+        .serve(endpoints::GET_VIP_SERVICE, get)
+        .serve(endpoints::SET_VIP_SERVICE, set)
+        .serve(endpoints::DELETE_VIP_SERVICE, delete)
+        .merge(hosts::routes())
+}
+
+async fn list(ReadState(state): ReadState) -> Json<ServicesResponse> {
+    let vip_services = state.services().iter().map(|it| render(it)).collect();
+    Json(ServicesResponse { vip_services })
+}
+
+async fn get(
+    ReadState(state): ReadState,
+    Path((_, name)): ServicePath,
+) -> Result<Json<ServiceJson>, ApiError> {
+    find(&state, &name).map(render).map(Json)
+}
+
+async fn create(
+    AxumState(api): AxumState<ApiState>,
+    ReadState(state): ReadState,
+    Extension(caller): Extension<Caller>,
+    JsonBody(body): JsonBody<ServiceJson>,
+) -> Result<Json<ServiceJson>, ApiError> {
+    let name = body.name.clone().unwrap_or_default();
+    AuditEvent::set_target(format!("name {name:.67}"));
+    put(&api, &state, &caller, definition(name, body), true).await
+}
+
+async fn set(
+    AxumState(api): AxumState<ApiState>,
+    ReadState(state): ReadState,
+    Extension(caller): Extension<Caller>,
+    Path((_, name)): ServicePath,
+    JsonBody(body): JsonBody<ServiceJson>,
+) -> Result<Json<ServiceJson>, ApiError> {
+    if body
+        .name
+        .as_ref()
+        .is_some_and(|it| !it.is_empty() && *it != name)
+    {
+        let detail = "the name differs from the name in the path, and a service cannot be renamed: \
+                      create a new service and delete the old one";
+        return Err(ApiError::bad_request(detail).at("body.name"));
+    }
+    put(&api, &state, &caller, definition(name, body), false).await
+}
+
+async fn put(
+    api: &ApiState,
+    state: &State,
+    caller: &Caller,
+    definition: ServiceDefinition,
+    must_be_new: bool,
+) -> Result<Json<ServiceJson>, ApiError> {
+    let old = state.services().get(&definition.name);
+    let is_limited = caller.limit(&api.cluster, state).await.is_some();
+    if is_limited {
+        check_limited(api, state, caller, &definition).await?;
+    }
+    let mut added = definition.tags.clone();
+    added.retain(|tag| old.is_none_or(|old| !old.tags.contains(tag)));
+    check_tags_defined(api, state, &added).await?;
+    // Tags decide who reaches a service and who may host it.
+    caller.require_tags(&api.cluster, state, &added).await?;
+    let name = definition.name.clone();
+    let op = Op::PutService(PutService {
+        definition: Some(definition),
+        must_be_new,
+        entropy: rand::random(),
+        random_addresses: is_limited,
+    });
+    let proposed = api.cluster.propose(op).await;
+    proposed.map_err(|error| ApiError::from(error).audit_conflict())?;
+    find(&api.cluster.state(), &name).map(render).map(Json)
+}
+
+/// Refuses a name or an address by which a caller that is limited to tags would get the connections
+/// that the policy or a DNS record means for another service.
+async fn check_limited(
+    api: &ApiState,
+    state: &State,
+    caller: &Caller,
+    definition: &ServiceDefinition,
+) -> Result<(), ApiError> {
+    let old = state.services().get(&definition.name);
+    let has_address = |text: &String| {
+        old.is_some_and(|old| text.parse().is_ok_and(|ip| old.addresses.contains(&ip)))
+    };
+    if !definition.addresses.iter().all(has_address) {
+        let detail = "a credential that is limited to tags cannot choose the address of a service: \
+                      leave addrs out";
+        return Err(ApiError::new(ErrorKind::Forbidden, detail).at("body.addrs"));
+    }
+    let permissions = permissions(api, state).await?;
+    if old.is_none() && permissions.reserves_service(&definition.name, &definition.tags) {
+        let subject = "creating a service that the policy names, and whose entry in \
+                       autoApprovers.services lists none of its tags,";
+        caller.require(Rights::write(Area::Policy), subject)?;
+    }
+    Ok(())
+}
+
+async fn delete(
+    AxumState(api): AxumState<ApiState>,
+    Path((_, name)): ServicePath,
+) -> Result<Json<Empty>, ApiError> {
+    let op = Op::DeleteService(DeleteService { name });
+    api.cluster.propose(op).await?;
+    Ok(Json(Empty {}))
+}
+
+fn find<'a>(state: &'a State, name: &str) -> Result<&'a Service, ApiError> {
+    let service = state.services().get(name).map(|service| &**service);
+    let name = format!("{name:.80}");
+    service.ok_or_else(|| {
+        ApiError::not_found(format!("there is no service {name:?}: see `services list`"))
+    })
+}
+
+fn definition(name: String, body: ServiceJson) -> ServiceDefinition {
+    let annotations = body.annotations.into_iter().flatten();
+    let annotations = annotations.map(|(key, value)| ServiceAnnotation { key, value });
+    ServiceDefinition {
+        name,
+        addresses: body.addrs.unwrap_or_default(),
+        display_name: body.display_name.unwrap_or_default(),
+        comment: body.comment.unwrap_or_default(),
+        annotations: annotations.collect(),
+        ports: body.ports.unwrap_or_default(),
+        tags: body.tags.unwrap_or_default(),
+    }
+}
+
+fn render(service: &Service) -> ServiceJson {
+    ServiceJson {
+        name: Some(service.name.clone()),
+        display_name: Some(service.display_name.clone()),
+        addrs: Some(service.addresses.iter().map(ToString::to_string).collect()),
+        comment: Some(service.comment.clone()),
+        annotations: Some(service.annotations.clone()),
+        ports: Some(service.ports.clone()),
+        tags: Some(service.tags.clone()),
+    }
 }

@@ -3,6 +3,7 @@
 mod devices;
 mod refusals;
 mod requests;
+mod services;
 mod tailnet;
 
 use hydrascale_api_types::{Method, V2};
@@ -25,7 +26,7 @@ async fn every_error_has_the_body_of_tailscale() {
         (local, "GET", "/unknown", 404),
         (local, "PATCH", "/tailnet/-/contacts/support", 501),
         (local, "GET", "/tailnet/-/oauth-apps", 501),
-        (local, "GET", "/tailnet/-/services/svc:web/devices", 501),
+        (local, "GET", "/tailnet/-/services/svc:web/devices", 404),
     ] {
         let path = format!("/api/v2{path}");
         let (response, body) = tailnet.send(access, method, &path, &[], None).await;
@@ -56,13 +57,15 @@ async fn no_list_is_null() {
         r#"POST webhooks {"endpointUrl":"https://chat.example","subscriptions":["nodeCreated"]}"#,
         r#"POST dns/configuration {"nameservers":null,"splitDNS":{"a.test":[]},"searchPaths":null}"#,
         r#"POST /device/1/routes {"routes":null}"#,
+        r#"PUT services/svc:web {"addrs":null,"ports":null,"tags":null,"annotations":null}"#,
     ] {
         let body = api.ok(line).await;
         assert!(!has_null(&body), "{line}: {body}");
     }
     let reads = SERVED.iter().filter(|it| it.prefix == V2);
-    for route in reads.filter(|it| it.method == Method::Get && it.action != "service.get") {
+    for route in reads.filter(|it| it.method == Method::Get) {
         let path = route.path.replace("{tailnet}", "-").replace("{id}", "1");
+        let path = path.replace("{name}", "svc:web");
         let body = api.ok(&format!("GET {path}?fields=all")).await;
         assert!(!has_null(&body), "{path}: {body}");
     }

@@ -5,7 +5,6 @@ use axum::routing::MethodRouter;
 use hydrascale_api_types::V2;
 
 use super::error::unsupported;
-use super::services;
 use crate::error::ApiError;
 use crate::state::ApiState;
 
@@ -26,7 +25,6 @@ const UNSUPPORTED: &[(&str, &str)] = &[
     ("/tailnet/{tailnet}/aws-external-id", "log streaming"),
     ("/tailnet/{tailnet}/aws-external-id/{*rest}", "log streaming"),
     ("/tailnet/{tailnet}/acl/preview", "previews of rules; use `hydrascale policy explain`"),
-    ("/tailnet/{tailnet}/services/{*rest}", services::FEATURE),
     ("/tailnet/{tailnet}/oauth-apps", "OAuth apps; use an OAuth client"),
     ("/tailnet/{tailnet}/oauth-apps/{*rest}", "OAuth apps; use an OAuth client"),
     ("/tailnet/{tailnet}/user-invites", "invitations"),

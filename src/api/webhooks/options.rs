@@ -1,13 +1,17 @@
 //! Settings of this replica for webhooks, and access to their encrypted fields.
 
+use std::sync::Arc;
+
 use bytes::Bytes;
 use hydrascale_cluster::encryption::EncryptionError;
 use hydrascale_cluster::{NoiseKeyError, NoiseKeySource, encryption};
 use hydrascale_core::state::State;
+use hydrascale_identity::federation::Issuers;
 use hydrascale_proto::state::v1::WebhookRow;
 use zeroize::Zeroizing;
 
 use super::destination::Destinations;
+use super::transport::Http;
 
 /// Settings that the API and the delivery share.
 #[derive(Clone)]
@@ -75,13 +79,18 @@ impl WebhookOptions {
         Ok(String::from_utf8_lossy(&bytes).into_owned().into())
     }
 
+    /// Returns a cache of issuers' keys that reaches the same addresses as webhooks.
+    pub fn issuers(&self) -> Issuers {
+        Issuers::new(Arc::new(Http::new(self.destinations.clone())))
+    }
+
     /// Returns options with a fixed key that allow only public addresses.
     #[cfg(any(test, feature = "testing"))]
     pub fn for_tests() -> Self {
         use hydrascale_core::types::MachinePrivateKey;
         Self {
             destinations: Destinations::new(Vec::new().into()),
-            noise_key: std::sync::Arc::new(|_| Ok(MachinePrivateKey::from_bytes([1; 32]))),
+            noise_key: Arc::new(|_| Ok(MachinePrivateKey::from_bytes([1; 32]))),
         }
     }
 }

@@ -45,6 +45,8 @@ enum Object {
     Policy,
     Node,
     User,
+    Service,
+    ServiceHost,
 }
 
 /// Returns the object of an event and the end of its message.
@@ -69,6 +71,12 @@ const fn describe(kind: EventKind) -> (Object, &'static str) {
         UserRestored => (Object::User, "restored"),
         UserRoleUpdated => (Object::User, "role changed"),
         UserDeleted => (Object::User, "deleted"),
+        ServiceCreated => (Object::Service, "created"),
+        ServiceUpdated => (Object::Service, "updated"),
+        ServiceDeleted => (Object::Service, "deleted"),
+        ServiceHostAdvertised => (Object::ServiceHost, "advertises"),
+        ServiceHostApproved => (Object::ServiceHost, "approved as a host of"),
+        ServiceHostRefused => (Object::ServiceHost, "refused as a host of"),
     }
 }
 
@@ -79,6 +87,7 @@ pub const fn revealed_area(kind: EventKind) -> Area {
         Object::Policy => Area::Policy,
         Object::Node => Area::Devices,
         Object::User => Area::Users,
+        Object::Service | Object::ServiceHost => Area::Services,
     }
 }
 
@@ -145,7 +154,7 @@ impl Names {
     }
 
     fn data(&self, event: &EventRow) -> Value {
-        let id = event.object_id.to_string();
+        let mut id = event.object_id.to_string();
         let (path, mut data) = match describe(event.kind()).0 {
             Object::None => return Value::Null,
             Object::Webhook => ("v2/webhooks", json!({ "endpointId": id })),
@@ -154,6 +163,15 @@ impl Names {
             Object::Node => {
                 let name = self.node_name(event);
                 let data = json!({ "nodeID": id, "deviceName": name, "managedBy": owner(event) });
+                ("v2/device", data)
+            }
+            Object::Service => {
+                id.clone_from(&event.service);
+                ("v2/tailnet/-/services", json!({ "service": id }))
+            }
+            Object::ServiceHost => {
+                let name = self.node_name(event);
+                let data = json!({ "service": event.service, "nodeID": id, "deviceName": name });
                 ("v2/device", data)
             }
         };
@@ -181,6 +199,11 @@ impl Names {
             (Object::Webhook, text) => format!("Webhook {} {text}", event.object_id),
             (Object::Node, text) => format!("Node {} {text}", quote(&self.node_name(event))),
             (Object::User, text) => format!("User {} {text}", quote(&event.name)),
+            (Object::Service, text) => format!("Service {} {text}", quote(&event.service)),
+            (Object::ServiceHost, text) => {
+                let node = quote(&self.node_name(event));
+                format!("Node {node} {text} {}", quote(&event.service))
+            }
         }
     }
 

@@ -1,12 +1,15 @@
-//! HTTP requests to endpoints.
+//! HTTP requests to endpoints, and to the issuers of federated identities.
+
+use std::error::Error;
 
 use futures::FutureExt;
 use futures::future::BoxFuture;
+use hydrascale_identity::federation;
 use hydrascale_net::http_client;
 use hydrascale_raft::chain;
 use reqwest::dns::{Addrs, Name, Resolve, Resolving};
 use reqwest::header::CONTENT_TYPE;
-use reqwest::{Client, StatusCode};
+use reqwest::{Client, Method, RequestBuilder, StatusCode};
 use tokio::net::lookup_host;
 use tokio::sync::OnceCell;
 use zeroize::Zeroizing;
@@ -42,16 +45,35 @@ impl Http {
     }
 
     async fn send(&self, post: Post) -> Result<StatusCode, TransportError> {
-        let url = self.destinations.parse(&post.url)?;
-        let has_tls = url.scheme() == "https";
-        let client = &self.clients[usize::from(has_tls)];
-        let client = client.get_or_try_init(|| self.client(has_tls)).await?;
-        let request = client
-            .post(url)
+        let request = self.request(Method::POST, &post.url).await?;
+        let request = request
             .header(CONTENT_TYPE, "application/json")
             .header("Tailscale-Webhook-Signature", post.signature)
             .body(post.body);
         Ok(request.send().await?.status())
+    }
+
+    async fn download(&self, url: &str, bytes_max: usize) -> Result<Vec<u8>, TransportError> {
+        let mut response = self.request(Method::GET, url).await?.send().await?;
+        if response.status() != StatusCode::OK {
+            return Err(TransportError::Status(response.status()));
+        }
+        let mut body = Vec::new();
+        while let Some(chunk) = response.chunk().await? {
+            if body.len() + chunk.len() > bytes_max {
+                return Err(TransportError::TooLarge(bytes_max));
+            }
+            body.extend_from_slice(&chunk);
+        }
+        Ok(body)
+    }
+
+    async fn request(&self, method: Method, url: &str) -> Result<RequestBuilder, TransportError> {
+        let url = self.destinations.parse(url)?;
+        let has_tls = url.scheme() == "https";
+        let client = &self.clients[usize::from(has_tls)];
+        let client = client.get_or_try_init(|| self.client(has_tls)).await?;
+        Ok(client.request(method, url))
     }
 
     async fn client(&self, has_tls: bool) -> Result<Client, TransportError> {
@@ -70,13 +92,27 @@ impl Transport for Http {
     }
 }
 
-/// Reason why a request got no response. It never contains the URL, which may be a secret.
+impl federation::Transport for Http {
+    fn get<'a>(
+        &'a self,
+        url: &'a str,
+        bytes_max: usize,
+    ) -> BoxFuture<'a, Result<Vec<u8>, Box<dyn Error + Send + Sync>>> {
+        async move { Ok(self.download(url, bytes_max).await?) }.boxed()
+    }
+}
+
+/// Reason why a request failed. It never contains the URL, which may be a secret.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum TransportError {
     #[error(transparent)]
     Destination(#[from] DestinationError),
     #[error("{}", chain(.0))]
     Request(reqwest::Error),
+    #[error("the response has the status {0}")]
+    Status(StatusCode),
+    #[error("the response has more than {0} bytes")]
+    TooLarge(usize),
 }
 
 impl From<reqwest::Error> for TransportError {
@@ -117,6 +153,29 @@ mod tests {
     use tokio::net::TcpListener;
 
     use super::*;
+
+    #[tokio::test]
+    async fn a_download_needs_an_allowed_address_status_200_and_a_small_body() {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let port = listener.local_addr().unwrap().port();
+        let router = Router::new().route("/keys", axum::routing::get("1234"));
+        let router = router.fallback(async || Redirect::temporary("/keys"));
+        tokio::spawn(axum::serve(listener, router).into_future());
+        for (allowed, path, bytes_max, expected) in [
+            ("127.0.0.1/32", "keys", 4, "1234"),
+            ("127.0.0.1/32", "keys", 3, "more than 3 bytes"),
+            ("127.0.0.1/32", "moved", 4, "status 307"),
+            ("10.0.0.0/8", "keys", 4, "allowed_networks"),
+        ] {
+            let http = Http::new(Destinations::new(vec![allowed.parse().unwrap()].into()));
+            let url = format!("http://localhost:{port}/{path}");
+            let text = match http.download(&url, bytes_max).await {
+                Ok(body) => String::from_utf8(body).unwrap(),
+                Err(error) => error.to_string(),
+            };
+            assert!(text.contains(expected), "{text}");
+        }
+    }
 
     #[tokio::test]
     async fn a_name_is_checked_by_its_addresses_and_a_redirect_is_not_followed() {

@@ -20,8 +20,9 @@ use super::{call, environment, mask, serve, start_replica};
 use crate::commands::command::Cli;
 
 /// Groups of commands that have one form.
-const ONE_FORM: [&str; 17] = [
+const ONE_FORM: [&str; 18] = [
     "import",
+    "ingress",
     "export",
     "serve",
     "demo",

@@ -47,3 +47,16 @@ fn the_keys_of_a_provider_that_is_not_selected_are_not_called_unknown() {
     assert!(notices.contains("unless dns.certificates.provider is builtin"));
     assert!(!notices.contains("unknown"), "{notices}");
 }
+
+#[test]
+fn the_addresses_for_funnel_are_validated_and_need_a_provider() {
+    let text =
+        |list: &str| MINIMAL.replace("dns: {", &format!("dns: {{funnel_addresses: {list}, "));
+    assert!(check(MINIMAL).unwrap().funnel_addresses.is_empty());
+    let config = check(&text("[192.0.2.1, '2001:db8::1', '::ffff:192.0.2.1']")).unwrap();
+    assert_eq!(config.funnel_addresses.len(), 2);
+    assert!(notices(&config).contains("no effect unless dns.certificates.provider"));
+    for wrong in ["[ingress.example.com]", "[0.0.0.0]"] {
+        assert!(errors(&text(wrong)).contains("address of an ingress"));
+    }
+}

@@ -1,8 +1,10 @@
 //! Audit records of registrations that are refused or that change a node's owner.
 
 use hydrascale_cluster::AuditEvent;
-use hydrascale_core::state::State;
 use hydrascale_core::state::secret::{SecretKind, SecretText};
+use hydrascale_core::state::{PreAuthKey, State};
+use hydrascale_core::tailcfg::RegisterRequest;
+use hydrascale_core::types::Timestamp;
 
 use super::{Registration, step};
 
@@ -10,12 +12,8 @@ impl Registration {
     /// Describes this registration. Only a key that is still valid counts as the actor, so that
     /// the refusals of all other callers are aggregated.
     pub(super) fn audit_event(&self, state: &State) -> AuditEvent {
-        let text = self.request.auth_key().map(|text| text.expose());
-        let secret = text.and_then(|text| SecretText::parse(SecretKind::PreAuthKey, text).ok());
-        let key = secret.and_then(|secret| step::verified_key(state, &secret));
-        let now = self.session.control.now();
-        let valid = key.filter(|key| step::key_refusal(key, now).is_none());
-        let valid = valid.filter(|key| !state.is_suspended(key.user_id));
+        let key = presented_key(state, &self.request);
+        let valid = valid_key(state, &self.request, self.session.control.now());
         let node = state.nodes_by_machine(self.session.peer.machine_key).next();
         let mut target = vec![node.map_or_else(
             || "new device".to_owned(),
@@ -42,4 +40,19 @@ impl Registration {
                 || !node.tags.iter().all(|tag| tags().any(|it| it == tag))
         })
     }
+}
+
+/// Returns the auth key of a request if it can admit a node.
+pub(crate) fn valid_key<'a>(
+    state: &'a State,
+    request: &RegisterRequest,
+    now: Timestamp,
+) -> Option<&'a PreAuthKey> {
+    let key = presented_key(state, request)?;
+    (step::key_refusal(key, now).is_none() && !state.is_suspended(key.user_id)).then_some(key)
+}
+
+fn presented_key<'a>(state: &'a State, request: &RegisterRequest) -> Option<&'a PreAuthKey> {
+    let secret = SecretText::parse(SecretKind::PreAuthKey, request.auth_key()?.expose()).ok()?;
+    step::verified_key(state, &secret)
 }

@@ -44,7 +44,7 @@ async fn only_serve_with_certificates_is_complete() {
     for (session, feature, status, text) in [
         (&on, "serve", 200, r#""Complete":true"#),
         (&off, "serve", 200, "--http=80"),
-        (&on, "funnel", 200, r#""Complete":false"#),
+        (&on, "funnel", 200, "Funnel needs an ingress"),
         (&on, "other", 400, "Feature"),
     ] {
         let request = json!({ "Feature": feature, "NodeKey": TestClient::new(1).node_key });

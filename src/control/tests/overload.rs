@@ -6,6 +6,7 @@ use std::time::Duration;
 use axum::http::{Method, StatusCode};
 use bytes::Bytes;
 use hydrascale_maps::map_stream::{FrameSink, MapKind, SinkError, StreamRequest};
+use hydrascale_net::blocking;
 use serde_json::{Value, json};
 use tokio::task::JoinSet;
 use tokio::time::sleep;
@@ -26,6 +27,7 @@ async fn an_overloaded_replica_refuses_new_clients_and_keeps_its_streams() {
     let map = client.map_request(json!({}));
     let mut established = session.map(&map).await;
     established.next().await.unwrap();
+    blocking::simulate(|| Duration::from_secs(1));
     let stalled = stall_full_maps(&server);
     sleep(QUEUE_DELAY_MAX + Duration::from_millis(100)).await;
 
@@ -51,6 +53,7 @@ async fn an_overloaded_replica_refuses_new_clients_and_keeps_its_streams() {
     assert_eq!(reported.0, StatusCode::OK);
 
     drop(stalled);
+    blocking::simulate(|| Duration::ZERO);
     for (seconds, has_warning) in [(3, true), (65, false)] {
         sleep(Duration::from_secs(seconds)).await;
         let warnings = server.cluster.report().warnings.concat();
@@ -71,7 +74,7 @@ async fn refusal(session: &TestSession, route: &str, body: &Value) -> StatusCode
     response.status()
 }
 
-/// Requests two full maps for each node but the first, and reads none of them.
+/// Requests two full maps for each node but the first: more than a slow replica builds in time.
 fn stall_full_maps(server: &TestServer) -> JoinSet<()> {
     let mut tasks = JoinSet::new();
     for node in server.cluster.state().nodes().skip(1) {
@@ -82,6 +85,7 @@ fn stall_full_maps(server: &TestServer) -> JoinSet<()> {
                 zstd: false,
                 capver: CAPVER,
                 stale: false,
+                release: None,
                 process: 0,
             };
             let (streams, found) = (server.control.streams().clone(), server.cluster.state());

@@ -7,10 +7,11 @@ use ipnet::IpNet;
 
 use super::connectors::Connectors;
 use super::routes::RouteTable;
-use crate::dns::{DnsConfig, dns_config};
+use super::service_routes::ServiceRoutes;
+use crate::dns::{DnsConfig, add_services, dns_config};
 use crate::policy::Engine;
 use crate::state::{Change, Node, State};
-use crate::tailcfg::{self, CapMap, DerpMap, FilterRule, SshPolicy};
+use crate::tailcfg::{self, CapMap, DerpMap, FilterRule, SshPolicy, SshRule};
 use crate::types::{NodeId, Timestamp};
 
 /// State with the derived data that all netmaps need. Cloning is cheap.
@@ -27,6 +28,7 @@ pub struct Basis {
     pub engine: Arc<Engine>,
     routes: Arc<RouteTable>,
     pub(super) connectors: Connectors,
+    pub(super) services: Arc<ServiceRoutes>,
 }
 
 impl std::fmt::Debug for Basis {
@@ -44,6 +46,7 @@ impl Basis {
             index,
             revision: 0,
             connectors: Connectors::of(&state, &engine),
+            services: Arc::new(ServiceRoutes::of(&state, &engine)),
             engine,
             routes: Arc::new(RouteTable::of(&state)),
             state,
@@ -63,6 +66,7 @@ impl Basis {
             index,
             revision: self.revision,
             connectors: self.connectors.follow(&state, &engine, &change),
+            services: self.services.follow(&state, &engine, &change),
             engine,
             routes,
             state,
@@ -92,7 +96,7 @@ impl Basis {
     }
 
     /// Returns the DNS configuration of a viewer with these attributes, including the domains of app
-    /// connectors.
+    /// connectors and the names of services.
     pub(super) fn dns_config(
         &self,
         config: &DnsConfig,
@@ -103,16 +107,23 @@ impl Basis {
         if let Some(routes) = &mut dns.routes {
             routes.extend(self.connectors.dns_routes(&self.engine, viewer.id));
         }
+        if viewer.has_access(now) {
+            let known = self.engine.services_known_to(viewer.id);
+            let hosted = self.engine.services_hosted_by(viewer.id);
+            add_services(&mut dns, config, known, hosted);
+        }
         dns
     }
 
-    /// Returns the packet filter of a node, including the rule for DNS queries to an app connector.
+    /// Returns the packet filter of a node, including the rules for DNS queries to an app connector
+    /// and for the ingresses of Funnel.
     pub(super) fn filter(&self, id: NodeId) -> Vec<FilterRule> {
         let mut filter = self.engine.filter(id);
         if self.connectors.contains(id) {
             filter.extend(self.engine.query_rule(id));
         }
-        filter
+        self.engine.exclude_service_sources(&mut filter);
+        self.engine.admit_ingresses(id, filter)
     }
 
     /// Returns true if the node runs Tailscale SSH; only then does its client report host keys.
@@ -121,12 +132,16 @@ impl Basis {
         node.is_some_and(|node| !node.hostinfo.ssh_host_keys.is_empty())
     }
 
-    /// Returns the SSH policy of a node. It is empty for a node without an SSH server, because each
-    /// change of it makes the client rebuild its netmap.
+    /// Returns the SSH policy of a node. Without an SSH server it allows nothing, because each change
+    /// of it makes the client rebuild its netmap. A destination of a rule then gets one rule that
+    /// matches no login: without any, `tailscale up --ssh` warns that the policy allows no access.
     pub(super) fn ssh_policy(&self, id: NodeId) -> SshPolicy {
-        match self.runs_ssh(id) {
-            true => self.engine.ssh_policy(id),
-            false => SshPolicy::default(),
+        if self.runs_ssh(id) {
+            return self.engine.ssh_policy(id);
+        }
+        let placeholder = self.engine.is_ssh_destination(id).then(SshRule::default);
+        SshPolicy {
+            rules: placeholder.into_iter().collect(),
         }
     }
 
@@ -135,8 +150,10 @@ impl Basis {
         self.routes.primary(id)
     }
 
-    /// Returns the routes that a viewer can use through a peer.
+    /// Returns the routes that a viewer can use through a peer, including the addresses of services.
     pub(super) fn routes(&self, viewer: NodeId, peer: NodeId) -> BTreeSet<IpNet> {
-        self.engine.routes(viewer, peer, self.primary(peer))
+        let mut routes = self.engine.routes(viewer, peer, self.primary(peer));
+        routes.extend(self.service_routes(viewer, peer));
+        routes
     }
 }

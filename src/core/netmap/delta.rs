@@ -11,18 +11,18 @@ use hydrascale_machine::{Bug, is_planted};
 
 use super::dial_plan::dial_plan;
 use super::frame::encode_in_steps;
-use super::message_builder::{MessageBuilder, concerns_itself};
+use super::message_builder::{MessageBuilder, concerns_itself, replaces_filter_in_place};
 use super::narrowing::may_narrow;
 use super::node::{NodeContext, stores_netmap};
 use super::outline::Outline;
 use super::profile::owner;
-use super::{BASE_FILTER, Basis, Encoding, NetmapConfig};
+use super::{BASE_FILTER, Basis, Encoding, NetmapConfig, Placement};
 use crate::policy::Difference;
 use crate::state::{Change, Node};
 use crate::tailcfg::{CapMap, FilterRule, MapResponse};
 use crate::types::{NodeId, Timestamp};
 
-/// Maximum number of changed nodes whose outline is computed and encoded in negligible time.
+/// Maximum number of changed or visible nodes whose outline is computed and encoded in negligible time.
 const LIGHT_NODES_MAX: usize = 64;
 /// Maximum number of changed nodes for which testing each costs less than an outline per class.
 const SEEN_NODES_MAX: usize = 4;
@@ -47,8 +47,8 @@ pub struct Delta {
 /// Viewers with equal outlines.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Group {
-    /// Viewers with these visibility classes before and after the change.
-    Classes(u64, u64),
+    /// Viewers with these visibility classes and placements before and after the change.
+    Classes([u64; 2], [Placement; 2]),
     /// Viewers that see the same of a few changed nodes, with a bit for each node.
     Seen(u8),
 }
@@ -85,9 +85,11 @@ impl Delta {
                 .state
                 .node(*id)
                 .is_some_and(|node| !node.approved_routes.is_empty())
+                || after.services.has_host(*id)
         };
         // The effect of a new expiry depends on the other peers of a viewer.
         let is_simple = change.nodes.len() <= SEEN_NODES_MAX
+            && Arc::ptr_eq(&before.services, &after.services)
             && !change
                 .nodes
                 .iter()
@@ -120,7 +122,7 @@ impl Delta {
 
     /// Returns true if any client may need a message.
     pub fn concerns_clients(&self) -> bool {
-        if self.change.signatures || self.has_new_lock_head() {
+        if self.change.signatures || self.change.services || self.has_new_lock_head() {
             return true;
         }
         let Change {
@@ -145,9 +147,15 @@ impl Delta {
         !self.change.users.is_empty() || self.change.nodes.contains_key(&viewer)
     }
 
-    /// Returns true if computing and encoding an outline takes considerable time.
-    pub fn is_heavy(&self) -> bool {
-        self.difference.is_some() || self.change.nodes.len() > LIGHT_NODES_MAX
+    /// Returns true if computing and encoding the outline of `viewer` takes considerable time.
+    pub fn is_heavy_for(&self, viewer: NodeId) -> bool {
+        let is_large = self.difference.is_some() || self.change.nodes.len() > LIGHT_NODES_MAX;
+        is_large && self.has_many_peers(viewer)
+    }
+
+    fn has_many_peers(&self, viewer: NodeId) -> bool {
+        let mut bases = [&self.before, &self.after].into_iter();
+        bases.any(|basis| basis.engine.class_peers_max(viewer) > LIGHT_NODES_MAX)
     }
 
     /// Returns true if the packet filter, SSH policy, attributes or DNS configuration of the viewer
@@ -186,6 +194,7 @@ impl Delta {
         let own = self.change.nodes.get(&viewer);
         self.change.nodes.len() > LIGHT_NODES_MAX
             && own.is_some_and(|own| own.needs_full_node() || own.disco_key || concerns_itself(own))
+            && self.has_many_peers(viewer)
     }
 
     /// Returns true if the viewer gets exactly the [`Self::frame`] of its outline: neither its node
@@ -196,7 +205,9 @@ impl Delta {
 
     /// Returns the group of viewers with the same outline as `viewer`.
     pub fn group(&self, viewer: NodeId) -> Group {
-        if self.groups_by_seen {
+        let bases = [&self.before, &self.after];
+        let placements = bases.map(|basis| basis.placement(viewer));
+        if self.groups_by_seen && placements[0] == placements[1] {
             let seen = self
                 .change
                 .nodes
@@ -204,8 +215,7 @@ impl Delta {
                 .map(|id| self.after.engine.sees(viewer, *id));
             return Group::Seen(seen.fold(0, |bits, seen| bits << 1 | u8::from(seen)));
         }
-        let class = |basis: &Basis| basis.engine.class(viewer);
-        Group::Classes(class(&self.before), class(&self.after))
+        Group::Classes(bases.map(|basis| basis.engine.class(viewer)), placements)
     }
 
     /// Returns the outline of the change for the group of `viewer`.
@@ -235,6 +245,8 @@ impl Delta {
 
     /// Returns the frames for a viewer with this outline. `shared` returns the frame of an
     /// outline or of one of its parts. Policy results of this viewer follow in a separate frame.
+    ///
+    /// Also returns true if they have a packet filter that the client stores only at a later rebuild.
     pub fn frames_for(
         &self,
         config: &NetmapConfig,
@@ -242,25 +254,31 @@ impl Delta {
         outline: &Outline,
         encoding: Encoding,
         shared: impl Fn(&Outline) -> Option<Bytes>,
-    ) -> DeltaFrames {
+    ) -> (DeltaFrames, bool) {
         let frame = |message: Option<MapResponse>| {
             message.map(|message| encode_in_steps(message, encoding))
         };
         if outline.is_too_long {
-            return DeltaFrames::FullMap(frame(self.urgent_message(config, viewer, outline)));
+            let urgent = frame(self.urgent_message(config, viewer, outline));
+            return (DeltaFrames::FullMap(urgent), false);
         }
         let own = self.change.nodes.get(&viewer.id);
         let is_listed =
             outline.full.contains_key(&viewer.id) || outline.patched.contains(&viewer.id);
-        if !is_listed && !own.is_some_and(concerns_itself) {
-            let policy = frame(self.policy_message(config, viewer));
-            return DeltaFrames::join(shared(outline).into_iter().chain(policy).collect());
-        }
-        // The viewer must not get itself as a peer: clients since 1.84 discard all patches of a
-        // message that patches a node which is not their peer.
-        let (parts, last) = outline.split_around(viewer.id);
-        let last = frame(self.message(config, viewer, &last));
-        DeltaFrames::join(parts.iter().filter_map(shared).chain(last).collect())
+        let (mut frames, last): (Vec<Bytes>, _) = if is_listed || own.is_some_and(concerns_itself) {
+            // The viewer must not get itself as a peer: clients since 1.84 discard all patches of a
+            // message that patches a node which is not their peer.
+            let (parts, last) = outline.split_around(viewer.id);
+            let parts = parts.iter().filter_map(shared).collect();
+            (parts, self.message(config, viewer, &last))
+        } else {
+            let whole = shared(outline).into_iter().collect();
+            (whole, self.policy_message(config, viewer))
+        };
+        let is_unstored = last.as_ref().is_some_and(replaces_filter_in_place)
+            && stores_netmap(&self.after.engine.attributes(viewer.id));
+        frames.extend(frame(last));
+        (DeltaFrames::join(frames), is_unstored)
     }
 
     /// Returns all changes for a viewer in one message; `None` if there are none.
@@ -377,15 +395,6 @@ impl Delta {
             || difference.is_some_and(|it| it.may_change_filter(&after.engine, id));
         let filters = may_differ.then(|| (before.filter(id), after.filter(id)));
         filters.filter(|(old, new)| old != new)
-    }
-
-    /// Returns true if the viewer gets a wider packet filter, which its client stores only at its
-    /// next rebuild.
-    pub fn outdates_stored_filter(&self, viewer: NodeId) -> bool {
-        let widens = |(old, new): (Vec<_>, Vec<_>)| !may_narrow(&old, &new);
-        !self.is_only_of_peers
-            && self.changed_filter(viewer).is_some_and(widens)
-            && stores_netmap(&self.after.engine.attributes(viewer))
     }
 
     /// Adds the viewer's node if its attributes, old and new, differ, and its DNS configuration if

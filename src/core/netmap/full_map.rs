@@ -17,8 +17,8 @@ use bytes::Bytes;
 use super::dial_plan::dial_plan;
 use super::frame::{encode_piece, frame, json, write_json};
 use super::node::NodeContext;
-use super::profile::{owner, user_profile};
-use super::{BASE_FILTER, Basis, Encoding, NetmapConfig};
+use super::profile::{owner, proxy_profile, user_profile};
+use super::{BASE_FILTER, Basis, Encoding, NetmapConfig, Placement};
 use crate::state::Node;
 use crate::tailcfg::{Debug, DnsConfig, MapResponse, SshPolicy};
 use crate::types::{NodeId, Timestamp};
@@ -53,6 +53,8 @@ pub struct FullMapBuilder {
 pub struct Page {
     /// Class of the viewers that can use the same routes; `None` if these peers have no routes.
     route_class: Option<u64>,
+    /// Placement of the viewers; `None` if none of these peers hosts a service.
+    placement: Option<Placement>,
     encoding: Encoding,
     is_first: bool,
     nodes: Vec<NodeId>,
@@ -106,17 +108,21 @@ impl FullMapBuilder {
     /// page; it is false for the page that would contain the viewer itself.
     pub fn pages(&self, viewer: &Node, peers: &[&Node], encoding: Encoding) -> Vec<(Page, bool)> {
         let class = self.basis.engine.route_class(viewer.id);
+        let placement = self.basis.placement(viewer.id);
         let small_page_ids = SMALL_PAGE_IDS_MIN.max(self.page_ids.div_ceil(SMALL_PAGES));
         let number = |node: &Node| {
             let (page, place) = (node.id.0 / self.page_ids, node.id.0 % self.page_ids);
             let is_split = page == viewer.id.0 / self.page_ids;
             (page, is_split.then_some(place / small_page_ids))
         };
-        let has_routes = |node: &&Node| self.routers.binary_search(&node.id).is_ok();
+        let is_host = |node: &&Node| self.basis.services.has_host(node.id);
+        let has_routes =
+            |node: &&Node| self.routers.binary_search(&node.id).is_ok() || is_host(node);
         let pages = peers.chunk_by(|one, next| number(one) == number(next));
         let pages = pages.zip(0..).map(|(nodes, position)| {
             let page = Page {
                 route_class: nodes.iter().any(has_routes).then_some(class),
+                placement: nodes.iter().any(is_host).then_some(placement),
                 encoding,
                 is_first: position == 0,
                 nodes: nodes.iter().map(|node| node.id).collect(),
@@ -177,7 +183,8 @@ fn viewer_fields(
     let state = &basis.state;
     let attributes = basis.engine.attributes(viewer.id);
     let asking = (viewer, &attributes);
-    let mut owners: BTreeSet<_> = peers.iter().map(|node| owner(node)).collect();
+    let owners = peers.iter().map(|node| basis.owner_for_peers(node));
+    let mut owners: BTreeSet<_> = owners.collect();
     owners.insert(owner(viewer));
     MapResponse {
         node: Some(context.own(viewer)),
@@ -189,6 +196,7 @@ fn viewer_fields(
         user_profiles: owners
             .into_iter()
             .filter_map(|id| user_profile(state, id))
+            .chain(proxy_profile(viewer, &config.dns.base_domain))
             .collect(),
         ssh_policy: Some(basis.ssh_policy(viewer.id)),
         control_time: Some(clock),

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use super::node::NodeContext;
 use super::outline::Outline;
-use super::profile::{owner, user_profile};
+use super::profile::{owner, proxy_profile, user_profile};
 use super::self_description::endpoints;
 use crate::state::{Change, Node, NodeChange, State};
 use crate::tailcfg::{MapResponse, PeerChange};
@@ -31,8 +31,8 @@ impl MessageBuilder {
                 continue;
             };
             let peer = context.peer(node, routes.clone());
+            builder.owners.insert(peer.user);
             builder.message.peers_changed.push(peer);
-            builder.owners.insert(owner(node));
         }
         let message = &mut builder.message;
         for id in outline.peers() {
@@ -59,6 +59,8 @@ impl MessageBuilder {
         }
         self.message.node = Some(context.own(viewer));
         self.owners.insert(owner(viewer));
+        let profile = proxy_profile(viewer, &context.config.dns.base_domain);
+        self.message.user_profiles.extend(profile);
         if change.expiry {
             self.add_dns(context, viewer);
         }
@@ -90,7 +92,7 @@ impl MessageBuilder {
             .owners
             .into_iter()
             .filter_map(|id| user_profile(after, id));
-        self.message.user_profiles = profiles.collect();
+        self.message.user_profiles.splice(..0, profiles);
         (self.message != MapResponse::default()).then_some(self.message)
     }
 }
@@ -100,6 +102,11 @@ pub fn rebuild_message() -> MapResponse {
     let mut builder = MessageBuilder::default();
     builder.force_rebuild();
     builder.message
+}
+
+/// Returns true if a message has a packet filter, and does not force a rebuild.
+pub(super) fn replaces_filter_in_place(message: &MapResponse) -> bool {
+    !message.packet_filters.is_empty() && message.collect_services.is_none()
 }
 
 /// Returns true if a node must get this change of itself. Values that the node reported itself are

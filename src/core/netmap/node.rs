@@ -7,7 +7,8 @@ use ipnet::IpNet;
 use serde_json::{Value, json};
 
 use super::connectors::{APP_CONNECTORS, STORE_ROUTES};
-use super::profile::owner;
+use super::funnel::remove_unusable_funnel;
+use super::profile::{owner, proxy_profile};
 use super::routes::exit_routes;
 use super::self_description::{endpoints, hostinfo};
 use super::{Basis, NetmapConfig};
@@ -44,11 +45,13 @@ impl NodeContext<'_> {
         if !cap_map.is_empty() && routes.iter().all(|route| route.prefix_len() > 0) {
             cap_map.remove(SUGGEST_EXIT_NODE);
         }
-        tailcfg::Node {
+        let mut peer = tailcfg::Node {
             cap_map,
             created: Some(PreciseTime::new(node.created_at, fingerprint(node))),
             ..self.node(node, routes)
-        }
+        };
+        self.basis.confine_ingress(node, &mut peer);
+        peer
     }
 
     /// Returns a node as sent to itself: with its machine key and capabilities.
@@ -57,6 +60,7 @@ impl NodeContext<'_> {
         let routes = primary.chain(exit_routes(node)).collect();
         let mut cap_map = capabilities(self.config, &self.basis.state);
         cap_map.extend(self.basis.engine.attributes(node.id));
+        remove_unusable_funnel(&mut cap_map);
         if !stores_netmap(&cap_map) {
             cap_map.remove(STORE_NETMAP);
         }
@@ -69,7 +73,9 @@ impl NodeContext<'_> {
         if cap_map.contains_key(APP_CONNECTORS) {
             cap_map.entry(STORE_ROUTES.to_owned()).or_default();
         }
+        let profile = proxy_profile(node, &self.config.dns.base_domain);
         tailcfg::Node {
+            user: profile.map_or_else(|| owner(node), |profile| profile.id),
             machine: Some(node.machine_key),
             stable_tailnet_id: self.basis.state.stable_tailnet_id(),
             cap_map,

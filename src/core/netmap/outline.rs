@@ -44,8 +44,8 @@ pub struct Outline {
 }
 
 impl Outline {
-    /// Computes the outline for all viewers that are in the classes of `viewer` before and after
-    /// the change.
+    /// Computes the outline for all viewers that are in the classes and have the placements of
+    /// `viewer` before and after the change.
     pub(super) fn of(
         (before, after): (&Basis, &Basis),
         change: &Change,
@@ -55,7 +55,8 @@ impl Outline {
     ) -> Self {
         let visible =
             difference.map(|difference| VisiblePeersDiff::of(before, after, difference, viewer));
-        let visible = visible.unwrap_or_default();
+        let mut visible = visible.unwrap_or_default();
+        visible.changed.extend(before.moved_hosts(after, viewer));
         let is_new = |id: &&NodeId| change.nodes.get(*id).is_some_and(|change| change.added);
         let new = visible.added.iter().filter(is_new).count();
         let by_policy = visible.added.len() - new + visible.changed.len();

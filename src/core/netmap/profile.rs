@@ -1,12 +1,17 @@
 //! Profiles of node owners (`tailcfg.UserProfile`).
 
 use super::text::plain;
+use crate::dns::node_name;
 use crate::state::{Node, State, User};
 use crate::tailcfg::UserProfile;
 use crate::types::UserId;
 
 /// Owner of tagged nodes in profiles, with the ID and name that headscale uses.
 pub const TAGGED_DEVICES: UserId = UserId(2_147_455_555);
+/// Owner of the ingresses of Funnel in the netmaps of their peers.
+pub(super) const INGRESSES: UserId = UserId(2_147_455_556);
+/// Owner of a pod of a `ProxyGroup` in its own netmap.
+const PROXY: UserId = UserId(2_147_455_557);
 
 /// Returns the user who is shown as the owner of a node.
 pub(super) fn owner(node: &Node) -> UserId {
@@ -15,13 +20,32 @@ pub(super) fn owner(node: &Node) -> UserId {
         .unwrap_or(TAGGED_DEVICES)
 }
 
+/// Returns the profile that a pod of a `ProxyGroup` gets as its owner; `None` for other nodes. The
+/// Kubernetes operator 1.102 takes the pod's login name for its DNS name, and derives the names of
+/// services from it (`dnsNameForService`).
+pub(super) fn proxy_profile(node: &Node, base_domain: &str) -> Option<UserProfile> {
+    (node.hostinfo.in_proxy_group && node.is_tagged()).then(|| UserProfile {
+        id: PROXY,
+        login_name: node_name(node, base_domain)
+            .trim_end_matches('.')
+            .to_owned(),
+        display_name: node.given_name.clone(),
+        ..Default::default()
+    })
+}
+
 /// Returns the profile of a user; `None` if the user does not exist.
 pub fn user_profile(state: &State, id: UserId) -> Option<UserProfile> {
-    if id == TAGGED_DEVICES {
+    let built_in = match id {
+        TAGGED_DEVICES => Some(("tagged-devices", "Tagged Devices")),
+        INGRESSES => Some(("funnel-ingress", "Funnel Ingress")),
+        _ => None,
+    };
+    if let Some((login_name, display_name)) = built_in {
         return Some(UserProfile {
             id,
-            login_name: "tagged-devices".to_owned(),
-            display_name: "Tagged Devices".to_owned(),
+            login_name: login_name.to_owned(),
+            display_name: display_name.to_owned(),
             ..Default::default()
         });
     }

@@ -51,7 +51,9 @@ pub fn frames_for(world: &World, delta: &Delta, viewer: NodeId, encoding: Encodi
     let viewer = delta.basis().state.node(viewer).unwrap();
     let outline = delta.outline(viewer.id);
     let shared = |part: &Outline| delta.frame(&world.config, part, encoding);
-    delta.frames_for(&world.config, viewer, &outline, encoding, shared)
+    delta
+        .frames_for(&world.config, viewer, &outline, encoding, shared)
+        .0
 }
 
 /// Returns a node for unit tests.
@@ -371,6 +373,52 @@ impl World {
     pub fn pass(&mut self, ms: i64) {
         self.now = Timestamp::from_unix_ms(self.now.unix_ms() + ms);
         self.run(Op::Tick(pb::Tick {}));
+    }
+
+    /// Creates or replaces `svc:web`, which needs TCP port 80.
+    pub fn put_service(&mut self, tags: &[&str]) {
+        let definition = pb::ServiceDefinition {
+            name: "svc:web".to_owned(),
+            ports: owned(&["tcp:80"]),
+            tags: owned(tags),
+            ..Default::default()
+        };
+        self.run(Op::PutService(pb::PutService {
+            definition: Some(definition),
+            ..Default::default()
+        }));
+    }
+
+    /// Lets a node advertise `svc:web` with one port.
+    pub fn advertise(&mut self, node: NodeId, port: &str, active: bool) {
+        let service = pb::AdvertisedService {
+            name: "svc:web".to_owned(),
+            ports: owned(&[port]),
+            active,
+        };
+        self.run(Op::ReportServices(pb::ReportServices {
+            node_id: node.0,
+            hash: "hash".to_owned(),
+            services: vec![service],
+        }));
+    }
+
+    /// Approves or refuses a host of `svc:web`.
+    pub fn decide_host(&mut self, node: NodeId, approved: Option<bool>) {
+        self.run(Op::DecideServiceHost(pb::DecideServiceHost {
+            name: "svc:web".to_owned(),
+            node_id: node.0,
+            approved,
+        }));
+    }
+
+    /// Stores the result of a probe.
+    pub fn probe(&mut self, node: NodeId, answers: bool) {
+        let ids = |is_listed: bool| Vec::from_iter(is_listed.then_some(node.0));
+        self.run(Op::SetRouterHealth(pb::SetRouterHealth {
+            failing: ids(!answers),
+            healthy: ids(answers),
+        }));
     }
 
     /// Returns the changes since the last call.

@@ -4,6 +4,7 @@ use hydrascale_proto::state::v1::Attribute;
 use serde_json::{Map, Value};
 
 use super::attributes::{DISABLE_HYBRID_HANDSHAKES, harm};
+use super::funnel::FUNNEL_INGRESS;
 use super::posture::{Setter, is_name_char};
 use crate::state::AttributeKind;
 
@@ -83,6 +84,9 @@ fn check_setter(kind: AttributeKind, name: &str) -> Result<(), &'static str> {
     match (kind, Setter::of(name)) {
         (AttributeKind::Capability, _) if name == DISABLE_HYBRID_HANDSHAKES => {
             Err("all nodes must agree on it; add it to nodeAttrs with the target \"*\"")
+        }
+        (AttributeKind::Capability, _) if name == FUNNEL_INGRESS => {
+            Err("only tags can have it; add it to nodeAttrs with a tag as the target")
         }
         (AttributeKind::Capability, _)
         | (AttributeKind::Assigned, Setter::Administrator)

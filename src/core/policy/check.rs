@@ -6,6 +6,7 @@ use std::fmt;
 use super::attributes::{disables_hybrid_handshakes, harm, names_hybrid_handshakes, risk};
 use super::document::{Document, tag_warning};
 use super::error::{PolicyError, PolicyErrors, Position};
+use super::funnel::funnel_warnings;
 use super::hujson::{self, Kind};
 use super::node_table::NodeTable;
 use super::plan::Plan;
@@ -76,6 +77,7 @@ pub fn check(text: &str, state: &State) -> Result<Warnings, PolicyErrors> {
     }
     let (document, mut warnings) = validate(text, &NodeTable::for_tests(state))?;
     warnings.0.extend(replaced_regions(&document, state));
+    warnings.0.extend(missing_services(&document, state));
     Ok(warnings)
 }
 
@@ -100,6 +102,19 @@ fn replaced_regions(document: &Document, state: &State) -> Vec<PolicyError> {
         )))
     });
     replaced.collect()
+}
+
+/// Returns a warning for each destination that names a service which does not exist.
+fn missing_services(document: &Document, state: &State) -> Vec<PolicyError> {
+    let missing = selectors(document).filter_map(|LocatedSelector { at, selector, .. }| {
+        let Selector::Service(name) = selector else {
+            return None;
+        };
+        let message = format!("the service {name:?} does not exist: see `services create`");
+        let is_missing = state.services().get(name).is_none();
+        is_missing.then_some(PolicyError { at: *at, message })
+    });
+    missing.collect()
 }
 
 /// Returns the warning about a policy that this version cannot parse.
@@ -129,7 +144,7 @@ fn validate(text: &str, table: &NodeTable) -> Result<(Document, Warnings), Polic
     let mut warnings = warnings(&document, &table.users);
     run_tests::run(
         &document,
-        &Plan::of(&document),
+        &Plan::of(&document, run_tests::services(&document, table)),
         term_entries,
         table,
         &mut errors,
@@ -162,6 +177,7 @@ fn attribute_names(document: &Document) -> impl Iterator<Item = (Position, &str)
 pub(super) fn warnings(document: &Document, users: &PolicyUsers) -> Warnings {
     let mut warnings = name_warnings(document, users);
     warnings.extend(effect_warnings(document));
+    warnings.extend(funnel_warnings(document));
     warnings.extend(document.warnings.iter().cloned());
     warnings.sort_by_key(|warning| warning.at);
     Warnings(warnings)
@@ -200,6 +216,7 @@ fn name_warnings(document: &Document, users: &PolicyUsers) -> Vec<PolicyError> {
             | Selector::Domain(_)
             | Selector::Tag(_)
             | Selector::Auto(_)
+            | Selector::Service(_)
             | Selector::IpSet(_)
             | Selector::Host(_)
             | Selector::Prefix(_) => {}
@@ -236,10 +253,12 @@ fn effect_warnings(document: &Document) -> Vec<PolicyError> {
             let message = "disable-hybrid-handshakes has no effect unless its target is \"*\"";
             warn(located.at, message);
         }
-        if let Some(located) = attr.target.first().filter(|_| !attr.ip_pool.is_empty()) {
-            let message = "ipPool has no effect: addresses are allocated from the configured \
-                           prefixes";
-            warn(located.at, message);
+        for located in attr.target.iter().filter(|_| !attr.ip_pool.is_empty()) {
+            if let Selector::Host(_) | Selector::Prefix(_) | Selector::IpSet(_) = located.selector {
+                let message = "ipPool has no effect for this target: a new node has no address \
+                               yet; name users, groups or tags";
+                warn(located.at, message);
+            }
         }
     }
     for (at, name) in attribute_names(document) {

@@ -21,6 +21,8 @@ use crate::types::NodeId;
 #[derive(Debug)]
 pub struct Difference {
     filters: AffectedNodes,
+    /// Nodes whose filters admit other ingresses.
+    funnel_filters: BTreeSet<NodeId>,
     ssh_policies: AffectedNodes,
     attributes: AffectedNodes,
     /// Nodes whose attributes or IPv4 address change for all their peers.
@@ -40,9 +42,11 @@ impl Difference {
     /// Compares an engine with a later one.
     pub fn of(before: &Engine, after: &Engine) -> Self {
         let changed_for_peers = changed_for_peers(before, after);
+        let funnel_filters = before.funnel.changed_filters(&after.funnel);
         let Some(comparison) = EngineComparison::of(before, after) else {
             return Self {
                 filters: AffectedNodes::All,
+                funnel_filters,
                 ssh_policies: AffectedNodes::All,
                 attributes: AffectedNodes::All,
                 changed_for_peers,
@@ -50,6 +54,7 @@ impl Difference {
         };
         Self {
             filters: comparison.filters(),
+            funnel_filters,
             ssh_policies: comparison.ssh_policies(),
             attributes: comparison.attributes(),
             changed_for_peers,
@@ -58,7 +63,7 @@ impl Difference {
 
     /// Returns true if the packet filter of a node may differ.
     pub fn may_change_filter(&self, after: &Engine, node: NodeId) -> bool {
-        self.filters.contains(after, node)
+        self.filters.contains(after, node) || self.funnel_filters.contains(&node)
     }
 
     /// Returns true if the SSH policy of a node may differ.
@@ -103,6 +108,8 @@ impl PeerChange {
     /// Compares the peers of the class of `viewer`; the result can include the viewer itself.
     pub fn of(before: &Engine, after: &Engine, viewer: NodeId) -> Self {
         let indexes = before.table.index(viewer).zip(after.table.index(viewer));
+        let sees_ingress = |engine: &Engine| engine.funnel.peers(viewer).next().is_some();
+        let indexes = indexes.filter(|_| !sees_ingress(before) && !sees_ingress(after));
         if let Some((old, new)) = indexes.filter(|_| have_equal_indexes(before, after)) {
             let (old, new) = (before.peers_at(old), after.peers_at(new));
             let ids = |engine: &Engine, indexes: &NodeSet| {
@@ -129,7 +136,8 @@ impl PeerChange {
 fn changed_for_peers(before: &Engine, after: &Engine) -> BTreeSet<NodeId> {
     let routers = before.nodes_with_routes().chain(after.nodes_with_routes());
     let differ = |id: &NodeId| before.peer_attributes(*id) != after.peer_attributes(*id);
-    let mut changed: BTreeSet<NodeId> = routers.filter(differ).collect();
+    let of_funnel = before.funnel.members().chain(after.funnel.members());
+    let mut changed: BTreeSet<NodeId> = routers.chain(of_funnel).filter(differ).collect();
     let hidden = |engine: &Engine| engine.without_ipv4().collect::<BTreeSet<NodeId>>();
     changed.extend(hidden(before).symmetric_difference(&hidden(after)));
     if disables_hybrid_handshakes(before.document()) != disables_hybrid_handshakes(after.document())

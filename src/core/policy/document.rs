@@ -97,6 +97,7 @@ impl Document {
             .chain(self.names.tag_owners.values().flatten())
             .chain(approvers.routes.iter().flat_map(|(_, owners)| owners))
             .chain(&approvers.exit_node)
+            .chain(approvers.services.iter().flat_map(|(_, owners)| owners))
             .map(|located| &located.selector)
     }
 }
@@ -201,13 +202,15 @@ pub struct SshRule {
     pub enforce_recorder: bool,
 }
 
-/// `autoApprovers`: routes that are approved automatically.
+/// `autoApprovers`: routes and hosts of services that are approved automatically.
 #[derive(Clone, Debug, Default)]
 pub struct AutoApprovers {
     /// Owners whose nodes get routes inside the prefix approved.
     pub routes: Vec<(IpNet, Vec<LocatedSelector>)>,
     /// Owners whose nodes get exit routes approved.
     pub exit_node: Vec<LocatedSelector>,
+    /// Tags of the nodes that may host services, by the name or by a tag of the services.
+    pub services: Vec<(String, Vec<LocatedSelector>)>,
 }
 
 /// An entry of `nodeAttrs`.
@@ -219,7 +222,7 @@ pub struct NodeAttr {
     pub attr: Vec<String>,
     /// Attributes with values (`app`).
     pub app: BTreeMap<String, Vec<serde_json::Value>>,
-    /// Ranges for the addresses of the nodes.
+    /// Ranges for the IPv4 addresses of new nodes.
     pub ip_pool: Vec<IpNet>,
 }
 

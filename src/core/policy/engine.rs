@@ -2,6 +2,7 @@
 
 mod dns_access;
 mod follow;
+mod services;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -10,12 +11,14 @@ use ipnet::IpNet;
 
 use super::document::Document;
 use super::error::PolicyErrors;
+use super::funnel::Funnel;
 use super::login::LoginDecision;
 use super::node_set::NodeSet;
 use super::node_table::NodeTable;
 use super::plan::Plan;
 use super::policy_users::PolicyUsers;
 use super::resolved_terms::ResolvedTerms;
+use super::services::HostedService;
 use super::sources::Sources;
 use super::visibility::{Class, ClassInput, Classes};
 use super::{attributes, filter, login, routing};
@@ -42,13 +45,17 @@ pub struct Engine {
     pub(super) terms: ResolvedTerms,
     pub(super) sources: Sources,
     pub(super) classes: Classes,
+    pub(super) funnel: Arc<Funnel>,
 }
 
 impl Engine {
     /// Compiles a document for a state.
     pub fn new(document: Arc<Document>, state: &State) -> Self {
-        let table = NodeTable::of(state, document.needs_hostinfo());
-        Self::compile(document, table)
+        let table = NodeTable::of(state, &document);
+        let services = HostedService::all(&document, state);
+        let mut engine = Self::compile_with(document, table, services);
+        engine.funnel = Arc::new(Funnel::of(state, &engine));
+        engine
     }
 
     /// Compiles the policy in force in a state. It was checked when it was set; users and email
@@ -63,8 +70,17 @@ impl Engine {
     }
 
     /// Compiles a document for these nodes and users.
+    #[cfg(test)]
     pub(super) fn compile(document: Arc<Document>, table: NodeTable) -> Self {
-        let plan = Arc::new(Plan::of(&document));
+        Self::compile_with(document, table, Vec::new())
+    }
+
+    fn compile_with(
+        document: Arc<Document>,
+        table: NodeTable,
+        services: Vec<HostedService>,
+    ) -> Self {
+        let plan = Arc::new(Plan::of(&document, services));
         let terms = ResolvedTerms::of(&plan.terms, &document.names, &table);
         Self::assemble(document, plan, table, terms, None)
     }
@@ -101,6 +117,7 @@ impl Engine {
             table,
             terms,
             classes,
+            funnel: Arc::default(),
         }
     }
 
@@ -158,7 +175,8 @@ impl Engine {
         let owner = index.and_then(|index| self.table.node(index)?.owner);
         let owner = owner.filter(|_| !self.plan.self_sources.is_empty());
         let first = owner.and_then(|owner| self.table.owned(owner).first());
-        first.map_or(class, |first| class | (*first as u64 + 1))
+        let class = first.map_or(class, |first| class | (*first as u64 + 1));
+        self.funnel.class(viewer, class)
     }
 
     /// Returns the class of a node without regard to its owner. Nodes of one such class may use the
@@ -191,16 +209,19 @@ impl Engine {
         let index = self.table.index(viewer);
         let peers = index.map(|index| self.peers_at(index)).unwrap_or_default();
         let ids = self.table.ids();
-        let indexes = peers.iter().collect::<Vec<_>>().into_iter();
-        indexes.filter_map(|index| ids.get(index).copied())
+        let peers = peers.iter().filter_map(|index| ids.get(index).copied());
+        let mut peers: Vec<NodeId> = peers.chain(self.funnel.peers(viewer)).collect();
+        peers.sort();
+        peers.into_iter()
     }
 
     /// Returns an upper bound of the number of [`Self::class_peers`], at less cost.
     pub fn class_peers_max(&self, viewer: NodeId) -> usize {
-        self.table.index(viewer).map_or(0, |index| {
+        let by_rules = self.table.index(viewer).map_or(0, |index| {
             let class = self.classes.class(index);
             class.map_or(0, |class| class.peers.len()) + self.owned_with(index).len()
-        })
+        });
+        by_rules + self.funnel.peers(viewer).count()
     }
 
     /// Returns the peers of the node at this index, and the node itself if others of its class see
@@ -263,6 +284,7 @@ impl Engine {
     pub fn sees(&self, viewer: NodeId, peer: NodeId) -> bool {
         let indexes = self.table.index(viewer).zip(self.table.index(peer));
         indexes.is_some_and(|(viewer, peer)| self.sees_at(viewer, peer))
+            || self.funnel.links(viewer, peer)
     }
 
     pub(super) fn sees_at(&self, viewer: usize, peer: usize) -> bool {
@@ -315,7 +337,9 @@ impl Engine {
             table: &self.table,
         };
         let index = self.table.index(node);
-        index.map_or_else(Vec::new, |index| filter::reduce(input, index))
+        let mut filter = index.map_or_else(Vec::new, |index| filter::reduce(input, index));
+        filter.extend(self.service_filter(node));
+        filter
     }
 
     /// Returns the SSH policy of a node.
@@ -326,25 +350,39 @@ impl Engine {
         })
     }
 
+    /// Returns true if the node is a destination of an SSH rule.
+    pub fn is_ssh_destination(&self, node: NodeId) -> bool {
+        self.table.index(node).is_some_and(|index| {
+            login::is_destination(&self.plan.login_rules, &self.terms, &self.table, index)
+        })
+    }
+
     /// Returns the attributes of a node that are sent to its peers.
     pub fn peer_attributes(&self, node: NodeId) -> CapMap {
         let index = self.table.index(node);
-        index.map_or_else(CapMap::new, |index| {
-            let grants = &self.plan.attribute_grants;
-            let mut sent = attributes::for_peers(grants, &self.terms, &self.table, index);
-            if attributes::disables_hybrid_handshakes(&self.document) {
-                sent.insert(attributes::DISABLE_HYBRID_HANDSHAKES.to_owned(), Vec::new());
-            }
-            sent
-        })
+        let mut sent = index.map_or_else(CapMap::new, |index| {
+            attributes::for_peers(&self.plan.attribute_grants, &self.terms, &self.table, index)
+        });
+        sent.extend(
+            self.funnel
+                .peer_attribute(node)
+                .map(|name| (name, Vec::new())),
+        );
+        let is_known = index.is_some() || self.is_ingress(node);
+        if is_known && attributes::disables_hybrid_handshakes(&self.document) {
+            sent.insert(attributes::DISABLE_HYBRID_HANDSHAKES.to_owned(), Vec::new());
+        }
+        sent
     }
 
     /// Returns the attributes of a node.
     pub fn attributes(&self, node: NodeId) -> CapMap {
         let index = self.table.index(node);
-        index.map_or_else(CapMap::new, |index| {
+        let mut attributes = index.map_or_else(CapMap::new, |index| {
             attributes::of_node(&self.plan.attribute_grants, &self.terms, &self.table, index)
-        })
+        });
+        self.add_service_attributes(node, &mut attributes);
+        self.with_funnel_attributes(node, attributes)
     }
 }
 

@@ -61,6 +61,9 @@ impl ExplainContext<'_> {
         };
         let at = |part| move |reason| ExplainError { part, reason };
         let sources = endpoints.resolve(&question.src).map_err(at(Part::Src))?;
+        if let Some(name) = sources.iter().find_map(|source| source.service.clone()) {
+            return Err(at(Part::Src)(ExplainErrorReason::ServiceAsSource(name)));
+        }
         let destinations = endpoints.resolve(&question.dst).map_err(at(Part::Dst))?;
         let is_other = |(src, dst): &(&Endpoint, &Endpoint)| !src.includes(dst, table);
         let pairs = sources

@@ -221,7 +221,7 @@ impl FilterBuilder<'_> {
 }
 
 /// Returns a range for each pair of an address entry and a port range.
-fn port_ranges<'a>(
+pub(super) fn port_ranges<'a>(
     texts: impl Iterator<Item = String> + 'a,
     connections: &'a Connections,
 ) -> impl Iterator<Item = NetPortRange> + 'a {

@@ -13,7 +13,7 @@ use self::tailnet::{ROUTES, step};
 pub(super) use self::tailnet::{RandomTailnet, Step};
 use super::login::policy_key;
 use super::{Difference, Engine, PeerChange};
-use crate::state::{Change, State};
+use crate::state::{Change, Node, State};
 use crate::types::NodeId;
 
 /// Number of changes in one run.
@@ -29,7 +29,7 @@ fn answers(engine: &Engine, state: &State) -> BTreeMap<String, String> {
     answers.insert("all".to_owned(), format!("{nodes_with_routes:?} {classes}"));
     for id in &ids {
         let own = (
-            serde_json::to_string(&engine.filter(*id)).unwrap(),
+            serde_json::to_string(&filter(engine, *id)).unwrap(),
             serde_json::to_string(&engine.ssh_policy(*id)).unwrap(),
             engine.attributes(*id),
             engine.peer_attributes(*id),
@@ -50,6 +50,10 @@ fn answers(engine: &Engine, state: &State) -> BTreeMap<String, String> {
         }
     }
     answers
+}
+
+fn filter(engine: &Engine, id: NodeId) -> Vec<crate::tailcfg::FilterRule> {
+    engine.admit_ingresses(id, engine.filter(id))
 }
 
 /// Returns the subnet routes of a node.
@@ -86,7 +90,8 @@ fn check_classes(engine: &Engine, state: &State) {
 /// Checks that nodes with equal SSH policy keys have equal SSH policies.
 fn check_logins(engine: &Engine, state: &State) {
     let mut known = BTreeMap::new();
-    for node in state.nodes().filter(|node| node.is_authorized()) {
+    let has_rules = |node: &&Arc<Node>| node.is_authorized() && !engine.is_ingress(node.id);
+    for node in state.nodes().filter(has_rules) {
         let index = engine.table.index(node.id).unwrap();
         let rules = &engine.plan.login_rules;
         if let Some(policy_key) = policy_key(rules, &engine.terms, &engine.table, index) {
@@ -103,7 +108,7 @@ fn check_difference(before: &Engine, after: &Engine, state: &State) {
     let difference = Difference::of(before, after);
     for node in state.nodes() {
         let id = node.id;
-        let filter = before.filter(id) == after.filter(id);
+        let filter = filter(before, id) == filter(after, id);
         assert!(
             filter || difference.may_change_filter(after, id),
             "filter of {id:?}"

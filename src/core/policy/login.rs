@@ -65,6 +65,21 @@ pub(super) fn policy(
     }
 }
 
+/// Returns true if the node at this index is a destination of a rule.
+pub(super) fn is_destination(
+    rules: &[LoginRule],
+    terms: &ResolvedTerms,
+    table: &NodeTable,
+    index: usize,
+) -> bool {
+    let owner = table.node(index).and_then(|node| node.owner);
+    let owned = owner.map_or(&[][..], |owner| table.owned(owner));
+    rules.iter().any(|rule| {
+        terms.any_match(&rule.dst, index)
+            || (rule.is_self && owned.iter().any(|own| terms.any_match(&rule.src, *own)))
+    })
+}
+
 /// Returns the number of nodes, terms and users that [`policy`] processes for the node at this
 /// index.
 pub(super) fn policy_size(

@@ -4,7 +4,8 @@
 //! Every node has an index, and sets of nodes are bit sets over these indexes. Indexes are in the
 //! order of node ids and do not change: a new node is appended, since ids only grow, and a removed
 //! node leaves its index empty. So does a node while it is not authorized: no rule can then apply
-//! to it. A table shares unchanged parts with its predecessor.
+//! to it. The same holds for an ingress of Funnel. A table shares unchanged parts with its
+//! predecessor.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -15,13 +16,15 @@ use ipnet::Ipv4Net;
 
 use super::address_set::AddressSet;
 use super::approved_routes::{ApprovedRoute, ApprovedRoutes};
+use super::document::Document;
+use super::funnel::IngressTags;
 use super::node_set::NodeSet;
 use super::policy_node::{ChangedNode, PolicyNode};
 use super::policy_users::PolicyUsers;
 use super::posture::{Attributes, Device, Posture};
 use super::ranges::tailnet_addresses;
 use super::selector::Role;
-use crate::state::{Change, Node, NodeChange, State};
+use crate::state::{Change, Node, NodeChange, Service, State};
 use crate::types::{NodeId, UserId};
 
 /// Number of empty indexes that every table may have; above it, indexes are reassigned once more
@@ -44,19 +47,29 @@ pub(super) struct NodeTable {
     /// Approved routes of all nodes.
     pub(super) approved_routes: Arc<ApprovedRoutes>,
     needs_hostinfo: bool,
+    /// Tags whose nodes have an empty index.
+    pub(super) ingress_tags: IngressTags,
     /// Posture attributes that replace the attributes of all nodes while the policy's own tests
     /// run.
     pub(super) test_attributes: Option<Arc<Attributes>>,
     /// Range from which nodes get IPv4 addresses; set only for the policy's own tests.
     pub(super) ipv4_prefix: Option<Ipv4Net>,
+    /// Services of the tailnet; set only for the policy's own tests.
+    pub(super) services: Vec<Arc<Service>>,
 }
 
 /// Error: a new node has a lower id than the last one and cannot be appended.
 struct OutOfOrder;
 
 impl NodeTable {
-    pub(super) fn of(state: &State, needs_hostinfo: bool) -> Self {
-        Self::with(state, needs_hostinfo, Node::is_authorized)
+    pub(super) fn of(state: &State, document: &Document) -> Self {
+        let ingress_tags = IngressTags::of(document);
+        let includes = |node: &Node| node.is_authorized() && !ingress_tags.matches(node);
+        let table = Self::with(state, document.needs_hostinfo(), includes);
+        Self {
+            ingress_tags,
+            ..table
+        }
     }
 
     /// Creates the table for the tests of a policy. It has all nodes, so that a suspension does not
@@ -64,11 +77,12 @@ impl NodeTable {
     pub(super) fn for_tests(state: &State) -> Self {
         Self {
             ipv4_prefix: state.tailnet().and_then(|it| it.settings.ipv4_prefix),
+            services: state.services().iter().cloned().collect(),
             ..Self::with(state, true, |_| true)
         }
     }
 
-    fn with(state: &State, needs_hostinfo: bool, includes: fn(&Node) -> bool) -> Self {
+    fn with(state: &State, needs_hostinfo: bool, includes: impl Fn(&Node) -> bool) -> Self {
         let nodes = state.nodes().map(|node| {
             let included = includes(node).then(|| PolicyNode::of(node, state, needs_hostinfo));
             (node.id, included)
@@ -157,6 +171,7 @@ impl NodeTable {
     /// Updates a node from the state; returns `None` if it has not changed.
     fn update(&mut self, id: NodeId, state: &State) -> Result<Option<ChangedNode>, OutOfOrder> {
         let new = state.node(id).filter(|node| node.is_authorized());
+        let new = new.filter(|node| !self.ingress_tags.matches(node));
         let new = new.map(|node| Arc::new(PolicyNode::of(node, state, self.needs_hostinfo)));
         let size = self.size();
         let index = match self.index_of(id) {

@@ -15,7 +15,15 @@ pub enum Owner<'a> {
     Tags(&'a [String]),
 }
 
-impl Owner<'_> {
+impl<'a> Owner<'a> {
+    /// Returns the owner of a node that a user registers with these tags.
+    pub const fn of(user: Option<&'a User>, tags: &'a [String]) -> Self {
+        match user {
+            Some(user) if tags.is_empty() => Self::User(user),
+            Some(_) | None => Self::Tags(tags),
+        }
+    }
+
     /// Returns true if a selector matches the nodes of this owner by ownership, not by address.
     pub(super) fn matches(self, selector: &Selector, names: &Names, users: &PolicyUsers) -> bool {
         match (selector, self) {
@@ -38,6 +46,7 @@ impl Owner<'_> {
                 | Selector::Domain(_)
                 | Selector::Group(_)
                 | Selector::Tag(_)
+                | Selector::Service(_)
                 | Selector::IpSet(_)
                 | Selector::Host(_)
                 | Selector::Prefix(_),

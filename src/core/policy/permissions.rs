@@ -1,19 +1,21 @@
-//! Permissions of node owners under the policy in force: tags that they may assign, and routes that
-//! are approved automatically. Computed from the file, the users and one node; no rules are
-//! compiled.
+//! Permissions of node owners under the policy in force: tags that they may assign, ranges for
+//! their addresses, and routes that are approved automatically. Computed from the file, the users
+//! and one node; no rules are compiled.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use hydrascale_proto::state::v1::TagGrant;
+use hydrascale_proto::state::v1::{AddressPools, NodesOfPools, TagGrant};
 use ipnet::IpNet;
 
 use super::document::Document;
+use super::funnel::IngressTags;
 use super::owner::Owner;
 use super::policy_users::{PolicyUsers, local_name};
 use super::selector::{LocatedSelector, Selector};
-use crate::state::{Node, UserRole};
+use super::services::HostApproval;
+use crate::state::{Node, Service, State, UserRole};
 
 /// Tag and route permissions of the policy in force.
 #[derive(Clone, Debug, Default)]
@@ -54,12 +56,56 @@ impl Permissions {
         }
     }
 
+    /// Returns the ranges for the IPv4 address of a new node: those of the first entry of
+    /// `nodeAttrs` that has an `ipPool` and targets the owner. `None` if the policy has no pools.
+    pub fn address_pools(&self, owner: Owner<'_>) -> Option<AddressPools> {
+        let entries = self.document.node_attrs.iter();
+        let mut entries = entries.filter(|attr| !attr.ip_pool.is_empty());
+        let all: BTreeSet<&IpNet> = entries.clone().flat_map(|attr| &attr.ip_pool).collect();
+        let is_any = |it: &LocatedSelector| it.selector == Selector::Any;
+        let own = entries.find(|it| it.target.iter().any(is_any) || self.names(owner, &it.target));
+        let own = own.map_or(&[][..], |attr| &attr.ip_pool);
+        let others = all.iter().filter(|pool| !own.contains(pool));
+        (!all.is_empty()).then(|| AddressPools {
+            own: own.iter().map(ToString::to_string).collect(),
+            others: others.map(ToString::to_string).collect(),
+            policy_version: self.version,
+        })
+    }
+
+    /// Returns the nodes without an IPv4 address, grouped by their [`Self::address_pools`].
+    pub fn backfill_pools(&self, state: &State) -> Vec<NodesOfPools> {
+        let mut groups: Vec<NodesOfPools> = Vec::new();
+        for node in state.nodes().filter(|node| node.ipv4.is_none()) {
+            let user = node.user_id.and_then(|id| self.users.user(id));
+            let pools = self.address_pools(Owner::of(user, &node.tags));
+            match groups.iter_mut().find(|group| group.pools == pools) {
+                Some(group) => group.node_ids.push(node.id.0),
+                None => groups.push(NodesOfPools {
+                    pools,
+                    node_ids: vec![node.id.0],
+                }),
+            }
+        }
+        groups.retain(|group| group.pools.is_some());
+        groups
+    }
+
     /// Returns true if the policy names a user by this name or e-mail address.
     pub fn names_user(&self, name: &str) -> bool {
         let is_name = |token: &str| !name.is_empty() && local_name(token) == name;
         let mut members = self.document.names.groups.values().flatten();
         let is_user = |it: &Selector| matches!(it, Selector::User(token) if is_name(token));
         members.any(|member| is_name(&member.text)) || self.document.selectors().any(is_user)
+    }
+
+    /// Returns true if a rule names this service, and `autoApprovers.services` does not give it by
+    /// name to one of the tags.
+    pub fn reserves_service(&self, name: &str, tags: &[String]) -> bool {
+        let is_service = |it: &Selector| matches!(it, Selector::Service(it) if it == name);
+        let mut entries = self.document.auto_approvers.services.iter();
+        self.document.selectors().any(is_service)
+            && !entries.any(|(key, hosts)| key == name && self.names(Owner::Tags(tags), hosts))
     }
 
     /// Returns true if an address, range, host or ipset of the policy contains only one of the two
@@ -105,9 +151,14 @@ impl Permissions {
         is_one_of(&self.document, &self.users, owner, selectors)
     }
 
+    /// Returns whether a node may host a service.
+    pub fn host_approval(&self, service: &Service, node: &Node) -> HostApproval {
+        HostApproval::of(&self.document, service, node)
+    }
+
     /// Returns the routes that a node advertises, that are not approved yet, and that the policy
     /// approves, sorted. Returns none if an administrator has set the node's routes under this
-    /// version of the policy.
+    /// version of the policy, or if the node is an ingress of Funnel, which cannot route.
     pub fn open_routes(&self, node: &Node) -> Vec<IpNet> {
         let advertised = &node.hostinfo.routable_ips;
         let open = advertised.iter().copied();
@@ -115,6 +166,9 @@ impl Permissions {
             .filter(|route| *route == route.trunc() && !node.approved_routes.contains(route))
             .collect();
         if open.is_empty() || node.routes_set_under == self.version {
+            return Vec::new();
+        }
+        if IngressTags::of(&self.document).matches(node) {
             return Vec::new();
         }
         let owner = match node.user_id.and_then(|id| self.users.user(id)) {

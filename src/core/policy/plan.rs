@@ -1,7 +1,8 @@
 //! The plan: the rules of a document, with selectors replaced by term numbers.
 //!
-//! A plan does not depend on nodes. `resolved_terms` resolves its terms for a node table, so a node
-//! that is added, removed or tagged does not change the plan. The rules are in Tailscale's order:
+//! Of the tailnet, a plan depends only on the services and their hosts. `resolved_terms` resolves
+//! its terms for a node table, so another node that is added, removed or tagged does not change the
+//! plan. The rules are in Tailscale's order:
 //! grants before acls, each in file order, a rule of `acls` split into one rule per destination.
 //! `filter` reduces this list to the rules that concern a node, and `visibility` derives the peers
 //! of a node from the links between terms.
@@ -12,9 +13,11 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 pub(super) use self::rule::{Caps, Connections, Rule, SourceNo, Target};
+use super::address_set::AddressSet;
 use super::attributes::AttributeGrant;
 use super::login::LoginRule;
 use super::node_set::NodeSet;
+use super::services::PlannedService;
 use super::term::{Term, TermNo};
 
 /// A list of sources.
@@ -75,9 +78,20 @@ pub(super) struct Plan {
     pub(super) signature_terms: NodeSet,
     pub(super) login_rules: Vec<LoginRule>,
     pub(super) attribute_grants: Vec<AttributeGrant>,
+    /// In the order of their names.
+    pub(super) services: Vec<PlannedService>,
+    /// Addresses of services that are in an address, range, host or ipset among the sources.
+    pub(super) services_in_sources: AddressSet,
 }
 
 impl Plan {
+    /// Returns the service with this name.
+    pub(super) fn service(&self, name: &str) -> Option<&PlannedService> {
+        let services = &self.services;
+        let found = services.binary_search_by_key(&name, |it| &it.hosted.service.name);
+        services.get(found.ok()?)
+    }
+
     /// Returns the number of each term.
     pub(super) fn numbers(&self) -> BTreeMap<&Term, TermNo> {
         self.terms.iter().zip(0..).collect()

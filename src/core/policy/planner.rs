@@ -14,6 +14,9 @@ use super::normalized_rule::{NormalizedRule, normalized_rules};
 use super::plan::{Caps, Plan, Rule, Source, SourceFormat, SourceNo, Target, ViaLink, ViaRouting};
 use super::ranges::covers_internet;
 use super::selector::{Autogroup, LocatedSelector, Selector};
+use super::services::{
+    HostedService, PlannedService, ServiceRule, addresses_in_sources, named_addresses,
+};
 use super::term::{Term, TermNo, fixed_addresses, is_internet};
 use crate::tailcfg::CapMap;
 
@@ -25,7 +28,8 @@ const COMPANIONS: [(&str, &str); 2] = [
 ];
 
 impl Plan {
-    pub(super) fn of(document: &Document) -> Self {
+    /// Creates the plan; `services` are in the order of their names.
+    pub(super) fn of(document: &Document, services: Vec<HostedService>) -> Self {
         let mut planner = Planner {
             names: &document.names,
             numbers: BTreeMap::new(),
@@ -34,6 +38,10 @@ impl Plan {
         };
         let rules = normalized_rules(document);
         planner.plan.has_via = rules.iter().any(|rule| !rule.via.is_empty());
+        planner.plan.services_in_sources = addresses_in_sources(document, &services);
+        for hosted in services {
+            planner.add_service(hosted);
+        }
         for rule in &rules {
             planner.add_rule(rule);
         }
@@ -170,9 +178,46 @@ impl Planner<'_> {
         if !dst.is_empty() {
             self.add_ports(rule, &dst, source);
             self.add_caps(rule, &dst, source);
+            self.open_services(rule, source);
         }
         if dst.len() < rule.dst.len() {
             self.add_self_rules(rule, source);
+        }
+    }
+
+    fn add_service(&mut self, hosted: HostedService) {
+        let name = hosted.service.name.clone();
+        let term = self.term(Term::ServiceHosts(name, hosted.hosts.clone()));
+        self.plan.services.push(PlannedService {
+            hosted,
+            term,
+            rules: Vec::new(),
+        });
+    }
+
+    /// Adds a rule to the services that it names, and links its sources with their hosts.
+    fn open_services(&mut self, rule: &NormalizedRule<'_>, source: SourceNo) {
+        let mut shared = None;
+        let mut reached = Vec::new();
+        for planned in &mut self.plan.services {
+            let service = &planned.hosted.service;
+            let Some(addresses) = named_addresses(&rule.dst, service, self.names) else {
+                continue;
+            };
+            let shared = shared.get_or_insert_with(|| ServiceRule {
+                source,
+                addresses: Vec::new(),
+                connections: rule.ip.as_slice().into(),
+                caps: Arc::new(rule.app.cloned().unwrap_or_default()),
+            });
+            planned.rules.push(ServiceRule {
+                addresses,
+                ..shared.clone()
+            });
+            reached.push(planned.term);
+        }
+        if !reached.is_empty() {
+            self.link(source, reached);
         }
     }
 

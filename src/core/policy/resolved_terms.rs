@@ -318,6 +318,12 @@ fn resolve_term(
                 ..ResolvedTerm::default()
             };
         }
+        Term::ServiceHosts(_, hosts) => {
+            return ResolvedTerm {
+                routers: NodeSet::of(hosts.iter().filter_map(|id| table.index(*id))),
+                ..ResolvedTerm::default()
+            };
+        }
         Term::Named(..) => allowed
             .map(|allowed| named.restricted_to(table, allowed))
             .unwrap_or(named),

@@ -4,11 +4,13 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::address_scope::AddressScope;
+use super::address_set::AddressSet;
 use super::engine::Engine;
 use super::node_set::NodeSet;
 use super::node_table::NodeTable;
 use super::resolved_terms::{ResolvedTerm, resolve};
 use super::selector::Selector;
+use super::services::named_addresses;
 use super::term::{Term, TermNo};
 
 /// Resolver of selectors that keeps its results.
@@ -35,6 +37,19 @@ impl<'a> Resolver<'a> {
 
     pub(super) fn resolve(&mut self, selector: &Selector) -> Arc<AddressScope> {
         self.source(selector, &[])
+    }
+
+    /// Resolves a selector as a destination, which includes the services that it names.
+    pub(super) fn destination(&mut self, selector: &Selector) -> Arc<AddressScope> {
+        let mut scope = self.resolve(selector);
+        let names = &self.engine.document().names;
+        let services = self.engine.services();
+        let named = services.filter_map(|it| named_addresses(&[selector], &it.service, names));
+        let named = AddressSet::of(named.flatten().map(Into::into));
+        if !named.is_empty() {
+            Arc::make_mut(&mut scope).addresses = scope.addresses.union(&named);
+        }
+        scope
     }
 
     /// Resolves a selector as a source: of its nodes, those that meet one of the postures.

@@ -4,6 +4,7 @@ mod connections;
 mod effort;
 mod logins;
 mod selectors;
+mod services;
 mod stand_ins;
 
 use std::sync::Arc;
@@ -11,6 +12,8 @@ use std::sync::Arc;
 use self::connections::{Allowed, Protocols};
 use self::effort::{Effort, RANGE_STEPS};
 use self::selectors::TestSelectors;
+use self::services::ServiceDestination;
+pub(super) use self::services::services;
 use self::stand_ins::with_stand_ins;
 use super::document::{Document, Names, Test};
 use super::error::{PolicyError, PolicyErrors, Position};
@@ -167,6 +170,8 @@ struct TestRunner<'a> {
 /// Destination of a test.
 struct Destination {
     resolved: Arc<ResolvedTerm>,
+    /// Present if the destination is a service, or an address of one.
+    service: Option<ServiceDestination>,
     port: u16,
 }
 
@@ -233,6 +238,9 @@ impl TestRunner<'_> {
             .map_err(|_| TestError::InvalidSelector {
                 text: text.to_owned(),
             })?;
+        if let Selector::Service(name) = selector {
+            return Err(TestError::Service { name });
+        }
         let resolved = self.selectors.resolved(&selector);
         if resolved.scope.is_empty() {
             return Err(TestError::NoMatch {
@@ -263,8 +271,16 @@ impl TestRunner<'_> {
             }
             _ => {}
         }
-        let resolved = self.resolve(&selector)?;
-        Ok(Destination { resolved, port })
+        let service = self.service_destination(&selector);
+        let resolved = match &service {
+            Some(service) if service.address.is_none() => Arc::default(),
+            Some(_) | None => self.resolve(&selector)?,
+        };
+        Ok(Destination {
+            resolved,
+            service,
+            port,
+        })
     }
 
     /// Returns true if a name of `hosts` is not a range of addresses.
@@ -291,6 +307,10 @@ enum TestError {
         "{text:?} matches no node and no address; correct the name, or define it in the policy"
     )]
     NoMatch { text: String },
+    #[error(
+        "{name} must be a destination, and must exist or be named by a rule; correct the name, or run `services create`"
+    )]
+    Service { name: String },
     #[error("{text:?} matches no node")]
     NoNode { text: String },
     #[error("test destination port must be a single port")]

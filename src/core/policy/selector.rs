@@ -21,6 +21,8 @@ pub enum Selector {
     Group(String),
     /// `tag:…`
     Tag(String),
+    /// `svc:…`: a service; a destination only.
+    Service(String),
     /// `autogroup:…`
     Auto(Autogroup),
     /// `ipset:…`
@@ -117,8 +119,6 @@ impl fmt::Display for Autogroup {
 pub(super) enum SelectorError {
     /// Unknown name after `autogroup:`.
     Autogroup,
-    /// `svc:…`: Tailscale services are not supported.
-    Service,
     Format,
 }
 
@@ -155,7 +155,7 @@ impl Selector {
             }
             "ipset" => Ok(Self::IpSet(text.to_owned())),
             "host" => Ok(Self::Host(name.to_owned())),
-            "svc" => Err(SelectorError::Service),
+            "svc" => Ok(Self::Service(text.to_owned())),
             _ => Err(SelectorError::Format),
         }
     }

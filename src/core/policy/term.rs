@@ -6,6 +6,7 @@ use super::address_set::AddressSet;
 use super::document::Names;
 use super::ranges::{everything, internet, tailnet_addresses};
 use super::selector::{Autogroup, Selector};
+use crate::types::NodeId;
 
 /// Number of a term: `Plan::terms`.
 pub(super) type TermNo = usize;
@@ -20,6 +21,8 @@ pub(super) enum Term {
     Subnets(Vec<String>),
     /// All exit nodes.
     ExitNodes,
+    /// The hosts of the service with this name.
+    ServiceHosts(String, Vec<NodeId>),
 }
 
 /// Returns the addresses of a term that are the same in every tailnet; `None` for terms that name
@@ -39,6 +42,7 @@ pub(super) fn fixed_addresses(term: &Term, names: &Names) -> Option<AddressSet> 
         | Selector::Domain(_)
         | Selector::Group(_)
         | Selector::Tag(_)
+        | Selector::Service(_)
         | Selector::Auto(
             Autogroup::Member
             | Autogroup::Tagged
@@ -59,6 +63,6 @@ pub(super) fn is_internet(term: &Term, names: &Names) -> bool {
         Term::Named(Selector::IpSet(name), _) => names.internet_ipsets.contains(name),
         Term::Named(Selector::Host(name), _) => names.hosts.get(name).is_some_and(is_default_route),
         Term::Named(Selector::Prefix(prefix), _) => is_default_route(prefix),
-        Term::Named(..) | Term::Subnets(_) | Term::ExitNodes => false,
+        Term::Named(..) | Term::Subnets(_) | Term::ExitNodes | Term::ServiceHosts(..) => false,
     }
 }

@@ -8,7 +8,7 @@ use super::node_table::NodeTable;
 use super::plan::{Plan, ViaLink};
 use super::policy_node::{ChangedNode, PolicyNode};
 use super::resolved_terms::{ResolvedTerm, ResolvedTerms};
-use super::term::Term;
+use super::term::{Term, TermNo};
 
 /// Index of a class in [`Classes::classes`].
 type ClassNo = u32;
@@ -33,6 +33,18 @@ pub(super) struct Class {
     pub(super) peers: NodeSet,
     /// Routes that the nodes may use, by number.
     pub(super) routes: NodeSet,
+}
+
+impl Class {
+    /// Returns true if a rule links the nodes with a term.
+    pub(super) fn is_linked_with(&self, term: TermNo) -> bool {
+        self.links.contains(term)
+    }
+
+    /// Returns true if the nodes of both classes are in the same terms of one plan.
+    pub(super) fn has_same_terms(&self, other: &Self) -> bool {
+        self.signature == other.signature
+    }
 }
 
 /// The classes of a tailnet and the class of each node.
@@ -250,7 +262,7 @@ impl Classes {
 }
 
 /// Returns the terms that rules link with a signature, and the subset whose routes it may use:
-/// links of the exit nodes give no routes.
+/// links of exit nodes and of the hosts of services give no routes.
 fn links(signature: &NodeSet, plan: &Plan) -> (NodeSet, NodeSet) {
     let mut links = NodeSet::default();
     let mut route_terms = NodeSet::default();
@@ -258,7 +270,10 @@ fn links(signature: &NodeSet, plan: &Plan) -> (NodeSet, NodeSet) {
         let Some(linked) = plan.links.get(term) else {
             continue;
         };
-        let gives_routes = plan.terms.get(term) != Some(&Term::ExitNodes);
+        let gives_routes = matches!(
+            plan.terms.get(term),
+            Some(Term::Named(..) | Term::Subnets(_))
+        );
         for other in linked {
             links.insert(*other);
             if gives_routes {

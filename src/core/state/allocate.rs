@@ -72,6 +72,20 @@ impl Pool {
         }
     }
 
+    /// Returns the addresses that are also in `range`; `None` if there are none. A range of one or
+    /// two addresses has no network and no broadcast address.
+    pub(super) fn within(self, range: Ipv4Net) -> Option<Self> {
+        let mut hosts = range.hosts();
+        let first = hosts.next()?;
+        let (first, last) = range4(first, hosts.next_back().unwrap_or(first));
+        let (first, last) = (first.max(self.first), last.min(self.last));
+        (first <= last).then_some(Self {
+            first,
+            last,
+            ..self
+        })
+    }
+
     /// Returns the number of addresses, or the greatest `u64` if there are more.
     pub(super) fn size(&self) -> u64 {
         let size = self.last.saturating_add(1).saturating_sub(self.first);

@@ -9,6 +9,7 @@
 //! before the command are processed even if it is refused, as by a `Tick`.
 
 mod acme;
+mod address_pools;
 mod addresses;
 mod admit;
 mod admitted;
@@ -22,6 +23,7 @@ mod derp_sources;
 mod dns_challenges;
 mod events;
 mod extra_records;
+mod funnel_records;
 mod identity;
 mod import;
 mod keys;
@@ -38,6 +40,7 @@ mod paths;
 mod policy;
 mod provider_users;
 mod refresh_denials;
+mod refused_clients;
 mod register;
 mod replicas;
 mod reset_time;
@@ -46,6 +49,7 @@ mod routers;
 mod routes;
 mod scim;
 mod secret_hash;
+mod services;
 mod settings;
 mod sign_ins;
 mod ssh;
@@ -63,7 +67,7 @@ pub use self::import::IMPORTED_ID_MAX;
 pub use self::policy::POLICY_BYTES_MAX;
 pub use self::reset_time::{ExpiryChange, KeyKind};
 use self::result::{OpResult, refuse};
-pub use self::result::{decode_outcome, encode_outcome, login_not_found};
+pub use self::result::{decode_outcome, encode_outcome, is_policy_changed, login_not_found};
 pub use self::txn::ApplyContext;
 use self::txn::Txn;
 use super::{Change, State};
@@ -231,6 +235,8 @@ impl Txn<'_> {
             Op::SetAcmeProgress(op) => self.set_acme_progress(op),
             Op::ReserveLabels(op) => self.reserve_labels(op),
             Op::SetAlarm(op) => self.set_alarm(op),
+            Op::RecordRefusedClient(op) => self.record_refused_client(op),
+            Op::SetFunnelRecords(op) => self.set_funnel_records(op),
             Op::BackfillAddresses(op) => self.backfill_addresses(op),
             Op::CreateUser(op) => self.create_user(op),
             Op::RenameUser(op) => self.rename_user(op),
@@ -278,6 +284,10 @@ impl Txn<'_> {
             Op::UpdateLock(op) => self.update_lock(op),
             Op::DisableLock(op) => self.disable_lock(op),
             Op::SetNodeLock(op) => self.set_node_lock(op.node_id, op.lock.as_ref()),
+            Op::PutService(op) => self.put_service(op),
+            Op::DeleteService(op) => self.delete_service(op),
+            Op::DecideServiceHost(op) => self.decide_service_host(op),
+            Op::ReportServices(op) => self.report_services(op),
             Op::CreateWebhook(op) => self.create_webhook(op),
             Op::UpdateWebhook(op) => self.update_webhook(op),
             Op::DeleteWebhook(op) => self.delete_webhook(op),

@@ -52,6 +52,8 @@ pub struct Change {
     pub dns_overrides: bool,
     /// True if [`super::State::dns_challenges`] changed.
     pub dns_challenges: bool,
+    /// True if a service, a decision about a host, or the report of a node changed.
+    pub services: bool,
     /// True if [`super::State::alarms`] changed.
     pub alarms: bool,
     /// True if [`super::State::is_duplicated`] changed for a node that still exists.
@@ -103,6 +105,7 @@ impl Change {
         self.extra_records |= later.extra_records;
         self.dns_overrides |= later.dns_overrides;
         self.dns_challenges |= later.dns_challenges;
+        self.services |= later.services;
         self.alarms |= later.alarms;
         self.duplicates |= later.duplicates;
     }
@@ -125,7 +128,8 @@ pub struct NodeChange {
     /// True if the owner, DNS label, addresses, tags, creation time or signature changed: peers need
     /// the full node.
     pub full: bool,
-    /// True if the advertised or approved routes changed, the primary ones, or the router's health.
+    /// True if the advertised or approved routes changed, the primary ones, the router's health,
+    /// or the services that the node advertises.
     pub routes: bool,
     /// True if a field of the Hostinfo changed that netmaps or the policy use.
     pub hostinfo: bool,
@@ -232,6 +236,7 @@ impl NodeChange {
             != (new.awaits_approval, new.owner_suspended);
         Self {
             full: old.user_id != new.user_id
+                || old.hostinfo.in_proxy_group != new.hostinfo.in_proxy_group
                 || old.given_name != new.given_name
                 || old.ipv4 != new.ipv4
                 || old.ipv6 != new.ipv6

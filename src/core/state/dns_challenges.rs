@@ -1,4 +1,7 @@
-//! Queries about ACME DNS-01 challenges.
+//! Queries about public DNS records: ACME DNS-01 challenges, and names with Funnel.
+
+use std::collections::BTreeSet;
+use std::net::IpAddr;
 
 use hydrascale_proto::state::v1::DnsChallenge;
 
@@ -20,6 +23,17 @@ impl State {
     /// Returns the challenges of a node, also those for its earlier names.
     pub fn dns_challenges_of(&self, node: NodeId) -> &[DnsChallenge] {
         self.dns_challenges.get(&node).map_or(&[], Vec::as_slice)
+    }
+
+    /// Returns the names with Funnel that the DNS provider may have, in ascending order.
+    pub fn funnel_record_names(&self) -> impl Iterator<Item = &String> {
+        self.funnel_records.keys()
+    }
+
+    /// Returns the addresses that the DNS provider may have for a name with Funnel.
+    pub fn funnel_records(&self, name: &str) -> &BTreeSet<IpAddr> {
+        static NONE: BTreeSet<IpAddr> = BTreeSet::new();
+        self.funnel_records.get(name).unwrap_or(&NONE)
     }
 
     /// Returns true if the limits allow the node another challenge.

@@ -11,7 +11,7 @@ const USER_APPROVAL: [&str; 2] = ["userNeedsApproval", "userApproved"];
 
 /// Kind, name and category. Every webhook gets the events without a category.
 #[rustfmt::skip]
-const TYPES: [(EventKind, &str, Option<&str>); 19] = [
+const TYPES: [(EventKind, &str, Option<&str>); 25] = [
     (Test, "test", None),
     (WebhookUpdated, "webhookUpdated", None),
     (WebhookDeleted, "webhookDeleted", None),
@@ -31,6 +31,12 @@ const TYPES: [(EventKind, &str, Option<&str>); 19] = [
     (UserRestored, "userRestored", Some(MANAGEMENT)),
     (UserRoleUpdated, "userRoleUpdated", Some(MANAGEMENT)),
     (UserDeleted, "userDeleted", Some(MANAGEMENT)),
+    (ServiceCreated, "serviceCreated", Some(MANAGEMENT)),
+    (ServiceUpdated, "serviceUpdated", Some(MANAGEMENT)),
+    (ServiceDeleted, "serviceDeleted", Some(MANAGEMENT)),
+    (ServiceHostAdvertised, "serviceHostAdvertised", Some(MANAGEMENT)),
+    (ServiceHostApproved, "serviceHostApproved", Some(MANAGEMENT)),
+    (ServiceHostRefused, "serviceHostRefused", Some(MANAGEMENT)),
 ];
 
 /// Returns the `type` of an event in Tailscale's payload.

@@ -7,9 +7,11 @@
 //! released levels never change.
 
 mod acme;
+mod addresses;
 mod admin;
 mod derp;
 mod dns;
+mod federation;
 mod identity;
 mod import;
 mod labels;
@@ -18,6 +20,7 @@ mod oauth;
 mod overrides;
 mod routers;
 mod scim;
+mod services;
 mod sign_ins;
 mod users;
 mod webhooks;
@@ -38,11 +41,14 @@ use crate::types::{NodeId, Timestamp};
 type Scenario = fn() -> World;
 
 /// Files of the recorded logs, and the scenarios that they contain.
-const LOGS: [(&str, Scenario); 16] = [
+const LOGS: [(&str, Scenario); 19] = [
     ("commands.log", scenario),
     ("commands_admin.log", admin::scenario),
     ("commands_oauth.log", oauth::scenario),
+    ("commands_federation.log", federation::scenario),
     ("commands_acme.log", acme::scenario),
+    ("commands_addresses.log", addresses::scenario),
+    ("commands_services.log", services::scenario),
     ("commands_derp.log", derp::scenario),
     ("commands_labels.log", labels::scenario),
     ("commands_import.log", import::scenario),
@@ -309,11 +315,17 @@ fn addresses(world: &mut World) {
     world.ok(v1::UpdateSettings {
         settings: Some(only_v4),
     });
-    world.ok(v1::BackfillAddresses { entropy: 5 });
+    world.ok(v1::BackfillAddresses {
+        entropy: 5,
+        pools: Vec::new(),
+    });
     world.ok(v1::UpdateSettings {
         settings: Some(settings()),
     });
-    world.ok(v1::BackfillAddresses { entropy: 6 });
+    world.ok(v1::BackfillAddresses {
+        entropy: 6,
+        pools: Vec::new(),
+    });
 }
 
 fn presence(world: &mut World) {

@@ -43,12 +43,18 @@ pub struct HostinfoSummary {
     pub location: Option<Box<Location>>,
     /// [`Hostinfo::sharee_node`]
     pub sharee_node: bool,
+    /// [`Hostinfo::ingress_enabled`]
+    pub ingress_enabled: bool,
     /// [`Hostinfo::allows_update`]
     pub allows_update: bool,
     /// [`Hostinfo::app_connector`]
     pub app_connector: Option<bool>,
     /// [`Hostinfo::state_encrypted`]
     pub state_encrypted: Option<bool>,
+    /// [`Hostinfo::services_hash`]
+    pub services_hash: Box<str>,
+    /// True if [`Hostinfo::app`] names a pod of a `ProxyGroup` of the Kubernetes operator.
+    pub in_proxy_group: bool,
     /// True if [`Hostinfo::net_info`] is present.
     pub has_net_info: bool,
 }
@@ -72,9 +78,12 @@ impl From<Hostinfo> for HostinfoSummary {
             ssh_host_keys: hostinfo.ssh_host_keys,
             location: hostinfo.location.map(Box::new),
             sharee_node: hostinfo.sharee_node,
+            ingress_enabled: hostinfo.ingress_enabled,
             allows_update: hostinfo.allows_update,
             app_connector: hostinfo.app_connector,
             state_encrypted: hostinfo.state_encrypted,
+            services_hash: hostinfo.services_hash.into(),
+            in_proxy_group: hostinfo.app.starts_with("k8s-operator-proxygroup"),
             has_net_info: hostinfo.net_info.is_some(),
         }
     }

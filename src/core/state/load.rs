@@ -4,6 +4,7 @@
 
 mod lock;
 mod scim;
+mod services;
 mod webhooks;
 
 use std::sync::Arc;
@@ -93,12 +94,17 @@ impl Loader {
             Table::Events => self.event(row),
             Table::NodeMarks => self.node_marks(row),
             Table::Primaries => self.primary(row),
+            Table::Services => self.service(row),
+            Table::ServiceReports => self.service_report(row),
+            Table::ServiceRegions => self.service_region(row),
             Table::Policies => self.policy(row),
             Table::SshChecks => self.ssh_check(row),
             Table::SshApprovals => self.ssh_approval(row),
             Table::ExtraRecords => self.extra_records(row),
             Table::Alarms => self.alarm(row),
             Table::Overrides => self.overrides(row),
+            Table::RefusedClients => self.refused_clients(row),
+            Table::FunnelRecords => self.funnel_records(row),
             Table::LockUpdates => self.lock_update(row),
             Table::PendingLock => self.pending_lock(row),
             Table::NodeLocks => self.node_lock(row),
@@ -331,6 +337,21 @@ impl Loader {
         let hydrascale_proto::state::v1::AlarmRow { subject, text } = message(row)?;
         check_key(row, &Table::Alarms.name_key(&subject))?;
         self.state.alarms.insert(subject, text);
+        Ok(())
+    }
+
+    fn refused_clients(&mut self, row: &Row) -> Result<(), RowError> {
+        check_key(row, &Table::RefusedClients.name_key(""))?;
+        self.state.refused_clients = Arc::new(message(row)?);
+        Ok(())
+    }
+
+    fn funnel_records(&mut self, row: &Row) -> Result<(), RowError> {
+        let hydrascale_proto::state::v1::FunnelRecordsRow { name, addresses } = message(row)?;
+        check_key(row, &Table::FunnelRecords.name_key(&name))?;
+        let addresses: Result<_, _> = addresses.iter().map(|text| text.parse()).collect();
+        let addresses = addresses.map_err(|_| RowError::Field("addresses"))?;
+        self.state.funnel_records.insert(name, addresses);
         Ok(())
     }
 

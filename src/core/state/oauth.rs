@@ -1,4 +1,5 @@
-//! OAuth clients and their access tokens.
+//! OAuth clients and their access tokens. A federated identity is a client that has a `trust`
+//! instead of a secret.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -372,7 +372,9 @@ impl State {
         let extra = self.extra_records.as_ref();
         let is_published = extra.is_some_and(|extra| extra.reserved_labels.contains(label));
         let published = is_published.then_some(names::Reserved::Record);
-        names::reserved_because(label).or(published)
+        let service = self.services.with_label(label);
+        let service = service.map(|_| names::Reserved::Service);
+        names::reserved_because(label).or(published).or(service)
     }
 
     /// Returns the replicas of the cluster in ID order, without removed ones.

@@ -11,9 +11,10 @@ use ipnet::IpNet;
 use super::{Node, State};
 use crate::types::{NodeId, Timestamp};
 
-/// Availability of a router; the best one first.
+/// Availability of a router or of the host of a service; the best one first.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Availability {
+pub enum Availability {
+    /// Online, and it answered its last probe if it got one.
     #[default]
     Healthy,
     /// Online, but it did not answer its last probe.
@@ -42,12 +43,14 @@ impl State {
         })
     }
 
-    /// Returns the routers that share a subnet with another router.
+    /// Returns the routers that share a subnet with another router, and the hosts that share a
+    /// service.
     pub fn redundant_routers(&self) -> BTreeSet<NodeId> {
         let routes = || self.index.routers_by_subnet.iter();
         let neighbours = routes().zip(routes().skip(1));
         let shared = neighbours.filter(|(one, next)| one.0 == next.0);
-        shared.flat_map(|(one, next)| [one.1, next.1]).collect()
+        let routers = shared.flat_map(|(one, next)| [one.1, next.1]);
+        routers.chain(self.redundant_hosts()).collect()
     }
 
     /// Returns the online routers that did not answer their last probe, in ID order.
@@ -60,6 +63,11 @@ impl State {
     pub(crate) fn subnets(&self) -> BTreeSet<IpNet> {
         let routes = self.index.routers_by_subnet.iter();
         routes.map(|(prefix, _)| *prefix).collect()
+    }
+
+    /// Returns the availability of a router or of the host of a service.
+    pub fn availability(&self, id: NodeId) -> Availability {
+        self.router_rank(id).availability
     }
 
     pub(crate) fn router_rank(&self, id: NodeId) -> RouterRank {
@@ -85,7 +93,7 @@ impl State {
 
     pub(super) fn is_online_router(&self, id: NodeId) -> bool {
         let node = self.node(id).filter(|_| self.is_online(id));
-        node.is_some_and(|node| node.active_routes().next().is_some())
+        node.is_some_and(|node| node.active_routes().next().is_some() || self.may_host(id))
     }
 
     pub(super) fn is_locked_out(&self, id: NodeId) -> bool {

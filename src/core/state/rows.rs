@@ -4,8 +4,12 @@
 
 pub(super) mod lock;
 pub(super) mod scim;
+pub(super) mod services;
 mod table;
 pub(super) mod webhooks;
+
+use std::collections::BTreeSet;
+use std::net::IpAddr;
 
 use hydrascale_machine::Row;
 use hydrascale_proto::state::v1;
@@ -39,10 +43,13 @@ impl State {
             .chain(self.extra_records.iter().map(|row| extra_records(row)))
             .chain(self.alarms().map(|(subject, text)| alarm(subject, text)))
             .chain(overrides(&self.overrides))
+            .chain(refused_clients(&self.refused_clients))
+            .chain(self.funnel_records.iter().map(funnel_records))
             .chain(lock::all(&self.lock))
             .chain(self.dns_challenges.iter().map(dns_challenges))
             .chain(self.routers.values().map(router))
             .chain(self.primaries.iter().map(|(net, id)| primary(*net, *id)))
+            .chain(services::all(&self.services))
             .chain(self.token_keys().map(token_keys))
             .chain(derp_sources(&self.derp_sources.row))
             .chain(self.sign_ins.values().map(sign_in))
@@ -328,6 +335,18 @@ pub(super) fn ssh_approval(approval: &SshApproval) -> Row {
 
 pub(super) fn acme(message: &v1::AcmeRow) -> Option<Row> {
     (message.encoded_len() > 0).then(|| row(Table::Acme.name_key(""), message))
+}
+
+pub(super) fn refused_clients(list: &v1::RefusedClientsRow) -> Option<Row> {
+    (!list.clients.is_empty()).then(|| row(Table::RefusedClients.name_key(""), list))
+}
+
+pub(super) fn funnel_records((name, addresses): (&String, &BTreeSet<IpAddr>)) -> Row {
+    let message = v1::FunnelRecordsRow {
+        name: name.clone(),
+        addresses: addresses.iter().map(ToString::to_string).collect(),
+    };
+    row(Table::FunnelRecords.name_key(name), &message)
 }
 
 pub(super) fn alarm(subject: &str, text: &str) -> Row {

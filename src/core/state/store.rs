@@ -1,10 +1,12 @@
 //! Rows in memory, and the functions that change rows and indexes together.
 
+use std::collections::BTreeSet;
+use std::net::IpAddr;
 use std::sync::Arc;
 
 use hydrascale_proto::state::v1::{
     AcmeRow, CliLoginRow, DnsChallenge, OauthClientRow, OauthTokenRow, OriginRow, OverridesRow,
-    RefreshTokenRow, RouterRow, SignInRow, TokenKeysRow,
+    RefreshTokenRow, RefusedClientsRow, RouterRow, SignInRow, TokenKeysRow,
 };
 use imbl::OrdMap;
 use ipnet::IpNet;
@@ -14,6 +16,7 @@ use super::derp_sources::DerpSources;
 use super::index::Index;
 use super::lock::Lock;
 use super::scim::Directories;
+use super::services::Services;
 use super::webhooks::Webhooks;
 use super::{
     ApiKey, ExtraRecords, MapStream, Node, PendingLogin, PolicyVersion, PreAuthKey, Replica,
@@ -46,6 +49,7 @@ pub struct State {
     pub(super) origins: OrdMap<String, OriginRow>,
     pub(super) routers: OrdMap<NodeId, RouterRow>,
     pub(super) webhooks: Webhooks,
+    pub(super) services: Services,
     /// Primary routers of the subnets that have several routers.
     pub(super) primaries: OrdMap<IpNet, NodeId>,
     pub(super) policies: OrdMap<u64, Arc<PolicyVersion>>,
@@ -59,6 +63,9 @@ pub struct State {
     pub(super) dns_challenges: OrdMap<NodeId, Vec<DnsChallenge>>,
     /// Texts of alarms by their subject.
     pub(super) alarms: OrdMap<String, String>,
+    pub(super) refused_clients: Arc<RefusedClientsRow>,
+    /// Addresses that the DNS provider may have, by name; no set is empty.
+    pub(super) funnel_records: OrdMap<String, BTreeSet<IpAddr>>,
     pub(super) index: Index,
 }
 

@@ -335,6 +335,7 @@ impl World {
             expires_at_ms: None,
             entropy: self.index,
             tag_grant: None,
+            address_pools: None,
         }
     }
 
@@ -391,6 +392,7 @@ pub(super) fn registration(device: u8, node_key: u8, key: &Key) -> v1::RegisterN
         auth_key: Some(key.proof.clone()),
         entropy: u64::from(device),
         tag_grant: None,
+        address_pools: None,
         lock: None,
     }
 }
@@ -468,12 +470,13 @@ operations! {
     SetDerpSources
     InitTailnet Batch Tick UpdateSettings ResealNoiseKey BackfillAddresses
     SetExtraRecords ReserveLabels SetAlarm MoveNode
+    RecordRefusedClient SetFunnelRecords
     CreateUser RenameUser DestroyUser SetUserRole
     PutScimUser PutScimGroup DeleteScimGroup
     SyncUser SetUserSuspended SetDeviceApproval ApproveNode
     CreatePreAuthKey ExpirePreAuthKey DeletePreAuthKey CreateApiKey ExpireApiKey DeleteApiKey ResetTime
     RegisterNode StartLogin ApproveLogin RejectLogin LogoutNode
-    SetRouterHealth
+    SetRouterHealth PutService DeleteService DecideServiceHost ReportServices
     OverrideDns PatchSplitDns OverrideSettings SetNodeIpv4 RevokeNodeApproval
     DeleteNode RenameNode SetNodeExpiry SetNodeTags SetApprovedRoutes UpdateNode
     ApproveRoutes StartSshCheck DecideSshCheck

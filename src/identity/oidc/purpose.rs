@@ -193,14 +193,20 @@ impl Pending<'_> {
     ) -> Result<Option<Decision>, Failure> {
         Ok(Some(match self {
             Self::Admin(_) => return Ok(None),
-            Self::Node(login) => Decision::ApproveLogin(ApproveLogin {
-                auth_id: login.auth_id.clone(),
-                user_id: 0,
-                method: RegisterMethod::Oidc.into(),
-                expires_at_ms: expiry.map(Timestamp::unix_ms),
-                entropy: rand::random(),
-                tag_grant: tag_grant(cluster, preview, &login.requested_tags()).await?,
-            }),
+            Self::Node(login) => {
+                let wanted = login.requested_tags();
+                Decision::ApproveLogin(ApproveLogin {
+                    auth_id: login.auth_id.clone(),
+                    user_id: 0,
+                    method: RegisterMethod::Oidc.into(),
+                    expires_at_ms: expiry.map(Timestamp::unix_ms),
+                    entropy: rand::random(),
+                    tag_grant: tag_grant(cluster, preview, &wanted).await?,
+                    address_pools: cluster
+                        .address_pools(&preview.state, Owner::of(Some(&preview.user), &wanted))
+                        .await,
+                })
+            }
             Self::Check(check) => decide(check, true),
         }))
     }

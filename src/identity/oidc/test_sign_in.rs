@@ -159,7 +159,7 @@ impl Visit {
             .cluster
             .propose(store(id.report_id(), details))
             .await?;
-        let page = Page::new("Test finished").text("The terminal shows the result.");
+        let page = Page::new("Test finished").text("The result is where you started the test.");
         Ok(page.into_response())
     }
 }

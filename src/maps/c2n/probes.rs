@@ -1,4 +1,5 @@
-//! Task of the leader that probes the routers of subnets with several routers.
+//! Task of the leader that probes the routers of subnets with several routers, and the hosts of
+//! services with several hosts.
 
 use std::collections::BTreeSet;
 use std::pin::pin;
@@ -12,7 +13,8 @@ use hydrascale_core::types::NodeId;
 use hydrascale_proto::state::v1::SetRouterHealth;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_raft::Role;
-use tokio::time::{MissedTickBehavior, interval, timeout};
+use hydrascale_raft::timers::ticks;
+use tokio::time::timeout;
 
 use super::exchange::{AskError, C2n, ECHO};
 
@@ -29,8 +31,7 @@ pub struct Prober {
 impl Prober {
     /// Probes at the configured interval while this replica leads.
     pub async fn run(self) {
-        let mut ticks = interval(self.config.interval);
-        ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let mut ticks = ticks(self.config.interval);
         loop {
             ticks.tick().await;
             if self.cluster.status().role == Role::Leader {
@@ -49,7 +50,11 @@ impl Prober {
         }
         let SetRouterHealth { failing, healthy } = changes.clone();
         match self.cluster.propose(Op::SetRouterHealth(changes)).await {
-            Ok(_) => tracing::info!(?failing, ?healthy, "health of subnet routers changed"),
+            Ok(_) => tracing::info!(
+                ?failing,
+                ?healthy,
+                "health of routers or service hosts changed"
+            ),
             Err(error) => tracing::debug!(%error, "health of subnet routers not stored"),
         }
     }

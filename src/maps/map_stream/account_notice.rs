@@ -1,13 +1,11 @@
 //! Message that tells the user of a node why its access has ended or will end.
 
 use hydrascale_core::state::State;
-use hydrascale_core::tailcfg::{DisplayMessage, MapResponse, Severity};
+use hydrascale_core::tailcfg::{DisplayMessage, Severity};
 use hydrascale_core::types::{NodeId, Timestamp};
 
-use super::service_state::DISPLAY_MESSAGES_CAPVER;
-
-/// Id of the message in `tailcfg.MapResponse.DisplayMessages`.
-const ACCOUNT_NOTICE_ID: &str = "hydrascale-account";
+/// End of a sentence that asks for a login.
+pub(super) const LOGIN_HINT: &str = "with the Tailscale app, or with tailscale up --force-reauth";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum AccountNotice {
@@ -27,21 +25,8 @@ impl AccountNotice {
         }
     }
 
-    /// Adds a notice, or its removal, to a message that already has the service state.
-    pub(super) fn announce(notice: Option<Self>, message: &mut MapResponse, capver: u16) {
-        let notice = notice.map(Self::message);
-        if capver < DISPLAY_MESSAGES_CAPVER {
-            let health = message.health.get_or_insert_default();
-            health.extend(notice.map(|it| format!("{}: {}", it.title, it.text)));
-        } else {
-            let id = ACCOUNT_NOTICE_ID.to_owned();
-            message.display_messages.insert(id, notice);
-        }
-    }
-
-    fn message(self) -> DisplayMessage {
+    pub(super) fn message(self) -> DisplayMessage {
         const ENDED: &str = "Your session at the identity provider has ended.";
-        const LOGIN_HINT: &str = "with the Tailscale app, or with tailscale up --force-reauth";
         let (title, text) = match self {
             Self::LogInBy(end) => (
                 "Log in again",

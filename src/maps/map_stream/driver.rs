@@ -20,7 +20,7 @@ use tokio::time::{Instant, Sleep, sleep_until, timeout};
 use super::Clock;
 use super::compute_limit::ComputeLimit;
 use super::feed::{Feed, Item};
-use super::full_maps::{FullMaps, SLOT_TIME_MAX, Slot};
+use super::full_maps::{FRESH_TIME_MAX, FullMaps, Slot};
 use super::headscale_metrics::MessageKind;
 use super::metrics::{Bound, MapMetrics, StreamEnd};
 use super::service_state::ServiceState;
@@ -235,6 +235,8 @@ impl<'a> Driver<'a> {
 
     /// Returns the step that is due now.
     fn timer_step(&mut self) -> Result<Step, StreamEnd> {
+        let StreamContext { config, clock, .. } = &**self.context;
+        self.stream.check_key_expiry(&config.get(), clock.now());
         let now = Instant::now();
         if self.leave_at.is_some_and(|at| at <= now) {
             return Err(StreamEnd::HandedOff);
@@ -265,7 +267,7 @@ impl<'a> Driver<'a> {
             let step = stream.delta(&shared.config.get(), &delta, shared.clock.now());
             (stream, step)
         };
-        let computing = async { Some(context.delta_compute_limit.run(compute).await?.0) };
+        let computing = context.delta_compute_limit.run_queued(compute);
         let computing = self.wait_with_keep_alives(computing, sink);
         let computed = Box::pin(computing).await?;
         let (stream, step) = computed.ok_or(StreamEnd::Stopped)?;
@@ -318,7 +320,7 @@ impl<'a> Driver<'a> {
         let (stream, step) = built.ok_or(StreamEnd::Stopped)?;
         self.stream = stream;
         let mut sending = pin!(self.perform(MessageKind::Full, step, sink));
-        if let Ok(sent) = timeout(SLOT_TIME_MAX, &mut sending).await {
+        if let Ok(sent) = timeout(FRESH_TIME_MAX, &mut sending).await {
             return sent;
         }
         let slow = slot.release().ok_or(StreamEnd::Slow)?;

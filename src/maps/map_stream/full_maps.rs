@@ -20,12 +20,12 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, SemaphorePermit};
 use super::compute_limit::ComputeLimit;
 use super::metrics::{Bound, MapMetrics};
 
-/// Maximum number of full maps being built or sent. Their memory is limited by [`FrameMemory`];
+/// Maximum number of full maps being built. Their memory is limited by [`FrameMemory`];
 /// this limits the number of requests that keep old states in memory.
 pub(super) const SLOTS: usize = 256;
-/// Time after which a client that has not received its full map releases its slot: slow clients
+/// Time after which a client that has not received its full map counts as slow: slow clients
 /// must not delay fast ones.
-pub(super) const SLOT_TIME_MAX: Duration = Duration::from_secs(5);
+pub(super) const FRESH_TIME_MAX: Duration = Duration::from_secs(5);
 /// Time for which full maps may be built from one state although nothing changed: they contain the
 /// current time.
 const STATE_AGE_MAX: Duration = Duration::from_secs(5);
@@ -51,7 +51,7 @@ pub(super) struct FullMaps {
     new_streams: Queue,
     compute_limit: ComputeLimit,
     memory: FrameMemory,
-    /// State from which the last full map was built; `None` while no slot is taken.
+    /// State from which the last full map was built; `None` while none is built or fresh.
     newest: Mutex<Option<Arc<SharedFullMap>>>,
     metrics: MapMetrics,
 }
@@ -137,10 +137,11 @@ impl FullMaps {
         full_map
     }
 
-    /// Drops the newest state if no slot is taken. Also called after a build, because its slot may
-    /// have been released meanwhile.
+    /// Drops the newest state if no full map is being built or is fresh. Also called after a build,
+    /// because its slot may have been released meanwhile.
     pub(super) fn drop_unused_state(&self) {
-        if self.slots.available_permits() == SLOTS {
+        let is_sent = self.memory.fresh.available_permits() == FRESH_BYTES_MAX as usize;
+        if is_sent && self.slots.available_permits() == SLOTS {
             *self.newest.lock() = None;
         }
     }
@@ -161,13 +162,15 @@ impl FullMaps {
 }
 
 impl<'a> Slot<'a> {
-    /// Waits until memory for a frame of `len` bytes is available.
+    /// Waits until memory for a frame of `len` bytes is available. The next request can then start,
+    /// however slowly this client reads.
     pub(super) async fn reserve_memory(&mut self, len: usize) {
         self.memory = Some(self.full_maps.memory.reserve(len).await);
+        self.permit = None;
     }
 
-    /// Releases the slot while the full map is still being sent; `None` if the budget for slow
-    /// clients is exhausted.
+    /// Moves a full map that is still being sent to the budget for slow clients; `None` if that is
+    /// exhausted.
     pub(super) fn release(mut self) -> Option<SlowFrame<'a>> {
         self.full_maps.metrics.bound_hit(Bound::PlaceTime);
         self.full_maps.memory.move_to_slow(self.memory.take()?)
@@ -176,7 +179,7 @@ impl<'a> Slot<'a> {
 
 impl Drop for Slot<'_> {
     fn drop(&mut self) {
-        drop(self.permit.take());
+        (self.permit, self.memory) = (None, None);
         self.full_maps.drop_unused_state();
     }
 }

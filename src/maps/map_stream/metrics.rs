@@ -14,7 +14,7 @@ pub enum Bound {
     Openings,
     /// `SLOTS` for full maps
     WholeMaps,
-    /// `SLOT_TIME_MAX`
+    /// `FRESH_TIME_MAX`
     PlaceTime,
     /// `FRESH_BYTES_MAX` of full maps in transmission
     FreshBytes,

@@ -45,11 +45,6 @@ impl SharedDelta {
         self.delta.before().version()
     }
 
-    /// Returns true if the viewer gets a packet filter that its client does not store by itself.
-    pub(super) fn outdates_stored_filter(&self, viewer: NodeId) -> bool {
-        self.delta.outdates_stored_filter(viewer)
-    }
-
     /// Returns true if several clients have started or stopped using one node.
     pub(super) const fn changes_duplicates(&self) -> bool {
         self.delta.changes_duplicates()
@@ -71,7 +66,7 @@ impl SharedDelta {
         };
         self.delta.may_change_own_results_of(viewer)
             || self.delta.may_encode_peers_for(viewer)
-            || (self.delta.is_heavy() && !made())
+            || (self.delta.is_heavy_for(viewer) && !made())
     }
 
     /// Returns the frames for a viewer if they are the same for its whole group, which needs no
@@ -89,13 +84,13 @@ impl SharedDelta {
         })
     }
 
-    /// Returns the frames for a viewer.
+    /// Returns the result of [`Delta::frames_for`].
     pub(super) fn frames_for(
         &self,
         config: &NetmapConfig,
         viewer: &Node,
         encoding: Encoding,
-    ) -> DeltaFrames {
+    ) -> (DeltaFrames, bool) {
         let common = self.common(viewer.id);
         let outline = &common.outline;
         let shared = |part: &Outline| {
@@ -158,7 +153,7 @@ mod tests {
 
     fn frame(world: &World, delta: &SharedDelta, viewer: u64, encoding: Encoding) -> Bytes {
         let viewer = delta.basis().state.node(NodeId(viewer)).unwrap();
-        match delta.frames_for(&world.config, viewer, encoding) {
+        match delta.frames_for(&world.config, viewer, encoding).0 {
             DeltaFrames::Frames(frame) => frame,
             other @ (DeltaFrames::Empty | DeltaFrames::Pieces(_) | DeltaFrames::FullMap(_)) => {
                 panic!("expected a frame, got {other:?}")
@@ -172,7 +167,7 @@ mod tests {
         let delta = moved(&mut world);
         let own = delta.basis().state.node(NodeId(2)).unwrap();
         assert_eq!(
-            delta.frames_for(&world.config, own, Encoding::Zstd),
+            delta.frames_for(&world.config, own, Encoding::Zstd).0,
             DeltaFrames::Empty
         );
         let frames = [1, 3, 4].map(|id| frame(&world, &delta, id, Encoding::Zstd));
@@ -201,6 +196,10 @@ mod tests {
     #[test]
     fn only_what_the_policy_changes_is_heavy_and_only_until_it_is_made() {
         let mut world = world();
+        for device in 100..170 {
+            world.register(device, device, "alice").unwrap();
+        }
+        world.take_delta();
         let light = moved(&mut world);
         assert!(!light.is_heavy_for(NodeId(1), Encoding::Raw));
         // Another node of bob: all nodes see it, and bob's nodes admit it.
@@ -215,5 +214,13 @@ mod tests {
             heavy.is_heavy_for(NodeId(3), Encoding::Raw),
             "has a new filter"
         );
+    }
+
+    #[test]
+    fn viewers_with_few_peers_do_not_queue_for_a_revocation() {
+        let mut world = world();
+        world.delete(NodeId(4));
+        let delta = SharedDelta::new(world.take_delta());
+        assert!(!delta.is_heavy_for(NodeId(1), Encoding::Raw));
     }
 }

@@ -8,12 +8,12 @@ use hydrascale_core::netmap::{
 };
 use hydrascale_core::state::{Node, State};
 use hydrascale_core::tailcfg::{MapResponse, PingRequest, TkaInfo};
-use hydrascale_core::types::{NodeId, NodeKey, Timestamp};
+use hydrascale_core::types::{NodeId, NodeKey, Release, Timestamp};
 use hydrascale_machine::{Bug, is_planted};
 
-use super::account_notice::AccountNotice;
 use super::duplicates;
 use super::full_maps::SharedFullMap;
+use super::notices::Notices;
 use super::service_state::ServiceState;
 use super::shared_delta::SharedDelta;
 
@@ -28,6 +28,8 @@ pub struct StreamRequest {
     pub zstd: bool,
     /// Capability version of the client.
     pub capver: u16,
+    /// Release of the client. The stored Hostinfo may still have the one before an update.
+    pub release: Option<Release>,
     /// True if the replica could not confirm that it was up to date when the request arrived.
     pub stale: bool,
     /// Number of the client's process (`state::Processes::number`).
@@ -68,9 +70,11 @@ pub(super) struct MapStream {
     is_duplicated: bool,
     /// True if the client shows the warning about that.
     shows_duplicate: bool,
-    /// Message about the account that is due, and the one that the client shows.
-    notice: Option<AccountNotice>,
-    shown_notice: Option<AccountNotice>,
+    /// Messages for the user that are due, and those that the client shows.
+    notices: Notices,
+    shown_notices: Notices,
+    /// Time from which the node gets the warning about the expiry of its key.
+    warn_at: Option<Timestamp>,
 }
 
 /// Next action of the driver.
@@ -117,8 +121,9 @@ impl MapStream {
             has_unstored_filter: false,
             is_duplicated: false,
             shows_duplicate: false,
-            notice: None,
-            shown_notice: None,
+            notices: Notices::default(),
+            shown_notices: Notices::default(),
+            warn_at: None,
         }
     }
 
@@ -152,8 +157,9 @@ impl MapStream {
             message.peers_removed = self.sent_peers();
         }
         self.is_duplicated = basis.state.is_duplicated(viewer.id);
-        self.notice = AccountNotice::of(&basis.state, viewer.id);
-        let has_own = self.is_duplicated || self.notice.is_some() || self.has_new_warnings();
+        self.update_notices(config, &basis.state, builder.now);
+        let has_notices = self.notices != Notices::default();
+        let has_own = self.is_duplicated || has_notices || self.has_new_warnings();
         if service.warns() || self.service.warns() || has_own {
             self.announce(service, &mut message);
         }
@@ -201,7 +207,7 @@ impl MapStream {
         if self.has_sent(basis.version()) {
             return Step::Idle;
         }
-        let Some(frames) = self.frames(config, delta, now) else {
+        let Some((frames, has_unstored_filter)) = self.frames(config, delta, now) else {
             return self.end(config, &basis.state, now);
         };
         let step = match frames {
@@ -213,11 +219,9 @@ impl MapStream {
         };
         self.sent_version = basis.version();
         self.basis = Some(Arc::clone(basis));
-        if !self.has_unstored_filter && step != Step::Idle {
-            self.has_unstored_filter = delta.outdates_stored_filter(self.request.node_id);
-        }
+        self.has_unstored_filter |= has_unstored_filter;
         if delta.may_change_user_of(self.request.node_id) {
-            self.notice = AccountNotice::of(&basis.state, self.request.node_id);
+            self.update_notices(config, &basis.state, now);
         }
         if delta.changes_duplicates() {
             self.is_duplicated = basis.state.is_duplicated(self.request.node_id);
@@ -225,26 +229,41 @@ impl MapStream {
         step
     }
 
-    /// Returns the frames of a delta; `None` if the node was deleted or has another key.
+    /// Begins the warning about the node key if it is due. The timer for keep-alives expires
+    /// every minute, so the warning needs none of its own.
+    pub(super) fn check_key_expiry(&mut self, config: &NetmapConfig, now: Timestamp) {
+        let is_due = self.warn_at.is_some_and(|at| at <= now);
+        if let Some(basis) = self.basis.as_ref().filter(|_| is_due) {
+            self.update_notices(config, &Arc::clone(&basis.state), now);
+        }
+    }
+
+    fn update_notices(&mut self, config: &NetmapConfig, state: &State, now: Timestamp) {
+        let client = (self.request.node_id, self.request.release);
+        (self.notices, self.warn_at) = Notices::of(&config.features, state, client, now);
+    }
+
+    /// Returns the frames of a delta, and true if the client does not store their packet filter;
+    /// `None` if the node was deleted or has another key.
     fn frames(
         &self,
         config: &NetmapConfig,
         delta: &SharedDelta,
         now: Timestamp,
-    ) -> Option<DeltaFrames> {
+    ) -> Option<(DeltaFrames, bool)> {
         // Every change of a node's expiry is a change of that node, so these frames have none.
         if !self.is_expired
             && let Some(shared) = delta.shared_frames(config, self.request.node_id, self.encoding())
         {
-            return Some(shared);
+            return Some((shared, false));
         }
         let state = &delta.basis().state;
         let viewer = self.viewer(state)?;
         Some(
             match (self.is_expired, viewer.is_expired(state.effective_now(now))) {
                 (false, false) => delta.frames_for(config, viewer, self.encoding()),
-                (true, true) => DeltaFrames::Empty,
-                (false, true) | (true, false) => DeltaFrames::FullMap(None),
+                (true, true) => (DeltaFrames::Empty, false),
+                (false, true) | (true, false) => (DeltaFrames::FullMap(None), false),
             },
         )
     }
@@ -260,7 +279,7 @@ impl MapStream {
 
     /// Returns true if the client needs [`Self::warnings`] after a delta.
     pub(super) fn has_new_warnings(&self) -> bool {
-        self.is_duplicated != self.shows_duplicate || self.notice != self.shown_notice
+        self.is_duplicated != self.shows_duplicate || self.notices != self.shown_notices
     }
 
     /// Returns the message with the current warnings.
@@ -277,9 +296,11 @@ impl MapStream {
         if showed || self.is_duplicated {
             duplicates::announce(self.is_duplicated, message, self.request.capver);
         }
-        let shown = std::mem::replace(&mut self.shown_notice, self.notice);
-        if shown.or(self.notice).is_some() {
-            AccountNotice::announce(self.notice, message, self.request.capver);
+        let shown = std::mem::replace(&mut self.shown_notices, self.notices);
+        self.notices.announce(shown, message, self.request.capver);
+        // Client 1.80 shows only the last entry of the list.
+        if let Some(health) = message.health.as_mut().filter(|it| it.len() > 1) {
+            *health = vec![health.join(" ")];
         }
     }
 

@@ -5,6 +5,7 @@ mod duplicates;
 mod joins;
 mod lifetime;
 mod messages;
+mod notices;
 mod pace;
 
 use std::time::Duration;
@@ -203,6 +204,7 @@ fn request(node_id: NodeId) -> StreamRequest {
         zstd: false,
         capver: 130,
         stale: false,
+        release: None,
         process: 0,
     }
 }

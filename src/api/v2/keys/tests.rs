@@ -1,3 +1,4 @@
+mod federated;
 mod imported;
 mod own_nodes;
 
@@ -204,7 +205,7 @@ async fn token_requests_get_the_errors_of_oauth() {
         ("grant_type=password", "400 unsupported_grant_type"),
         ("scope=auth_keys+dns", "400 invalid_scope"),
         ("tags=tag:other", "400 invalid_target"),
-        (&"a".repeat(9000), "400 invalid_request"),
+        (&"a".repeat(17_000), "400 invalid_request"),
     ] {
         assert_eq!(world.request_token(form).await, result, "{form}");
     }
@@ -246,7 +247,7 @@ async fn invalid_keys_are_refused_with_their_field() {
         (client(&["nodes"], "tag:own"), 400, "body.scopes"),
         (client(&["cluster:secrets"], "tag:own"), 403, "permission"),
         (json!({"keyType": "api"}), 400, "body.keyType"),
-        (json!({"keyType": "federated"}), 501, "does not support"),
+        (json!({"keyType": "federated"}), 400, "body.issuer"),
     ] {
         let answer = world.expect(status, "POST", KEYS, body).await;
         assert!(

@@ -92,6 +92,11 @@ enum Event {
     Pass {
         ms: i64,
     },
+    /// A change of `svc:web`, or of the node as its host.
+    Service {
+        device: u8,
+        variant: u8,
+    },
     /// The node opens a map stream.
     Stream {
         device: u8,
@@ -105,7 +110,7 @@ fn event() -> impl Strategy<Value = Event> {
     prop_oneof![
         3 => (device(), 0..3_u8, any::<bool>())
             .prop_map(|(device, node_key, by_bob)| Event::Register { device, node_key, by_bob }),
-        1 => (device(), 0..6_u8).prop_map(|(device, variant)| Event::Hostinfo { device, variant }),
+        2 => (device(), 0..7_u8).prop_map(|(device, variant)| Event::Hostinfo { device, variant }),
         1 => (device(), 0..3_u8).prop_map(|(device, variant)| Event::Endpoints { device, variant }),
         1 => (device(), 1..4_u8).prop_map(|(device, variant)| Event::Disco { device, variant }),
         1 => (device(), 900..903_u32).prop_map(|(device, region)| Event::Home { device, region }),
@@ -129,6 +134,7 @@ fn event() -> impl Strategy<Value = Event> {
         1 => (1..3_u64).prop_map(|id| Event::ReplicaDown { id }),
         2 => (1..20_000_i64).prop_map(|ms| Event::Pass { ms }),
         2 => device().prop_map(|device| Event::Stream { device }),
+        5 => (device(), 0..11_u8).prop_map(|(device, variant)| Event::Service { device, variant }),
         4 => Just(Event::Flush),
     ]
 }
@@ -202,6 +208,7 @@ impl Tailnet {
             | Event::Expire { device, .. }
             | Event::Tags { device, .. }
             | Event::Approve { device, .. }
+            | Event::Service { device, .. }
             | Event::Stream { device } => {
                 if let Some(id) = self.devices.get(&device).copied() {
                     self.handle_node(id, event);
@@ -222,6 +229,7 @@ impl Tailnet {
             Event::Approve { variant, .. } => {
                 world.approve(id, ROUTES.get(..variant.into()).unwrap());
             }
+            Event::Service { variant, .. } => change_service(world, id, variant),
             Event::Stream { .. } => self.stream(id),
             Event::Hostinfo { .. }
             | Event::Endpoints { .. }
@@ -310,6 +318,27 @@ impl Tailnet {
     }
 }
 
+fn change_service(world: &mut World, id: NodeId, variant: u8) {
+    match variant {
+        0 => {
+            let name = "svc:web".to_owned();
+            world.run(pb::command::Op::DeleteService(pb::DeleteService { name }));
+        }
+        1 => world.put_service(&["tag:site"]),
+        2 => world.advertise(id, "tcp:80", false),
+        3 => world.decide_host(id, Some(false)),
+        4 => world.decide_host(id, None),
+        5 => world.probe(id, false),
+        _ => {
+            world.put_service(&[]);
+            world.tag(id, &["tag:web"]);
+            world.decide_host(id, Some(true));
+            world.advertise(id, "tcp:80", true);
+            world.probe(id, true);
+        }
+    }
+}
+
 /// Compares peer by peer, so that a failure shows the peer that differs.
 fn assert_same(viewer: NodeId, followed: &Client, fresh: &Client) {
     for id in followed.peers.keys().chain(fresh.peers.keys()) {
@@ -346,9 +375,18 @@ fn report(event: &Event) -> pb::UpdateNode {
 
 /// Policies that differ in all results that clients get: peers, filters, routes and their nodes,
 /// SSH logins and attributes.
-const POLICIES: [&str; 8] = [
+const POLICIES: [&str; 12] = [
     "",
+    super::funnel::POLICY,
+    r#"{"tagOwners": {"tag:web": []},
+        "grants": [{"src": ["alice@"], "dst": ["bob@"], "ip": ["*"]}],
+        "nodeAttrs": [{"target": ["tag:web"], "attr": ["funnel-ingress", "only-tcp-443"]},
+                      {"target": ["alice@"], "attr": ["funnel", "disable-ipv4",
+                                                      "https://tailscale.com/cap/funnel-ports?ports=8443"]}]}"#,
     super::connectors::POLICY,
+    super::services::POLICY,
+    r#"{"tagOwners": {"tag:web": []},
+        "grants": [{"src": ["tag:web", "100.64.0.0/29"], "dst": ["svc:web", "alice@"], "ip": ["*"]}]}"#,
     r#"{"acls": []}"#,
     r#"{"acls": [{"action": "accept", "src": ["alice@"], "dst": ["bob@:22", "10.1.0.0/16:*"]}]}"#,
     r#"{"tagOwners": {"tag:web": ["alice@"]},
@@ -369,10 +407,11 @@ const ROUTES: [&str; 2] = ["10.1.0.0/16", "0.0.0.0/0"];
 fn hostinfo(variant: u8) -> String {
     match variant {
         0 => r#"{"OS":"linux","Hostname":"x","sshHostKeys":["key"]}"#.to_owned(),
-        1 => r#"{"OS":"linux","RoutableIPs":["10.1.0.0/16","0.0.0.0/0","::/0"]}"#.to_owned(),
+        1 => r#"{"OS":"linux","RoutableIPs":["10.1.0.0/16","0.0.0.0/0","::/0"],"IngressEnabled":true}"#.to_owned(),
         2 => r#"{"OS":"linux","RoutableIPs":["10.1.0.0/16"],"RequestTags":["tag:web"]}"#.to_owned(),
         3 => super::connectors::HOSTINFO.to_owned(),
         4 => r#"{"NetInfo":{"PreferredDERP":902}}"#.to_owned(),
+        5 => super::funnel::HOSTINFO.to_owned(),
         _ => r#"{"OS":"a \"quoted\" one"}"#.to_owned(),
     }
 }
@@ -410,6 +449,24 @@ proptest! {
     ) {
         let mut tailnet = Tailnet::new();
         for event in &events {
+            tailnet.handle(event);
+        }
+        tailnet.flush();
+    }
+
+    #[test]
+    fn deltas_lead_to_a_fresh_full_map_after_funnel_was_on(
+        events in prop::collection::vec(event(), 1..20),
+    ) {
+        let mut tailnet = Tailnet::new();
+        let start = [
+            Event::Policy { variant: 1 },
+            Event::Register { device: 3, node_key: 0, by_bob: true },
+            Event::Tags { device: 3, tagged: true },
+            Event::Flush,
+            Event::Stream { device: 3 },
+        ];
+        for event in start.iter().chain(&events) {
             tailnet.handle(event);
         }
         tailnet.flush();

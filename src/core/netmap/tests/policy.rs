@@ -197,7 +197,7 @@ fn many_new_nodes_are_not_copied_for_each_viewer_with_a_new_filter() {
     let viewer = delta.basis().state.node(ALICE).unwrap();
     let outline = delta.outline(ALICE);
     let shared = delta.frame(&world.config, &outline, Encoding::Raw).unwrap();
-    let told = delta.frames_for(&world.config, viewer, &outline, Encoding::Raw, |_| {
+    let (told, _) = delta.frames_for(&world.config, viewer, &outline, Encoding::Raw, |_| {
         Some(shared.clone())
     });
     let DeltaFrames::Pieces(pieces) = told else {

@@ -52,7 +52,7 @@ fn only_an_expiry_before_all_known_ones_causes_a_rebuild() {
 fn a_node_has_ssh_rules_only_while_it_runs_an_ssh_server() {
     let mut world = world(2);
     let mut client = client(&world, VIEWER);
-    let has_rules = |client: &Client| !client.ssh.as_ref().unwrap().rules.is_empty();
+    let has_rules = |client: &Client| client.ssh.as_ref().unwrap().rules[0].action.is_some();
     assert!(!has_rules(&client));
     for (hostinfo, runs) in [(r#"{"sshHostKeys":["key"]}"#, true), ("{}", false)] {
         let update = pb::UpdateNode {
@@ -64,6 +64,15 @@ fn a_node_has_ssh_rules_only_while_it_runs_an_ssh_server() {
         client.take_frames(&bytes(frames_for(&world, &delta, VIEWER, Encoding::Raw)));
         assert_eq!(has_rules(&client), runs);
     }
+}
+
+#[test]
+fn a_client_that_starts_its_ssh_server_warns_only_if_no_rule_names_it() {
+    let mut world = world(1);
+    let other = world.register(2, 12, "bob").unwrap();
+    world.take_delta();
+    let warns = |id| client(&world, id).ssh.unwrap().rules.is_empty();
+    assert_eq!((warns(VIEWER), warns(other)), (false, true));
 }
 
 #[test]

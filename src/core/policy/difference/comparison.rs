@@ -249,7 +249,8 @@ impl<'a> EngineComparison<'a> {
             old.attributes == new.attributes && old_targets == new_targets
         };
         let is_same = old.len() == new.len() && old.iter().zip(new).all(are_alike);
-        if !is_same || !has_same_admins {
+        let has_services = self.engines().iter().any(|it| !it.plan.services.is_empty());
+        if !is_same || !has_same_admins || (has_services && !self.has_same_plan()) {
             return AffectedNodes::All;
         }
         let mut affected = self.changed_nodes.clone();
@@ -257,6 +258,13 @@ impl<'a> EngineComparison<'a> {
         for grant in old {
             affected.add(&self.changed_matches(grant.targets.as_deref().unwrap_or_default()));
         }
+        let plan = &self.before.plan;
+        let sources = plan
+            .services
+            .iter()
+            .filter_map(|it| plan.links.get(it.term));
+        let sources = NodeSet::of(sources.flatten().copied());
+        affected.add(&self.changed_matches(&Vec::from_iter(sources.iter())));
         AffectedNodes::Indexes(affected)
     }
 }

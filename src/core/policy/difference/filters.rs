@@ -11,6 +11,9 @@ use crate::policy::plan::{Rule, SourceNo};
 impl EngineComparison<'_> {
     /// Returns the nodes whose packet filters may differ.
     pub(super) fn filters(&self) -> AffectedNodes {
+        if self.before.plan.services_in_sources != self.after.plan.services_in_sources {
+            return AffectedNodes::All;
+        }
         let (old, new) = (&self.before.plan.rules, &self.after.plan.rules);
         let mut affected = FilterComparison::new(self);
         let alike = |rules: &(&Rule, &Rule)| self.is_alike(rules.0, rules.1);
@@ -54,12 +57,15 @@ struct FilterComparison<'a> {
 }
 
 impl<'a> FilterComparison<'a> {
-    /// Starts with the changed nodes and all nodes with routes. The latter have rules for the
-    /// addresses of others, are few, and are always reported.
+    /// Starts with the changed nodes, all nodes with routes and all hosts of services. The latter
+    /// have rules for other addresses than their own, are few, and are always reported.
     fn new(comparison: &'a EngineComparison<'a>) -> Self {
         let mut nodes = comparison.changed_nodes.clone();
         for engine in comparison.engines() {
             nodes.add(&engine.table.approved_routes.nodes_with_routes);
+            for service in &engine.plan.services {
+                nodes.add(&engine.terms.concerned_nodes(&[service.term]));
+            }
         }
         if comparison
             .engines()

@@ -6,17 +6,19 @@ use super::decode::Decoder;
 use super::selectors::SelectorContext;
 use super::{AutoApprovers, NodeAttr, Text};
 use crate::policy::hujson::{Member, Value};
-use crate::policy::selector::parse_prefix;
+use crate::policy::selector::{Autogroup, LocatedSelector, Selector, parse_prefix};
+use crate::state::is_service_name;
 
 /// Ranges inside 100.64.0.0/10 that Tailscale reserves: for its resolver and for ChromeOS virtual
 /// machines.
 const RESERVED: [&str; 2] = ["100.100.100.0/24", "100.115.92.0/23"];
 const CGNAT: &str = "100.64.0.0/10";
+/// Maximum number of ranges in `ipPool` of all entries. Each registration of a node lists them.
+const POOLS_MAX: usize = 256;
 
 impl Decoder<'_> {
     pub(super) fn auto_approvers(&mut self, value: &Value) -> AutoApprovers {
         let fields = self.fields(value, &["routes", "exitNode", "services"]);
-        self.ignore_services(&fields);
         let mut approvers = AutoApprovers::default();
         if let Some(routes) = fields.get("routes") {
             for Member { at, key, value } in self.members(routes) {
@@ -31,10 +33,53 @@ impl Decoder<'_> {
         }
         let texts = self.texts(&fields, "exitNode");
         approvers.exit_node = self.selectors(texts, SelectorContext::Owner);
+        if let Some(services) = fields.get("services") {
+            for member in self.members(services) {
+                approvers.services.extend(self.service_approvers(member));
+            }
+        }
         approvers
     }
 
-    pub(super) fn node_attr(&mut self, value: &Value) -> Option<NodeAttr> {
+    /// Decodes an entry of `autoApprovers.services`.
+    fn service_approvers(&mut self, member: &Member) -> Option<(String, Vec<LocatedSelector>)> {
+        let Member { at, key, value } = member;
+        if !is_service_name(key) && !self.names.tag_owners.contains_key(key) {
+            let message = format!(
+                "autoApprovers: {key:?} is neither a service such as \"svc:web\" nor a tag of \
+                 tagOwners"
+            );
+            self.error(*at, message);
+            return None;
+        }
+        let texts = self.each(value, Self::text);
+        let approvers = self.selectors(texts, SelectorContext::Owner);
+        for LocatedSelector { at, text, selector } in &approvers {
+            if !matches!(
+                selector,
+                Selector::Tag(_) | Selector::Auto(Autogroup::Tagged)
+            ) {
+                let message = format!("{text:?} approves no host: only tagged nodes host services");
+                self.warn(*at, message);
+            }
+        }
+        Some((key.clone(), approvers))
+    }
+
+    pub(super) fn node_attrs(&mut self, value: &Value) -> Vec<NodeAttr> {
+        let attrs = self.each(value, Self::node_attr);
+        let pools: usize = attrs.iter().map(|attr| attr.ip_pool.len()).sum();
+        if pools > POOLS_MAX {
+            let message = format!(
+                "nodeAttrs have {pools} ranges in ipPool, at most {POOLS_MAX} are allowed; use \
+                 fewer and wider ones"
+            );
+            self.error(value.at, message);
+        }
+        attrs
+    }
+
+    fn node_attr(&mut self, value: &Value) -> Option<NodeAttr> {
         let fields = self.fields(value, &["target", "attr", "app", "ipPool"]);
         let target = self.trimmed(&fields, "target");
         let app = fields.get("app").map(|value| self.attr_app(value));

@@ -7,6 +7,7 @@ use super::Text;
 use super::decode::Decoder;
 use crate::policy::attributes::{SUGGEST_EXIT_NODE, SUGGEST_NO_EXIT_NODE};
 use crate::policy::error::Position;
+use crate::policy::funnel::{FUNNEL, FUNNEL_INGRESS};
 use crate::policy::hujson::{Member, Value};
 
 type Values = BTreeMap<String, Vec<serde_json::Value>>;
@@ -31,7 +32,7 @@ const RESERVED_CAPS: [&str; 4] = ["drive-sharer", "funnel", "ingress", "relay-ta
 
 const APP_CONNECTORS: &str = "tailscale.com/app-connectors";
 /// Attributes that are common in policies, to recognise other spellings of them.
-const COMMON_ATTRIBUTES: [&str; 15] = [
+const COMMON_ATTRIBUTES: [&str; 17] = [
     "disable-cache-network-maps",
     "disable-captive-portal-detection",
     "disable-ipv4",
@@ -45,12 +46,13 @@ const COMMON_ATTRIBUTES: [&str; 15] = [
     "randomize-client-port",
     "suggest-exit-node-ui",
     APP_CONNECTORS,
+    FUNNEL,
+    FUNNEL_INGRESS,
     SUGGEST_EXIT_NODE,
     SUGGEST_NO_EXIT_NODE,
 ];
 /// Attributes that need a service which only Tailscale runs.
-const HOSTED_ATTRIBUTES: [(&str, &str); 3] = [
-    ("funnel", "Funnel is not supported"),
+const HOSTED_ATTRIBUTES: [(&str, &str); 2] = [
     ("mullvad", "Mullvad exit nodes are not supported"),
     (
         "tailscale.com/visible-groups",

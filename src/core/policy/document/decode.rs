@@ -105,7 +105,7 @@ impl<'a> Decoder<'a> {
             document.auto_approvers = self.auto_approvers(value);
         }
         if let Some(value) = fields.get("nodeAttrs") {
-            document.node_attrs = self.each(value, Self::node_attr);
+            document.node_attrs = self.node_attrs(value);
         }
         if let Some(value) = fields.get("tests") {
             document.tests = self.each(value, Self::test);

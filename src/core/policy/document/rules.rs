@@ -141,6 +141,11 @@ impl Decoder<'_> {
         if has_app && dst.iter().any(|located| located.selector == internet) {
             self.error(value.at, "cannot use app grants with autogroup:internet");
         }
+        let is_service = |it: &&LocatedSelector| matches!(it.selector, Selector::Service(_));
+        if let Some(service) = dst.iter().find(is_service).filter(|_| !via.is_empty()) {
+            let message = "a grant with via opens no service: write a grant without via";
+            self.warn(service.at, message);
+        }
         let selectors: Vec<&LocatedSelector> = dst.iter().collect();
         self.check_self(&src, &selectors, false);
         Some(Grant {
@@ -204,6 +209,7 @@ impl Decoder<'_> {
             Selector::Any => any_is_legal,
             Selector::Auto(_)
             | Selector::Tag(_)
+            | Selector::Service(_)
             | Selector::IpSet(_)
             | Selector::Host(_)
             | Selector::Prefix(_) => false,

@@ -93,9 +93,6 @@ impl Decoder<'_> {
 
 fn not_a_selector(error: &SelectorError, text: &str, context: SelectorContext) -> NameError {
     match (error, context) {
-        (SelectorError::Service, _) => NameError::Service {
-            text: text.to_owned(),
-        },
         (SelectorError::Format, SelectorContext::Target) => NameError::Address {
             text: text.to_owned(),
         },
@@ -146,6 +143,17 @@ fn allowed(selector: &Selector, text: &str, context: SelectorContext) -> Result<
         Selector::Host(_) | Selector::Prefix(_) | Selector::IpSet(_) => {
             address_allowed(selector, text, context)
         }
+        Selector::Service(_) => match context {
+            SelectorContext::AclDst | SelectorContext::GrantDst => Ok(()),
+            SelectorContext::Src
+            | SelectorContext::SshSrc
+            | SelectorContext::SshDst
+            | SelectorContext::Target
+            | SelectorContext::Owner
+            | SelectorContext::Recorder => Err(NameError::Service {
+                text: text.to_owned(),
+            }),
+        },
         Selector::Group(_) if context == SelectorContext::SshDst => Err(NameError::SshGroup {
             text: text.to_owned(),
         }),
@@ -265,6 +273,7 @@ pub(super) fn exists(
         | Selector::Domain(_)
         | Selector::Group(_)
         | Selector::Tag(_)
+        | Selector::Service(_)
         | Selector::Auto(_)
         | Selector::IpSet(_)
         | Selector::Host(_)

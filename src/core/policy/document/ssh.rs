@@ -166,6 +166,7 @@ impl Decoder<'_> {
                 | Selector::Group(_)
                 | Selector::Tag(_)
                 | Selector::Auto(_)
+                | Selector::Service(_)
                 | Selector::IpSet(_)
                 | Selector::Host(_)
                 | Selector::Prefix(_) => continue,

@@ -2,7 +2,7 @@
 
 use super::decode::{Decoder, Fields};
 use super::selectors::SelectorContext;
-use super::{SshTest, Test, Text};
+use super::{SshTest, Test};
 use crate::policy::hujson::Value;
 
 /// `user` and `allow` are the names of `src` and `accept` in the oldest policies.
@@ -61,9 +61,7 @@ impl Decoder<'_> {
 
     fn test_destinations(&mut self, fields: &Fields<'_>, lists: &[&str]) -> Vec<String> {
         let lists = lists.iter().flat_map(|list| self.texts(fields, list));
-        let mut texts: Vec<Text> = lists.collect();
-        texts.retain(|text| !self.ignores_selector(text, SelectorContext::AclDst));
-        texts.into_iter().map(|text| text.text).collect()
+        lists.map(|text| text.text).collect()
     }
 
     /// Warns about a test in which all of these lists are absent or empty.

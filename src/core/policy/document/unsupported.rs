@@ -5,7 +5,7 @@ use super::Text;
 use super::decode::{Decoder, Fields};
 use super::selectors::SelectorContext;
 
-const NO_SERVICES: &str = "Tailscale Services are not supported";
+const NO_SERVICE_ATTRIBUTES: &str = "services have no attributes; name the tags of their hosts";
 const NO_SHARING: &str = "nodes cannot be shared between tailnets";
 
 /// Sections of the top level, with the reason why they have no effect.
@@ -25,11 +25,6 @@ impl Decoder<'_> {
         }
     }
 
-    /// Leaves out `services` of `autoApprovers`.
-    pub(super) fn ignore_services(&mut self, approvers: &Fields<'_>) {
-        self.ignore(approvers, "services", NO_SERVICES);
-    }
-
     /// Warns about a field, unless it is absent or empty.
     pub(super) fn ignore(&mut self, fields: &Fields<'_>, name: &str, reason: &str) {
         if let Some(value) = fields.get(name).filter(|value| !value.is_empty()) {
@@ -42,7 +37,7 @@ impl Decoder<'_> {
         use SelectorContext::{AclDst, GrantDst, Owner, Recorder, Src, SshDst, SshSrc, Target};
         let has_prefix = |prefix: &str| text.text.starts_with(prefix);
         let reason = match context {
-            AclDst | GrantDst | Target if has_prefix("svc:") => NO_SERVICES,
+            Target if has_prefix("svc:") => NO_SERVICE_ATTRIBUTES,
             Src | SshSrc if has_prefix("group://") || has_prefix("tag://") => NO_SHARING,
             Src | SshSrc if text.text == "autogroup:shared" => NO_SHARING,
             AclDst | GrantDst | Target | Src | SshSrc | SshDst | Owner | Recorder => return false,

@@ -4,11 +4,13 @@ use std::sync::Arc;
 
 use super::{Engine, in_force};
 use crate::policy::document::Document;
+use crate::policy::funnel::IngressTags;
 use crate::policy::node_set::NodeSet;
 use crate::policy::node_table::NodeTable;
 use crate::policy::plan::Plan;
 use crate::policy::policy_node::{ChangedNode, PolicyNode};
 use crate::policy::resolved_terms::ResolvedTerms;
+use crate::policy::services::HostedService;
 use crate::policy::term::Term;
 use crate::policy::visibility::ClassInput;
 use crate::state::{Change, State};
@@ -21,13 +23,27 @@ impl Engine {
     /// Returns the engine for a later state; the same `Arc` if the change does not affect its
     /// results.
     pub fn follow(self: &Arc<Self>, state: &State, change: &Change) -> Arc<Self> {
+        let next = self.follow_rules(state, change);
+        if Arc::ptr_eq(self, &next) && !self.funnel.is_concerned(state, change, self) {
+            return next;
+        }
+        let mut next = Arc::unwrap_or_clone(next);
+        next.funnel = Arc::new(self.funnel.follow(state, change, &next));
+        Arc::new(next)
+    }
+
+    /// Updates everything except Funnel.
+    fn follow_rules(self: &Arc<Self>, state: &State, change: &Change) -> Arc<Self> {
         let Some((table, changed_nodes)) = self.table.follow(state, change) else {
             return Arc::new(Self::of(state));
         };
         if change.policy {
             let (document, parse_errors) = in_force(state);
-            let next = if document.needs_hostinfo() == self.document.needs_hostinfo() {
-                self.recompiled(document, table, &changed_nodes)
+            let keeps_table = document.needs_hostinfo() == self.document.needs_hostinfo()
+                && IngressTags::of(&document) == table.ingress_tags;
+            let next = if keeps_table {
+                let plan = Plan::of(&document, HostedService::all(&document, state));
+                self.recompiled(document, Arc::new(plan), table, &changed_nodes)
             } else {
                 Self::new(document, state)
             };
@@ -36,18 +52,31 @@ impl Engine {
                 ..next
             });
         }
+        if let Some(services) = self.changed_services(state, change) {
+            let plan = Arc::new(Plan::of(&self.document, services));
+            return Arc::new(self.with_table(plan, table, &changed_nodes));
+        }
         if changed_nodes.is_empty() && change.users.is_empty() {
             return Arc::clone(self);
         }
         let next = self.with_changed_nodes(&table, &changed_nodes);
-        Arc::new(next.unwrap_or_else(|| self.with_table(table, &changed_nodes)))
+        let plan = Arc::clone(&self.plan);
+        Arc::new(next.unwrap_or_else(|| self.with_table(plan, table, &changed_nodes)))
+    }
+
+    /// Returns the services of a later state if they or their hosts differ.
+    fn changed_services(&self, state: &State, change: &Change) -> Option<Vec<HostedService>> {
+        let advertises = |id| state.services().report(id).is_some();
+        let may_differ = change.services || change.nodes.keys().copied().any(advertises);
+        let services = may_differ.then(|| HostedService::all(&self.document, state));
+        services.filter(|services| !self.services().eq(services))
     }
 
     /// Compiles the same document for another node table.
-    fn with_table(&self, table: NodeTable, changed_nodes: &[ChangedNode]) -> Self {
+    fn with_table(&self, plan: Arc<Plan>, table: NodeTable, changed_nodes: &[ChangedNode]) -> Self {
         Self {
             parse_errors: self.parse_errors.clone(),
-            ..self.recompiled(Arc::clone(&self.document), table, changed_nodes)
+            ..self.recompiled(Arc::clone(&self.document), plan, table, changed_nodes)
         }
     }
 
@@ -86,6 +115,7 @@ impl Engine {
             terms,
             sources,
             classes,
+            funnel: Arc::default(),
         })
     }
 
@@ -94,15 +124,11 @@ impl Engine {
     fn recompiled(
         &self,
         document: Arc<Document>,
+        plan: Arc<Plan>,
         table: NodeTable,
         changed_nodes: &[ChangedNode],
     ) -> Self {
         let is_same_text = Arc::ptr_eq(&document, &self.document);
-        let plan = if is_same_text {
-            Arc::clone(&self.plan)
-        } else {
-            Arc::new(Plan::of(&document))
-        };
         let is_same_tailnet =
             changed_nodes.is_empty() && Arc::ptr_eq(&self.table.users, &table.users);
         let is_same_meaning = is_same_text || self.document.names.is_equivalent(&document.names);

@@ -57,9 +57,11 @@ impl Explainer<'_> {
         let owner = node.and_then(|node| node.owner);
         let owner = owner.and_then(|owner| self.table.users.user(owner));
         let addresses: Vec<String> = endpoint.addresses.iter().map(ToString::to_string).collect();
+        let name = node.map(|node| self.name(node.id));
+        let name = name.or_else(|| endpoint.service.clone());
         EndReport {
             id: node.map(|node| node.id),
-            name: node.map_or_else(|| addresses.join(", "), |node| self.name(node.id)),
+            name: name.unwrap_or_else(|| addresses.join(", ")),
             user: owner.map_or_else(String::new, |user| user.name.clone()),
             tags: node.map_or_else(Vec::new, |node| node.tags.clone()),
             ip_addresses: addresses,
@@ -88,7 +90,12 @@ impl Explainer<'_> {
                 notes.push(text.to_owned());
             }
         };
-        let is_address = pair.is_some_and(|pair| pair.dst.id.is_none());
+        let service = pair.and_then(|pair| self.context.engine.plan.service(&pair.dst.name));
+        note(
+            service.is_some_and(|service| service.hosted.hosts.is_empty()),
+            "the service has no approved host; see `services hosts`",
+        );
+        let is_address = service.is_none() && pair.is_some_and(|pair| pair.dst.id.is_none());
         let is_routed = finding.routers.shown.iter().any(|router| router.is_used);
         let exits = |router: &Router| router.is_used && router.route.prefix_len() == 0;
         let common = finding.common;

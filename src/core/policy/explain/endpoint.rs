@@ -28,6 +28,8 @@ pub(super) struct Endpoint {
     pub(super) index: Option<usize>,
     /// Addresses in question: all of a node, or the one that was named.
     pub(super) addresses: Vec<IpAddr>,
+    /// Name of the service that has these addresses.
+    pub(super) service: Option<String>,
 }
 
 impl Endpoint {
@@ -36,6 +38,7 @@ impl Endpoint {
         Self {
             index: Some(index),
             addresses: node.map_or_else(Vec::new, |node| node.addresses.clone()),
+            service: None,
         }
     }
 
@@ -53,7 +56,7 @@ impl Endpoint {
         };
         match other.index {
             Some(other) => index == other,
-            None => table.node(index).is_some_and(has_route),
+            None => other.service.is_none() && table.node(index).is_some_and(has_route),
         }
     }
 }
@@ -81,6 +84,7 @@ impl EndpointResolver<'_> {
             },
             Ok(Selector::Prefix(prefix)) => Ok(vec![self.address(text, prefix)?]),
             Ok(Selector::User(token)) => self.user(&token),
+            Ok(Selector::Service(name)) => Ok(vec![self.service(&name)?]),
             Ok(Selector::Tag(tag)) if self.is_unknown_tag(&tag) => {
                 Err(ExplainErrorReason::NotInPolicy(tag))
             }
@@ -133,10 +137,10 @@ impl EndpointResolver<'_> {
         let is_named = |node: &&Arc<Node>| {
             let user = node.user_id.and_then(|id| self.state.user(id));
             let owner = user.map_or(Owner::Tags(&node.tags), |user| Owner::User(user));
-            !node.is_authorized()
+            self.table.index(node.id).is_none()
                 && owner.matches(selector, &self.document.names, &self.table.users)
         };
-        check_authorized(text, self.state.nodes().find(is_named))?;
+        self.check_subject(text, self.state.nodes().find(is_named))?;
         let reason = match selector {
             Selector::Tag(_) => "no node has the tag; see `nodes list`",
             Selector::User(_) => {
@@ -147,6 +151,7 @@ impl EndpointResolver<'_> {
             Selector::Any
             | Selector::Domain(_)
             | Selector::Auto(_)
+            | Selector::Service(_)
             | Selector::IpSet(_)
             | Selector::Host(_)
             | Selector::Prefix(_) => "the tailnet has no such node; see `nodes list`",
@@ -175,18 +180,30 @@ impl EndpointResolver<'_> {
         if prefix.prefix_len() < prefix.max_prefix_len() {
             return Err(ExplainErrorReason::Wide(text.to_owned()));
         }
-        check_authorized(text, self.state.node_by_ip(prefix.addr()))?;
+        self.check_subject(text, self.state.node_by_ip(prefix.addr()))?;
         let nodes = self.table.with_address_in(&AddressSet::of([prefix]));
+        let service = self.state.services().with_address(prefix.addr());
         Ok(Endpoint {
             index: nodes.iter().next(),
             addresses: vec![prefix.addr()],
+            service: service.map(|service| service.name.clone()),
+        })
+    }
+
+    fn service(&self, name: &str) -> Result<Endpoint, ExplainErrorReason> {
+        let service = self.state.services().get(name);
+        let service = service.ok_or_else(|| ExplainErrorReason::NoService(name.to_owned()))?;
+        Ok(Endpoint {
+            index: None,
+            addresses: service.addresses.clone(),
+            service: Some(service.name.clone()),
         })
     }
 
     /// Resolves a name without a prefix or `@`: a node's id or name, a name of `hosts`, or a user.
     fn bare_name(&mut self, name: &str) -> Result<Vec<Endpoint>, ExplainErrorReason> {
         let by_id = name.parse().ok().and_then(|id| self.state.node(NodeId(id)));
-        check_authorized(name, by_id.or_else(|| self.state.node_by_given_name(name)))?;
+        self.check_subject(name, by_id.or_else(|| self.state.node_by_given_name(name)))?;
         let nodes = self.nodes_named(name);
         let host = self.document.names.hosts.get(name).copied();
         let host = host.filter(|host| !self.is_address_of(&nodes, *host));
@@ -201,7 +218,10 @@ impl EndpointResolver<'_> {
             remedies.push(format!("{name}@ (the user)"));
         }
         match (nodes.as_slice(), host, users) {
-            ([], None, 0) => Err(ExplainErrorReason::Unknown(name.to_owned())),
+            ([], None, 0) => match self.state.services().with_label(name) {
+                Some(service) => Ok(vec![self.service(&service.name)?]),
+                None => Err(ExplainErrorReason::Unknown(name.to_owned())),
+            },
             ([index], None, 0) => Ok(vec![Endpoint::of_node(self.table, *index)]),
             ([], Some(prefix), 0) => Ok(vec![self.address(name, prefix)?]),
             ([], None, _) => self.user(name),
@@ -233,13 +253,19 @@ impl EndpointResolver<'_> {
         let mut named = nodes.iter().filter_map(|n| self.table.node(*n));
         named.any(|node| node.addresses.contains(&prefix.addr()))
     }
-}
 
-/// Fails if the node that `name` stands for is not authorized.
-fn check_authorized(name: &str, node: Option<&Arc<Node>>) -> Result<(), ExplainErrorReason> {
-    match node {
-        Some(node) if node.owner_suspended => Err(ExplainErrorReason::Suspended(name.to_owned())),
-        Some(node) if node.awaits_approval => Err(ExplainErrorReason::Waiting(name.to_owned())),
-        Some(_) | None => Ok(()),
+    /// Fails if no rule applies to the node that `name` stands for.
+    fn check_subject(
+        &self,
+        name: &str,
+        node: Option<&Arc<Node>>,
+    ) -> Result<(), ExplainErrorReason> {
+        let reason = match node {
+            Some(node) if node.owner_suspended => ExplainErrorReason::Suspended,
+            Some(node) if node.awaits_approval => ExplainErrorReason::Waiting,
+            Some(node) if self.table.ingress_tags.matches(node) => ExplainErrorReason::Ingress,
+            Some(_) | None => return Ok(()),
+        };
+        Err(reason(name.to_owned()))
     }
 }

@@ -260,6 +260,12 @@ impl RuleEvaluator<'_> {
         receiver: &PolicyNode,
     ) -> Families {
         let scope = &destination.named.scope;
+        if pair.dst.service.is_some() {
+            let is_named = |ip| destination.named.is_any() || scope.addresses.contains(ip);
+            return families(&pair.dst.addresses, |ip| {
+                rule.via.is_empty() && is_named(ip)
+            });
+        }
         if !rule.via.is_empty() {
             let is_routed_to =
                 |other: &Destination<'_>| self.has_route_to(receiver, &other.named.scope);

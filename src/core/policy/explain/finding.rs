@@ -146,7 +146,7 @@ impl Explainer<'_> {
     /// Returns the nodes with a route to an address that belongs to no node; those that the source
     /// uses come first.
     fn routers(&self, src: &Endpoint, dst: &Endpoint) -> Vec<Router> {
-        let (None, Some(address)) = (dst.index, dst.addresses.first()) else {
+        let (None, None, Some(address)) = (dst.index, &dst.service, dst.addresses.first()) else {
             return Vec::new();
         };
         let mut indexes: BTreeSet<usize> = self
@@ -206,7 +206,12 @@ fn rule_outcome(
     dst: &Endpoint,
     routers: &[Router],
 ) -> Outcome {
-    if let Some(receiver) = dst.index {
+    // All hosts of a service have the same rules for it, so any node can stand for them.
+    let host = dst
+        .service
+        .as_ref()
+        .and_then(|_| evaluator.table.iter().next());
+    if let Some(receiver) = dst.index.or_else(|| host.map(|(index, _)| index)) {
         return evaluator.outcome(rule, EndpointPair { src, dst, receiver });
     }
     let is_routed = routers.iter().any(|router| router.is_used);

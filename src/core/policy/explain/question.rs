@@ -113,12 +113,21 @@ pub enum ExplainErrorReason {
     /// The policy does not define the group, tag or host.
     #[error("the policy in force does not define {0:?}: see `policy get`")]
     NotInPolicy(String),
+    /// No service has the name.
+    #[error("there is no service {0:?}: see `services list`")]
+    NoService(String),
+    /// The source is a service.
+    #[error("{0:?} is a service, which can only be a destination: give one of its hosts")]
+    ServiceAsSource(String),
     /// The user of the node is suspended.
     #[error("{0:?} has no access, because its user is suspended: see `users list`")]
     Suspended(String),
     /// The node waits for device approval.
     #[error("{0:?} has no access until it is approved: see `nodes list --waiting`")]
     Waiting(String),
+    /// The node is an ingress of Funnel.
+    #[error("{0:?} is a Funnel ingress: no rule applies to it, and it reaches only Funnel ports")]
+    Ingress(String),
     /// A range of addresses.
     #[error("{0:?} is a range of addresses: give a single address")]
     Wide(String),

@@ -164,6 +164,13 @@ impl<'a> RuleSelector<'a> {
         }
     }
 
+    fn destination(located: &'a LocatedSelector, resolver: &mut Resolver<'_>) -> Self {
+        Self {
+            scope: resolver.destination(&located.selector),
+            ..Self::of(located, &[], resolver)
+        }
+    }
+
     fn any(postures: &[String], resolver: &mut Resolver<'_>) -> Self {
         Self {
             text: "*",
@@ -204,7 +211,7 @@ fn of_acl<'a>(index: usize, acl: &'a Acl, resolver: &mut Resolver<'_>) -> Rule<'
     let src = src.collect();
     let conforming = resolver.conforming(postures);
     let dst = acl.dst.iter().map(|(located, ports)| Destination {
-        named: RuleSelector::of(located, &[], resolver),
+        named: RuleSelector::destination(located, resolver),
         open_ports: vec![OpenPorts {
             protocol: acl.protocol,
             ports,
@@ -231,7 +238,7 @@ fn of_grant<'a>(index: usize, grant: &'a Grant, resolver: &mut Resolver<'_>) -> 
     let src = src.collect();
     let conforming = resolver.conforming(postures);
     let dst = grant.dst.iter().map(|located| Destination {
-        named: RuleSelector::of(located, &[], resolver),
+        named: RuleSelector::destination(located, resolver),
         open_ports: grant
             .ip
             .iter()
@@ -263,7 +270,7 @@ fn of_recorder<'a>(index: usize, rule: &'a SshRule, resolver: &mut Resolver<'_>)
         .map(|located| RuleSelector::of(located, &[], resolver))
         .collect();
     let recorders = rule.recorder.iter().map(|located| Destination {
-        named: RuleSelector::of(located, &[], resolver),
+        named: RuleSelector::destination(located, resolver),
         open_ports: vec![OpenPorts {
             protocol: Some(TCP),
             ports: &RECORDER_PORTS,

@@ -211,6 +211,7 @@ fn no_match_reason(named: &RuleSelector<'_>, users: &PolicyUsers) -> Option<Stri
             count => format!("{text} is ambiguous: {count} users have this name"),
         }),
         Selector::Tag(_) => Some(format!("no node has {text}")),
+        Selector::Service(_) => Some(format!("there is no service {text}")),
         Selector::Group(_) | Selector::Domain(_) => {
             Some(format!("no user in {text} has a node without tags"))
         }

@@ -1,6 +1,6 @@
 //! Policies for a randomly changing tailnet.
 
-pub(super) const POLICIES: [&str; 11] = [
+pub(super) const POLICIES: [&str; 12] = [
     "",
     r#"{"acls":[{"action":"accept","src":["*"],"dst":["*:*"]}]}"#,
     r#"{"groups":{"group:a":["u1@","u2@"],"group:b":["u2@","u3@"]},"tagOwners":{"tag:x":[],"tag:y":[]},
@@ -44,6 +44,12 @@ pub(super) const POLICIES: [&str; 11] = [
                 {"action":"accept","src":["u3@"],"dst":["h:1"]}],
         "ssh":[{"action":"accept","src":["autogroup:member"],"dst":["autogroup:self"],"users":["root"],"recorder":["tag:x"]}],
         "nodeAttrs":[{"target":["h"],"attr":["funnel"]}]}"#,
+    r#"{"tagOwners":{"tag:x":[],"tag:y":[]},
+        "acls":[{"action":"accept","src":["*"],"dst":["tag:x:22","autogroup:self:*","autogroup:internet:*"]}],
+        "ssh":[{"action":"accept","src":["tag:y"],"dst":["tag:x"],"users":["root"]}],
+        "nodeAttrs":[{"target":["tag:y"],"attr":["funnel-ingress"]},
+                     {"target":["tag:x","u1@","autogroup:admin"],"attr":["funnel"]},
+                     {"target":["u1@"],"attr":["https://tailscale.com/cap/funnel-ports?ports=1-9"]}]}"#,
 ];
 
 /// Named items that the rules in [`RULES`] use.

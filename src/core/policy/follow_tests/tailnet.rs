@@ -89,7 +89,8 @@ fn tags(mask: u8) -> Vec<String> {
 
 fn hostinfo(os: &str, mask: u8) -> bytes::Bytes {
     let routes = chosen(&ROUTES, mask);
-    let hostinfo = serde_json::json!({"OS": os, "RoutableIPs": routes});
+    let hostinfo =
+        serde_json::json!({"OS": os, "RoutableIPs": routes, "IngressEnabled": os == "linux"});
     serde_json::to_vec(&hostinfo).unwrap().into()
 }
 

@@ -191,3 +191,50 @@ impl Engine {
         approved_routes(self.document(), users, owner, wanted)
     }
 }
+
+#[test]
+fn the_first_entry_with_a_pool_that_targets_the_owner_gives_its_ranges() {
+    let (alice, bob) = (
+        user(1, "alice", UserRole::Member),
+        user(2, "bob", UserRole::Member),
+    );
+    let text = r#"{
+        "groups": {"group:ops": ["bob@"]},
+        "tagOwners": {"tag:web": [], "tag:db": []},
+        "nodeAttrs": [
+            {"target": ["*"], "attr": ["drive:share"]},
+            {"target": ["100.64.0.0/10", "group:ops"], "ipPool": ["100.82.0.0/16", "100.81.0.0/16"]},
+            {"target": ["tag:web", "bob@"], "ipPool": ["100.83.0.9/24"]},
+            LAST
+        ],
+    }"#;
+    let users = vec![alice.clone(), bob.clone()];
+    let some = permissions(&text.replace("LAST", ""), users.clone());
+    let own = |policy: &Permissions, owner: Owner<'_>| policy.address_pools(owner).unwrap().own;
+    assert_eq!(
+        own(&some, Owner::User(&bob)),
+        ["100.82.0.0/16", "100.81.0.0/16"]
+    );
+    let tags = texts(&["tag:db", "tag:web"]);
+    assert_eq!(own(&some, Owner::of(Some(&bob), &tags)), ["100.83.0.0/24"]);
+    let without = some.address_pools(Owner::User(&alice)).unwrap();
+    assert_eq!((without.own.len(), without.others.len()), (0, 3));
+    let last = r#"{"target": ["*"], "ipPool": ["100.84.0.0/16"]}"#;
+    let all = permissions(&text.replace("LAST", last), users.clone());
+    assert_eq!(own(&all, Owner::User(&alice)), ["100.84.0.0/16"]);
+    assert_eq!(
+        permissions(OWNERS, users).address_pools(Owner::User(&bob)),
+        None
+    );
+}
+
+#[test]
+fn the_number_of_pools_is_limited() {
+    let parse = |count: usize| {
+        let pools = vec!["100.81.0.0/16"; count];
+        let text = serde_json::json!({"nodeAttrs": [{"target": ["*"], "ipPool": pools}]});
+        Document::parse(&text.to_string(), &PolicyUsers::default())
+    };
+    parse(256).unwrap();
+    assert!(parse(257).unwrap_err().to_string().contains("at most 256"));
+}

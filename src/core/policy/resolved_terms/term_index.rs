@@ -56,7 +56,7 @@ impl TermIndex {
                         }
                     }
                 }
-                Term::Subnets(_) | Term::ExitNodes => {}
+                Term::Subnets(_) | Term::ExitNodes | Term::ServiceHosts(..) => {}
             }
         }
         index
@@ -103,7 +103,7 @@ fn is_outside(node: &PolicyNode) -> bool {
 pub(super) fn named_postures(term: &Term) -> &[String] {
     match term {
         Term::Named(_, postures) | Term::Subnets(postures) => postures,
-        Term::ExitNodes => &[],
+        Term::ExitNodes | Term::ServiceHosts(..) => &[],
     }
 }
 
@@ -152,6 +152,7 @@ pub(in crate::policy) fn named_users(
         | Selector::Tag(_)
         | Selector::Auto(_)
         | Selector::Host(_)
+        | Selector::Service(_)
         | Selector::IpSet(_)
         | Selector::Prefix(_) => Vec::new(),
     }

@@ -88,7 +88,10 @@ impl TestRunner<'_> {
         let targets = self.prefixes(&dst.resolved)?;
         let [has_v4, has_v6] = [false, true].map(|is_v6| {
             let mut named = targets.iter();
-            !dst.resolved.scope.nodes.is_empty() || named.any(|it| it.addr().is_ipv6() == is_v6)
+            let is_service = dst.service.as_ref().is_some_and(|it| it.address.is_none());
+            is_service
+                || !dst.resolved.scope.nodes.is_empty()
+                || named.any(|it| it.addr().is_ipv6() == is_v6)
         });
         let is_usable = |ip: &&IpAddr| if ip.is_ipv6() { has_v6 } else { has_v4 };
         let nodes = self.table.nodes_at(&unnamed).map(|node| {
@@ -130,6 +133,16 @@ impl TestRunner<'_> {
         };
         let mut lists = OpenLists::default();
         self.effort.spend(self.plan.rules.len(), 1)?;
+        if let Some(service) = &dst.service {
+            for rule in self.service_rules(service) {
+                for connections in &*rule.connections {
+                    if passes(connections, 0)? {
+                        lists.for_all.insert(rule.source);
+                    }
+                }
+            }
+            return Some(lists);
+        }
         for rule in &self.plan.rules {
             let (is_open, found) = match rule {
                 Rule::Ports {

@@ -40,6 +40,7 @@ pub(super) fn with_stand_ins(
         | Selector::Domain(_)
         | Selector::Group(_)
         | Selector::Auto(_)
+        | Selector::Service(_)
         | Selector::IpSet(_)
         | Selector::Host(_)
         | Selector::Prefix(_) => None,
@@ -123,6 +124,7 @@ impl StandIns<'_> {
             Selector::Any
             | Selector::User(_)
             | Selector::Auto(_)
+            | Selector::Service(_)
             | Selector::IpSet(_)
             | Selector::Host(_)
             | Selector::Prefix(_) => {}

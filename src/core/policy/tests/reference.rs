@@ -74,23 +74,16 @@ fn capabilities_of_tailscales_applications_reach_the_destination() {
 
 #[test]
 fn parts_without_effect_are_warnings_and_allow_nothing() {
-    let acl = json!({"action": "accept", "src": ["*"], "dst": ["svc:web:443"]});
     let ssh = json!({"action": "accept", "src": ["autogroup:shared"], "dst": ["tag:web"],
         "users": ["root"]});
     for (sections, expected) in [
-        (grant("*", "svc:web"), "Services are not supported"),
-        (json!({"acls": [acl]}), "Services are not supported"),
-        (
-            json!({"autoApprovers": {"services": {"svc:web": ["tag:web"]}}}),
-            "Services are not",
-        ),
         (
             json!({"nodeAttrs": [{"target": ["svc:web"], "attr": ["a"]}]}),
-            "Services are not",
+            "services have no attributes",
         ),
         (
-            json!({"tests": [{"src": "ada@", "accept": ["svc:web:443"]}]}),
-            "Services are not",
+            json!({"autoApprovers": {"services": {"svc:web": ["ada@"]}}}),
+            "approves no host",
         ),
         (
             json!({"tests": [{"src": "ada@", "accept": []}]}),
@@ -122,7 +115,15 @@ fn parts_without_effect_are_warnings_and_allow_nothing() {
         ),
         (
             json!({"nodeAttrs": [{"target": ["*"], "attr": ["funnel"]}]}),
-            "Funnel is not",
+            "no tag has the attribute",
+        ),
+        (
+            json!({"nodeAttrs": [{"target": ["*"], "attr": ["funnel-ingress"]}]}),
+            "must be a tag",
+        ),
+        (
+            json!({"nodeAttrs": [{"target": ["*"], "attr": ["https://tailscale.com/cap/funnel-ports"]}]}),
+            "allows no port",
         ),
         (
             posture(&json!(["falcon:score NOT SET"])),

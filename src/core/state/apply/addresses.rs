@@ -1,4 +1,4 @@
-//! Tailnet addresses of nodes.
+//! Tailnet addresses of nodes and services.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
@@ -8,35 +8,65 @@ use hydrascale_proto::state::v1::{Refusal, RefusalCode, SetNodeIpv4};
 use super::result::{OpResult, done, invalid, refuse};
 use super::txn::Txn;
 use crate::reason;
+use crate::state::SERVICES_MAX;
 use crate::state::allocate::Pool;
 use crate::types::NodeId;
+
+/// Order in which free addresses are allocated.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Order {
+    /// The order of `prefixes.allocation`.
+    Configured,
+    /// At random, without moving the position of the sequence.
+    Random,
+}
 
 impl Txn<'_> {
     /// Allocates the next IPv4 address; returns `None` if the tailnet has no IPv4 prefix.
     pub(super) fn next_ipv4(&mut self, entropy: u64) -> Result<Option<Ipv4Addr>, Refusal> {
+        self.next_ipv4_in(Order::Configured, entropy)
+    }
+
+    pub(super) fn next_ipv4_in(
+        &mut self,
+        order: Order,
+        entropy: u64,
+    ) -> Result<Option<Ipv4Addr>, Refusal> {
         let Some(prefix) = self.settings()?.ipv4_prefix else {
             return Ok(None);
         };
         let cursor = self.state.tailnet().and_then(|tailnet| tailnet.last_ipv4);
-        let found = self.next_address(Pool::v4(prefix), cursor.map(IpAddr::V4), entropy)?;
+        let found = self.next_address(Pool::v4(prefix), cursor.map(IpAddr::V4), order, entropy)?;
         let Some(IpAddr::V4(ip)) = found else {
             return Err(exhausted(&prefix.to_string()));
         };
-        self.with_tailnet(|tailnet| tailnet.last_ipv4 = Some(ip))?;
+        if order == Order::Configured {
+            self.with_tailnet(|tailnet| tailnet.last_ipv4 = Some(ip))?;
+        }
         Ok(Some(ip))
     }
 
     /// Allocates the next IPv6 address; returns `None` if the tailnet has no IPv6 prefix.
     pub(super) fn next_ipv6(&mut self, entropy: u64) -> Result<Option<Ipv6Addr>, Refusal> {
+        self.next_ipv6_in(Order::Configured, entropy)
+    }
+
+    pub(super) fn next_ipv6_in(
+        &mut self,
+        order: Order,
+        entropy: u64,
+    ) -> Result<Option<Ipv6Addr>, Refusal> {
         let Some(prefix) = self.settings()?.ipv6_prefix else {
             return Ok(None);
         };
         let cursor = self.state.tailnet().and_then(|tailnet| tailnet.last_ipv6);
-        let found = self.next_address(Pool::v6(prefix), cursor.map(IpAddr::V6), entropy)?;
+        let found = self.next_address(Pool::v6(prefix), cursor.map(IpAddr::V6), order, entropy)?;
         let Some(IpAddr::V6(ip)) = found else {
             return Err(exhausted(&prefix.to_string()));
         };
-        self.with_tailnet(|tailnet| tailnet.last_ipv6 = Some(ip))?;
+        if order == Order::Configured {
+            self.with_tailnet(|tailnet| tailnet.last_ipv6 = Some(ip))?;
+        }
         Ok(Some(ip))
     }
 
@@ -54,6 +84,7 @@ impl Txn<'_> {
                 reason::address_in_use(ip, id),
             ));
         }
+        self.refuse_service_address(ip.into())?;
         node.ipv4 = Some(ip);
         self.put_node(node);
         Ok(done(op.node_id))
@@ -63,17 +94,26 @@ impl Txn<'_> {
         &self,
         pool: Pool,
         cursor: Option<IpAddr>,
+        order: Order,
         entropy: u64,
     ) -> Result<Option<IpAddr>, Refusal> {
         if is_planted(Bug::AddressByProposer) {
             return Ok(pool.at(entropy));
         }
         let used = &self.state.index.node_by_ip;
-        Ok(if self.settings()?.random_allocation {
+        let mut found = if order == Order::Random || self.settings()?.random_allocation {
             pool.random(entropy, used)
         } else {
             pool.after(cursor, used)
-        })
+        };
+        // The index has only the addresses of nodes. The limit ends the search in a full pool.
+        for _ in 0..=SERVICES_MAX {
+            if found.is_none_or(|ip| self.state.services.with_address(ip).is_none()) {
+                return Ok(found);
+            }
+            found = pool.after(found, used);
+        }
+        Ok(None)
     }
 }
 

@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use hydrascale_proto::state::v1::{Refusal, RefusalCode, RegisterMethod, TagGrant};
+use hydrascale_proto::state::v1::{AddressPools, Refusal, RefusalCode, RegisterMethod, TagGrant};
 
 use super::admitted::Admission;
 use super::result::{invalid, refuse};
@@ -25,6 +25,8 @@ pub(super) struct Registration<'a> {
     pub(super) entropy: u64,
     /// Requested tags that the policy allows.
     pub(super) tag_grant: Option<&'a TagGrant>,
+    /// Ranges for a new IPv4 address.
+    pub(super) address_pools: Option<&'a AddressPools>,
 }
 
 /// Proof with which a client logs in: a pre-auth key, or the approval of its interactive login.

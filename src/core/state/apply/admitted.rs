@@ -146,8 +146,9 @@ impl Txn<'_> {
         let was_cut_off = old.approval_revoked || old.is_expired(self.now()) && !old.logged_out;
         let is_same_user = !old.is_tagged() && old.user_id == admission.credential.user;
         if was_cut_off && !is_same_user {
-            node.ipv4 = self.next_ipv4(admission.registration.entropy)?;
-            node.ipv6 = self.next_ipv6(admission.registration.entropy)?;
+            let registration = admission.registration;
+            node.ipv4 = self.ipv4_of_pools(registration.address_pools, registration.entropy)?;
+            node.ipv6 = self.next_ipv6(registration.entropy)?;
             let model = &node.hostinfo.device_model;
             node.given_name = self.free_label(&node.hostname, model, Some(old));
         }
@@ -184,7 +185,7 @@ impl Txn<'_> {
             register_method: credential.method,
             given_name: self.free_label(&hostname, &parsed.decoded.device_model, None),
             hostname,
-            ipv4: self.next_ipv4(registration.entropy)?,
+            ipv4: self.ipv4_of_pools(registration.address_pools, registration.entropy)?,
             ipv6: self.next_ipv6(registration.entropy)?,
             hostinfo_json: parsed.json,
             hostinfo: Arc::new(parsed.decoded.into()),

@@ -49,7 +49,9 @@ impl Txn<'_> {
             });
         }
         let mut changed = self.change.nodes.keys().filter_map(|id| before.node(*id));
-        let has_router = changed.any(|node| !node.approved_routes.is_empty());
+        let has_router = changed.any(|node| {
+            !node.approved_routes.is_empty() || before.services.reports.contains_key(&node.id)
+        });
         (!has_router && !self.change.signatures).then_some(outcomes)
     }
 }

@@ -1,6 +1,7 @@
 //! Events for webhooks. They follow from the difference between the states before and after an
 //! operation, so no operation has code for them.
 
+mod services;
 #[cfg(test)]
 mod tests;
 
@@ -43,6 +44,9 @@ impl Txn<'_> {
                 actor: policy.author.clone(),
                 ..event(PolicyUpdate, policy.version)
             });
+        }
+        if self.change.services {
+            events.extend(services::service_events(before, after));
         }
         for id in &self.change.users {
             events.extend(user_events(before, after, *id));

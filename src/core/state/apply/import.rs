@@ -166,7 +166,8 @@ impl Txn<'_> {
         if let Some(id) = addresses(node).find_map(|ip| rival(self.state.node_by_ip(ip))) {
             return Err(taken(reason::import_address_taken(id)));
         }
-        Ok(())
+        self.refuse_service_label(&node.given_name)?;
+        addresses(node).try_for_each(|ip| self.refuse_service_address(ip))
     }
 
     fn import_pre_auth_key(&mut self, mut key: PreAuthKey) -> OpResult {
@@ -206,6 +207,10 @@ impl Txn<'_> {
         check_texts([&client.id, &client.imported_hash, &client.description])?;
         check_tags(&client.tags)?;
         oauth::checked_scopes(&client.scopes)?;
+        let old = self.state.oauth_client(&client.id);
+        if client.trust.is_some() || old.is_some_and(|old| old.trust.is_some()) {
+            return Err(invalid(reason::oauth_client_kind_fixed(&client.id)));
+        }
         self.put_oauth_client(client);
         Ok(done(0))
     }

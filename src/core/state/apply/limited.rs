@@ -1,5 +1,5 @@
 //! Commands of credentials that are limited to users or tags. Such a credential changes only the
-//! nodes and keys within its limit, and undoes no decision of an administrator.
+//! nodes, keys and services within its limit, and undoes no decision of an administrator.
 //!
 //! The check is part of apply, because the node can change between a request and its command.
 
@@ -28,6 +28,16 @@ impl Txn<'_> {
             && !limit.includes(key.user_id, &key.tags)
         {
             return forbidden(reason::limit_excludes_auth_key(key.id, owners()));
+        }
+        if let Some(name) = changed_service(op) {
+            let states = [before, &self.state];
+            let mut versions = states.iter().filter_map(|it| it.services.get(name));
+            if !versions.all(|service| limit.includes(None, &service.tags)) {
+                return forbidden(reason::limit_excludes_service(name, owners()));
+            }
+            if let Some(id) = undone_refusal(before, &self.state, name) {
+                return forbidden(reason::limit_keeps_refusal(id, name));
+            }
         }
         let Some(old) = changed_node(op).and_then(|id| before.node(id)) else {
             return Ok(());
@@ -78,6 +88,30 @@ fn undone_decision(old: &Node, new: &Node) -> Option<Reason> {
     }
 }
 
+/// Returns a host of a service that was refused and no longer is, also because the service is deleted.
+fn undone_refusal(before: &State, after: &State, name: &str) -> Option<NodeId> {
+    let is_refused = |state: &State, id: &NodeId| {
+        let service = state.services.get(name);
+        service.is_some_and(|it| it.decisions.get(id) == Some(&false))
+    };
+    let mut decided = before.services.get(name)?.decisions.keys().copied();
+    decided.find(|id| is_refused(before, id) && !is_refused(after, id))
+}
+
+/// Returns the name of the service that an operation changes.
+#[expect(
+    clippy::wildcard_enum_match_arm,
+    reason = "few commands name a service"
+)]
+fn changed_service(op: &Op) -> Option<&str> {
+    match op {
+        Op::PutService(op) => Some(&op.definition.as_ref()?.name),
+        Op::DeleteService(op) => Some(&op.name),
+        Op::DecideServiceHost(op) => Some(&op.name),
+        _ => None,
+    }
+}
+
 /// Returns the node that an operation of the API changes.
 #[expect(
     clippy::wildcard_enum_match_arm,
@@ -95,6 +129,7 @@ fn changed_node(op: &Op) -> Option<NodeId> {
         Op::SetApprovedRoutes(op) => op.node_id,
         Op::ApproveNode(op) => op.node_id,
         Op::RevokeNodeApproval(op) => op.node_id,
+        Op::DecideServiceHost(op) => op.node_id,
         _ => return None,
     }))
 }

@@ -116,6 +116,7 @@ impl Txn<'_> {
             requested_expiry: login.requested_expiry,
             entropy: op.entropy,
             tag_grant: op.tag_grant.as_ref(),
+            address_pools: op.address_pools.as_ref(),
         };
         let credential = Credential {
             user: Some(user),

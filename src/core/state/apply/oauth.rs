@@ -1,11 +1,13 @@
-//! OAuth clients and access tokens. They are only read on request, so they are not part of a change.
+//! OAuth clients, federated identities and access tokens. They are only read on request, so they are
+//! not part of a change.
 
 use std::sync::Arc;
 
+use bytes::Bytes;
 use hydrascale_machine::{Bug, is_planted};
 use hydrascale_proto::state::v1::{
     CreateOauthClient, CreateOauthToken, DeleteOauthClient, OauthClientRow, OauthTokenRow, Refusal,
-    RefusalCode, UpdateOauthClient,
+    RefusalCode, Trust, UpdateOauthClient,
 };
 
 use super::keys::{checked_secret, prefix_taken};
@@ -21,10 +23,19 @@ const CLIENTS_MAX: usize = 512;
 const TOKENS_PER_CLIENT_MAX: usize = 512;
 /// Maximum number of scopes of a client or token; fewer exist.
 const SCOPES_MAX: usize = 64;
+/// Maximum number of claim rules of a federated identity. All of them fit into one audit record.
+const CLAIM_RULES_MAX: usize = 16;
+/// Claims that have their own fields in a [`Trust`].
+const RESERVED_CLAIMS: [&str; 3] = ["iss", "aud", "sub"];
 
 impl Txn<'_> {
     pub(super) fn create_oauth_client(&mut self, op: &CreateOauthClient) -> OpResult {
         let secret_hash = checked_secret(&op.id, &op.secret_hash)?;
+        let secret_hash = match op.trust {
+            // No secret has an empty hash.
+            Some(_) => Bytes::new(),
+            None => secret_hash.to_vec().into(),
+        };
         names::check_text(&op.description)?;
         if self.state.oauth_client(&op.id).is_some() {
             return Err(prefix_taken(&op.id));
@@ -37,7 +48,8 @@ impl Txn<'_> {
         }
         self.put_oauth_client(OauthClientRow {
             id: op.id.clone(),
-            secret_hash: secret_hash.to_vec().into(),
+            secret_hash,
+            trust: op.trust.as_ref().map(checked_trust).transpose()?,
             scopes: checked_scopes(&op.scopes)?,
             tags: names::checked_tags(&op.tags)?,
             description: op.description.clone(),
@@ -51,7 +63,15 @@ impl Txn<'_> {
     pub(super) fn update_oauth_client(&mut self, op: &UpdateOauthClient) -> OpResult {
         let client = self.existing_oauth_client(&op.id)?.clone();
         names::check_text(&op.description)?;
+        if client.trust.is_some() != op.trust.is_some() {
+            return Err(invalid(reason::oauth_client_kind_fixed(&client.id)));
+        }
+        if client.trust != op.trust {
+            // The workloads that have these tokens may no longer match.
+            self.trim_oauth_tokens(&op.id, 0);
+        }
         self.put_oauth_client(OauthClientRow {
+            trust: op.trust.as_ref().map(checked_trust).transpose()?,
             scopes: checked_scopes(&op.scopes)?,
             tags: names::checked_tags(&op.tags)?,
             description: op.description.clone(),
@@ -70,7 +90,7 @@ impl Txn<'_> {
     }
 
     pub(super) fn create_oauth_token(&mut self, op: &CreateOauthToken) -> OpResult {
-        self.existing_oauth_client(&op.client_id)?;
+        self.check_id_token(op)?;
         let secret_hash = checked_secret(&op.prefix, &op.secret_hash)?;
         if self.state.oauth_token(&op.prefix).is_some() {
             return Err(prefix_taken(&op.prefix));
@@ -86,6 +106,20 @@ impl Txn<'_> {
             expires_at_ms: self.now().saturating_add(OAUTH_TOKEN_LIFETIME).unix_ms(),
         });
         Ok(done(0))
+    }
+
+    /// Refuses a token whose proposer has verified an ID token under other rules, or too long ago.
+    fn check_id_token(&self, op: &CreateOauthToken) -> Result<(), Refusal> {
+        let client = self.existing_oauth_client(&op.client_id)?;
+        let proof = op.id_token.as_ref();
+        let reason = if client.trust.as_ref() != proof.and_then(|it| it.trust.as_ref()) {
+            reason::federated_identity_changed(&client.id)
+        } else if proof.is_some_and(|it| it.valid_until_ms <= self.now().unix_ms()) {
+            reason::federated_token_expired()
+        } else {
+            return Ok(());
+        };
+        Err(refuse(RefusalCode::Forbidden, reason))
     }
 
     pub(super) fn put_oauth_client(&mut self, client: OauthClientRow) {
@@ -140,13 +174,44 @@ pub(super) fn checked_scopes(scopes: &[String]) -> Result<Vec<String>, Refusal> 
     Ok(scopes.to_vec())
 }
 
+fn checked_trust(trust: &Trust) -> Result<Trust, Refusal> {
+    if trust.claims.len() > CLAIM_RULES_MAX {
+        return Err(invalid(reason::too_many_claim_rules(CLAIM_RULES_MAX)));
+    }
+    let mut texts = vec![
+        ("issuer", &trust.issuer),
+        ("audience", &trust.audience),
+        ("subject", &trust.subject),
+    ];
+    for rule in &trust.claims {
+        texts.extend([
+            ("customClaimRules", &rule.name),
+            ("customClaimRules", &rule.pattern),
+        ]);
+    }
+    for (field, text) in texts {
+        names::check_text(text)?;
+        if text.is_empty() {
+            return Err(invalid(reason::federated_field_empty(field)));
+        }
+    }
+    let mut previous = "";
+    for name in trust.claims.iter().map(|rule| rule.name.as_str()) {
+        if name <= previous || RESERVED_CLAIMS.contains(&name) {
+            return Err(invalid(reason::federated_claim_invalid(name)));
+        }
+        previous = name;
+    }
+    Ok(trust.clone())
+}
+
 #[cfg(test)]
 mod tests {
     use hydrascale_proto::state::v1::command::Op;
-    use hydrascale_proto::state::v1::{Batch, Command};
+    use hydrascale_proto::state::v1::{Batch, ClaimRule, Command};
 
     use super::*;
-    use crate::state::testing::oauth::{client, prefix, token};
+    use crate::state::testing::oauth::{client, identity, prefix, token, trust};
     use crate::state::testing::{World, refusal};
 
     fn batch(ops: impl Iterator<Item = Op>) -> Batch {
@@ -163,6 +228,33 @@ mod tests {
             refusal(&world.apply(client(CLIENTS_MAX))).0,
             RefusalCode::Precondition
         );
+    }
+
+    #[test]
+    fn an_identity_with_an_empty_field_or_invalid_claim_rules_is_refused() {
+        let with_claims = |names: &[&str]| {
+            let rule = |name: &&str| ClaimRule {
+                name: (*name).to_owned(),
+                pattern: "*".into(),
+            };
+            Trust {
+                claims: names.iter().map(rule).collect(),
+                ..trust("job")
+            }
+        };
+        let mut world = World::new();
+        for (trust, text) in [
+            (trust(""), "subject"),
+            (trust(&"a".repeat(256)), "255"),
+            (with_claims(&[""]), "customClaimRules"),
+            (with_claims(&["sub"]), "invalid claim rule"),
+            (with_claims(&["a", "a"]), "invalid claim rule"),
+            (with_claims(&["a"; CLAIM_RULES_MAX + 1]), "too many"),
+        ] {
+            let applied = world.apply(identity(1, trust));
+            assert!(refusal(&applied).1.contains(text), "{text}");
+        }
+        world.ok(identity(1, with_claims(&["a", "b"])));
     }
 
     #[test]

@@ -27,6 +27,7 @@ impl Txn<'_> {
             requested_expiry: timestamp(op.requested_expiry_ms),
             entropy: op.entropy,
             tag_grant: op.tag_grant.as_ref(),
+            address_pools: op.address_pools.as_ref(),
         };
         if registration
             .requested_expiry

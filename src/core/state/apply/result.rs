@@ -49,6 +49,11 @@ pub(super) fn no_such_login(auth_id: &str) -> Refusal {
     refuse(RefusalCode::LoginNotFound, reason)
 }
 
+/// Returns true if the proposer has evaluated a policy that is no longer in force.
+pub fn is_policy_changed(refusal: &Refusal) -> bool {
+    refusal.reason == refuse(RefusalCode::Precondition, reason::policy_changed()).reason
+}
+
 /// Returns the message for a login that is not pending.
 pub fn login_not_found(auth_id: &str) -> String {
     no_such_login(auth_id).message

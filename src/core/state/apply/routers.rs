@@ -29,8 +29,11 @@ impl Txn<'_> {
     pub(super) fn elect_primaries(&mut self, before: &State) {
         self.announce_locked_out(before);
         let changed = self.change.nodes.iter();
-        let changed =
-            changed.filter(|(_, it)| it.added || it.removed || it.routes || it.online || it.expiry);
+        let changed = changed.filter(|(id, it)| {
+            // A node that advertises services is a router only while it has tags.
+            let is_retagged = it.full && self.state.services.reports.contains_key(*id);
+            it.added || it.removed || it.routes || it.online || it.expiry || is_retagged
+        });
         let changed: Vec<NodeId> = changed.map(|(id, _)| *id).collect();
         let mut subnets = BTreeSet::new();
         for id in changed {
@@ -102,7 +105,7 @@ impl Txn<'_> {
         }
     }
 
-    fn announce_routes(&mut self, id: NodeId) {
+    pub(super) fn announce_routes(&mut self, id: NodeId) {
         self.change.node(
             id,
             NodeChange {

@@ -1,5 +1,7 @@
 //! Tailnet-wide data: the first command of the tailnet, and later changes of the settings.
 
+use std::collections::BTreeMap;
+
 use hydrascale_proto::state::v1::{
     BackfillAddresses, InitTailnet, RefusalCode, ResealNoiseKey, UpdateSettings,
 };
@@ -79,11 +81,17 @@ impl Txn<'_> {
         };
         let nodes = self.state.nodes().filter(|node| amiss(node, &settings));
         let nodes: Vec<NodeId> = nodes.map(|node| node.id).collect();
+        let mut pools = BTreeMap::new();
+        for group in &op.pools {
+            pools.extend(group.node_ids.iter().zip(group.pools.iter().cycle()));
+        }
         for id in nodes {
             let mut node = self.existing_node(id)?;
             let entropy = op.entropy.wrapping_add(id.0);
             match settings.ipv4_prefix {
-                Some(_) if node.ipv4.is_none() => node.ipv4 = self.next_ipv4(entropy)?,
+                Some(_) if node.ipv4.is_none() => {
+                    node.ipv4 = self.ipv4_of_pools(pools.get(&id.0).copied(), entropy)?;
+                }
                 Some(_) => {}
                 None => node.ipv4 = None,
             }
@@ -189,14 +197,34 @@ mod tests {
             settings: Some(only_v4),
         });
         assert!(world.state.node(node).unwrap().ipv6.is_some());
-        assert!(world.ok(BackfillAddresses { entropy: 1 }).change.nodes[&node].full);
+        assert!(
+            world
+                .ok(BackfillAddresses {
+                    entropy: 1,
+                    pools: Vec::new()
+                })
+                .change
+                .nodes[&node]
+                .full
+        );
         assert_eq!(world.state.node(node).unwrap().ipv6, None);
         world.ok(UpdateSettings {
             settings: Some(settings()),
         });
-        world.ok(BackfillAddresses { entropy: 1 });
+        world.ok(BackfillAddresses {
+            entropy: 1,
+            pools: Vec::new(),
+        });
         assert!(world.state.node(node).unwrap().ipv6.is_some());
         assert_eq!(world.state.node(node).unwrap().ipv4, v4);
-        assert!(world.ok(BackfillAddresses { entropy: 1 }).writes.is_empty());
+        assert!(
+            world
+                .ok(BackfillAddresses {
+                    entropy: 1,
+                    pools: Vec::new()
+                })
+                .writes
+                .is_empty()
+        );
     }
 }

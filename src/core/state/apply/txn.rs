@@ -189,6 +189,7 @@ impl<'a> Txn<'a> {
             if is_owned_otherwise {
                 self.delete_ssh_logins_to(node.id);
             }
+            self.follow_service_node(old, &node);
         }
         if old.as_deref() == Some(&node) {
             return;
@@ -218,6 +219,7 @@ impl<'a> Txn<'a> {
         self.delete_ssh_logins_from(id);
         self.delete_ssh_checks(|check| check.dst == id);
         self.delete_marks(id);
+        self.delete_service_node(id);
         if self.state.lock.nodes.remove(&id).is_some() {
             self.delete(Table::NodeLocks.id_key(id.0));
         }
@@ -352,6 +354,7 @@ impl<'a> Txn<'a> {
 
     pub(super) fn delete_map_stream(&mut self, id: NodeId) {
         self.change.duplicates |= self.state.is_duplicated(id);
+        self.delete_service_region(id);
         self.delete(Table::MapStreams.id_key(id.0));
         self.change.node(id, NodeChange::ONLINE);
         self.state.set_map_stream(id, None);

@@ -11,7 +11,7 @@ use imbl::OrdMap;
 
 use super::AUDIT_TEXT_BYTES_MAX;
 use crate::state::difference::differing;
-use crate::state::{ApiKey, Change, Node, PreAuthKey, Replica, State, User};
+use crate::state::{ApiKey, Change, Node, PreAuthKey, Replica, Service, State, User};
 
 /// Maximum number of changed fields in a record: enough for a new user and a new node.
 const CHANGES_MAX: usize = 32;
@@ -45,7 +45,14 @@ pub(in crate::state) fn describe_changes(
             |it| &it.oauth_clients,
             oauth_client,
         ))
+        .chain(table(
+            "federated identity",
+            states,
+            |it| &it.oauth_clients,
+            federated_identity,
+        ))
         .chain(table("webhook", states, |it| &it.webhooks.rows, webhook))
+        .chain(table("service", states, |it| &it.services.rows, service))
         .chain(table("replica", states, |it| &it.replicas, replica))
         .chain(rows("node", nodes, (&before.nodes, &after.nodes), node));
     (
@@ -209,6 +216,28 @@ fn pre_auth_key(key: &PreAuthKey) -> Fields {
 }
 
 fn oauth_client(client: &OauthClientRow) -> Fields {
+    match client.trust {
+        Some(_) => Fields::new(),
+        None => client_settings(client),
+    }
+}
+
+fn federated_identity(client: &OauthClientRow) -> Fields {
+    let Some(trust) = &client.trust else {
+        return Fields::new();
+    };
+    let mut all = client_settings(client);
+    all.extend(fields([
+        ("issuer", trust.issuer.clone()),
+        ("audience", trust.audience.clone()),
+        ("subject", trust.subject.clone()),
+    ]));
+    let claims = trust.claims.iter();
+    all.extend(claims.map(|rule| (format!("claim {}", rule.name), rule.pattern.clone())));
+    all
+}
+
+fn client_settings(client: &OauthClientRow) -> Fields {
     fields([
         ("scopes", list(&client.scopes)),
         ("tags", list(&client.tags)),
@@ -218,6 +247,21 @@ fn oauth_client(client: &OauthClientRow) -> Fields {
 
 fn webhook(webhook: &WebhookRow) -> Fields {
     fields([("subscriptions", list(&webhook.subscriptions))])
+}
+
+fn service(service: &Service) -> Fields {
+    let mut all = fields([
+        ("addresses", list(&service.addresses)),
+        ("display name", service.display_name.clone()),
+        ("comment", service.comment.clone()),
+        ("ports", list(&service.ports)),
+        ("tags", list(&service.tags)),
+    ]);
+    for (id, approved) in &service.decisions {
+        let decision = if *approved { "approved" } else { "refused" };
+        all.insert(format!("host {id}"), decision.to_owned());
+    }
+    all
 }
 
 fn replica(replica: &Replica) -> Fields {

@@ -27,6 +27,8 @@ pub enum Reserved {
     Number,
     /// An additional DNS record has this name.
     Record,
+    /// A service has this name.
+    Service,
 }
 
 impl Reserved {
@@ -40,6 +42,7 @@ impl Reserved {
             Self::Router => reason::label_reserved_router(label),
             Self::Number => reason::label_reserved_number(label),
             Self::Record => reason::label_reserved_record(label),
+            Self::Service => reason::label_reserved_service(label),
         }
     }
 }
@@ -54,6 +57,7 @@ impl fmt::Display for Reserved {
             Self::Router => "Windows uses a host with this name as a router",
             Self::Number => "programs read it as an IPv4 address",
             Self::Record => "an additional DNS record has this name",
+            Self::Service => "a service has this name",
         })
     }
 }

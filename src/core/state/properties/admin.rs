@@ -7,11 +7,14 @@ use proptest::prelude::*;
 use crate::state::testing::oauth;
 
 pub(super) fn admin_op() -> impl Strategy<Value = Op> {
-    let client = (0..6_u8, 1..3_usize, 1..4_usize).prop_map(|(kind, id, token)| match kind {
+    let client = (0..9_u8, 1..3_usize, 1..4_usize).prop_map(|(kind, id, token)| match kind {
         0 => oauth::client(id),
         1 => oauth::update(id),
         2 => oauth::deletion(id),
         3 => oauth::secret_hash(id, ""),
+        4 => oauth::identity(id, oauth::trust("1")),
+        5 => oauth::identity_update(id, &token.to_string()),
+        6 => oauth::exchange(id, token, "1", i64::MAX),
         _ => oauth::token(id, token),
     });
     let trim = (0..400_u64).prop_map(|bytes_max| {

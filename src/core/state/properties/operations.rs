@@ -133,6 +133,7 @@ fn login_op() -> impl Strategy<Value = Op> {
             expires_at_ms: None,
             entropy,
             tag_grant: None,
+            address_pools: None,
         })
     });
     let reject = (0..5_u8).prop_map(|number| {
@@ -326,7 +327,7 @@ fn tailnet_op() -> impl Strategy<Value = Op> {
             .prop_map(|labels| Op::ReserveLabels(v1::ReserveLabels { labels })),
         1 => random,
         1 => any::<u64>()
-            .prop_map(|entropy| Op::BackfillAddresses(v1::BackfillAddresses { entropy })),
+            .prop_map(|entropy| Op::BackfillAddresses(v1::BackfillAddresses { entropy, pools: Vec::new() })),
     ]
 }
 

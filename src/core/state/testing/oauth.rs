@@ -22,6 +22,7 @@ pub(in crate::state) fn update(client: usize) -> Op {
         scopes: vec!["auth_keys".into()],
         tags: vec!["tag:b".into(), "tag:a".into()],
         description: "builds".into(),
+        trust: None,
     })
 }
 
@@ -36,6 +37,49 @@ pub(in crate::state) fn token(client: usize, number: usize) -> Op {
         client_id: prefix(client),
         scopes: vec!["dns".into()],
         tags: vec!["tag:a".into()],
+        id_token: None,
+    })
+}
+
+pub(in crate::state) fn trust(subject: &str) -> v1::Trust {
+    v1::Trust {
+        issuer: "https://ci.example".into(),
+        audience: "tailnet".into(),
+        subject: subject.into(),
+        claims: vec![v1::ClaimRule {
+            name: "ref".into(),
+            pattern: "refs/heads/*".into(),
+        }],
+    }
+}
+
+pub(in crate::state) fn identity(number: usize, trust: v1::Trust) -> Op {
+    Op::CreateOauthClient(v1::CreateOauthClient {
+        id: prefix(number),
+        secret_hash: vec![1; 32].into(),
+        trust: Some(trust),
+        ..Default::default()
+    })
+}
+
+pub(in crate::state) fn identity_update(client: usize, subject: &str) -> Op {
+    Op::UpdateOauthClient(v1::UpdateOauthClient {
+        id: prefix(client),
+        trust: Some(trust(subject)),
+        ..Default::default()
+    })
+}
+
+pub(in crate::state) fn exchange(client: usize, number: usize, subject: &str, until_ms: i64) -> Op {
+    Op::CreateOauthToken(v1::CreateOauthToken {
+        prefix: prefix(number),
+        secret_hash: vec![2; 32].into(),
+        client_id: prefix(client),
+        id_token: Some(v1::IdTokenProof {
+            trust: Some(trust(subject)),
+            valid_until_ms: until_ms,
+        }),
+        ..Default::default()
     })
 }
 

@@ -6,7 +6,7 @@ use parking_lot::Mutex;
 use super::*;
 use crate::map_stream::Bound;
 use crate::map_stream::feed::{DELTAS_KEPT, STORM_WINDOW_MAX};
-use crate::map_stream::full_maps::{SLOT_TIME_MAX, SLOTS, SLOW_BYTES_MAX, Slot};
+use crate::map_stream::full_maps::{FRESH_TIME_MAX, SLOTS, SLOW_BYTES_MAX, Slot};
 
 const KEEP_ALIVE: &[u8] = b"\x12\0\0\0{\"KeepAlive\":true}";
 
@@ -157,7 +157,7 @@ async fn a_burst_of_clients_gets_complete_full_maps_and_misses_no_delta() {
 
 #[tokio::test(start_paused = true)]
 async fn slow_clients_do_not_keep_others_from_their_first_map() {
-    // A stream and a single map of each node occupy all slots.
+    // A stream and a single map of each node are as many requests as there are slots.
     let nodes = u8::try_from(SLOTS / 2).unwrap();
     let mut tailnet = Tailnet::with_nodes(nodes + 1).await;
     for id in (1..=nodes).map(|id| NodeId(id.into())) {
@@ -168,10 +168,8 @@ async fn slow_clients_do_not_keep_others_from_their_first_map() {
     let start = Instant::now();
     let mut frames = tailnet.stream(NodeId(u64::from(nodes) + 1));
     next(&mut frames).await;
-    assert!(start.elapsed() <= SLOT_TIME_MAX + Duration::from_secs(1));
-    let metrics = tailnet.streams.metrics();
-    assert_eq!(metrics.bound_hits(Bound::WholeMaps), 1);
-    assert!(metrics.bound_hits(Bound::PlaceTime) >= 1);
+    assert!(start.elapsed() < Duration::from_secs(1));
+    assert_eq!(tailnet.streams.queue_delay(), Duration::ZERO);
 }
 
 #[tokio::test(start_paused = true)]
@@ -190,7 +188,7 @@ async fn a_slow_client_is_cut_off_when_others_hold_all_the_memory_for_slow_ones(
     let start = Instant::now();
     tailnet.serve_to(request(NodeId(1)), StalledSink);
     assert_eq!(tailnet.ended().await, StreamEnd::Slow);
-    assert_eq!(start.elapsed().as_secs(), SLOT_TIME_MAX.as_secs());
+    assert_eq!(start.elapsed().as_secs(), FRESH_TIME_MAX.as_secs());
     assert_eq!(streams.metrics().bound_hits(Bound::SlowBytes), 1);
 }
 
@@ -235,8 +233,9 @@ async fn an_expired_node_loses_its_peers_before_new_streams_get_their_maps() {
     settled(&mut established).await;
     let streams = tailnet.streams.clone();
     let mut slots = take_all_slots(&streams).await;
-    (2..=9).for_each(|id| tailnet.serve_to(request(NodeId(id)), StalledSink));
-    settled(&mut established).await;
+    let full_maps = &streams.inner.context.full_maps;
+    let mut new = futures::future::join_all((2..=9).map(|_| full_maps.acquire_first_slot()));
+    assert!(futures::poll!(&mut new).is_pending());
     let expire = pb::SetNodeExpiry {
         node_id: 1,
         expires_at_ms: Some(NOW.unix_ms() - 1),

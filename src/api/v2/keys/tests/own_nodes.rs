@@ -122,3 +122,68 @@ async fn a_client_without_tags_sets_the_posture_of_every_node() {
     world.request_token("").await;
     world.expect(200, "POST", path, json!({"value": 1})).await;
 }
+
+#[tokio::test]
+async fn only_services_with_its_tags_can_be_changed_and_not_their_addresses() {
+    let world = World::new(&["services", "devices:core"]).await;
+    let path = |name| format!("/api/v2/tailnet/-/services/svc:{name}");
+    let definition = hydrascale_proto::state::v1::ServiceDefinition {
+        name: "svc:foreign".into(),
+        ..Default::default()
+    };
+    let foreign = hydrascale_proto::state::v1::PutService {
+        definition: Some(definition),
+        ..Default::default()
+    };
+    let op = hydrascale_proto::state::v1::command::Op::PutService(foreign);
+    world.tailnet.cluster.propose(op).await.unwrap();
+    let own = json!({"tags": ["tag:owned"]});
+    let placed = json!({"tags": ["tag:owned"], "addrs": ["100.64.9.9"]});
+    for (status, method, name, body) in [
+        (200, "PUT", "own", &own),
+        (403, "PUT", "own", &placed),
+        (403, "PUT", "own", &json!({})),
+        (403, "PUT", "foreign", &own),
+        (403, "DELETE", "foreign", &own),
+        (200, "DELETE", "own", &own),
+    ] {
+        world
+            .expect(status, method, &path(name), body.clone())
+            .await;
+    }
+}
+
+#[tokio::test]
+async fn a_service_that_the_policy_names_cannot_be_taken_over() {
+    let world = World::new(&["services"]).await;
+    let policy = json!({
+        "tagOwners": {"tag:own": [], "tag:owned": ["tag:own"]},
+        "autoApprovers": {"services": {"tag:owned": ["tag:owned"], "svc:shop": ["tag:owned"]}},
+        "grants": [{"src": ["*"], "dst": ["svc:payroll", "svc:shop"], "ip": ["*"]}],
+    });
+    let policy = json!({"policy": policy.to_string()});
+    world.tailnet.ok("PUT", "/policy", policy).await;
+    for (name, status) in [("payroll", 403), ("shop", 200), ("other", 200)] {
+        let path = format!("/api/v2/tailnet/-/services/svc:{name}");
+        world
+            .expect(status, "PUT", &path, json!({"tags": ["tag:owned"]}))
+            .await;
+    }
+}
+
+#[tokio::test]
+async fn the_refusal_of_a_host_is_not_undone_by_deleting_the_service() {
+    let mut world = World::new(&["services"]).await;
+    world.tailnet.node("eve", "runner", &["tag:owned"]).await;
+    let service = "/api/v2/tailnet/-/services/svc:web";
+    let host = format!("{service}/device/1/approved");
+    for (status, method, path, body) in [
+        (200, "PUT", service, json!({"tags": ["tag:owned"]})),
+        (200, "POST", &host, json!({"approved": false})),
+        (403, "POST", &host, json!({"approved": true})),
+        (403, "DELETE", &host, json!({})),
+        (403, "DELETE", service, json!({})),
+    ] {
+        world.expect(status, method, path, body).await;
+    }
+}

@@ -49,7 +49,7 @@ pub(super) struct Entries {
 impl Entries {
     pub(super) fn of(engine: &Engine) -> Self {
         let mut entries = Self::default();
-        let (mut resolver, mut hosts) = (Resolver::new(engine), HostResolver::new(engine.table()));
+        let (mut resolver, mut hosts) = (Resolver::new(engine), HostResolver::new(engine));
         for rule in rules::rules(engine.document(), &mut resolver) {
             entries.add_rule(&rule, &mut hosts);
         }
@@ -166,19 +166,22 @@ fn login_entries(login: &ResolvedSshRule<'_>, suffix: &str, table: &NodeTable) -
 struct HostResolver<'a> {
     table: &'a NodeTable,
     subnets: AddressSet,
-    /// The subnets, and the internet if there is an exit node.
+    /// The subnets, the services, and the internet if there is an exit node.
     routed: AddressSet,
     sources: BTreeMap<(&'a str, &'a [String]), Arc<Hosts>>,
     destinations: BTreeMap<(&'a str, &'a [String]), Arc<Hosts>>,
 }
 
 impl<'a> HostResolver<'a> {
-    fn new(table: &'a NodeTable) -> Self {
+    fn new(engine: &'a Engine) -> Self {
+        let table = engine.table();
+        let services = engine.services().flat_map(|it| &it.service.addresses);
+        let services = AddressSet::of(services.copied().map(Into::into));
         let subnets = AddressSet::of(table.approved_routes.subnet_routes().copied());
         Self {
             table,
             subnets: subnets.minus(tailnet_addresses()),
-            routed: routed_by(table, &[]),
+            routed: routed_by(table, &[]).union(&services),
             sources: BTreeMap::new(),
             destinations: BTreeMap::new(),
         }

@@ -1,0 +1,171 @@
+//! Routes of the hosts of a service.
+
+use std::collections::BTreeSet;
+
+use axum::Json;
+use axum::extract::{Path, State as AxumState};
+use hydrascale_api_types::v2::services::{
+    self as endpoints, Approval, ApprovalRequest, HostJson, HostsResponse,
+};
+use hydrascale_cluster::AuditEvent;
+use hydrascale_core::policy::HostApproval;
+use hydrascale_core::state::{Availability, Node, Service, State};
+use hydrascale_core::types::NodeId;
+use hydrascale_proto::state::v1::DecideServiceHost;
+use hydrascale_proto::state::v1::command::Op;
+
+use super::{ServicePath, find};
+use crate::body::JsonBody;
+use crate::error::ApiError;
+use crate::nodes::permissions;
+use crate::routes::Routes;
+use crate::state::{ApiState, ReadState};
+
+/// Tailnet, name of a service, and ID of a node.
+type HostPath = Path<(String, String, String)>;
+
+pub(super) fn routes() -> Routes {
+    Routes::default()
+        .serve(endpoints::LIST_HOSTS, list)
+        .serve(endpoints::GET_APPROVAL, get)
+        .serve(endpoints::SET_APPROVAL, set)
+        .serve(endpoints::RESET_APPROVAL, reset)
+}
+
+async fn list(
+    AxumState(api): AxumState<ApiState>,
+    ReadState(state): ReadState,
+    Path((_, name)): ServicePath,
+) -> Result<Json<HostsResponse>, ApiError> {
+    let service = find(&state, &name)?;
+    let permissions = permissions(&api, &state).await?;
+    let mut ids: BTreeSet<NodeId> = state.services().advertisers(&name).collect();
+    ids.extend(service.decisions.keys());
+    let nodes = ids.into_iter().filter_map(|id| state.node(id));
+    let hosts = nodes.map(|node| {
+        render(
+            &state,
+            service,
+            node,
+            permissions.host_approval(service, node),
+        )
+    });
+    Ok(Json(HostsResponse {
+        hosts: hosts.collect(),
+    }))
+}
+
+async fn get(
+    AxumState(api): AxumState<ApiState>,
+    ReadState(state): ReadState,
+    Path((_, name, id)): HostPath,
+) -> Result<Json<Approval>, ApiError> {
+    approval(&api, &state, &name, &id).await
+}
+
+async fn set(
+    AxumState(api): AxumState<ApiState>,
+    ReadState(state): ReadState,
+    Path((_, name, id)): HostPath,
+    JsonBody(body): JsonBody<ApprovalRequest>,
+) -> Result<Json<Approval>, ApiError> {
+    decide(&api, &state, (name, id), Some(body.approved)).await
+}
+
+async fn reset(
+    AxumState(api): AxumState<ApiState>,
+    ReadState(state): ReadState,
+    Path((_, name, id)): HostPath,
+) -> Result<Json<Approval>, ApiError> {
+    decide(&api, &state, (name, id), None).await
+}
+
+async fn decide(
+    api: &ApiState,
+    state: &State,
+    (name, id): (String, String),
+    approved: Option<bool>,
+) -> Result<Json<Approval>, ApiError> {
+    let node = find_node(state, &id)?;
+    let host = format!("node {} ({})", node.id, node.given_name);
+    AuditEvent::set_target(format!("name {name:.67}, {host}"));
+    let op = Op::DecideServiceHost(DecideServiceHost {
+        name: name.clone(),
+        node_id: node.id.0,
+        approved,
+    });
+    api.cluster.propose(op).await?;
+    approval(api, &api.cluster.state(), &name, &id).await
+}
+
+async fn approval(
+    api: &ApiState,
+    state: &State,
+    name: &str,
+    id: &str,
+) -> Result<Json<Approval>, ApiError> {
+    let (service, node) = (find(state, name)?, find_node(state, id)?);
+    let approval = permissions(api, state).await?.host_approval(service, node);
+    Ok(Json(Approval {
+        approved: approval.is_approved(),
+        auto_approved: approval == HostApproval::Automatic,
+    }))
+}
+
+/// Returns the node with this ID or name.
+fn find_node<'a>(state: &'a State, id: &str) -> Result<&'a Node, ApiError> {
+    let node = match id.parse() {
+        Ok(id) => state.node(id),
+        Err(_) => state.node_by_given_name(id),
+    };
+    let unknown = || ApiError::not_found(format!("there is no node {id:.63}: see `nodes list`"));
+    node.map(|node| &**node).ok_or_else(unknown)
+}
+
+fn render(state: &State, service: &Service, node: &Node, approval: HostApproval) -> HostJson {
+    let (configured, unready) = configuration(state, service, node.id);
+    let unhealthy = match state.availability(node.id) {
+        Availability::Healthy => None,
+        Availability::Failing => Some("the host does not answer probes"),
+        Availability::Offline => Some("the host is offline, or locked out by Tailnet Lock"),
+        Availability::Expired => Some("the key of the host has expired: log it in again"),
+    };
+    let problem = (approval.problem().or_else(|| node.unauthorized_because()))
+        .or(unready.as_deref())
+        .or(unhealthy);
+    let level = match approval {
+        HostApproval::Manual => "approved:manual",
+        HostApproval::Automatic => "approved:auto",
+        HostApproval::Pending
+        | HostApproval::Refused
+        | HostApproval::Untagged
+        | HostApproval::Ingress => "not-approved",
+    };
+    HostJson {
+        node_id: node.id.to_string(),
+        stable_node_id: node.id.to_string(),
+        approval_level: level.to_owned(),
+        configured: configured.to_owned(),
+        name: node.given_name.clone(),
+        problem: problem.unwrap_or_default().to_owned(),
+    }
+}
+
+/// Returns [`HostJson::configured`], and the problem unless the host is ready.
+fn configuration(state: &State, service: &Service, id: NodeId) -> (&'static str, Option<String>) {
+    let name = &service.name;
+    let Some(advertised) = state.services().advertised(id, name) else {
+        let problem = format!("run `tailscale serve --service={name}` on the host");
+        return ("not-advertised", Some(problem));
+    };
+    if let Some(port) = service.missing_port(advertised) {
+        let problem =
+            format!("the host does not serve {port}: add the port with `tailscale serve`");
+        return ("missing-ports", Some(problem));
+    }
+    let problem = format!("the host is drained: run `tailscale serve advertise {name}` on it");
+    match advertised.active {
+        true => ("ready", None),
+        false => ("draining", Some(problem)),
+    }
+}

@@ -1,0 +1,196 @@
+//! The `federated-identities` commands.
+
+use std::collections::BTreeMap;
+
+use anyhow::{Context as _, ensure};
+use clap::{Args, Subcommand};
+use hydrascale_api_types::v2::OWN_TAILNET;
+use hydrascale_api_types::v2::keys::{
+    CREATE_KEY, DELETE_KEY, FEDERATED, GET_KEY, KeyJson, KeyRequest, LIST_KEYS, UPDATE_KEY,
+};
+use hydrascale_config::OutputForm;
+
+use crate::context::Context;
+use crate::table::Table;
+use crate::value::Value;
+
+/// The `federated-identities` commands.
+#[derive(Debug, Subcommand)]
+pub enum FederatedIdentitiesCommand {
+    /// Create a federated identity, and print its client id and audience
+    #[command(
+        visible_aliases = ["c", "new"],
+        mut_arg("issuer", |arg| arg.required(true)),
+        mut_arg("subject", |arg| arg.required(true)),
+        mut_arg("scopes", |arg| arg.required(true))
+    )]
+    Create(Settings),
+    /// List federated identities
+    #[command(visible_aliases = ["ls", "show"])]
+    List,
+    /// Replace the given settings of a federated identity; new rules end its access tokens
+    Update {
+        /// Client id of the identity
+        #[arg(short, long)]
+        id: String,
+        /// Settings to replace.
+        #[command(flatten)]
+        settings: Settings,
+        /// Remove all rules for further claims
+        #[arg(long, conflicts_with = "claims")]
+        no_claims: bool,
+    },
+    /// Delete a federated identity and its access tokens
+    #[command(visible_aliases = ["remove", "del"])]
+    Delete {
+        /// Client id of the identity
+        #[arg(short, long)]
+        id: String,
+    },
+}
+
+/// Settings of a federated identity.
+#[derive(Debug, Args)]
+pub struct Settings {
+    /// Issuer of the ID tokens, exactly as in their claim iss
+    #[arg(long, value_name = "URL")]
+    issuer: Option<String>,
+    /// Pattern for the claim sub, in which * stands for any text
+    #[arg(long, value_name = "PATTERN")]
+    subject: Option<String>,
+    /// Value of the claim aud; a new identity gets a unique one by default
+    #[arg(long)]
+    audience: Option<String>,
+    /// Pattern for a further claim; can be repeated
+    #[arg(long = "claim", value_name = "NAME=PATTERN", value_parser = parse_claim)]
+    claims: Vec<(String, String)>,
+    /// Scope of the identity, such as auth_keys to register nodes; can be repeated
+    #[arg(short, long = "scope", value_name = "SCOPE", value_delimiter = ',')]
+    scopes: Vec<String>,
+    /// Tag that the identity can give to nodes, required for auth_keys and devices:core; can be
+    /// repeated
+    #[arg(short, long = "tag", value_name = "TAG", value_delimiter = ',')]
+    tags: Vec<String>,
+    /// Purpose of the identity, at most 50 characters
+    #[arg(short, long)]
+    description: Option<String>,
+}
+
+impl Settings {
+    /// Returns the request for these settings, with the values of `old` for those that are not given.
+    fn into_request(self, old: KeyJson) -> anyhow::Result<KeyRequest> {
+        let mut claims = BTreeMap::new();
+        for (name, pattern) in self.claims {
+            ensure!(
+                claims.insert(name.clone(), pattern).is_none(),
+                "--claim {name} is given twice: create one identity for each pattern"
+            );
+        }
+        let or_old = |new: Vec<String>, old| Some(if new.is_empty() { old } else { new });
+        Ok(KeyRequest {
+            key_type: Some(FEDERATED.to_owned()),
+            issuer: self.issuer.or(Some(old.issuer)),
+            subject: self.subject.or(Some(old.subject)),
+            audience: self.audience,
+            custom_claim_rules: Some(match claims.is_empty() {
+                true => old.custom_claim_rules,
+                false => claims,
+            }),
+            scopes: or_old(self.scopes, old.scopes),
+            tags: or_old(self.tags, old.tags),
+            description: self.description.or(Some(old.description)),
+            ..KeyRequest::default()
+        })
+    }
+}
+
+fn parse_claim(text: &str) -> anyhow::Result<(String, String)> {
+    let (name, pattern) = text
+        .split_once('=')
+        .context("use NAME=PATTERN, such as ref=refs/heads/main")?;
+    Ok((name.to_owned(), pattern.to_owned()))
+}
+
+/// Runs a command of this group.
+pub async fn run(
+    command: FederatedIdentitiesCommand,
+    context: &mut Context<'_, '_>,
+) -> anyhow::Result<()> {
+    context.api()?;
+    // headscale lacks these commands, so their output has only one form.
+    context.out.set_form(OutputForm::RestApi);
+    match command {
+        FederatedIdentitiesCommand::Create(settings) => {
+            let body = settings.into_request(KeyJson::default())?;
+            let call = CREATE_KEY.call([&OWN_TAILNET]);
+            let made = context.api()?.send(call, &body).await?;
+            let text = format!(
+                "Federated identity created.\nClient id: {}\nAudience:  {}",
+                made.id, made.audience
+            );
+            context.out.result(&text, &made)
+        }
+        FederatedIdentitiesCommand::List => list(context).await,
+        FederatedIdentitiesCommand::Update {
+            id,
+            settings,
+            no_claims,
+        } => {
+            let mut old = get(context, &id).await?;
+            old.custom_claim_rules.retain(|_, _| !no_claims);
+            let body = settings.into_request(old)?;
+            let call = UPDATE_KEY.call([&OWN_TAILNET, &id]);
+            let changed = context.api()?.send(call, &body).await?;
+            let text = format!("Federated identity {id} updated");
+            context.out.result(&text, &changed)
+        }
+        FederatedIdentitiesCommand::Delete { id } => {
+            get(context, &id).await?;
+            let call = DELETE_KEY.call([&OWN_TAILNET, &id]);
+            context.api()?.call(call).await?;
+            let text = format!("Federated identity {id} deleted");
+            context.out.result(&text, &Value::object(&[("id", &id)]))
+        }
+    }
+}
+
+async fn get(context: &mut Context<'_, '_>, id: &str) -> anyhow::Result<KeyJson> {
+    let call = GET_KEY.call([&OWN_TAILNET, &id]);
+    let key = context.api()?.call(call).await?;
+    ensure!(
+        key.key_type == FEDERATED,
+        "{id} is not the id of a federated identity: see `federated-identities list`"
+    );
+    Ok(key)
+}
+
+async fn list(context: &mut Context<'_, '_>) -> anyhow::Result<()> {
+    let answer = context.api()?.call(LIST_KEYS.call([&OWN_TAILNET])).await?;
+    let mut identities = answer.keys;
+    identities.retain(|key| key.key_type == FEDERATED);
+    let mut table = Table::new(&[
+        "ID",
+        "Issuer",
+        "Audience",
+        "Subject",
+        "Claims",
+        "Scopes",
+        "Tags",
+        "Description",
+    ]);
+    for identity in &identities {
+        let rules = identity.custom_claim_rules.iter();
+        let rules: Vec<_> = rules.map(|(name, text)| format!("{name}={text}")).collect();
+        table.row([
+            identity.id.as_str().into(),
+            identity.issuer.as_str().into(),
+            identity.audience.as_str().into(),
+            identity.subject.as_str().into(),
+            rules.join(",").into(),
+            identity.scopes.join(",").into(),
+            identity.tags.join(",").into(),
+            identity.description.as_str().into(),
+        ]);
+    }
+    context.out.list(&table, &identities)
+}

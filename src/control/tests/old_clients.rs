@@ -1,0 +1,76 @@
+//! Tests of clients that are refused as too old.
+
+use hydrascale_core::netmap::NetmapConfig;
+use hydrascale_core::types::Release;
+use serde_json::{Value, json};
+
+use super::super::limits::REFUSED_CLIENTS_BURST;
+use super::super::testing::{TestClient, TestServer};
+
+fn request(client: &TestClient, key: &str, (name, version): (&str, &str)) -> Value {
+    client.register_request(json!({
+        "Auth": {"AuthKey": key},
+        "Hostinfo": {"Hostname": name, "IPNVersion": version},
+    }))
+}
+
+async fn warnings(server: &TestServer) -> String {
+    server.cluster.linearizable().await.unwrap();
+    server.cluster.report().warnings.join("\n")
+}
+
+#[tokio::test]
+async fn a_client_below_the_minimum_stays_but_cannot_log_in_and_is_listed_until_its_update() {
+    let lenient = TestServer::start().await;
+    let ann = lenient.create_user("ann").await;
+    let key = lenient.create_key(ann, |key| key.reusable = true).await;
+    let mut config = NetmapConfig::default();
+    config.features.minimum_release = Release::parse("1.90");
+    let strict = lenient.sibling().await.with_config(config);
+    let error = async |server: &TestServer, seed, key: &str, host| {
+        let client = TestClient::new(seed);
+        let session = client.dial(server).await;
+        let response = session.register(&request(&client, key, host)).await;
+        response["Error"].as_str().unwrap_or_default().to_owned()
+    };
+    for server in [&lenient, &strict] {
+        assert_eq!(error(server, 1, &key, ("desk", "1.88.1")).await, "");
+    }
+    let text = "Tailscale 1.88.1 is too old for this network: update it to 1.90.0 or newer";
+    assert_eq!(
+        error(&strict, 2, &key, ("Laptop", "1.88.1-t0a")).await,
+        text
+    );
+    assert_eq!(error(&strict, 3, "", ("phone", "1.88.1")).await, text);
+    let listed = "laptop (1.88.1, from 192.0.2.1), phone (1.88.1, from 192.0.2.1, unauthenticated)";
+    assert!(warnings(&lenient).await.contains(listed));
+    assert_eq!(error(&strict, 2, &key, ("Laptop", "1.90.0")).await, "");
+    assert_eq!(error(&strict, 4, &key, ("other", "0.3.0")).await, "");
+    assert!(!warnings(&lenient).await.contains("laptop"));
+}
+
+#[tokio::test]
+async fn unknown_clients_with_an_old_protocol_cause_few_writes_and_hide_no_known_one() {
+    let server = TestServer::start().await;
+    let ann = server.create_user("ann").await;
+    let key = server.create_key(ann, |_| {}).await;
+    let refuse = async |seed, key: &str, name| {
+        let client = TestClient {
+            capver: 82,
+            ..TestClient::new(seed)
+        };
+        let session = client.dial(&server).await;
+        let request = request(&client, key, (name, "\u{1b}[2J"));
+        session.post("/machine/register", &request).await;
+    };
+    let changes = server.changes();
+    for seed in [1, 1, 1].into_iter().chain(2..16) {
+        refuse(seed, "", "a\nb").await;
+    }
+    // The limiter follows the real clock, which may allow one more entry.
+    assert!(server.changes() - changes <= u64::from(REFUSED_CLIENTS_BURST) + 1);
+    refuse(99, &key, "printer").await;
+    let warnings = warnings(&server).await;
+    assert!(warnings.contains("printer (capability version 82, from 192.0.2.1)"));
+    assert!(!warnings.contains("a\nb") && !warnings.contains('\u{1b}'));
+}

@@ -1,0 +1,196 @@
+//! The host to which each viewer is routed for a service.
+//!
+//! A client uses one peer for an address, so the server chooses. The choice is a function of the
+//! state: rendezvous hashing among the best hosts, those in the viewer's region first.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use ipnet::IpNet;
+
+use super::Basis;
+use crate::policy::Engine;
+use crate::state::{Availability, Change, Service, State};
+use crate::types::{NodeId, RegionId};
+
+/// Number of groups into which the viewers of a region are divided. All viewers of a group use the
+/// same hosts, so they can share their messages.
+const SLOTS: u64 = 64;
+
+/// All that the choice of hosts needs to know about a viewer.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Placement {
+    slot: u64,
+    region: Option<RegionId>,
+    /// The viewer, if it gets connections for some service.
+    host: Option<NodeId>,
+}
+
+/// Hosts that get traffic, for one state.
+#[derive(Debug, Default, PartialEq)]
+pub(super) struct ServiceRoutes {
+    /// Services that have such hosts, by name.
+    services: BTreeMap<String, RoutedService>,
+    /// Names of the services by host.
+    by_host: BTreeMap<NodeId, Vec<String>>,
+}
+
+#[derive(Debug, PartialEq)]
+struct RoutedService {
+    routes: Vec<IpNet>,
+    candidates: Vec<Candidate>,
+}
+
+#[derive(Debug, PartialEq)]
+struct Candidate {
+    id: NodeId,
+    region: Option<RegionId>,
+    /// Hash of the service and the host.
+    seed: u64,
+}
+
+impl ServiceRoutes {
+    pub(super) fn of(state: &State, engine: &Engine) -> Self {
+        let mut routes = Self::default();
+        for hosted in engine.services() {
+            let service = &hosted.service;
+            let candidates = candidates(state, service, &hosted.hosts);
+            for candidate in &candidates {
+                let names = routes.by_host.entry(candidate.id).or_default();
+                names.push(service.name.clone());
+            }
+            if !candidates.is_empty() {
+                let routed = RoutedService {
+                    routes: service.addresses.iter().copied().map(IpNet::from).collect(),
+                    candidates,
+                };
+                routes.services.insert(service.name.clone(), routed);
+            }
+        }
+        routes
+    }
+
+    /// Returns the routes of a later state; the same `Arc` if they are equal.
+    pub(super) fn follow(
+        self: &Arc<Self>,
+        state: &State,
+        engine: &Engine,
+        change: &Change,
+    ) -> Arc<Self> {
+        let advertises = |id: &NodeId| state.services().report(*id).is_some();
+        let may_differ = change.services
+            || change.policy
+            || change.signatures
+            || change.nodes.keys().any(advertises);
+        let next = may_differ.then(|| Self::of(state, engine));
+        let next = next.filter(|next| *next != **self);
+        next.map_or_else(|| Arc::clone(self), Arc::new)
+    }
+
+    /// Returns true if some viewers may be routed to this node.
+    pub(super) fn has_host(&self, id: NodeId) -> bool {
+        self.by_host.contains_key(&id)
+    }
+}
+
+/// Returns the hosts with the best availability among those that are not drained and serve all
+/// ports. A host that is offline stays a candidate if no other is better: it may only have lost
+/// its connection to the replicas.
+fn candidates(state: &State, service: &Service, hosts: &[NodeId]) -> Vec<Candidate> {
+    let is_ready = |id: &&NodeId| {
+        let advertised = state.services().advertised(**id, &service.name);
+        advertised.is_some_and(|it| it.active && service.missing_port(it).is_none())
+    };
+    let ready = || hosts.iter().filter(is_ready).copied();
+    let best = ready().map(|id| state.availability(id)).min();
+    let best = best.filter(|best| *best != Availability::Expired);
+    let chosen = ready().filter(|id| Some(state.availability(*id)) == best);
+    let [a, b, c, d, e, f, g, h, ..] = *blake3::hash(service.name.as_bytes()).as_bytes();
+    let of_service = u64::from_le_bytes([a, b, c, d, e, f, g, h]);
+    let candidate = |id: NodeId| Candidate {
+        id,
+        region: state.node(id).and_then(|it| state.services().region_of(it)),
+        seed: mix(of_service ^ id.0),
+    };
+    chosen.map(candidate).collect()
+}
+
+impl RoutedService {
+    fn host_for(&self, placement: Placement) -> Option<NodeId> {
+        let best = self.candidates.iter().max_by_key(|host| {
+            let is_near = host.region.is_some() && host.region == placement.region;
+            // Neighbouring slots rank the hosts in opposite orders, so that even two viewers differ.
+            let score = mix(host.seed ^ (placement.slot / 2));
+            let is_reversed = placement.slot % 2 == 1;
+            (is_near, if is_reversed { !score } else { score })
+        });
+        best.map(|host| host.id)
+    }
+}
+
+/// Returns a hash of a number (the last step of SplitMix64), which is equal in all builds.
+const fn mix(mut value: u64) -> u64 {
+    value = (value ^ (value >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
+    value = (value ^ (value >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
+    value ^ (value >> 31)
+}
+
+impl Basis {
+    /// Returns the placement of a viewer; it is equal for all viewers if no service has a host.
+    pub(super) fn placement(&self, viewer: NodeId) -> Placement {
+        if self.services.by_host.is_empty() {
+            return Placement::default();
+        }
+        let node = self.state.node(viewer);
+        Placement {
+            slot: viewer.0 % SLOTS,
+            region: node.and_then(|node| self.state.services().region_of(node)),
+            host: Some(viewer).filter(|id| self.services.has_host(*id)),
+        }
+    }
+
+    /// Returns the addresses of the services that a viewer reaches through a peer.
+    pub(super) fn service_routes(
+        &self,
+        viewer: NodeId,
+        peer: NodeId,
+    ) -> impl Iterator<Item = IpNet> {
+        let names = self.services.by_host.get(&peer).into_iter().flatten();
+        let routes = names.filter_map(move |name| self.service_route(viewer, name));
+        let own = routes.filter(move |(host, _)| *host == peer);
+        own.flat_map(|(_, routes)| routes).copied()
+    }
+
+    /// Returns the host of a service for a viewer, and the addresses of the service.
+    fn service_route(&self, viewer: NodeId, name: &str) -> Option<(NodeId, &[IpNet])> {
+        let service = self.services.services.get(name);
+        let service = service.filter(|_| self.engine.may_use_service(viewer, name))?;
+        // A host that gets connections also answers its own.
+        let service =
+            Some(service).filter(|it| it.candidates.iter().all(|host| host.id != viewer))?;
+        Some((service.host_for(self.placement(viewer))?, &service.routes))
+    }
+
+    /// Returns the hosts through which a viewer reaches other addresses in a later basis.
+    pub(super) fn moved_hosts(&self, after: &Self, viewer: NodeId) -> BTreeSet<NodeId> {
+        let mut moved = BTreeSet::new();
+        if Arc::ptr_eq(&self.services, &after.services)
+            && (self.services.by_host.is_empty()
+                || self.placement(viewer) == after.placement(viewer)
+                    && self.engine.has_same_services(&after.engine, viewer))
+        {
+            return moved;
+        }
+        for name in [self, after]
+            .iter()
+            .flat_map(|it| it.services.services.keys())
+        {
+            let [old, new] = [self, after].map(|basis| basis.service_route(viewer, name));
+            if old != new {
+                moved.extend(old.into_iter().chain(new).map(|(host, _)| host));
+            }
+        }
+        moved.retain(|id| self.engine.sees(viewer, *id) && after.engine.sees(viewer, *id));
+        moved
+    }
+}

@@ -1,0 +1,153 @@
+//! Netmaps of Funnel nodes, their ingresses, and all other nodes.
+
+use hydrascale_proto::state::v1 as pb;
+use serde_json::json;
+
+use crate::netmap::testing::{World, full_map};
+use crate::netmap::{Encoding, TAGGED_DEVICES};
+use crate::tailcfg::MapResponse;
+use crate::types::NodeId;
+
+/// Policy that allows everything, and makes the nodes with `tag:web` ingresses.
+pub(super) const POLICY: &str = r#"{"tagOwners": {"tag:web": []},
+    "grants": [{"src": ["*"], "dst": ["*"], "ip": ["*"], "app": {"example.com/cap/all": [{}]}}],
+    "ssh": [{"action": "accept", "src": ["autogroup:tagged"], "dst": ["tag:web"], "users": ["root"]}],
+    "nodeAttrs": [{"target": ["tag:web"], "attr": ["funnel-ingress"]},
+                  {"target": ["alice@"], "attr": ["funnel"]}]}"#;
+pub(super) const HOSTINFO: &str = r#"{"IngressEnabled":true,"sshHostKeys":["key"],
+    "RoutableIPs":["10.1.0.0/16","0.0.0.0/0","::/0"]}"#;
+const PORTS: &str = "https://tailscale.com/cap/funnel-ports?ports=443,8443,10000";
+
+const PUBLISHED: NodeId = NodeId(1);
+const IDLE: NodeId = NodeId(2);
+const FORBIDDEN: NodeId = NodeId(3);
+const INGRESS: NodeId = NodeId(4);
+
+/// Creates a tailnet in which all nodes but one have Funnel on and are routers and exit nodes.
+fn tailnet(policy: &str) -> World {
+    let mut world = World::new();
+    for (device, user) in [(1, "alice"), (2, "alice"), (3, "bob"), (4, "bob")] {
+        world.register(device, device + 10, user).unwrap();
+    }
+    world.set_policy(policy);
+    world.tag(INGRESS, &["tag:web"]);
+    for id in [PUBLISHED, FORBIDDEN, INGRESS] {
+        let update = pb::UpdateNode {
+            hostinfo_json: HOSTINFO.into(),
+            ..Default::default()
+        };
+        world.update(id, update);
+        world.approve(id, &["10.1.0.0/16", "0.0.0.0/0"]);
+    }
+    world.take_delta();
+    world
+}
+
+fn map(world: &World, id: NodeId) -> MapResponse {
+    full_map(&world.basis(), &world.config, id, world.now, Encoding::Raw)
+}
+
+fn peers(world: &World, id: NodeId) -> Vec<NodeId> {
+    map(world, id).peers.iter().map(|peer| peer.id).collect()
+}
+
+fn published(world: &World) -> Vec<NodeId> {
+    world.basis().funnel_nodes().map(|node| node.id).collect()
+}
+
+#[test]
+fn an_ingress_and_the_funnel_nodes_see_only_each_other_whatever_the_rules_allow() {
+    let without_rules = r#"{"tagOwners": {"tag:web": []}, "nodeAttrs": [
+        {"target": ["tag:web"], "attr": ["funnel-ingress", "funnel"]},
+        {"target": ["alice@"], "attr": ["funnel"]}]}"#;
+    for policy in [POLICY, without_rules] {
+        let world = tailnet(policy);
+        assert_eq!(published(&world), [PUBLISHED]);
+        assert_eq!(peers(&world, INGRESS), [PUBLISHED]);
+        assert_eq!(peers(&world, PUBLISHED), [IDLE, FORBIDDEN, INGRESS]);
+        assert_eq!(peers(&world, IDLE), [PUBLISHED, FORBIDDEN]);
+        assert_eq!(peers(&world, FORBIDDEN), [PUBLISHED, IDLE]);
+
+        let of_ingress = map(&world, INGRESS);
+        assert_eq!(of_ingress.packet_filters["base"], Some(Vec::new()));
+        assert_eq!(of_ingress.ssh_policy.unwrap().rules, []);
+        let node = &of_ingress.peers[0];
+        assert_eq!(node.allowed_ips.as_ref(), Some(&node.addresses));
+        assert!(node.cap_map.contains_key(PORTS));
+    }
+}
+
+#[test]
+fn a_funnel_node_gives_the_ingress_its_capability_and_nothing_else() {
+    let world = tailnet(POLICY);
+    let map = map(&world, PUBLISHED);
+    let own = map.node.unwrap().cap_map;
+    assert!(
+        ["funnel", "https", PORTS]
+            .iter()
+            .all(|it| own.contains_key(*it))
+    );
+
+    let ingress = map.peers.last().unwrap();
+    assert!(ingress.is_jailed && ingress.hostinfo.as_ref().unwrap().sharee_node);
+    assert_eq!(ingress.allowed_ips.as_ref(), Some(&ingress.addresses));
+    assert_ne!(ingress.user, TAGGED_DEVICES);
+    assert!(map.user_profiles.iter().any(|it| it.id == ingress.user));
+
+    let filter = map.packet_filters["base"].as_ref().unwrap();
+    let (last, others) = filter.split_last().unwrap();
+    let grant = json!({
+        "SrcIPs": ["100.64.0.4", "fd7a:115c:a1e0::4"],
+        "CapGrant": [{
+            "Dsts": ["100.64.0.1/32", "fd7a:115c:a1e0::1/128"],
+            "CapMap": {"https://tailscale.com/cap/ingress": []},
+        }],
+    });
+    assert_eq!(json!(last), grant);
+    assert_eq!(others.len(), 2);
+    for rule in others {
+        let has = |entry: &str| rule.src_ips.iter().any(|it| it == entry);
+        assert!(
+            has("100.64.0.0/30") && has("100.64.0.5-100.115.91.255"),
+            "{rule:?}"
+        );
+        assert!(
+            has("fd7a:115c:a1e0::/126") && !has("fd7a:115c:a1e0::/48"),
+            "{rule:?}"
+        );
+    }
+}
+
+#[test]
+fn the_ingress_gets_the_ports_of_the_policy_and_the_client_also_443() {
+    let ports = "https://tailscale.com/cap/funnel-ports?ports=";
+    let world = tailnet(&POLICY.replace(r#""funnel"]"#, &format!(r#""funnel", "{ports}8443"]"#)));
+    let enforced = &map(&world, INGRESS).peers[0].cap_map;
+    assert!(enforced.keys().eq([&format!("{ports}8443")]));
+    let own = map(&world, PUBLISHED).node.unwrap().cap_map;
+    let lists = own.keys().filter(|name| name.starts_with(ports));
+    assert!(lists.eq([&format!("{ports}443,8443")]));
+}
+
+#[test]
+fn a_node_is_withdrawn_with_its_attribute_its_authorization_or_its_key() {
+    let changes: [fn(&mut World); 3] = [
+        |world| world.set_policy(&POLICY.replace(r#""funnel"]"#, r#""other"]"#)),
+        |world| world.suspend(1, true),
+        |world| world.expire(PUBLISHED, Some(-1)),
+    ];
+    for change in changes {
+        let mut world = tailnet(POLICY);
+        change(&mut world);
+        world.take_delta();
+        assert_eq!(published(&world), []);
+        assert!(map(&world, INGRESS).peers.iter().all(|peer| peer.expired));
+    }
+}
+
+#[test]
+fn without_an_ingress_tag_clients_do_not_get_the_attribute() {
+    let world = tailnet(&POLICY.replace("funnel-ingress", "other"));
+    let own = map(&world, PUBLISHED).node.unwrap().cap_map;
+    assert!(!own.keys().any(|name| name.contains("funnel")));
+}

@@ -1,0 +1,130 @@
+//! Queries about services: who may use one, and what its hosts and users are sent.
+
+use std::sync::Arc;
+
+use serde_json::{Map, Value, json};
+
+use super::Engine;
+use crate::policy::filter::port_ranges;
+use crate::policy::services::{HostedService, PlannedService, ServiceRule};
+use crate::policy::source_exclusion::exclude_sources;
+use crate::policy::sources::texts;
+use crate::state::Service;
+use crate::tailcfg::{CapGrant, CapMap, FilterRule};
+use crate::types::NodeId;
+
+/// Attribute of a host, with the addresses of its services (`tailcfg.NodeAttrServiceHost`).
+const SERVICE_HOST: &str = "service-host";
+/// Start of the attributes for `tailscale service list` (`tailcfg.NodeAttrPrefixServices`).
+const SERVICE_DETAILS: &str = "services/";
+
+impl Engine {
+    /// Returns all services with their hosts, in the order of their names.
+    pub(crate) fn services(&self) -> impl Iterator<Item = &HostedService> {
+        self.plan.services.iter().map(|planned| &planned.hosted)
+    }
+
+    /// Returns the services that a node hosts.
+    pub(crate) fn services_hosted_by(&self, node: NodeId) -> impl Iterator<Item = &Service> {
+        let hosted = self.services().filter(move |it| it.has_host(node));
+        hosted.map(|it| &*it.service)
+    }
+
+    /// Returns the services that a node may use or hosts.
+    pub(crate) fn services_known_to(&self, node: NodeId) -> impl Iterator<Item = &Service> {
+        let known = self.plan.services.iter();
+        let known = known.filter(move |it| self.may_use(node, it) || it.hosted.has_host(node));
+        known.map(|it| &*it.hosted.service)
+    }
+
+    /// Returns true if a viewer may use a service. The result is equal for all viewers of a class.
+    pub(crate) fn may_use_service(&self, viewer: NodeId, name: &str) -> bool {
+        let planned = self.plan.service(name);
+        planned.is_some_and(|it| self.may_use(viewer, it))
+    }
+
+    /// Returns true if [`Self::may_use_service`] certainly has the same results in both engines.
+    pub(crate) fn has_same_services(&self, other: &Self, viewer: NodeId) -> bool {
+        let [one, two] = [self, other].map(|it| it.classes.class(it.table.index(viewer)?));
+        Arc::ptr_eq(&self.plan, &other.plan)
+            && one
+                .zip(two)
+                .is_some_and(|(one, two)| one.has_same_terms(two))
+    }
+
+    fn may_use(&self, viewer: NodeId, service: &PlannedService) -> bool {
+        let class = self
+            .table
+            .index(viewer)
+            .and_then(|it| self.classes.class(it));
+        class.is_some_and(|class| class.is_linked_with(service.term))
+    }
+
+    /// Returns the rules in the packet filter of a node that open the services which it hosts.
+    pub(super) fn service_filter(&self, node: NodeId) -> impl Iterator<Item = FilterRule> {
+        let planned = self.plan.services.iter();
+        let hosted = planned.filter(move |it| it.hosted.has_host(node));
+        hosted
+            .flat_map(|it| &it.rules)
+            .flat_map(|rule| self.filter_rules(rule))
+    }
+
+    /// Removes the addresses of services from the sources of a filter. A client accepts packets from
+    /// all addresses that it routes to a peer, so a host could send from them.
+    pub(crate) fn exclude_service_sources(&self, filter: &mut Vec<FilterRule>) {
+        if !self.plan.services_in_sources.is_empty() {
+            exclude_sources(filter, &self.plan.services_in_sources);
+        }
+    }
+
+    fn filter_rules(&self, rule: &ServiceRule) -> Vec<FilterRule> {
+        let source = self.plan.sources.get(rule.source);
+        let sources = source.map(|source| texts(source, &self.terms, &self.table));
+        let Some(sources) = sources.filter(|sources| !sources.is_empty()) else {
+            return Vec::new();
+        };
+        let ports = rule.connections.iter().map(|connections| {
+            let addresses = rule.addresses.iter().map(ToString::to_string);
+            let ports = port_ranges(addresses, connections).collect();
+            FilterRule {
+                ip_proto: connections.protocol.map(i32::from).into_iter().collect(),
+                ..FilterRule::ports(sources.clone(), ports)
+            }
+        });
+        let caps = (!rule.caps.is_empty()).then(|| {
+            let grant = CapGrant {
+                dsts: rule.addresses.iter().copied().map(Into::into).collect(),
+                cap_map: (*rule.caps).clone(),
+            };
+            FilterRule::grant(sources.clone(), vec![grant])
+        });
+        ports.chain(caps).collect()
+    }
+
+    /// Adds the attributes that list the services of a node.
+    pub(super) fn add_service_attributes(&self, node: NodeId, attributes: &mut CapMap) {
+        for service in self.services_known_to(node) {
+            let name = format!("{SERVICE_DETAILS}{}", service.label());
+            attributes.insert(name, vec![details(service)]);
+        }
+        let hosted = self.services_hosted_by(node);
+        let hosted: Map<String, Value> = hosted
+            .map(|service| (service.name.clone(), json!(service.addresses)))
+            .collect();
+        // With more than one value, client 1.102 serves none of the services.
+        if !hosted.is_empty() {
+            attributes.insert(SERVICE_HOST.to_owned(), vec![hosted.into()]);
+        }
+    }
+}
+
+/// Returns `tailcfg.ServiceDetails`.
+fn details(service: &Service) -> Value {
+    let ports: Vec<&String> = service.required_ports().collect();
+    let mut details = json!({"Name": service.name, "Addrs": service.addresses, "Ports": ports});
+    if !service.display_name.is_empty() {
+        // No string of a netmap may need a JSON escape.
+        details["DisplayName"] = service.display_name.replace(['"', '\\'], "'").into();
+    }
+    details
+}

@@ -1,0 +1,90 @@
+//! Public ports of a Funnel node, written as a node attribute.
+
+use std::collections::BTreeSet;
+
+/// Name of the attribute without its query.
+const ATTRIBUTE: &str = "https://tailscale.com/cap/funnel-ports";
+const QUERY: &str = "?ports=";
+/// Ports of a node whose attributes name none, as in Tailscale.
+const STANDARD: [u16; 3] = [443, 8443, 10000];
+/// Port that `tailscale funnel` looks for in the attribute, whichever port it is to publish.
+const COMMAND_PORT: u16 = 443;
+
+/// Ports on which the ingresses accept connections for a node.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct FunnelPorts(BTreeSet<(u16, u16)>);
+
+impl FunnelPorts {
+    /// Returns the ports that these attributes list together; `None` if none of them is a list of
+    /// ports. A malformed list allows no port.
+    pub fn of<'a>(attributes: impl IntoIterator<Item = &'a String>) -> Option<Self> {
+        let lists = attributes
+            .into_iter()
+            .filter(|name| Self::is_attribute(name));
+        let lists = lists.map(|name| Self::parse(name).unwrap_or_default());
+        lists.reduce(|all, list| Self(&all.0 | &list.0))
+    }
+
+    pub(super) fn standard() -> Self {
+        Self(STANDARD.iter().map(|port| (*port, *port)).collect())
+    }
+
+    pub(super) fn is_attribute(name: &str) -> bool {
+        name.starts_with(ATTRIBUTE)
+    }
+
+    /// Parses an attribute with a list such as `443,8000-8010`.
+    pub(super) fn parse(name: &str) -> Option<Self> {
+        let list = name.strip_prefix(ATTRIBUTE)?.strip_prefix(QUERY)?;
+        let ranges = list.split(',').map(|range| {
+            let (first, last) = range.split_once('-').unwrap_or((range, range));
+            let (first, last): (u16, u16) = (first.parse().ok()?, last.parse().ok()?);
+            (0 < first && first <= last).then_some((first, last))
+        });
+        ranges.collect::<Option<_>>().map(Self)
+    }
+
+    /// Returns true if the port is allowed.
+    pub fn contains(&self, port: u16) -> bool {
+        let mut ranges = self.0.iter();
+        ranges.any(|(first, last)| (*first..=*last).contains(&port))
+    }
+
+    /// Returns the ports for the node's own attribute, with which `tailscale funnel` runs.
+    pub(super) fn for_command(mut self) -> Self {
+        if !self.contains(COMMAND_PORT) {
+            self.0.insert((COMMAND_PORT, COMMAND_PORT));
+        }
+        self
+    }
+
+    pub(super) fn attribute(&self) -> String {
+        let ranges = self.0.iter().map(|(first, last)| match first == last {
+            true => first.to_string(),
+            false => format!("{first}-{last}"),
+        });
+        format!("{ATTRIBUTE}{QUERY}{}", ranges.collect::<Vec<_>>().join(","))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn lists_are_joined_and_a_malformed_one_allows_nothing() {
+        let ports = |queries: &[&str]| {
+            let names: Vec<_> = queries
+                .iter()
+                .map(|it| format!("{ATTRIBUTE}{it}"))
+                .collect();
+            FunnelPorts::of(&names).map(|ports| ports.attribute().replace(ATTRIBUTE, ""))
+        };
+        assert_eq!(ports(&[]), None);
+        let joined = ports(&["?ports=8000-8010,443", "?ports=443,1"]);
+        assert_eq!(joined.unwrap(), "?ports=1,443,8000-8010");
+        for malformed in ["", "?ports=", "?ports=0", "?ports=443,x", "?ports=9-8"] {
+            assert_eq!(ports(&[malformed]).unwrap(), "?ports=", "{malformed}");
+        }
+    }
+}

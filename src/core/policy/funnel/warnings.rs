@@ -1,0 +1,43 @@
+//! Warnings about entries of `nodeAttrs` that do not do what they seem to do for Funnel.
+
+use super::{FUNNEL, FUNNEL_INGRESS, FunnelPorts, IngressTags, names};
+use crate::policy::document::Document;
+use crate::policy::error::PolicyError;
+use crate::policy::selector::Selector;
+
+pub(in crate::policy) fn funnel_warnings(document: &Document) -> Vec<PolicyError> {
+    let has_ingress = !IngressTags::of(document).is_empty();
+    let mut warnings = Vec::new();
+    for entry in &document.node_attrs {
+        let mut warn = |at, message| warnings.push(PolicyError { at, message });
+        let first = entry.target.first().map(|it| it.at).unwrap_or_default();
+        if names(entry, FUNNEL) && !has_ingress {
+            warn(
+                first,
+                format!("{FUNNEL:?} has no effect: no tag has the attribute {FUNNEL_INGRESS:?}"),
+            );
+        }
+        for target in entry.target.iter().filter(|_| names(entry, FUNNEL_INGRESS)) {
+            if !matches!(target.selector, Selector::Tag(_)) {
+                let text = &target.text;
+                warn(
+                    target.at,
+                    format!(
+                        "{FUNNEL_INGRESS:?} has no effect on {text:?}: the target must be a tag"
+                    ),
+                );
+            }
+        }
+        for name in entry.attr.iter().chain(entry.app.keys()) {
+            if FunnelPorts::is_attribute(name) && FunnelPorts::parse(name).is_none() {
+                warn(
+                    first,
+                    format!(
+                        "{name:?} allows no port: end it with a list such as ?ports=443,8000-8010"
+                    ),
+                );
+            }
+        }
+    }
+    warnings
+}

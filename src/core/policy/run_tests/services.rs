@@ -1,0 +1,72 @@
+//! Services as destinations of tests.
+
+use std::collections::BTreeMap;
+use std::net::IpAddr;
+use std::sync::Arc;
+
+use super::TestRunner;
+use crate::policy::document::Document;
+use crate::policy::node_table::NodeTable;
+use crate::policy::selector::Selector;
+use crate::policy::services::{HostedService, ServiceRule};
+use crate::state::{SERVICES_MAX, Service};
+
+/// Service that a test names.
+pub(super) struct ServiceDestination {
+    name: String,
+    /// Present if the test names one of its addresses.
+    pub(super) address: Option<IpAddr>,
+}
+
+/// Returns the services of the tailnet, and stand-ins without tags and addresses for the others
+/// that rules name. A policy can thus be set before its services are created.
+pub(in crate::policy) fn services(document: &Document, table: &NodeTable) -> Vec<HostedService> {
+    if document.tests.is_empty() {
+        return Vec::new();
+    }
+    let existing = table.services.iter();
+    let mut all: BTreeMap<_, _> = existing.map(|it| (&it.name, Arc::clone(it))).collect();
+    for selector in document.selectors() {
+        if let Selector::Service(name) = selector
+            && all.len() < 2 * SERVICES_MAX
+        {
+            all.entry(name).or_insert_with(|| {
+                Arc::new(Service {
+                    name: name.clone(),
+                    ..Service::default()
+                })
+            });
+        }
+    }
+    all.into_values()
+        .map(HostedService::without_hosts)
+        .collect()
+}
+
+impl TestRunner<'_> {
+    /// Returns the service that a text names, by its name or by an address.
+    pub(super) fn service_destination(&self, text: &str) -> Option<ServiceDestination> {
+        if self.plan.service(text).is_some() {
+            let (name, address) = (text.to_owned(), None);
+            return Some(ServiceDestination { name, address });
+        }
+        let host = self.names.hosts.get(text.trim_start_matches("host:"));
+        let address = host.map(|host| host.addr()).or_else(|| text.parse().ok())?;
+        let mut services = self.plan.services.iter().map(|it| &it.hosted.service);
+        let service = services.find(|it| it.addresses.contains(&address))?;
+        Some(ServiceDestination {
+            name: service.name.clone(),
+            address: Some(address),
+        })
+    }
+
+    /// Returns the rules that open a service.
+    pub(super) fn service_rules(
+        &self,
+        dst: &ServiceDestination,
+    ) -> impl Iterator<Item = &ServiceRule> {
+        let rules = self.plan.service(&dst.name).into_iter();
+        let rules = rules.flat_map(|service| &service.rules);
+        rules.filter(|rule| dst.address.is_none_or(|it| rule.addresses.contains(&it)))
+    }
+}

@@ -1,0 +1,132 @@
+//! List of the clients that any replica has refused because their version is too old.
+
+use std::sync::Arc;
+
+use hydrascale_proto::state::v1::{RecordRefusedClient, RefusedClient, RefusedClientsRow};
+
+use super::result::{OpResult, done, invalid};
+use super::txn::Txn;
+use crate::reason;
+use crate::state::refused_clients::{CLIENTS_MAX, LISTED_FOR, age};
+use crate::state::rows;
+use crate::types::MachineKey;
+
+/// Maximum length of each text: that of a DNS label.
+const TEXT_BYTES_MAX: usize = 63;
+
+impl Txn<'_> {
+    pub(super) fn record_refused_client(&mut self, op: &RecordRefusedClient) -> OpResult {
+        let Some(client) = op.client.as_ref().filter(|client| is_valid(client)) else {
+            return Err(invalid(reason::refused_client_invalid(TEXT_BYTES_MAX)));
+        };
+        let now = self.now();
+        let mut clients = self.state.refused_clients.clients.clone();
+        clients.retain(|it| it.machine_key != client.machine_key && age(it, now) < LISTED_FOR);
+        clients.push(RefusedClient {
+            refused_at_ms: now.unix_ms(),
+            ..client.clone()
+        });
+        if clients.len() > CLIENTS_MAX {
+            let unknown = clients.iter().position(|it| !it.has_credential);
+            clients.remove(unknown.unwrap_or(0));
+        }
+        let list = RefusedClientsRow { clients };
+        if let Some(row) = rows::refused_clients(&list) {
+            self.put(row);
+        }
+        self.state.refused_clients = Arc::new(list);
+        Ok(done(0))
+    }
+}
+
+fn is_valid(client: &RefusedClient) -> bool {
+    let is_printable = |text: &str| text.bytes().all(|byte| matches!(byte, b' '..=b'~'));
+    let mut texts = [&client.name, &client.version, &client.source].into_iter();
+    MachineKey::from_slice(&client.machine_key).is_some()
+        && texts.all(|text| text.len() <= TEXT_BYTES_MAX && is_printable(text))
+}
+
+#[cfg(test)]
+mod tests {
+    use hydrascale_proto::state::v1::{RefusalCode, RegisterNode};
+
+    use super::*;
+    use crate::state::testing::{World, refusal, registration};
+
+    const HOUR_MS: i64 = 3_600_000;
+
+    fn client(device: u8, has_credential: bool) -> RefusedClient {
+        RefusedClient {
+            machine_key: vec![device; 32].into(),
+            name: format!("host{device}"),
+            version: "1.78.1".into(),
+            has_credential,
+            ..Default::default()
+        }
+    }
+
+    fn record(client: RefusedClient) -> RecordRefusedClient {
+        let client = Some(client);
+        RecordRefusedClient { client }
+    }
+
+    fn listed(world: &World) -> Vec<&str> {
+        let clients = world.state.refused_clients(world.now);
+        clients.map(|it| it.name.as_str()).collect()
+    }
+
+    #[test]
+    fn unknown_clients_do_not_replace_those_with_a_credential() {
+        let mut world = World::new();
+        world.ok(record(client(1, true)));
+        for device in 2..100 {
+            world.ok(record(client(device, false)));
+        }
+        assert_eq!(listed(&world).len(), CLIENTS_MAX);
+        assert_eq!(listed(&world)[..2], ["host1", "host69"]);
+        let lacks = |it| world.state.lacks_refused_client(&it, world.now);
+        assert!(!lacks(client(100, false)) && lacks(client(100, true)));
+        for device in 100..131 {
+            world.ok(record(client(device, true)));
+        }
+        world.ok(record(client(2, false)));
+        assert_eq!(listed(&world)[0], "host1");
+        assert!(!listed(&world).contains(&"host2"));
+    }
+
+    #[test]
+    fn an_entry_is_renewed_after_an_hour_and_ends_after_a_day_or_an_upgrade() {
+        let mut world = World::new();
+        let lacks = |world: &World| {
+            world
+                .state
+                .lacks_refused_client(&client(1, true), world.now)
+        };
+        world.ok(record(client(1, true)));
+        assert!(!lacks(&world));
+        world.pass(HOUR_MS);
+        assert!(lacks(&world));
+        world.ok(record(client(2, true)));
+        world.pass(23 * HOUR_MS);
+        assert_eq!(listed(&world), ["host2"]);
+        let user = world.create_user("ann");
+        let key = world.auth_key(user);
+        for (version, count) in [("1.78.1", 1), ("1.90.0", 0)] {
+            world.ok(RegisterNode {
+                hostinfo_json: format!(r#"{{"IPNVersion":"{version}"}}"#).into(),
+                ..registration(2, 2, &key)
+            });
+            assert_eq!(listed(&world).len(), count);
+        }
+    }
+
+    #[test]
+    fn a_text_cannot_forge_a_line() {
+        let forged = RefusedClient {
+            name: "a\nb".into(),
+            ..client(1, false)
+        };
+        let (code, _) = refusal(&World::new().apply(record(forged)));
+        assert_eq!(code, RefusalCode::Invalid);
+    }
+}

@@ -1,0 +1,280 @@
+//! Services, decisions about their hosts, and the reports of nodes.
+
+#[cfg(test)]
+mod tests;
+
+use std::collections::BTreeSet;
+use std::net::IpAddr;
+use std::sync::Arc;
+
+use hydrascale_proto::state::v1::{
+    DecideServiceHost, DeleteService, PutService, Refusal, RefusalCode, ReportServices,
+    ServiceDefinition,
+};
+use prost::Message;
+
+use super::addresses::Order;
+use super::result::{OpResult, done, invalid, refuse};
+use super::txn::Txn;
+use crate::reason;
+use crate::state::allocate::Pool;
+use crate::state::rows::{Table, services as rows};
+use crate::state::services::check_ports;
+use crate::state::{Node, SERVICES_MAX, Service, is_advertised_port, is_service_name, names};
+use crate::types::NodeId;
+
+/// Maximum size of an encoded definition, in bytes. The Kubernetes operator stores about 100 bytes
+/// of annotations for each cluster.
+const DEFINITION_BYTES_MAX: usize = 16 * 1024;
+/// Maximum size of an encoded report, in bytes: a name and a port for the most services.
+const REPORT_BYTES_MAX: usize = 96 * 1024;
+/// Maximum number of decisions about the hosts of one service.
+const DECISIONS_MAX: usize = 1024;
+
+impl Txn<'_> {
+    pub(super) fn put_service(&mut self, op: &PutService) -> OpResult {
+        let mut service = checked(&op.definition.clone().unwrap_or_default())?;
+        let old = self.state.services.get(&service.name).cloned();
+        match &old {
+            Some(_) if op.must_be_new => return Err(taken(reason::service_exists(&service.name))),
+            Some(old) => service.decisions.clone_from(&old.decisions),
+            None => self.check_new_service(&service)?,
+        }
+        let kept = old.as_ref().map_or(&[][..], |old| &old.addresses);
+        service.addresses = self.service_addresses(&service.addresses, kept, op)?;
+        self.store_service(service);
+        Ok(done(0))
+    }
+
+    fn check_new_service(&self, service: &Service) -> Result<(), Refusal> {
+        if self.state.services.rows.len() >= SERVICES_MAX {
+            let reason = reason::too_many_services(SERVICES_MAX);
+            return Err(refuse(RefusalCode::Precondition, reason));
+        }
+        let (name, label) = (&service.name, service.label());
+        if let Some(node) = self.state.node_by_given_name(label) {
+            return Err(taken(reason::service_name_of_node(name, node.id)));
+        }
+        match self.state.reserved_because(label) {
+            Some(_) => Err(taken(reason::service_name_reserved(name))),
+            None => Ok(()),
+        }
+    }
+
+    /// Returns one address of each family: the wanted one, else the kept one, else a new one.
+    fn service_addresses(
+        &mut self,
+        wanted: &[IpAddr],
+        kept: &[IpAddr],
+        op: &PutService,
+    ) -> Result<Vec<IpAddr>, Refusal> {
+        for address in wanted.iter().filter(|it| !kept.contains(it)) {
+            self.check_service_address(*address)?;
+        }
+        let known = |is_v4| wanted.iter().chain(kept).find(|it| it.is_ipv4() == is_v4);
+        let order = if op.random_addresses {
+            Order::Random
+        } else {
+            Order::Configured
+        };
+        let v4 = match known(true) {
+            Some(address) => Some(*address),
+            None => self.next_ipv4_in(order, op.entropy)?.map(IpAddr::V4),
+        };
+        let v6 = match known(false) {
+            Some(address) => Some(*address),
+            None => self.next_ipv6_in(order, op.entropy)?.map(IpAddr::V6),
+        };
+        Ok(v4.into_iter().chain(v6).collect())
+    }
+
+    fn check_service_address(&self, address: IpAddr) -> Result<(), Refusal> {
+        let settings = self.settings()?;
+        let pool = match address {
+            IpAddr::V4(_) => settings.ipv4_prefix.map(Pool::v4),
+            IpAddr::V6(_) => settings.ipv6_prefix.map(Pool::v6),
+        };
+        if !pool.is_some_and(|pool| pool.offers(address)) {
+            return Err(invalid(reason::service_address_not_allowed(address)));
+        }
+        if let Some(node) = self.state.node_by_ip(address) {
+            return Err(taken(reason::address_in_use(address, node.id)));
+        }
+        self.refuse_service_address(address)
+    }
+
+    /// Refuses an address that a service has.
+    pub(super) fn refuse_service_address(&self, address: IpAddr) -> Result<(), Refusal> {
+        match self.state.services.with_address(address) {
+            Some(service) => Err(taken(reason::address_of_service(address, &service.name))),
+            None => Ok(()),
+        }
+    }
+
+    /// Refuses a label that a service has.
+    pub(super) fn refuse_service_label(&self, label: &str) -> Result<(), Refusal> {
+        match self.state.services.with_label(label) {
+            Some(_) => Err(taken(reason::label_reserved_service(label))),
+            None => Ok(()),
+        }
+    }
+
+    pub(super) fn delete_service(&mut self, op: &DeleteService) -> OpResult {
+        let name = self.existing_service(&op.name)?.name;
+        self.delete(Table::Services.name_key(&name));
+        self.state.services.set(&name, None);
+        self.change.services = true;
+        Ok(done(0))
+    }
+
+    pub(super) fn decide_service_host(&mut self, op: &DecideServiceHost) -> OpResult {
+        let mut service = self.existing_service(&op.name)?;
+        let node = self.existing_node(NodeId(op.node_id))?;
+        let unmet = |reason| Err(refuse(RefusalCode::Precondition, reason));
+        match op.approved {
+            Some(true) if node.tags.is_empty() => {
+                return unmet(reason::service_host_untagged(node.id));
+            }
+            Some(approved) => service.decisions.insert(node.id, approved),
+            None => service.decisions.remove(&node.id),
+        };
+        if service.decisions.len() > DECISIONS_MAX {
+            return unmet(reason::too_many_service_hosts(DECISIONS_MAX));
+        }
+        self.store_service(service);
+        Ok(done(op.node_id))
+    }
+
+    pub(super) fn report_services(&mut self, op: &ReportServices) -> OpResult {
+        let id = self.existing_node(NodeId(op.node_id))?.id;
+        if op.encoded_len() > REPORT_BYTES_MAX || op.services.len() > SERVICES_MAX {
+            let reason = reason::service_report_too_long(SERVICES_MAX, REPORT_BYTES_MAX);
+            return Err(invalid(reason));
+        }
+        // One entry that only a newer client knows must not hide the others.
+        let mut report = op.clone();
+        report.services.retain(|it| is_service_name(&it.name));
+        report.services.sort_by(|a, b| a.name.cmp(&b.name));
+        report.services.dedup_by(|a, b| a.name == b.name);
+        for service in &mut report.services {
+            service.ports.retain(|port| is_advertised_port(port));
+        }
+        let report = Some(report).filter(|it| !(it.hash.is_empty() && it.services.is_empty()));
+        if self.store_report(id, report) {
+            self.announce_routes(id);
+        }
+        Ok(done(op.node_id))
+    }
+
+    /// Follows a change of a node: an approval belongs to the node's tags, and the first home region
+    /// is kept while the node is online.
+    pub(super) fn follow_service_node(&mut self, old: &Node, new: &Node) {
+        if self.state.services.is_empty() {
+            return;
+        }
+        if old.tags != new.tags {
+            self.delete_decisions(new.id, |approved| approved);
+        }
+        if let Some(first) = old.home_derp.filter(|it| Some(*it) != new.home_derp)
+            && self.state.is_online(new.id)
+            && !self.state.services.regions.contains_key(&new.id)
+        {
+            self.put(rows::region(new.id, first));
+            self.state.services.regions.insert(new.id, first);
+        }
+    }
+
+    /// Deletes the first home region of a node that goes offline.
+    pub(super) fn delete_service_region(&mut self, id: NodeId) {
+        if self.state.services.regions.contains_key(&id) {
+            self.state.services.regions.remove(&id);
+            self.delete(Table::ServiceRegions.id_key(id.0));
+        }
+    }
+
+    /// Deletes all that the rows of services say about a node.
+    pub(super) fn delete_service_node(&mut self, id: NodeId) {
+        self.delete_decisions(id, |_| true);
+        self.delete_service_region(id);
+        self.store_report(id, None);
+    }
+
+    fn delete_decisions(&mut self, id: NodeId, is_due: fn(bool) -> bool) {
+        let is_decided = |it: &&Arc<Service>| it.decisions.get(&id).copied().is_some_and(is_due);
+        let decided = self.state.services.iter().filter(is_decided);
+        for mut service in Vec::from_iter(decided.map(|it| Service::clone(it))) {
+            service.decisions.remove(&id);
+            self.store_service(service);
+        }
+    }
+
+    fn existing_service(&self, name: &str) -> Result<Service, Refusal> {
+        let service = self.state.services.get(name).map(|it| Service::clone(it));
+        service.ok_or_else(|| {
+            let reason = reason::service_not_found(format_args!("{name:.80}"));
+            refuse(RefusalCode::NotFound, reason)
+        })
+    }
+
+    /// Stores a service; an equal one is skipped.
+    fn store_service(&mut self, service: Service) {
+        let name = service.name.clone();
+        if self.state.services.get(&name).map(|old| &**old) != Some(&service) {
+            self.put(rows::service(&service));
+            self.state.services.set(&name, Some(Arc::new(service)));
+            self.change.services = true;
+        }
+    }
+
+    /// Stores or deletes a report; returns true if it differs from the stored one.
+    fn store_report(&mut self, id: NodeId, report: Option<ReportServices>) -> bool {
+        if self.state.services.report(id) == report.as_ref() {
+            return false;
+        }
+        match report {
+            Some(report) => {
+                self.put(rows::report(&report));
+                self.state.services.reports.insert(id, Arc::new(report));
+            }
+            None => {
+                self.delete(Table::ServiceReports.id_key(id.0));
+                self.state.services.reports.remove(&id);
+            }
+        }
+        self.change.services = true;
+        true
+    }
+}
+
+/// Validates a definition by itself.
+fn checked(definition: &ServiceDefinition) -> Result<Service, Refusal> {
+    if definition.encoded_len() > DEFINITION_BYTES_MAX {
+        return Err(invalid(reason::service_too_long(DEFINITION_BYTES_MAX)));
+    }
+    let name = &definition.name;
+    if !is_service_name(name) {
+        let reason = reason::service_name_invalid(format_args!("{name:.80}"));
+        return Err(invalid(reason));
+    }
+    let bad_address = |text: &str| reason::service_address_invalid(format_args!("{text:.64}"));
+    let mut service = rows::decode(definition).map_err(|text| invalid(bad_address(text)))?;
+    service.addresses.sort();
+    if let Some([_, second]) = service.addresses.windows(2).find(|it| is_one_family(it)) {
+        return Err(invalid(bad_address(&second.to_string())));
+    }
+    names::check_text(&service.display_name)?;
+    names::check_text(&service.comment)?;
+    let mut seen = BTreeSet::new();
+    service.ports.retain(|port| seen.insert(port.clone()));
+    check_ports(&service.ports)?;
+    service.tags = names::checked_tags(&service.tags)?;
+    Ok(service)
+}
+
+fn is_one_family(addresses: &[IpAddr]) -> bool {
+    addresses.iter().all(IpAddr::is_ipv4) || addresses.iter().all(IpAddr::is_ipv6)
+}
+
+fn taken(reason: reason::Reason) -> Refusal {
+    refuse(RefusalCode::AlreadyExists, reason)
+}

@@ -1,0 +1,202 @@
+use hydrascale_proto::state::v1::{
+    AdvertisedService, DeleteNode, OpenMapStream, RenameNode, SetNodeIpv4, SetNodeTags, UpdateNode,
+};
+
+use super::*;
+use crate::state::State;
+use crate::state::testing::{World, refusal};
+use crate::types::RegionId;
+
+fn put(name: &str, addresses: &[&str]) -> PutService {
+    PutService {
+        definition: Some(ServiceDefinition {
+            name: name.to_owned(),
+            addresses: addresses.iter().map(|it| (*it).to_owned()).collect(),
+            ..Default::default()
+        }),
+        ..Default::default()
+    }
+}
+
+fn decide(node: NodeId, approved: bool) -> DecideServiceHost {
+    DecideServiceHost {
+        name: "svc:web".into(),
+        node_id: node.0,
+        approved: Some(approved),
+    }
+}
+
+fn tag(world: &mut World, node: NodeId, tag: &str) {
+    let (node_id, tags) = (node.0, vec![tag.to_owned()]);
+    world.ok(SetNodeTags { node_id, tags });
+}
+
+fn web(world: &World) -> Service {
+    Service::clone(world.state.services.get("svc:web").unwrap())
+}
+
+#[test]
+fn a_service_and_a_node_never_share_an_address_or_a_name() {
+    let mut world = World::new();
+    let node_id = world.add_node(1).0;
+    world.ok(put("svc:host2", &["100.64.0.2"]));
+    let second = world.add_node(2);
+    let second = world.state.node(second).unwrap();
+    assert_eq!(second.given_name, "host2-1");
+    assert_eq!(second.ipv4.unwrap().to_string(), "100.64.0.3");
+
+    let given_name = "host2".to_owned();
+    let address = u32::from_be_bytes([100, 64, 0, 2]);
+    for (applied, expected) in [
+        (world.apply(put("svc:host1", &[])), "belongs to node 1"),
+        (world.apply(put("svc:wpad", &[])), "is reserved"),
+        (world.apply(put("svc:a", &["100.64.0.1"])), "by node 1"),
+        (world.apply(put("svc:a", &["100.64.0.2"])), "svc:host2"),
+        (
+            world.apply(RenameNode {
+                node_id,
+                given_name,
+            }),
+            "svc:host2",
+        ),
+        (world.apply(SetNodeIpv4 { node_id, address }), "svc:host2"),
+    ] {
+        let message = refusal(&applied).1;
+        assert!(message.contains(expected), "{message}");
+    }
+}
+
+#[test]
+fn an_invalid_definition_is_refused() {
+    let mut world = World::new();
+    for op in [
+        put("web", &[]),
+        put("svc:", &[]),
+        put("svc:Web", &[]),
+        put("svc:a.b", &[]),
+        put("svc:web", &["100.64.0.0/24"]),
+        put("svc:web", &["10.0.0.1"]),
+        put("svc:web", &["100.100.100.100"]),
+        put("svc:web", &["100.64.0.1", "100.64.0.2"]),
+    ] {
+        let code = refusal(&world.apply(op.clone())).0;
+        assert_eq!(code, RefusalCode::Invalid, "{op:?}");
+    }
+}
+
+#[test]
+fn an_update_keeps_the_addresses_and_the_decisions() {
+    let mut world = World::new();
+    let node = world.add_node(1);
+    world.ok(put("svc:web", &[]));
+    world.ok(decide(node, false));
+    let before = web(&world);
+    assert_eq!(before.addresses.len(), 2);
+    assert!(world.ok(put("svc:web", &[])).writes.is_empty());
+    world.ok(put("svc:web", &["100.64.9.9"]));
+    assert_eq!(web(&world).addresses[1], before.addresses[1]);
+    assert_eq!(web(&world).decisions, before.decisions);
+    let again = PutService {
+        must_be_new: true,
+        ..put("svc:web", &[])
+    };
+    assert_eq!(refusal(&world.apply(again)).0, RefusalCode::AlreadyExists);
+}
+
+#[test]
+fn an_approval_ends_with_the_tags_and_a_refusal_with_the_node() {
+    let mut world = World::new();
+    let [one, other] = [1, 2].map(|device| world.add_node(device));
+    world.ok(put("svc:web", &[]));
+    assert!(refusal(&world.apply(decide(one, true))).1.contains("tag"));
+    for (node, approved) in [(one, true), (other, false)] {
+        tag(&mut world, node, "tag:web");
+        world.ok(decide(node, approved));
+        tag(&mut world, node, "tag:other");
+    }
+    assert_eq!(web(&world).decisions, [(other, false)].into());
+    world.ok(DeleteNode { node_id: other.0 });
+    assert!(web(&world).decisions.is_empty());
+}
+
+#[test]
+fn a_report_is_stored_without_invalid_entries_and_reloaded() {
+    let mut world = World::new();
+    let node = world.add_node(1);
+    world.ok(put("svc:web", &[]));
+    let entry = |name: &str| AdvertisedService {
+        name: name.to_owned(),
+        ports: vec!["tcp:80".into(), "?".into()],
+        active: true,
+    };
+    world.ok(ReportServices {
+        node_id: node.0,
+        hash: "1".into(),
+        services: ["svc:web", "nonsense", "svc:a", "svc:web"]
+            .map(entry)
+            .into(),
+    });
+    let services = &world.state.services;
+    assert_eq!(services.report(node).unwrap().services.len(), 2);
+    assert_eq!(
+        services.advertised(node, "svc:web").unwrap().ports,
+        ["tcp:80"]
+    );
+    assert_eq!(State::load(world.rows()).unwrap(), world.state);
+}
+
+#[test]
+fn an_online_node_keeps_its_region_when_its_home_relay_changes() {
+    let mut world = World::new();
+    world.replica_up(1, 1);
+    let node = world.add_node(1);
+    world.ok(put("svc:web", &[]));
+    world.ok(OpenMapStream {
+        node_id: node.0,
+        replica_id: 1,
+        incarnation: 1,
+        ..Default::default()
+    });
+    for home in [900, 901, 902] {
+        world.ok(UpdateNode {
+            node_id: node.0,
+            home_derp: Some(home),
+            ..Default::default()
+        });
+    }
+    let state = State::load(world.rows()).unwrap();
+    let region = state.services.region_of(state.node(node).unwrap());
+    assert_eq!(region, Some(RegionId(900)));
+}
+
+#[test]
+fn a_host_that_serves_nothing_is_ready_only_if_ports_are_not_validated() {
+    let missing = |ports: &[&str]| {
+        let ports = ports.iter().map(|it| (*it).to_owned()).collect();
+        let service = Service {
+            ports,
+            ..Service::default()
+        };
+        service
+            .missing_port(&AdvertisedService::default())
+            .map(str::to_owned)
+    };
+    assert_eq!(missing(&[]).unwrap(), "any port");
+    assert_eq!(missing(&["do-not-validate"]), None);
+}
+
+#[test]
+fn a_random_address_is_not_the_next_one_and_does_not_move_the_sequence() {
+    let mut world = World::new();
+    world.ok(PutService {
+        entropy: 1_000_000,
+        random_addresses: true,
+        ..put("svc:web", &[])
+    });
+    assert_ne!(web(&world).addresses[0].to_string(), "100.64.0.1");
+    let node = world.add_node(1);
+    assert_eq!(
+        world.state.node(node).unwrap().ipv4.unwrap().to_string(),
+        "100.64.0.1"
+    );
+}

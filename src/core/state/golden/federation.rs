@@ -1,0 +1,38 @@
+//! Scenario of the recorded log of federated identities.
+
+use hydrascale_proto::state::v1::RefusalCode::{Forbidden, Invalid};
+
+use crate::state::testing::oauth::{
+    client, exchange, identity, identity_update, prefix, token, trust, update,
+};
+use crate::state::testing::{World, refusal};
+
+pub(super) fn scenario() -> World {
+    let mut world = World::new();
+    world.add_node(1);
+    for op in [
+        identity(1, trust("job:*")),
+        client(2),
+        exchange(1, 1, "job:*", i64::MAX),
+        identity_update(1, "job:*"),
+    ] {
+        world.ok(op);
+    }
+    let stored = world.state.oauth_client(&prefix(1)).unwrap();
+    assert!(stored.secret_hash.is_empty());
+    assert_eq!(world.state.oauth_tokens().count(), 1);
+    world.ok(identity_update(1, "job:deploy"));
+    assert_eq!(world.state.oauth_tokens().count(), 0);
+    for (op, code) in [
+        (exchange(1, 2, "job:*", i64::MAX), Forbidden),
+        (exchange(1, 2, "job:deploy", 0), Forbidden),
+        (exchange(2, 2, "job:deploy", i64::MAX), Forbidden),
+        (token(1, 2), Forbidden),
+        (update(1), Invalid),
+        (identity_update(2, "job:*"), Invalid),
+    ] {
+        assert_eq!(refusal(&world.apply(op)).0, code);
+    }
+    world.ok(exchange(1, 2, "job:deploy", i64::MAX));
+    world
+}

@@ -1,0 +1,41 @@
+//! Scenario of the recorded log of services.
+
+use hydrascale_proto::state::v1;
+
+use crate::state::testing::World;
+
+/// Creates a service with an approved host, and deletes the host and the service.
+pub(super) fn scenario() -> World {
+    let mut world = World::new();
+    let (node_id, name) = (world.add_node(1).0, || "svc:web".to_owned());
+    let ports = || vec!["tcp:80".to_owned()];
+    let tags = vec!["tag:web".to_owned()];
+    world.ok(v1::SetNodeTags { node_id, tags });
+    world.ok(v1::PutService {
+        definition: Some(v1::ServiceDefinition {
+            name: name(),
+            ports: ports(),
+            ..Default::default()
+        }),
+        ..Default::default()
+    });
+    let advertised = v1::AdvertisedService {
+        name: name(),
+        ports: ports(),
+        active: true,
+    };
+    world.ok(v1::ReportServices {
+        node_id,
+        hash: "a".to_owned(),
+        services: vec![advertised],
+    });
+    world.ok(v1::DecideServiceHost {
+        name: name(),
+        node_id,
+        approved: Some(true),
+    });
+    world.add_node(2);
+    world.ok(v1::DeleteNode { node_id });
+    world.ok(v1::DeleteService { name: name() });
+    world
+}

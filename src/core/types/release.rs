@@ -1,0 +1,50 @@
+//! Release numbers of the official client.
+
+use std::fmt;
+
+use serde::Serialize;
+
+/// Release of the official client, such as 1.102.5.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+pub struct Release([u16; 3]);
+
+impl Release {
+    /// Parses `1.102`, `1.102.5`, or a reported version such as `1.102.5-t0a1b2c3d4`. Returns `None`
+    /// for other texts, and for versions below 1.0, which other implementations report.
+    pub fn parse(text: &str) -> Option<Self> {
+        let numbers = text.split('-').next()?;
+        let mut numbers = numbers.split('.').map(|number| number.parse::<u16>().ok());
+        let (major, minor) = (numbers.next()??, numbers.next()??);
+        let patch = numbers.next().unwrap_or(Some(0))?;
+        (major > 0 && numbers.next().is_none()).then_some(Self([major, minor, patch]))
+    }
+}
+
+impl fmt::Display for Release {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let [major, minor, patch] = self.0;
+        write!(f, "{major}.{minor}.{patch}")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn releases_are_ordered_by_their_numbers() {
+        let texts = [
+            "1.98",
+            "1.98.3-dev20260101",
+            "1.98.10",
+            "1.102.5-t0a-g1b",
+            "2.0",
+        ];
+        let releases = texts.map(|text| Release::parse(text).unwrap());
+        assert!(releases.is_sorted_by(|one, other| one < other));
+        assert_eq!(releases[0].to_string(), "1.98.0");
+        for text in ["", "1", "1.", "1.x", "v1.98", "1.2.3.4", "0.3.1", "1.70000"] {
+            assert_eq!(Release::parse(text), None, "{text}");
+        }
+    }
+}

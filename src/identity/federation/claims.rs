@@ -1,0 +1,141 @@
+//! Comparison of a token's claims with the rules of a federated identity. Pure.
+
+use std::time::Duration;
+
+use hydrascale_core::types::Timestamp;
+use hydrascale_proto::state::v1::Trust;
+use serde_json::{Map, Value};
+
+use super::{Refusal, Workload};
+
+/// Tolerated difference between the issuer's clock and the cluster time.
+const CLOCK_LEEWAY: Duration = Duration::from_secs(60);
+
+pub(super) type Claims = Map<String, Value>;
+
+/// Checks the issuer. This needs no signature, and saves a fetch for a token of another issuer.
+pub(super) fn check_issuer(claims: &Claims, trust: &Trust) -> Result<(), Refusal> {
+    require("issuer", claims.get("iss"), |value| *value == trust.issuer)
+}
+
+/// Checks the other claims of a token with a valid signature.
+pub(super) fn check(claims: &Claims, trust: &Trust, now: Timestamp) -> Result<Workload, Refusal> {
+    let valid_until = check_times(claims, now)?;
+    require("audience", claims.get("aud"), |value| {
+        elements(value).iter().any(|it| *it == trust.audience)
+    })?;
+    let subject = claims.get("sub");
+    require("subject", subject, |value| {
+        value.is_string() && value_matches(&trust.subject, value)
+    })?;
+    for rule in &trust.claims {
+        let name = format!("claim {}", rule.name);
+        require(&name, find(claims, &rule.name), |value| {
+            let mut values = elements(value).iter();
+            values.any(|it| value_matches(&rule.pattern, it))
+        })?;
+    }
+    Ok(Workload {
+        subject: subject.and_then(Value::as_str).unwrap_or_default().into(),
+        valid_until,
+    })
+}
+
+/// Returns the time from which the token is refused.
+fn check_times(claims: &Claims, now: Timestamp) -> Result<Timestamp, Refusal> {
+    let time = |name| {
+        let seconds = claims.get(name).and_then(Value::as_f64);
+        let seconds = seconds.ok_or(Refusal::TimeMalformed(name))?;
+        Ok(Timestamp::from_unix_ms((seconds * 1000.0) as i64))
+    };
+    let end = time("exp")?;
+    let valid_until = end.saturating_add(CLOCK_LEEWAY);
+    if valid_until <= now {
+        return Err(Refusal::Expired(end));
+    }
+    for name in ["nbf", "iat"] {
+        let start = claims.contains_key(name).then(|| time(name)).transpose()?;
+        if let Some(start) = start.filter(|it| it.saturating_since(now) > CLOCK_LEEWAY) {
+            return Err(Refusal::Early(start));
+        }
+    }
+    Ok(valid_until)
+}
+
+fn require(
+    rule: &str,
+    value: Option<&Value>,
+    is_accepted: impl Fn(&Value) -> bool,
+) -> Result<(), Refusal> {
+    if value.is_some_and(is_accepted) {
+        return Ok(());
+    }
+    Err(Refusal::Claim {
+        rule: rule.to_owned(),
+        value: value.map_or_else(|| "none".to_owned(), Value::to_string),
+    })
+}
+
+/// Finds a claim. A dot is part of a name or leads into an object, as in `kubernetes.io.namespace`.
+fn find<'a>(claims: &'a Claims, path: &str) -> Option<&'a Value> {
+    claims.get(path).or_else(|| {
+        path.match_indices('.').find_map(|(dot, _)| {
+            let inner = claims.get(path.get(..dot)?)?.as_object()?;
+            find(inner, path.get(dot + 1..)?)
+        })
+    })
+}
+
+/// Returns the elements of a list, or else the value itself.
+fn elements(value: &Value) -> &[Value] {
+    let list = value.as_array().map(Vec::as_slice);
+    list.unwrap_or_else(|| std::slice::from_ref(value))
+}
+
+fn value_matches(pattern: &str, value: &Value) -> bool {
+    match value {
+        Value::String(text) => text_matches(pattern, text),
+        Value::Bool(_) | Value::Number(_) => text_matches(pattern, &value.to_string()),
+        Value::Null | Value::Array(_) | Value::Object(_) => false,
+    }
+}
+
+/// Returns true if the whole text matches a pattern in which `*` stands for any text.
+fn text_matches(pattern: &str, text: &str) -> bool {
+    let mut parts = pattern.split('*');
+    let rest = parts.next().and_then(|first| text.strip_prefix(first));
+    let Some(last) = parts.next_back() else {
+        return rest == Some("");
+    };
+    let middle = rest.and_then(|rest| rest.strip_suffix(last));
+    middle
+        .and_then(|middle| parts.try_fold(middle, |rest, part| Some(rest.split_once(part)?.1)))
+        .is_some()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_pattern_matches_the_whole_text_and_has_one_special_character() {
+        for (pattern, text, is_match) in [
+            ("repo:a/b", "repo:a/b", true),
+            ("repo:a/b", "repo:a/bc", false),
+            ("repo:a/b", "xrepo:a/b", false),
+            ("repo:a/b", "repo:A/b", false),
+            ("repo:a/*", "repo:a/b:ref:c/d", true),
+            ("repo:a/*", "repo:ab/c", false),
+            ("*", "", true),
+            ("a*a", "a", false),
+            ("a**b", "ab", true),
+            ("a*b*c*d", "a-c-b-c-d", true),
+            ("a*b*c*d", "a-c-b-d", false),
+            ("*:main", "x:main:dev", false),
+            ("a.?[b]", "ax?b", false),
+            ("é*ü", "éöü", true),
+        ] {
+            assert_eq!(text_matches(pattern, text), is_match, "{pattern} {text}");
+        }
+    }
+}

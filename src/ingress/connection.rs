@@ -1,0 +1,162 @@
+//! One connection: admission, the choice of its node, and the hand-over.
+
+use std::net::SocketAddr;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use hydrascale_budget::{self as budget, Budget};
+use hydrascale_net::acceptor::{Acceptor, Connection, Rejection};
+use hydrascale_net::proxy_protocol::ProxySenders;
+use hydrascale_net::reloadable::Reloadable;
+use tokio::net::TcpStream;
+use tokio::time::timeout;
+
+use crate::args::IngressArgs;
+use crate::directory::{Directory, Target};
+use crate::hello::{self, Hello, HelloError};
+use crate::metrics::{Metrics, Refusal};
+use crate::pipe::Pipe;
+use crate::tailscaled::{self, RequestError, Stream};
+use crate::usage::Usage;
+
+/// Time for the whole ClientHello, which clients send at once.
+const HELLO_TIMEOUT: Duration = Duration::from_secs(10);
+/// Time for a node to accept a connection. It covers two lost WireGuard handshakes.
+const NODE_TIMEOUT: Duration = Duration::from_secs(15);
+/// Maximum number of connections whose ClientHello is awaited. A public source can have a quarter.
+const HANDSHAKES_MAX: usize = 1024;
+
+/// Data that all connections share.
+pub(crate) struct Ingress {
+    pub(crate) socket: PathBuf,
+    pub(crate) directory: Reloadable<Directory>,
+    pub(crate) usage: Usage,
+    pub(crate) metrics: Metrics,
+    acceptor: Acceptor,
+}
+
+impl Ingress {
+    pub(crate) fn new(args: &IngressArgs) -> Self {
+        let handshakes = budget::Limits {
+            connections: HANDSHAKES_MAX,
+            anonymous: HANDSHAKES_MAX,
+        };
+        let senders = ProxySenders {
+            networks: args.proxy_protocol.clone(),
+            is_optional: false,
+        };
+        Self {
+            socket: args.tailscaled_socket.clone(),
+            directory: Reloadable::default(),
+            usage: Usage::new(args.limits),
+            metrics: Metrics::default(),
+            acceptor: Acceptor {
+                budget: Budget::new("ingress", handshakes),
+                senders: senders.into(),
+                ..Acceptor::default()
+            },
+        }
+    }
+
+    /// Counts a new connection among the handshakes; `None` if it must be closed.
+    pub(crate) fn admit(&self, remote: SocketAddr) -> Option<Connection> {
+        let admitted = self.acceptor.admit(remote);
+        admitted
+            .map_err(|it| self.metrics.closed.hit(it.into()))
+            .ok()
+    }
+
+    /// Serves an admitted connection to the public `port` until it ends.
+    pub(crate) async fn serve(&self, connection: Connection, mut tcp: TcpStream, port: u16) {
+        let connection = match self.acceptor.identify(connection, &mut tcp).await {
+            Ok(connection) => connection,
+            Err(Rejection::Budget(refusal)) => return self.metrics.closed.hit(refusal.into()),
+            Err(Rejection::ProxyHeader) => return self.metrics.closed.hit(Refusal::ProxyHeader),
+        };
+        let client = connection.remote;
+        let served = match read_hello(connection, &mut tcp).await {
+            Ok(Some(hello)) => self.pass(&hello, port, client, tcp).await,
+            // Health checks of the TCP port end like this.
+            Ok(None) => Ok(()),
+            Err(refusal) => Err(refusal),
+        };
+        if let Err(reason) = served {
+            self.metrics.closed.hit(reason);
+            tracing::debug!(remote.addr = %client, port, %reason, "connection closed");
+        }
+    }
+
+    /// Passes a connection to the node with its server name, for as long as that is allowed.
+    async fn pass(
+        &self,
+        hello: &Hello,
+        port: u16,
+        client: SocketAddr,
+        tcp: TcpStream,
+    ) -> Result<(), Refusal> {
+        let name = hello.name.as_str();
+        let target = self.directory.get().targets.get(name).cloned();
+        let target = target.ok_or(Refusal::UnknownName)?;
+        if !target.ports.contains(port) {
+            return Err(Refusal::Port);
+        }
+        let slot = self.usage.admit(client.ip().into(), &target.id)?;
+        let passing = async {
+            let node = timeout(NODE_TIMEOUT, self.connect(&target, client, (name, port))).await;
+            let node = node.map_err(|_| Refusal::NodeUnreachable)??;
+            self.metrics.passed.inc();
+            let pipe = Pipe::new(slot, &self.metrics);
+            pipe.run(&hello.bytes, tcp, node).await
+        };
+        let mut directory = self.directory.subscribe();
+        tokio::select! {
+            ended = passing => ended,
+            _ = directory.wait_for(|it| !it.allows(name, port, &target.id)) => Err(Refusal::Withdrawn),
+        }
+    }
+
+    async fn connect(
+        &self,
+        target: &Target,
+        client: SocketAddr,
+        to: (&str, u16),
+    ) -> Result<Stream, Refusal> {
+        let has_tun = self.directory.get().has_tun;
+        let connected = async {
+            let mut stream = tailscaled::dial(&self.socket, target.peer_api, has_tun).await?;
+            tailscaled::hand_over(&mut stream, client, to).await?;
+            Ok(stream)
+        };
+        connected.await.map_err(|error: RequestError| {
+            tracing::debug!(node.id = target.id, %error, "cannot pass a connection to its node");
+            match matches!(error, RequestError::Node(_)) {
+                true => Refusal::NodeRefused,
+                false => Refusal::NodeUnreachable,
+            }
+        })
+    }
+}
+
+/// Returns the ClientHello; `None` if the client closes without a byte. The connection then no
+/// longer counts among the handshakes.
+async fn read_hello(connection: Connection, tcp: &mut TcpStream) -> Result<Option<Hello>, Refusal> {
+    let read = connection
+        .permit
+        .run(timeout(HELLO_TIMEOUT, hello::read(tcp)));
+    let read = read.await.ok_or(Refusal::Handshakes)?;
+    match read.map_err(|_| Refusal::HandshakeTimeout)? {
+        Ok(hello) => Ok(Some(hello)),
+        Err(HelloError::Empty) => Ok(None),
+        Err(HelloError::Invalid) => Err(Refusal::NotTls),
+        Err(HelloError::NoName) => Err(Refusal::UnknownName),
+    }
+}
+
+impl From<budget::Refusal> for Refusal {
+    fn from(refusal: budget::Refusal) -> Self {
+        match refusal {
+            budget::Refusal::Connections | budget::Refusal::SourceConnections => Self::Handshakes,
+            budget::Refusal::SourceRate => Self::SourceRate,
+        }
+    }
+}

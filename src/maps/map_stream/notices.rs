@@ -1,0 +1,134 @@
+//! Messages for the user of a node: about the account, the client's version, and the node key.
+//!
+//! Each change costs the client a rebuild of its netmap, so no text changes with the time.
+
+use std::time::Duration;
+
+use hydrascale_core::netmap::FeatureConfig;
+use hydrascale_core::state::State;
+use hydrascale_core::tailcfg::{DisplayMessage, DisplayMessageAction, MapResponse, Severity};
+use hydrascale_core::types::{NodeId, Release, Timestamp};
+
+use super::account_notice::{AccountNotice, LOGIN_HINT};
+use super::service_state::DISPLAY_MESSAGES_CAPVER;
+
+/// Ids of the messages in `tailcfg.MapResponse.DisplayMessages`, in the order of
+/// [`Notices::messages`].
+const IDS: [&str; 3] = [
+    "hydrascale-account",
+    "hydrascale-client-version",
+    "hydrascale-key-expiry",
+];
+const DOWNLOAD_URL: &str = "https://tailscale.com/download";
+/// A key has the warning for at most this part of `node.expiry`, so that a login ends it.
+const WARNED_PART_OF_LIFE: u32 = 4;
+
+/// Messages that are due for a client, or that it shows.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) struct Notices {
+    account: Option<AccountNotice>,
+    version: Option<VersionNotice>,
+    /// Expiry of the node key, if it is near.
+    key_expiry: Option<Timestamp>,
+}
+
+/// Release to which a client should be updated.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum VersionNotice {
+    Required(Release),
+    Recommended(Release),
+}
+
+impl Notices {
+    /// Returns the messages for a node whose client runs `release`, and the time at which the
+    /// warning about its key begins, if that is later than `now`.
+    pub(super) fn of(
+        features: &FeatureConfig,
+        state: &State,
+        (node, release): (NodeId, Option<Release>),
+        now: Timestamp,
+    ) -> (Self, Option<Timestamp>) {
+        let account = AccountNotice::of(state, node);
+        let above =
+            |wanted: Option<Release>| wanted.filter(|_| release.is_some() && release < wanted);
+        let required = above(features.minimum_release).map(VersionNotice::Required);
+        let recommended = above(features.recommended_release).map(VersionNotice::Recommended);
+        let longest = state.node_expiry().map(|life| life / WARNED_PART_OF_LIFE);
+        let warning = features
+            .expiry_warning
+            .min(longest.unwrap_or(Duration::MAX));
+        // The message about the account already asks for a login, and clients report an expired key.
+        let valid = state
+            .node(node)
+            .filter(|it| !it.is_expired(state.effective_now(now)));
+        let expiry = valid.and_then(|it| it.expires_at);
+        let expiry = expiry.filter(|_| account.is_none() && !warning.is_zero());
+        let wait = expiry.map(|at| at.saturating_since(now).saturating_sub(warning));
+        let wait = wait.filter(|wait| !wait.is_zero());
+        let notices = Self {
+            account,
+            version: required.or(recommended),
+            key_expiry: expiry.filter(|_| wait.is_none()),
+        };
+        (notices, wait.map(|wait| now.saturating_add(wait)))
+    }
+
+    /// Adds these messages, and the removal of the other `shown` ones, to a message that already has
+    /// the service state.
+    pub(super) fn announce(self, shown: Self, message: &mut MapResponse, capver: u16) {
+        let both = self.messages().into_iter().zip(shown.messages());
+        for (id, (due, shown)) in IDS.into_iter().zip(both) {
+            if capver < DISPLAY_MESSAGES_CAPVER {
+                let health = message.health.get_or_insert_default();
+                health.extend(due.map(|it| format!("{}: {}", it.title, it.text)));
+            } else if due.is_some() || shown.is_some() {
+                message.display_messages.insert(id.to_owned(), due);
+            }
+        }
+    }
+
+    fn messages(self) -> [Option<DisplayMessage>; 3] {
+        [
+            self.account.map(AccountNotice::message),
+            self.version.map(VersionNotice::message),
+            self.key_expiry.map(|at| DisplayMessage {
+                title: "Key expires soon".to_owned(),
+                text: format!(
+                    "The key of this device expires at {at}. To keep your access, log in again \
+                     before then {LOGIN_HINT}."
+                ),
+                ..DisplayMessage::default()
+            }),
+        ]
+    }
+}
+
+impl VersionNotice {
+    fn message(self) -> DisplayMessage {
+        let (title, text, severity) = match self {
+            Self::Required(release) => (
+                "Update required",
+                format!(
+                    "This network requires Tailscale {release} or newer. This device cannot log \
+                     in again until it is updated."
+                ),
+                Severity::High,
+            ),
+            Self::Recommended(release) => (
+                "Update recommended",
+                format!("Your administrator recommends Tailscale {release} or newer."),
+                Severity::Medium,
+            ),
+        };
+        DisplayMessage {
+            title: title.to_owned(),
+            text,
+            severity,
+            impacts_connectivity: false,
+            primary_action: Some(DisplayMessageAction {
+                url: DOWNLOAD_URL.to_owned(),
+                label: "Download".to_owned(),
+            }),
+        }
+    }
+}

@@ -1,0 +1,92 @@
+//! Tests of the messages about the client's version and the expiry of its key.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicI64, Ordering};
+
+use hydrascale_core::netmap::FeatureConfig;
+use hydrascale_core::types::Release;
+
+use super::*;
+
+const DAY: Duration = Duration::from_hours(24);
+
+fn streams_with(tailnet: &Tailnet, features: FeatureConfig) -> (MapStreams, Arc<AtomicI64>) {
+    let config = NetmapConfig {
+        features,
+        ..NetmapConfig::default()
+    };
+    let time = Arc::new(AtomicI64::new(NOW.unix_ms()));
+    let read = Arc::clone(&time);
+    let clock = move || Timestamp::from_unix_ms(read.load(Ordering::Relaxed));
+    let streams = MapStreams::new(tailnet.cluster.clone(), config.into(), clock);
+    (streams, time)
+}
+
+/// Returns the titles of the messages that the client gets now, and `-ID` for removed ones.
+async fn titles(frames: &mut mpsc::Receiver<Bytes>) -> Vec<String> {
+    let messages = settled(frames).await.into_iter();
+    let patches = messages.flat_map(|message| message.display_messages);
+    let own = patches.filter(|(id, _)| !id.ends_with("degraded"));
+    own.map(|(id, it)| it.map_or_else(|| format!("-{id}"), |it| it.title))
+        .collect()
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_client_is_told_once_about_the_release_that_it_is_below() {
+    let mut tailnet = Tailnet::with_nodes(1).await;
+    let features = FeatureConfig {
+        minimum_release: Release::parse("1.90"),
+        recommended_release: Release::parse("1.102.5"),
+        ..FeatureConfig::default()
+    };
+    let (streams, _) = streams_with(&tailnet, features);
+    let of = |version| StreamRequest {
+        release: Release::parse(version),
+        ..request(NodeId(1))
+    };
+    for (port, (version, expected)) in (1..).zip([
+        ("1.88.9", &["Update required"][..]),
+        ("1.90.0", &["Update recommended"]),
+        ("1.102.5", &[]),
+        ("unknown", &[]),
+    ]) {
+        let mut frames = tailnet.stream_on(&streams, of(version), 64);
+        assert_eq!(titles(&mut frames).await, expected, "{version}");
+        tailnet.update_endpoint(NodeId(1), port);
+        assert_eq!(titles(&mut frames).await, [""; 0]);
+    }
+    let old = StreamRequest {
+        capver: 113,
+        ..of("1.80.3")
+    };
+    let first = next(&mut tailnet.stream_on(&streams, old, 64)).await;
+    assert!(first.health.unwrap()[0].starts_with("Update required: "));
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_idle_client_is_warned_once_before_its_key_expires_until_the_key_is_extended() {
+    let mut tailnet = Tailnet::with_nodes(1).await;
+    let features = FeatureConfig {
+        expiry_warning: 7 * DAY,
+        ..FeatureConfig::default()
+    };
+    let (streams, time) = streams_with(&tailnet, features);
+    let mut frames = tailnet.stream_on(&streams, request(NodeId(1)), 64);
+    let expire_after = |days: u32| {
+        tailnet
+            .cluster
+            .propose(Op::SetNodeExpiry(pb::SetNodeExpiry {
+                node_id: 1,
+                expires_at_ms: Some(NOW.saturating_add(days * DAY).unix_ms()),
+            }))
+    };
+    expire_after(8).await.unwrap();
+    assert_eq!(titles(&mut frames).await, [""; 0]);
+    time.store(NOW.saturating_add(DAY).unix_ms(), Ordering::Relaxed);
+    sleep(Duration::from_mins(5)).await;
+    assert_eq!(titles(&mut frames).await, ["Key expires soon"]);
+    expire_after(30).await.unwrap();
+    assert_eq!(titles(&mut frames).await, ["-hydrascale-key-expiry"]);
+    expire_after(2).await.unwrap();
+    assert_eq!(titles(&mut frames).await, ["Key expires soon"]);
+}
