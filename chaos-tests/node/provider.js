@@ -84,12 +84,23 @@ async function interact({ req, res }) {
   return form.has('deny') || !findAccount(null, accountId) ? { error: 'access_denied' } : { login: { accountId } };
 }
 
+// Signs any claims with the published key, as a platform does for its workloads. The key's ID is its thumbprint (RFC 7638).
+function sign(claims) {
+  const { e, kty, n } = signingKey();
+  const kid = crypto.createHash('sha256').update(JSON.stringify({ e, kty, n })).digest('base64url');
+  const parts = [JSON.stringify({ alg: 'RS256', typ: 'JWT', kid }), claims];
+  const signed = parts.map((part) => Buffer.from(part).toString('base64url')).join('.');
+  return `${signed}.${crypto.sign('sha256', Buffer.from(signed), read('key.pem')).toString('base64url')}`;
+}
+
 provider.use(async (context, next) => {
   await sleep(Number(delay));
   if (context.path.startsWith('/interaction/')) {
     const result = await interact(context);
     if (result) context.redirect(await provider.interactionResult(context.req, context.res, result));
     else context.body = LOGIN_FORM;
+  } else if (context.path === '/sign') {
+    context.body = sign(await text(context.req));
   } else {
     await next();
   }

@@ -3,6 +3,7 @@
 //! Each file returns its scenarios, because each needs other programs.
 
 mod conformance;
+mod federation;
 mod go_client;
 mod grpc;
 mod import;
@@ -20,6 +21,7 @@ pub(crate) fn group() -> Group {
     Group::new("headscale")
         .parallel(walkthrough::scenarios())
         .parallel(oauth::scenarios())
+        .parallel(federation::scenarios())
         .parallel(webhooks::scenarios())
         .parallel(go_client::scenarios())
         .parallel(python_client::scenarios())

@@ -60,6 +60,7 @@ fn main() -> ExitCode {
         sso::group(),
         tailnet::group(),
         tailscaled::group(),
+        tailscaled::measurements(),
         upgrade::group(),
     ])
 }

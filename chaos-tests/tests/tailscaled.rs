@@ -3,12 +3,14 @@
 
 mod access;
 mod acme;
+mod addresses;
 mod attributes;
 mod authorization;
 mod capver;
 mod diagnostics;
 mod dns;
 mod duplicates;
+mod funnel;
 mod identity;
 mod knot;
 mod lifecycle;
@@ -18,6 +20,7 @@ mod logins;
 mod outages;
 mod relays;
 mod routes;
+mod service_hosts;
 mod services;
 mod ssh;
 mod tls_probe;
@@ -49,6 +52,14 @@ pub(crate) fn group() -> Group {
         .ignored(ignored_scenarios())
 }
 
+/// Returns the measurements, which `make scenarios` does not repeat with each client version.
+pub(crate) fn measurements() -> Group {
+    Group::new("funnel").ignored(scenarios! {
+        2 * LIMIT, NEEDS;
+        "measure the ingress beside a TCP forwarder" => funnel::throughput::compare,
+    })
+}
+
 /// Returns one scenario of each kind.
 fn short_scenarios() -> Vec<Scenario> {
     scenarios! {
@@ -59,6 +70,7 @@ fn short_scenarios() -> Vec<Scenario> {
         "the oldest client fails over and is upgraded in place" => logins::upgrade,
         "a node key expires, is extended, and is renewed by a login" => lifecycle::expiry,
         "a node is renamed and moved to another user" => lifecycle::rename_and_move,
+        "addresses come from pools, and users are told to update and to log in" => addresses::pools_and_messages,
         "a new device waits until it is approved" => authorization::approval,
         "a suspended user is cut off until restored" => authorization::suspension,
         "SSH logins are accepted, checked and recorded" => ssh::logins,
@@ -96,6 +108,8 @@ fn timed_scenarios() -> Vec<Scenario> {
         LIMIT, NEEDS;
         "ACME: one order outlasts its leader, and a renewal closes no connection" => acme::one_order,
         "a frozen subnet router is replaced and takes nothing back" => routes::frozen_router,
+        "Funnel outlasts an ingress and ends with its attribute" => funnel::publish_and_withdraw,
+        "a service moves between its hosts at a drain, a freeze and a kill" => service_hosts::failover,
     }
 }
 

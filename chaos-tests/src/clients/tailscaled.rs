@@ -47,6 +47,18 @@ impl Tailscaled {
     /// # Errors
     /// Returns an error if it does not answer commands.
     pub async fn start(program: Program, options: &ClientOptions) -> Result<Self> {
+        Self::start_with(program, options, &[]).await
+    }
+
+    /// Like [`Self::start`], with these environment variables.
+    ///
+    /// # Errors
+    /// As [`Self::start`].
+    pub async fn start_with(
+        program: Program,
+        options: &ClientOptions,
+        variables: &[(&str, &str)],
+    ) -> Result<Self> {
         let home = options.make_home()?;
         let mut command = options.command(&program.path().join("tailscaled"), &home);
         command
@@ -57,6 +69,7 @@ impl Tailscaled {
                 "TS_DEBUG_ACME_DIRECTORY_URL",
                 format!("https://{ACME_ADDRESS}/dir"),
             )
+            .envs(variables.iter().copied())
             .arg("--statedir")
             .arg(&home);
         let client = Self {

@@ -90,6 +90,14 @@ impl Provider {
         self.restart().await
     }
 
+    /// Returns a token with these claims, signed with the provider's key.
+    pub async fn sign(&self, claims: &Value) -> Result<String> {
+        let client = reqwest::Client::builder().no_proxy().build()?;
+        let request = client.post(format!("{}/sign", Self::ISSUER));
+        let response = request.body(claims.to_string()).send().await?;
+        Ok(response.error_for_status()?.text().await?)
+    }
+
     /// Sets `name`, `preferred_username`, `picture`, `email` or `email_verified` of an account.
     pub fn set_claim(&self, account: &str, claim: &str, value: impl Into<Value>) -> Result<()> {
         let file = self.folder.join(format!("{account}.account"));

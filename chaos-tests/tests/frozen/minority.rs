@@ -48,6 +48,12 @@ async fn outdated(context: &Context, absence: Absence) -> Result<()> {
     let (guest, _) = join(&tailnet, "guest", LAST, Some(bob)).await?;
     until("bob has access", async || reaches(&guest, &server).await).await?;
 
+    // A client that moved to another relay now would keep it after its death: clients change their
+    // home only while they have a map stream.
+    let mut blocked = Blocked::default();
+    for other in 0..LAST {
+        blocked.refuse((tailnet.cluster.replica(other)?.ip(), RELAY_PORT).into())?;
+    }
     match absence {
         Absence::Stopped => tailnet.cluster.terminate(LAST).await?,
         Absence::Frozen => tailnet.cluster.replica(LAST)?.signal(Signal::Stop).await?,

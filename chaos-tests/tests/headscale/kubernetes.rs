@@ -1,6 +1,8 @@
 //! Tailscale's Kubernetes operator, with a real API server. There is no kubelet, so the scenario
 //! starts the client that the pod of a proxy would run.
 
+mod proxy_group;
+
 use std::fs;
 use std::time::Duration;
 
@@ -40,6 +42,7 @@ pub(crate) fn ignored_scenarios() -> Vec<Scenario> {
     scenarios! {
         Duration::from_secs(600), NEEDS;
         "the Kubernetes operator exposes a Service and deletes its node" => expose,
+        "the Kubernetes operator creates and deletes the service of a ProxyGroup" => proxy_group::ingress,
     }
 }
 
@@ -59,13 +62,8 @@ async fn expose(context: Context) -> Result<()> {
     kubectl(&context, "annotate service web tailscale.com/expose=true").await?;
     let first = "get secrets -n tailscale -o jsonpath={.items[0]}";
     let secret: Value = serde_json::from_str(&kubectl(&context, first).await?)?;
-    let config = proxy_config(&secret).context("the Secret has no configuration")?;
-    ensure!(config["ServerURL"] == Balancer::url(), "{config}");
     let mut options = tailnet.client("default-web");
-    options.auth_key = config["AuthKey"]
-        .as_str()
-        .context("there is no key")?
-        .to_owned();
+    options.auth_key = auth_key(&secret)?;
     let proxy = tailnet.join_with(Program::Tailscale, &options, "").await?;
     proxy.reach("tailscale-operator").await?;
     let node = &proxy.status().await?["Self"];
@@ -89,6 +87,14 @@ async fn expose(context: Context) -> Result<()> {
         "{nodes}"
     );
     Ok(())
+}
+
+/// Returns the auth key in the Secret of a proxy.
+fn auth_key(secret: &Value) -> Result<String> {
+    let config = proxy_config(secret).context("the Secret has no configuration")?;
+    ensure!(config["ServerURL"] == Balancer::url(), "{config}");
+    let key = config["AuthKey"].as_str().context("there is no key")?;
+    Ok(key.to_owned())
 }
 
 /// Returns the configuration of `tailscaled` in the Secret of a proxy.

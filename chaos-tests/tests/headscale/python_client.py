@@ -21,18 +21,16 @@ POLICY = """{
 # Parts of the names of the calls that must be refused as unsupported.
 UNSUPPORTED = (
     "approve_user audit_logs aws contact delete_tailnet flow_logs invite log_stream oauth_app organization "
-    "posture_integration preview service update_device_posture_attributes"
+    "posture_integration preview update_device_posture_attributes"
 ).split()
 
 # Arguments of those calls by their names, if a text does not serve.
 NOW = datetime.now(UTC).replace(microsecond=0)
 ARGUMENTS = {
-    "approved": True,
     "attributes": {},
     "configuration": models.LogStreamConfiguration(destination_type="splunk"),
     "end": NOW,
     "log_type": "configuration",
-    "service": models.TailscaleService(name="svc:web"),
     "start": NOW,
 }
 
@@ -123,8 +121,19 @@ async def devices(api):
     equal((posture.attributes["custom:tier"], posture.expiries), (3, {"custom:tier": expiry}))
     await api.delete_device_posture_attribute(node, "custom:tier")
     equal((await api.device_posture_attributes(node)).expiries, {})
+    await services(api, node)
     await api.expire_device_key(node)
     await api.delete_device(node)
+
+
+async def services(api, node):
+    created = await api.set_service(models.TailscaleService(name="svc:web", ports=["tcp:443"]))
+    equal(await api.service("svc:web"), created)
+    assert (await api.set_service_approval("svc:web", node, approved=True)).approved
+    equal(await api.service_approval("svc:web", node), models.ServiceApproval(approved=True))
+    equal([it.approval_level for it in await api.service_hosts("svc:web")], ["approved:manual"])
+    await api.delete_service("svc:web")
+    equal(await api.services(), [])
 
 
 async def users(api):
@@ -140,7 +149,6 @@ async def users(api):
 async def settings(api):
     await api.update_tailnet_settings(devices_key_duration_days=30)
     equal((await api.tailnet_settings()).devices_key_duration_days, 30)
-    equal(await api.services(), [])
 
 
 async def expect_unsupported(name, call):

@@ -16,10 +16,12 @@ use crate::tailscaled::knot;
 use crate::tailscaled::tailnet::Tailnet;
 
 pub(crate) const BUILTIN: &str = "
+  funnel_addresses: [192.0.2.80, '2001:db8::80']
   certificates:
     provider: builtin
     builtin: {listen_addr: '$ADDRESS:53', nameservers: [replicas.test]}";
 pub(crate) const RFC_2136: &str = "
+  funnel_addresses: [192.0.2.80, '2001:db8::80']
   certificates:
     provider: rfc2136
     rfc2136: {server: '127.0.0.1:53', zone: test, key_name: acme, key_file: ../tsig.secret}";
@@ -45,6 +47,7 @@ pub(crate) async fn own_name_servers(context: Context) -> Result<()> {
     ] {
         knot::expect(&server, query, text).await?;
     }
+    start_funnel(&mut tailnet, &web, &server).await?;
     rename(&mut tailnet, &web, &server).await
 }
 
@@ -68,6 +71,7 @@ pub(crate) async fn dynamic_updates(context: Context) -> Result<()> {
     serve_https(&context, &mut tailnet, &web).await?;
     let status = tailnet.administer("cluster status").await?.to_string();
     ensure!(!status.contains("DNS pro"), "the alarm stays: {status}");
+    start_funnel(&mut tailnet, &web, knot::SECONDARY).await?;
     tailnet.kill_leader().await?;
     rename(&mut tailnet, &web, knot::SECONDARY).await
 }
@@ -139,11 +143,30 @@ async fn fetch(context: &Context, peer: &Tailscaled, scheme: &str) -> Result<()>
     Ok(())
 }
 
+/// Turns Funnel on for the node, after which `server` must have the addresses of its name.
+async fn start_funnel(tailnet: &mut Tailnet, web: &Tailscaled, server: &str) -> Result<()> {
+    let policy = json!({
+        "tagOwners": {"tag:ingress": []},
+        "nodeAttrs": [
+            {"target": ["tag:ingress"], "attr": ["funnel-ingress"]},
+            {"target": ["autogroup:member"], "attr": ["funnel"]},
+        ],
+    });
+    tailnet.set_policy(&policy).await?;
+    web.expect("status --json", "funnel-ports").await?;
+    web.run("funnel --bg text:hello").await?;
+    knot::expect(server, "web.tail.test A", "192.0.2.80").await?;
+    knot::expect(server, "web.tail.test AAAA", "2001:db8::80").await?;
+    knot::expect(server, "laptop.tail.test A", "ANSWER: 0").await
+}
+
 /// Renames the node and gets a certificate for its new name, a wildcard if the client supports it.
-/// The challenge of the old name must disappear from `server`.
+/// The challenge of the old name must disappear from `server`, and so must its address: the policy
+/// no longer allows Funnel.
 async fn rename(tailnet: &mut Tailnet, web: &Tailscaled, server: &str) -> Result<()> {
     let policy = json!({"nodeAttrs": [{"target": ["*"], "attr": ["dns-subdomain-resolve"]}]});
     tailnet.set_policy(&policy).await?;
+    knot::expect(server, "web.tail.test A", "ANSWER: 0").await?;
     let line = format!("nodes rename -i {} shop", web.id().await?);
     tailnet.administer(&line).await?;
     web.expect("status --json", "\"shop.tail.test\"").await?;

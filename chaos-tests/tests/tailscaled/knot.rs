@@ -14,7 +14,7 @@ use tokio::process::Command;
 const PRIMARY: &str = "127.0.0.1";
 /// Address of the secondary server, which gets changes by zone transfers.
 pub(crate) const SECONDARY: &str = "127.0.0.2";
-/// Secret of the TSIG key `acme`, which may update TXT records.
+/// Secret of the TSIG key `acme`, which may update TXT and address records.
 pub(crate) const SECRET: [u8; 32] = [7; 32];
 
 /// The server `ns3` never runs.
@@ -45,7 +45,7 @@ acl:
   - id: update
     key: acme
     action: update
-    update-type: TXT
+    update-type: [TXT, A, AAAA]
   - id: transfer
     action: transfer
 zone:

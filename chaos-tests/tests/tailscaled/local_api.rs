@@ -1,6 +1,6 @@
 //! Requests to the LocalAPI of a client, for which not all versions have a command.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
@@ -30,17 +30,7 @@ pub(crate) async fn browse(
     path: &str,
     cookie: &str,
 ) -> Result<String> {
-    let mut wire = UnixStream::connect(socket(client)).await?;
-    let dial = format!(
-        "POST /localapi/v0/dial HTTP/1.1\r\nHost: local-tailscaled.sock\r\nConnection: upgrade\r\n\
-         Upgrade: ts-dial\r\nDial-Host: {ip}\r\nDial-Port: 5252\r\n\r\n"
-    );
-    wire.write_all(dial.as_bytes()).await?;
-    let mut head = String::new();
-    while !head.ends_with("\r\n\r\n") {
-        head.push(wire.read_u8().await?.into());
-    }
-    ensure!(head.starts_with("HTTP/1.1 101"), "dial {ip}: {head}");
+    let mut wire = dial(&socket(client), ip, 5252).await?;
     let request = format!("GET {path} HTTP/1.0\r\nHost: {ip}:5252\r\nCookie: {cookie}\r\n\r\n");
     wire.write_all(request.as_bytes()).await?;
     let mut response = String::new();
@@ -49,6 +39,22 @@ pub(crate) async fn browse(
     Ok(response)
 }
 
-fn socket(client: &Tailscaled) -> PathBuf {
+/// Opens a TCP connection to a peer through the client with this socket.
+pub(crate) async fn dial(socket: &Path, ip: &str, port: u16) -> Result<UnixStream> {
+    let mut wire = UnixStream::connect(socket).await?;
+    let dial = format!(
+        "POST /localapi/v0/dial HTTP/1.1\r\nHost: local-tailscaled.sock\r\nConnection: upgrade\r\n\
+         Upgrade: ts-dial\r\nDial-Host: {ip}\r\nDial-Port: {port}\r\n\r\n"
+    );
+    wire.write_all(dial.as_bytes()).await?;
+    let mut head = String::new();
+    while !head.ends_with("\r\n\r\n") {
+        head.push(wire.read_u8().await?.into());
+    }
+    ensure!(head.starts_with("HTTP/1.1 101"), "dial {ip}: {head}");
+    Ok(wire)
+}
+
+pub(crate) fn socket(client: &Tailscaled) -> PathBuf {
     client.home().join("tailscaled.sock")
 }

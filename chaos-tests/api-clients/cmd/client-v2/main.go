@@ -32,9 +32,10 @@ func main() {
 	settings(client.TailnetSettings())
 	pause("settings")
 	keys(client)
+	federation(client)
 	webhooks(client.Webhooks())
 	devices(client.Devices())
-	equal(len(must(client.Services().List(ctx))), 0)
+	services(client.Services())
 	fmt.Println(checkMethods(client, transport.called))
 }
 

@@ -15,8 +15,7 @@ import (
 
 var (
 	// unsupported matches the methods that the server refuses.
-	unsupported = regexp.MustCompile(`^(Contacts|DevicePosture|Logging|Tailnets)\.` +
-		`|^Services\.(Get|CreateOrUpdate|Delete)$|^Keys\.(Create|Set)FederatedIdentity$`)
+	unsupported = regexp.MustCompile(`^(Contacts|DevicePosture|Logging|Tailnets)\.`)
 	stackFrame = regexp.MustCompile(`tailscale/v2\.\(\*(\w+)Resource\)\.(\w+)`)
 	network    = &http.Transport{DisableKeepAlives: true}
 )
@@ -84,8 +83,6 @@ func callForError(method reflect.Value) string {
 		argument := reflect.New(method.Type().In(i))
 		if argument.Elem().Kind() == reflect.String {
 			argument.Elem().SetString("configuration")
-		} else if service, ok := argument.Interface().(*tailscale.Service); ok {
-			service.Name = "svc:web"
 		}
 		arguments = append(arguments, argument.Elem())
 	}
