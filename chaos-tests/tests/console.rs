@@ -47,7 +47,7 @@ pub(crate) fn group() -> Group {
         }),
     ];
     let ignored = vec![
-        scenario("measure 1,000 and 5,000 machines", |it| {
+        scenario("measure 1,000 and 10,000 machines", |it| {
             Box::pin(run(it, "scale", Tls::Off))
         }),
         scenario("measure with Lighthouse", |it| {

@@ -1,34 +1,34 @@
 //! Web console at `/console`: one page with its script and styles, which uses only the REST API.
 //!
-//! The sources are in `app`, and `make console` builds `dist` from them.
+//! The sources are in `app`. `make console` builds `dist` from them, and `build.rs` embeds that.
 
-use std::sync::{Arc, LazyLock};
+use std::sync::Arc;
 
-use askama::Template;
 use axum::extract::{Request, State};
-use axum::http::{StatusCode, header};
+use axum::http::{HeaderMap, StatusCode, header};
 use axum::middleware::{Next, from_fn_with_state};
 use axum::response::{Html, IntoResponse, Redirect, Response};
 use axum::routing::{get, post};
 use axum::{Json, Router};
-use data_encoding::{BASE64, BASE64URL_NOPAD};
+use data_encoding::BASE64URL_NOPAD;
 use hydrascale_net::page::Page;
 use hydrascale_net::reloadable::Reloadable;
 use serde_json::json;
 use sha2::{Digest, Sha256};
 
-const SCRIPT: &str = include_str!("dist/main.js");
-const STYLE: &str = include_str!("dist/main.css");
+/// Files that `bundle.js` writes; they are empty in a build without the console.
+struct Bundle {
+    html: &'static [u8],
+    gzip: &'static [u8],
+    /// Allows exactly the script and the styles of the page, and requests to its own origin.
+    content_security_policy: &'static str,
+}
 
-/// Allows exactly the script and the styles of the page, and requests to its own origin.
-static CONTENT_SECURITY_POLICY: LazyLock<String> = LazyLock::new(|| {
-    let [script, style] = [SCRIPT, STYLE].map(|text| BASE64.encode(&Sha256::digest(text)));
-    format!(
-        "default-src 'none'; script-src 'sha256-{script}'; style-src 'sha256-{style}'; \
-         connect-src 'self'; img-src data:; base-uri 'none'; form-action 'none'; \
-         frame-ancestors 'none'; require-trusted-types-for 'script'"
-    )
-});
+static BUNDLE: Bundle = Bundle {
+    html: include_bytes!(concat!(env!("OUT_DIR"), "/console.html")),
+    gzip: include_bytes!(concat!(env!("OUT_DIR"), "/console.html.gz")),
+    content_security_policy: include_str!(concat!(env!("OUT_DIR"), "/console.csp")),
+};
 
 /// Settings of the console.
 #[derive(Clone)]
@@ -41,20 +41,12 @@ pub struct Console {
     pub has_sso: Arc<dyn Fn() -> bool + Send + Sync>,
 }
 
-#[derive(Template)]
-#[template(path = "console.html")]
-struct Document<'a> {
-    server_url: &'a str,
-    has_sso: bool,
-    script: &'a str,
-    style: &'a str,
-}
-
 impl Console {
     /// Returns the routes under `/console`.
     pub fn router(self) -> Router {
         Router::new()
-            .route("/console", get(document))
+            .route("/console", get(async |headers| document(&BUNDLE, &headers)))
+            .route("/console/settings", get(settings))
             .route("/console/", get(async || Redirect::permanent("../console")))
             .route("/console/login", post(login))
             .route_layer(from_fn_with_state(self.clone(), require_enabled))
@@ -72,19 +64,40 @@ async fn require_enabled(State(console): State<Console>, request: Request, next:
         .into_response()
 }
 
-async fn document(State(console): State<Console>) -> Response {
-    let document = Document {
-        server_url: &console.server_url,
-        has_sso: (console.has_sso)(),
-        script: SCRIPT,
-        style: STYLE,
-    };
-    let policy = CONTENT_SECURITY_POLICY.as_str();
+fn document(bundle: &Bundle, request: &HeaderMap) -> Response {
+    if bundle.html.is_empty() {
+        return Page::new("This executable has no console")
+            .status(StatusCode::NOT_IMPLEMENTED)
+            .text("Install a release, or run `make console` in the sources and build it again.")
+            .into_response();
+    }
     let headers = [
         (header::CACHE_CONTROL, "no-cache"),
-        (header::CONTENT_SECURITY_POLICY, policy),
+        (
+            header::CONTENT_SECURITY_POLICY,
+            bundle.content_security_policy,
+        ),
+        (header::VARY, "accept-encoding"),
     ];
-    (headers, Html(document.to_string())).into_response()
+    if accepts_gzip(request) {
+        let encoding = [(header::CONTENT_ENCODING, "gzip")];
+        return (headers, encoding, Html(bundle.gzip)).into_response();
+    }
+    (headers, Html(bundle.html)).into_response()
+}
+
+/// Browsers give gzip no weight. A client that does gets the plain document, which is always allowed.
+fn accepts_gzip(request: &HeaderMap) -> bool {
+    let list = request
+        .get(header::ACCEPT_ENCODING)
+        .and_then(|it| it.to_str().ok());
+    list.is_some_and(|list| list.split(',').any(|it| it.trim() == "gzip"))
+}
+
+/// Returns what the page needs before a sign-in.
+async fn settings(State(console): State<Console>) -> Response {
+    let settings = json!({ "serverUrl": console.server_url, "sso": (console.has_sso)() });
+    ([(header::CACHE_CONTROL, "no-store")], Json(settings)).into_response()
 }
 
 /// Returns a PKCE verifier and the link of its sign-in, and stores nothing. The page cannot derive
@@ -104,29 +117,55 @@ mod tests {
 
     use super::*;
 
-    async fn get(is_enabled: bool) -> Response {
-        let console = Console {
-            is_enabled: is_enabled.into(),
-            server_url: "https://hydra.example".to_owned(),
-            has_sso: Arc::new(|| false),
-        };
-        let request = Request::get("/console").body(Body::empty()).unwrap();
-        console.router().oneshot(request).await.unwrap()
+    const BUILT: Bundle = Bundle {
+        html: b"plain",
+        gzip: b"compressed",
+        content_security_policy: "default-src 'none'",
+    };
+
+    async fn text(response: Response) -> String {
+        let body = to_bytes(response.into_body(), 100_000).await.unwrap();
+        String::from_utf8_lossy(&body).into_owned()
     }
 
     #[tokio::test]
-    async fn the_page_is_small_and_contains_the_texts_that_its_policy_allows() {
-        let response = get(true).await;
-        let policy = &response.headers()[header::CONTENT_SECURITY_POLICY];
-        assert!(!policy.to_str().unwrap().contains("unsafe"));
-        let html = to_bytes(response.into_body(), 300_000).await.unwrap();
-        let html = String::from_utf8_lossy(&html);
-        assert!(html.contains(&format!(">{SCRIPT}</script>")));
-        assert!(html.contains(&format!(">{STYLE}</style>")));
+    async fn the_page_has_its_policy_and_is_compressed_if_the_browser_accepts_that() {
+        for (accepted, expected) in [
+            ("deflate, gzip", "compressed"),
+            ("gzip;q=0", "plain"),
+            ("", "plain"),
+        ] {
+            let header = (header::ACCEPT_ENCODING, accepted.parse().unwrap());
+            let response = document(&BUILT, &HeaderMap::from_iter([header]));
+            let headers = response.headers();
+            assert_eq!(
+                headers[header::CONTENT_SECURITY_POLICY],
+                "default-src 'none'"
+            );
+            assert_eq!(
+                headers.contains_key(header::CONTENT_ENCODING),
+                expected != "plain"
+            );
+            assert_eq!(text(response).await, expected);
+        }
+    }
+
+    #[tokio::test]
+    async fn a_build_without_the_bundle_says_how_to_get_it() {
+        let response = document(&Bundle { html: b"", ..BUILT }, &HeaderMap::new());
+        assert_eq!(response.status(), StatusCode::NOT_IMPLEMENTED);
+        assert!(text(response).await.contains("make console"));
     }
 
     #[tokio::test]
     async fn one_key_turns_the_console_off() {
-        assert_eq!(get(false).await.status(), StatusCode::NOT_FOUND);
+        let console = Console {
+            is_enabled: false.into(),
+            server_url: "https://hydra.example".to_owned(),
+            has_sso: Arc::new(|| false),
+        };
+        let request = Request::get("/console").body(Body::empty()).unwrap();
+        let response = console.router().oneshot(request).await.unwrap();
+        assert_eq!(response.status(), StatusCode::NOT_FOUND);
     }
 }

@@ -3,10 +3,13 @@ const assert = require('node:assert/strict');
 const axe = require('axe-core');
 
 const TIMEOUT_MS = 60_000;
+const QUIET_FRAMES = 5;
 
 class Admin {
   /** Script errors, violations of the Content-Security-Policy, and requests to other hosts. */
   #problems = [];
+  /** Requests for data that have no response yet. */
+  #pending = new Set();
 
   static async open(browser, serverUrl) {
     const context = await browser.newContext({ viewport: { width: 1200, height: 750 }, ignoreHTTPSErrors: true });
@@ -24,7 +27,9 @@ class Admin {
     page.on('request', (request) => {
       const isOwn = request.isNavigationRequest() || new URL(request.url()).origin === new URL(page.url()).origin;
       if (!isOwn) this.#problems.push(`requests ${request.url()}`);
+      if (!/\/(session|cluster\/status)$/.test(request.url())) this.#pending.add(request);
     });
+    for (const end of ['requestfinished', 'requestfailed']) page.on(end, (request) => this.#pending.delete(request));
   }
 
   checkClean() {
@@ -89,6 +94,15 @@ class Admin {
     return this.page.getByText(text).first().waitFor({ state: 'detached' });
   }
 
+  /** Waits until the page has all its data: one response can lead to the next request. */
+  async settle() {
+    const rendered = () =>
+      this.page.evaluate(() => new Promise((done) => requestAnimationFrame(() => setTimeout(done))));
+    for (let quietFrames = 0; quietFrames < QUIET_FRAMES; quietFrames = this.#pending.size > 0 ? 0 : quietFrames + 1)
+      await rendered();
+    await this.seeNo('Loading…');
+  }
+
   /** Waits for a row of a table that contains all texts. */
   seeRow(...texts) {
     const rows = texts.reduce((rows, hasText) => rows.filter({ hasText }), this.#top.getByRole('row'));
@@ -101,8 +115,29 @@ class Admin {
     for (const machine of machines) await this.field(`Select ${machine}`).check();
   }
 
+  /** Sends `copy` or `paste` to the editor, which renders only its visible lines. Returns the clipboard's text. */
+  useClipboard(type, text = '') {
+    const send = (editor, [type, text]) => {
+      const clipboardData = new DataTransfer();
+      clipboardData.setData('text/plain', text);
+      editor.dispatchEvent(new ClipboardEvent(type, { clipboardData, bubbles: true, cancelable: true }));
+      return clipboardData.getData('text/plain');
+    };
+    return this.field('Policy text').evaluate(send, [type, text]);
+  }
+
+  /** Selects the whole text of the policy, and returns it. */
+  async policyText() {
+    await this.field('Policy text').press('Control+a');
+    return this.useClipboard('copy');
+  }
+
   async editPolicy(edit) {
-    await this.fill('Policy text', edit(await this.field('Policy text').inputValue()));
+    await this.useClipboard('paste', edit(await this.policyText()));
+  }
+
+  openTab(name) {
+    return this.page.locator('.tabs').getByRole('link', { name, exact: true }).click();
   }
 
   async checkAxe(what) {

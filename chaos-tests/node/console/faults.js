@@ -31,7 +31,9 @@ async function roles(auditor, admin) {
   await auditor.see('erin (auditor)');
   await auditor.field('Select laptop').check();
   await auditor.see('1 selected');
-  assert.deepEqual(await auditor.page.getByRole('button').allInnerTexts(), ['Sign out']);
+  assert.deepEqual(await auditor.page.locator('.machine-selection button').allInnerTexts(), ['Export CSV']);
+  await auditor.click('Actions for laptop');
+  assert.deepEqual(await auditor.page.getByRole('menuitem').allInnerTexts(), ['Show access']);
   await auditor.page.close();
 
   await ask({ setGroups: ['carol', ['ops']] });
@@ -39,6 +41,9 @@ async function roles(auditor, admin) {
   await admin.click('Continue');
   await admin.see('carol (admin)');
   assert.doesNotMatch(admin.page.url(), /code=/);
+  await admin.goTo('Keys');
+  await admin.page.getByRole('link', { name: 'Sessions' }).click();
+  await admin.seeRow('This session', 'carol');
 }
 
 /** Submits a value, and checks that it stays in its field, with the server's message. */
@@ -54,12 +59,14 @@ async function invalidInput(admin) {
   const cases = [
     ['Machines', 'Rename', {}, 'Name', 'db', /db/],
     ['Machines', 'Rename', {}, 'Name', '<b>a/b</b>', /name|label/],
-    ['Machines', 'Edit tags', { submit: 'Save' }, 'Tags', 'tag:unknown', /tag:unknown/],
+    ['Machines', 'Change address', { submit: 'Save' }, 'IPv4 address', '192.0.2.1', /192\.0\.2\.1/],
     ['Users', 'Create user', {}, 'Name', 'alice', /alice/],
     ['Keys', 'Create auth key', {}, 'Tags', 'web', /tag:/],
     ['Keys', 'Create API key', {}, 'Scopes', 'everything', /everything/],
     ['DNS', 'Add record', { Name: 'wiki.example.com' }, 'Address', '10.1', /IPv4/],
-    ['DNS', 'Edit settings', { submit: 'Save' }, 'Name servers', 'nowhere', /nowhere/],
+    ['DNS', 'Add split domain', { Domain: 'corp.example.com' }, 'Addresses', 'nowhere', /nowhere/],
+    ['Services', 'Create service', { Name: 'wiki' }, 'Ports', 'tcp:none', /tcp:none/],
+    ['Settings', 'Create OAuth client', {}, 'Scopes', 'everything', /everything/],
   ];
   for (const [page, button, { submit = button, ...others }, label, value, message] of cases) {
     await (page === 'Machines' ? admin.select('laptop') : admin.goTo(page));
@@ -70,7 +77,9 @@ async function invalidInput(admin) {
     await admin.confirm('Cancel');
   }
   await admin.goTo('Audit log');
-  await expectRefusal(admin, 'Since', 'yesterday', 'Filter', /since|time/);
+  await admin.click('Result');
+  await admin.page.getByRole('menuitem', { name: 'Refused' }).click();
+  await admin.see('tried to rename');
   await admin.goTo('Policy');
   await admin.fill('From', 'alice@');
   await expectRefusal(admin, 'To', 'nothing:22', 'Ask', /nothing/);
@@ -78,8 +87,21 @@ async function invalidInput(admin) {
   await admin.see('test(s) failed');
   await admin.editPolicy((text) => text.replace('"src": ["group:dev"]', '"src": ["group:ops"]'));
   await admin.click('Line 6');
-  assert.match(await admin.field('Policy text').evaluate((it) => it.value.slice(it.selectionStart)), /^"group:ops"/);
+  assert.equal(await admin.useClipboard('copy'), '"group:ops"');
   await admin.checkAxe('errors of the policy');
+  await admin.page.keyboard.press('Backspace');
+  await admin.page.keyboard.type('"group:d');
+  await admin.page.getByRole('option', { name: 'group:dev' }).click();
+  await admin.see('test(s) failed');
+  await admin.openTab('Grants');
+  await admin.click('Add grant');
+  await admin.fill('Sources', 'group:dev');
+  await admin.fill('Destinations', 'tag:db');
+  await expectRefusal(admin, 'Ports', 'tcp:99999', 'Add to draft', /99999/);
+  await admin.fill('Ports', 'tcp:5432');
+  await admin.confirm('Add to draft');
+  await admin.see('its tests pass');
+  await admin.openTab('Text');
   await admin.click('Discard');
   await admin.confirm('Discard');
 }
@@ -95,19 +117,22 @@ async function merge(admin, other) {
   await admin.confirm('Save');
   await admin.see('It has 1 conflict.');
   await admin.checkAxe('merge');
+  await admin.field('Conflict 1').selectOption('both');
   await admin.click('Merge into my draft');
   await admin.click('Review changes');
   await admin.checkAxe('review');
   await admin.confirm('Save');
-  await admin.seeRow('4', 'carol', 'In force');
-  // The text arrives separately from the history.
   await admin.seeNo('Review changes');
-  assert.match(await admin.field('Policy text').inputValue(), /Engineers[^]*tag:www[^]*"8443"[^]*"80"/);
+  assert.match(await admin.policyText(), /Engineers[^]*tag:www[^]*"8443"[^]*"80"/);
+  await other.see('Engineers');
 
+  await admin.openTab('History');
+  await admin.seeRow('4', 'carol', 'In force');
   await admin.click('Compare version 2');
   await admin.confirm('Roll back');
   await admin.seeRow('5', 'carol', 'In force');
-  await other.page.waitForFunction((text) => document.querySelector('textarea').value === text, POLICY);
+  await other.see('Developers');
+  assert.equal(await other.policyText(), POLICY);
 }
 
 async function settings(admin) {
@@ -119,16 +144,16 @@ async function settings(admin) {
   await admin.seeNo('tag:db');
 
   await admin.goTo('DNS');
-  await admin.click('Edit settings');
-  await admin.fill('Split DNS', 'corp.example.com 10.1.0.53');
-  await admin.confirm('Save');
-  await admin.see('corp.example.com 10.1.0.53');
-  await admin.click('Edit settings');
-  await admin.fill('Search domains', 'office.example.com');
-  await admin.page.waitForResponse('**/session');
-  await admin.confirm('Save');
-  await admin.see('office.example.com');
-  await admin.see('corp.example.com 10.1.0.53');
+  await admin.click('Add split domain');
+  await admin.fill('Domain', 'corp.example.com');
+  await admin.fill('Addresses', '10.1.0.53');
+  await admin.confirm('Add split domain');
+  await admin.click('Add search domain');
+  await admin.fill('Domain', 'office.example.com');
+  await admin.confirm('Add search domain');
+  await admin.seeRow('office.example.com');
+  await admin.seeRow('corp.example.com', '10.1.0.53');
+  await admin.see('Overrides the configuration file');
   await admin.click('Use configuration file');
   await admin.confirm('Use configuration file');
   await admin.seeNo('corp.example.com');
@@ -136,18 +161,25 @@ async function settings(admin) {
   await admin.goTo('Cluster');
   const { leader, members } = await administer('cluster status');
   const { name } = members.find((member) => member.id !== leader);
-  await admin.click(`Drain ${name}`);
+  await admin.click(`Actions for ${name}`);
+  await admin.page.getByRole('menuitem', { name: 'Drain' }).click();
   await admin.confirm('Drain');
   await admin.see(`${name} is drained`);
   await admin.click('Undrain');
   await admin.confirm('Undrain');
-  await admin.click(`Make leader ${name}`);
+  await admin.click(`Actions for ${name}`);
+  await admin.page.getByRole('menuitem', { name: 'Make leader' }).click();
   await admin.confirm('Make leader');
-  await admin.page.getByRole('heading', { name: `${name} Leader` }).waitFor();
+  await admin.see(`${name} became the leader`);
 }
 
 async function signOut(admin) {
+  const tab = await admin.page.context().newPage();
+  await tab.goto(`${admin.serverUrl}/console`);
+  await tab.getByText('carol (admin)').waitFor();
+
   await admin.page.context().setOffline(true);
+  await admin.see('The replica does not answer.');
   await admin.click('Sign out');
   await admin.see('The key was not revoked');
   await admin.confirm('Cancel');
@@ -155,6 +187,8 @@ async function signOut(admin) {
 
   await Promise.all([admin.page.waitForEvent('load'), admin.click('Sign out')]);
   await admin.see('Use single sign-on');
+  await tab.getByText('Sign in to Hydrascale').waitFor();
+  await tab.close();
   await admin.fill('API key', 'hskey-api-wrong');
   await expectRefusal(admin, 'API key', 'hskey-api-wrong', 'Sign in', /key/);
   assert.match(JSON.stringify(await administer('audit list --action session.delete')), /carol/);
@@ -169,7 +203,7 @@ async function lostQuorum(admin, direct, key) {
   await ask({ cutOff: 0 });
   await admin.see('This page shows data from');
   await ask({ routeTo: [0, 1, 2] });
-  await admin.goTo('Cluster');
+  await admin.page.getByRole('link', { name: 'Cluster: 1 replica down' }).click();
   await admin.see('does not answer. Start it, or replace it');
   await admin.seeNo('This page shows data from');
 
@@ -177,6 +211,11 @@ async function lostQuorum(admin, direct, key) {
   await direct.see(/This page shows data from \d+ seconds ago/);
   await direct.seeRow('laptop');
   await direct.checkAxe('outage');
+  await direct.click('Actions for laptop');
+  await direct.page.getByRole('menuitem', { name: 'Rename' }).click();
+  await direct.click('Rename');
+  await direct.click('Cancel');
+  await direct.see('The change may have been made');
   const link = direct.page.getByRole('link', { name: 'Continue on another replica' });
   assert.equal(await link.getAttribute('href'), `${admin.serverUrl}/console`);
 }

@@ -28,6 +28,9 @@ const POLICY = `{
 }
 `;
 
+/** The tests of the policy fail until a machine has `tag:db`. */
+const FIRST_POLICY = POLICY.replace(/ +"tests".*\n/, '');
+
 async function setPolicy(text) {
   require('node:fs').writeFileSync('policy.hujson', text);
   await administer(`policy set -f ${process.cwd()}/policy.hujson`);
@@ -37,8 +40,13 @@ async function setPolicy(text) {
 async function startTailnet() {
   await ask({ join: ['laptop', ''] });
   await ask({ join: ['db', ''] });
+  await setPolicy(FIRST_POLICY);
+  await completeTailnet();
+}
+
+/** Does the rest of `startTailnet` in a tailnet that has laptop, db and `FIRST_POLICY`. */
+async function completeTailnet() {
   await ask({ join: ['router', '--advertise-routes=10.1.0.0/16,10.2.0.0/16'] });
-  await setPolicy(POLICY.replace(/ +"tests".*\n/, ''));
   await administer('nodes tag -i 2 -t tag:db');
   await setPolicy(POLICY);
 }
@@ -60,4 +68,15 @@ async function leader() {
 
 const createKey = () => administer('apikeys create');
 
-module.exports = { POLICY, administer, ask, createKey, leader, register, setPolicy, startTailnet };
+module.exports = {
+  FIRST_POLICY,
+  POLICY,
+  administer,
+  ask,
+  completeTailnet,
+  createKey,
+  leader,
+  register,
+  setPolicy,
+  startTailnet,
+};

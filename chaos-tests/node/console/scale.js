@@ -34,17 +34,19 @@ module.exports = async ({ open, serverUrl }) => {
   }
   await report('first view of 1,000 machines', loads);
   await admin.goTo('Network');
-  await admin.seeRow('autogroup:self', 'and 994 more');
+  await admin.click('autogroup:member to autogroup:self: all');
+  await admin.see('and 994 more');
+  await admin.confirm('Close');
 
-  await register(hosts(1000, 5000));
+  await register(hosts(1000, 10_000));
   await admin.goTo('Machines');
-  await admin.see('5,000 machines');
+  await admin.see('10,000 machines');
   await page.waitForLoadState('networkidle');
-  await report('scrolling 5,000 machines', await page.evaluate(scroll, SCROLL_STEPS));
-  await admin.seeRow('host-999');
+  await report('scrolling 10,000 machines', await page.evaluate(scroll, SCROLL_STEPS));
+  await admin.seeRow('host-9999');
   await page.evaluate(() => scrollTo(0, 0));
-  await report('filtering 5,000 machines', await page.evaluate(type, QUERY));
-  await admin.see('111 of 5,000 machines');
+  await report('filtering 10,000 machines', await page.evaluate(type, QUERY));
+  await admin.see('111 of 10,000 machines');
 };
 
 function watchFirstView() {
@@ -67,7 +69,7 @@ async function scroll(steps) {
 }
 
 async function type(query) {
-  const [field, times] = [document.querySelector('input[type=search]'), []];
+  const [field, times] = [document.querySelector('main input[type=search]'), []];
   for (const letter of query) {
     const start = performance.now();
     field.value += letter;

@@ -1,7 +1,7 @@
 // The ten most common tasks, checked at the clients. In the second round, the leader serves the page and is killed
 // before each task.
 const assert = require('node:assert/strict');
-const { administer, ask, createKey, leader, register, startTailnet } = require('./fixture');
+const { FIRST_POLICY, administer, ask, completeTailnet, createKey, leader, register } = require('./fixture');
 
 const clientSees = (client, line, text) => ask({ expect: [client, line, text] });
 
@@ -17,7 +17,7 @@ const TASKS = {
   async 'create an auth key'(admin, round) {
     await admin.goTo('Keys');
     await admin.click('Create auth key');
-    await admin.field('User').selectOption(`user${round}`);
+    await admin.fill('User', `user${round}`);
     await admin.field('Reusable').check();
     await admin.click('Create auth key');
     const key = await admin.page
@@ -32,6 +32,7 @@ const TASKS = {
       `up --login-server=${admin.serverUrl} --hostname=kiosk${round} --auth-key=${key}`,
       '',
     );
+    await admin.seeRow(`user${round}`, 'Reusable', `kiosk${round}`);
   },
 
   async 'register a pending login'(admin, round) {
@@ -83,20 +84,17 @@ const TASKS = {
   async 'tag a machine'(admin, round) {
     await admin.select(`tablet${round}`);
     await admin.click('Edit tags');
-    await admin.fill('Tags', 'tag:web');
+    await admin.field('tag:web').check();
     await admin.confirm('Save');
     await admin.seeRow(`tablet${round}`, 'tag:web');
     await clientSees(`phone${round}`, 'status --json', 'tag:web');
   },
 
   async 'approve a route'(admin, round) {
-    await admin.select('router');
-    await admin.click('Edit routes');
-    await admin.field(`10.${round}.0.0/16`).check();
-    await admin.confirm('Save');
-    await admin.goTo('Network');
-    await admin.seeRow(`10.${round}.0.0/16`, 'router', 'Primary');
-    await admin.page.getByRole('link', { name: `10.${round}.0.0/16 primary: router` }).waitFor();
+    await admin.goTo('Routes');
+    await admin.click(`Approve 10.${round}.0.0/16 of router`);
+    await admin.confirm('Approve');
+    await admin.seeRow(`10.${round}.0.0/16`, 'Served', 'router');
     await clientSees('laptop', 'status --json', '10.1.0.0/16');
   },
 
@@ -115,9 +113,10 @@ const TASKS = {
   async 'ask whether a connection is allowed'(admin, round) {
     await admin.goTo('Network');
     await admin.fill('Port', `${round}000`);
-    await admin.seeRow('tag:web', 'tag:db', `tcp:${round}000`);
+    await admin.seeRow('tag:web', `tcp:${round}000`);
     await admin.seeNo('tcp:5432');
-    await admin.goTo('Policy');
+    await admin.click(`tag:web to tag:db: tcp:${round}000`);
+    await admin.page.getByRole('link', { name: 'Line 6 of the policy' }).click();
     await admin.fill('From', 'alice');
     await admin.fill('To', 'db:5432');
     await admin.click('Ask');
@@ -132,7 +131,7 @@ const TASKS = {
     await admin.confirm('Save');
     await admin.seeRow(`kiosk${round}`, 'Expired');
     await admin.goTo('Audit log');
-    await admin.seeRow('node.expire', `kiosk${round}`, 'API key');
+    await admin.see(new RegExp(`API key \\w+ changed the key expiry of kiosk${round}`));
   },
 };
 
@@ -150,12 +149,53 @@ async function aLinkSignsInOnce(open) {
   for (const admin of [first, second]) await admin.page.close();
 }
 
+/** From the empty cluster to the clients laptop and db and a policy, without the command line. */
+async function firstRun(admin) {
+  for (const [name, button] of Object.entries({ laptop: 'Add first device', db: 'Add second device' })) {
+    await admin.click(button);
+    await admin.click('Create key');
+    const command = await admin.page.getByText(/^sudo tailscale up .*--auth-key/).innerText();
+    await admin.see('Waiting for the device');
+    await ask({ beginLogin: name });
+    await clientSees(name, `${command.replace('sudo tailscale ', '')} --hostname=${name}`, '');
+    await admin.see(`${name} is connected`);
+    await admin.confirm('Close');
+  }
+  await clientSees('laptop', 'status', 'db');
+  await admin.page.getByRole('link', { name: 'Write policy' }).click();
+  await admin.editPolicy(() => FIRST_POLICY);
+  await admin.click('Review changes');
+  await admin.confirm('Save');
+  await admin.goTo('Machines');
+  await admin.see('5 of 6 done');
+}
+
+/** The page of a machine, one click from the search, explains why the machine cannot connect. */
+async function helpDesk(admin) {
+  async function find(name) {
+    await admin.fill('Find a machine', name);
+    await admin.page.keyboard.press('Enter');
+    await admin.page.locator('table.machines').getByRole('link', { name, exact: true }).click();
+  }
+  await find('kiosk1');
+  await admin.see('This machine cannot connect. Its key expired');
+  await find('laptop');
+  await admin.fill('Destination', 'db:22');
+  await admin.click('Check');
+  await admin.see('No rule allows it.');
+  await admin.see(/Closest rule, line \d+: .*port 22 is not in tcp:5432/);
+  await administer('users suspend -i 1');
+  await find('router');
+  await admin.see('This machine cannot connect. Its user alice is suspended.');
+}
+
 module.exports = async ({ open }) => {
   await aLinkSignsInOnce(open);
-  await startTailnet();
-  await register(['old1-a', 'old1-b', 'old2-a', 'old2-b']);
   const [admin, key] = [await open(), await createKey()];
   await admin.signIn(key);
+  await firstRun(admin);
+  await completeTailnet();
+  await register(['old1-a', 'old1-b', 'old2-a', 'old2-b']);
   for (const task of Object.values(TASKS)) await task(admin, 1);
   for (const task of Object.values(TASKS)) {
     const [victim, admin] = [await leader(), await open()];
@@ -167,4 +207,5 @@ module.exports = async ({ open }) => {
     await admin.page.close();
     await ask({ start: victim });
   }
+  await helpDesk(admin);
 };

@@ -6,6 +6,8 @@ const RETRY_PAUSE_MS = 300;
 /** The server's limit for a request, and time for the response to arrive. */
 const TIMEOUT_MS = 35_000;
 const KEY = 'hydrascale.key';
+/** Set if the key was issued for this sign-in, and can be deleted at the sign-out. */
+export const OWNS_KEY = 'hydrascale.owns-key';
 
 export class ApiError extends Error {
   constructor(
@@ -26,9 +28,14 @@ export interface Options {
   key?: string;
 }
 
-/** The key is kept for this tab only. */
 export const storedKey = () => sessionStorage.getItem(KEY);
-export const storeKey = (key: string) => sessionStorage.setItem(KEY, key);
+
+/** Keeps the key for this tab. `isOwned` is true if it was issued for this sign-in. */
+export function storeKey(key: string, isOwned: boolean) {
+  sessionStorage.setItem(KEY, key);
+  if (isOwned) sessionStorage.setItem(OWNS_KEY, 'true');
+  else sessionStorage.removeItem(OWNS_KEY);
+}
 
 /** Sends one request, such as `GET /v1/node`, and returns a successful response. */
 export async function send(request: string, options: Options = {}): Promise<Response> {
@@ -46,13 +53,26 @@ export async function send(request: string, options: Options = {}): Promise<Resp
   throw await errorOf(response);
 }
 
+let changes = new AbortController();
+
+/** Returns a signal that tells whether the user has cancelled the changes that run now. */
+export const changeSignal = () => changes.signal;
+
+/** Lets the running changes send no further request. */
+export function cancelChanges() {
+  changes.abort(new ApiError('the change was cancelled'));
+  changes = new AbortController();
+}
+
 /** Like `send`, but waits for an election. Status 503 means that nothing was changed. */
 export async function call<T>(request: string, options: Options = {}): Promise<T> {
-  for (const end = Date.now() + RETRY_MS; ; ) {
+  const signal = changeSignal();
+  for (const end = performance.now() + RETRY_MS; ; ) {
+    signal.throwIfAborted();
     try {
       return await (await send(request, options)).json();
     } catch (error) {
-      if (!(error instanceof ApiError && error.status === 503 && Date.now() < end)) throw error;
+      if (!(error instanceof ApiError && error.status === 503 && performance.now() < end)) throw error;
       await new Promise((resolve) => setTimeout(resolve, RETRY_PAUSE_MS));
     }
   }
@@ -75,6 +95,6 @@ async function errorOf(response: Response) {
   const body = await response.json().catch(() => ({}));
   const message: string = body.message ?? `the server answered with status ${response.status}`;
   // API v2 puts the location before the message.
-  const [, location, rest] = /^((?:body|query|path)\.\S+): (.*)$/s.exec(message) ?? [];
+  const [, location, rest] = /^((?:body|query|path)(?:\.\S+)?): (.*)$/s.exec(message) ?? [];
   return new ApiError(rest ?? message, response.status, body.errors?.[0]?.location ?? location);
 }

@@ -1,20 +1,33 @@
 // Forms and dialogs. The browser keeps what was typed; an error appears at the field that the server names.
 
-import { type ApiError, asError } from './api';
-import { type Child, Fragment, h, redraw, useEffect, useMemo, useRef, useState } from './dom';
-import { Button, Message, Notice } from './ui';
+import type { ComponentChildren } from 'preact';
+import { useLayoutEffect, useMemo, useRef, useState } from 'preact/hooks';
+import { type ApiError, asError, cancelChanges } from './api';
+import type { Resource } from './live';
+import type { MenuItem } from './menu';
+import { redraw, useRedraw } from './redraw';
+import { words } from './text';
+import { Button, type ButtonProps, Code, Loaded, Message, Notice } from './ui';
 
 export interface Field {
   /** Name of the value in the request, by which the server reports it. */
   name: string;
   label: string;
-  type?: 'checkbox' | 'number' | 'password' | 'textarea';
-  /** Labels by value, for a list to choose from. */
+  type?: 'checkbox' | 'date' | 'number' | 'password' | 'textarea';
+  /** Labels by value, for a list to choose from. After a first value that is empty, the user must choose. */
   options?: [string, string][];
+  /** Values that a text field offers while the user types. */
+  suggestions?: string[];
+  /** Replaces the text field. It must contain an input that has these attributes. */
+  control?: (attributes: { id: string; name: string }) => ComponentChildren;
+  /** Buttons below a text field with a list, which add and remove its words. */
+  picker?: Picker;
   value?: string | boolean;
   hint?: string;
   isOptional?: boolean;
 }
+
+export type Picker = (chosen: string[], choose: (words: string[]) => void) => ComponentChildren;
 
 /** Values by name; the value of a checkbox is present if it is checked. */
 export type Values = Record<string, string>;
@@ -25,12 +38,16 @@ interface FormProps {
   isDestructive?: boolean;
   action: (values: Values) => Promise<unknown>;
   /** Further buttons. */
-  children?: Child;
+  children?: ComponentChildren;
 }
 
-interface DialogProps extends Partial<FormProps> {
+export interface DialogProps extends Partial<FormProps> {
   title: string;
-  content?: Child;
+  /** A component in it that shows live data must call `useRedraw`. */
+  content?: ComponentChildren;
+  isWide?: boolean;
+  /** Replaces `fields` if they depend on a response. The form appears once that has arrived. */
+  readFields?: () => Resource<Field[]>;
 }
 
 let lastId = 0;
@@ -41,7 +58,7 @@ export function Form({ fields = [], submit, isDestructive, action, children }: F
   const [isBusy, setBusy] = useState(false);
   const id = useMemo(() => ++lastId, []);
   const invalid = error && fieldOf(error, fields);
-  useEffect(() => document.getElementById(`${id}-${invalid?.name}`)?.focus(), [error]);
+  useLayoutEffect(() => document.getElementById(`${id}-${invalid?.name}`)?.focus(), [error]);
 
   async function onSubmit(event: SubmitEvent) {
     event.preventDefault();
@@ -86,15 +103,26 @@ function fieldOf({ location, status }: ApiError, fields: Field[]) {
 }
 
 function Input({ id, field, error }: { id: string; field: Field; error?: string | false }) {
-  const { name, type, options, value } = field;
+  const { name, type, options, suggestions } = field;
+  // Later values of the server must not replace what the user has chosen.
+  const value = useMemo(() => field.value, []);
   const common = { id, name, 'aria-invalid': !!error, 'aria-describedby': `${id}-note` };
-  const text = { ...common, defaultValue: value, required: !field.isOptional, autocapitalize: 'off' };
+  const defaultValue = typeof value === 'string' ? value : undefined;
+  const text = {
+    ...common,
+    defaultValue,
+    required: !field.isOptional,
+    autocapitalize: 'off',
+    spellcheck: false,
+  } as const;
   const control = () => {
-    if (type === 'checkbox') return <input {...common} type={type} defaultChecked={value} />;
-    if (type === 'textarea') return <textarea {...text} rows="3" spellcheck="false" />;
-    if (!options) return <input {...text} type={type} autocomplete="off" spellcheck="false" />;
+    if (field.control) return field.control(common);
+    if (type === 'checkbox') return <input {...common} type={type} defaultChecked={!!value} />;
+    if (type === 'textarea') return <textarea {...text} rows={3} />;
+    if (!options)
+      return <input {...text} type={type as 'text'} list={suggestions && `${id}-list`} autocomplete="off" />;
     return (
-      <select {...common}>
+      <select {...common} required={options[0]?.[0] === '' && !field.isOptional}>
         {options.map(([one, label]) => (
           <option key={one} value={one} selected={one === value}>
             {label}
@@ -107,11 +135,30 @@ function Input({ id, field, error }: { id: string; field: Field; error?: string 
     <div class={type === 'checkbox' ? 'field check' : 'field'}>
       <label for={id}>{field.label}</label>
       {control()}
-      <small id={`${id}-note`} class={error && 'error'}>
+      {suggestions && (
+        <datalist id={`${id}-list`}>
+          {suggestions.map((it) => (
+            <option key={it} value={it} />
+          ))}
+        </datalist>
+      )}
+      <small id={`${id}-note`} class={error ? 'error' : undefined}>
         {error ? <Message text={error} /> : field.hint}
       </small>
+      {field.picker && <Picked id={id} picker={field.picker} />}
     </div>
   );
+}
+
+/** Keeps a picker and the text field with this id equal. */
+function Picked({ id, picker }: { id: string; picker: Picker }) {
+  const [text, setText] = useState('');
+  const input = () => document.getElementById(id) as HTMLInputElement;
+  useLayoutEffect(() => {
+    setText(input().value);
+    input().addEventListener('input', () => setText(input().value));
+  }, []);
+  return <>{picker(words(text), (chosen) => setText((input().value = chosen.join(', '))))}</>;
 }
 
 /** Opens a dialog. It closes when its action succeeds, unless the action has opened another one. */
@@ -127,13 +174,27 @@ export function closeDialog() {
   redraw();
 }
 
+function cancelAction() {
+  cancelChanges();
+  const content = <p>The console sends no further request. One that it has already sent can still take effect.</p>;
+  openDialog({ title: 'The change may have been made', content });
+}
+
+/** Opens a dialog at once, and fills it when its contents have arrived, unless it has been closed. */
+export async function openLater(title: string, contents: Promise<Omit<DialogProps, 'title'>>) {
+  openDialog({ title, isWide: true, content: <p class="loading">Loading…</p> });
+  const id = dialog?.id;
+  const props = await contents;
+  if (dialog?.id === id) openDialog({ title, isWide: true, ...props });
+}
+
 /** Shows a secret that the server does not return again. */
 export function showSecret(title: string, secret: string, command?: string) {
   const content = (
     <>
       <p>Copy it now. It is not shown again.</p>
-      <pre class="secret">{secret}</pre>
-      {command && <pre class="secret">{command}</pre>}
+      <Code text={secret} what="the secret" />
+      {command && <Code text={command} />}
     </>
   );
   openDialog({ title, content });
@@ -143,34 +204,61 @@ export function showWarnings(title: string, warnings: string[] = []) {
   if (warnings.length > 0) openDialog({ title, content: warnings.map((text) => <p>{text}</p>) });
 }
 
-export const OpenDialog = () => dialog && <Dialog key={dialog.id} {...dialog} />;
+export function OpenDialog() {
+  useRedraw();
+  return dialog ? <Dialog key={dialog.id} {...dialog} /> : null;
+}
 
-function Dialog({ id, title, content, action, submit, ...form }: DialogProps & { id: number }) {
+function Dialog({ id, title, content, isWide, readFields, action, submit, ...form }: DialogProps & { id: number }) {
   const element = useRef<HTMLDialogElement | null>(null);
-  useEffect(() => element.current?.showModal(), []);
+  useLayoutEffect(() => element.current?.showModal(), []);
   const close = () => dialog?.id === id && closeDialog();
+  const isRunning = useRef(false);
+  async function run(values: Values) {
+    isRunning.current = true;
+    await action!(values).finally(() => (isRunning.current = false));
+    close();
+  }
+  const cancel = () => (isRunning.current && dialog?.id === id ? cancelAction() : close());
+  const fields = readFields?.() ?? { data: form.fields ?? [] };
   return (
-    <dialog ref={element} aria-labelledby="dialog-title" onClose={close}>
+    <dialog ref={element} class={isWide ? 'wide' : undefined} aria-labelledby="dialog-title" onClose={cancel}>
       <h2 id="dialog-title">{title}</h2>
       {content}
-      {action ? (
-        <Form {...form} submit={submit ?? title} action={(values) => action(values).then(close)}>
-          <Button onClick={close}>Cancel</Button>
+      <Loaded from={fields} show={() => null} />
+      {action && fields.data ? (
+        <Form {...form} fields={fields.data} submit={submit ?? title} action={run}>
+          <Button onClick={cancel}>Cancel</Button>
         </Form>
       ) : (
-        <Button onClick={close}>Close</Button>
+        <div class="buttons">
+          <Button onClick={close}>Close</Button>
+        </div>
       )}
     </dialog>
   );
 }
 
 /** Button that opens a dialog. `about` completes its name for screen readers. */
-export const DialogButton = (props: { about?: string; kind?: string; dialog: () => DialogProps; children: string }) => (
+export const DialogButton = ({ about, dialog, children, ...button }: DialogButtonProps) => (
   <Button
-    kind={props.kind}
-    label={props.about && `${props.children} ${props.about}`}
-    onClick={() => openDialog({ submit: props.children, ...props.dialog() })}
+    {...button}
+    label={about && `${children} ${about}`}
+    onClick={() => openDialog({ submit: children, ...dialog() })}
   >
-    {props.children}
+    {children}
   </Button>
 );
+
+interface DialogButtonProps extends Pick<ButtonProps, 'kind' | 'icon'> {
+  about?: string;
+  dialog: () => DialogProps;
+  children: string;
+}
+
+/** Item of a menu that opens a dialog. */
+export const dialogItem = (label: string, dialog: () => DialogProps, item: Partial<MenuItem> = {}): MenuItem => ({
+  ...item,
+  label,
+  onSelect: () => openDialog({ submit: label, isDestructive: item.isDestructive, ...dialog() }),
+});

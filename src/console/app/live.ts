@@ -3,7 +3,8 @@
 // A probe reads the log index every second. When it changes, the responses that the page shows are loaded again.
 
 import { type ApiError, type Options, asError, call, send, storedKey } from './api';
-import { redraw } from './dom';
+import { setClock } from './clock';
+import { redraw } from './redraw';
 import type { Session } from './types';
 
 const PROBE_INTERVAL_MS = 1000;
@@ -50,12 +51,12 @@ let probed = { index: '', at: 0 };
 export function read<T>(path: string, isVolatile = false): Resource<T> {
   const entry = entries.get(path) ?? { notBefore: 0, confirmedAt: Infinity, shownAt: 0 };
   entries.set(path, entry);
-  entry.shownAt = Date.now();
+  entry.shownAt = performance.now();
   const isCurrent = entry.generation === generation && !isVolatile;
   if (isCurrent && !entry.isLoading && entry.data) entry.confirmedAt = Math.max(entry.confirmedAt, probed.at);
   // Each refusal is an audit record.
   const isRefused = entry.error?.status === 403;
-  if (!isCurrent && !isRefused && !entry.isLoading && Date.now() >= entry.notBefore) load(path, entry);
+  if (!isCurrent && !isRefused && !entry.isLoading && performance.now() >= entry.notBefore) load(path, entry);
   live.confirmedAt = Math.min(live.confirmedAt, entry.confirmedAt);
   return entry as Resource<T>;
 }
@@ -82,21 +83,24 @@ export function can(scope: string) {
 export function startProbes() {
   const repeat = async () => {
     if (storedKey() && !live.refusal && (!document.hidden || !live.session)) await probe();
-    entries.forEach((entry, path) => Date.now() - entry.shownAt > KEEP_MS && entries.delete(path));
+    entries.forEach((entry, path) => performance.now() - entry.shownAt > KEEP_MS && entries.delete(path));
     setTimeout(repeat, PROBE_INTERVAL_MS);
   };
   repeat();
 }
 
 export async function probe() {
-  const at = Date.now();
+  const at = performance.now();
   try {
     const response = await send('GET /v1/session', { timeoutMs: PROBE_TIMEOUT_MS });
     const [session, index] = [await response.json(), response.headers.get('X-Raft-Applied-Index') ?? ''];
+    const isFirst = !live.session;
     if (session.permissions.join() !== live.session?.permissions.join()) entries.clear();
     if (index !== probed.index) generation += 1;
     probed = { index, at };
     Object.assign(live, { session, outage: undefined, refusal: '' });
+    // The status has the time of the cluster, which is right even if the clock of one replica is not.
+    if (isFirst || !can('cluster:read')) setClock(response.headers.get('Date'));
   } catch (thrown) {
     const error = asError(thrown);
     if (error.status === 401) Object.assign(live, { session: undefined, outage: undefined, refusal: error.message });
@@ -106,7 +110,7 @@ export async function probe() {
 }
 
 async function load(path: string, entry: Entry) {
-  const start = Date.now();
+  const start = performance.now();
   Object.assign(entry, { isLoading: true, generation, notBefore: start });
   try {
     const response = await send(`GET ${path}`);
@@ -117,9 +121,9 @@ async function load(path: string, entry: Entry) {
     // The same request may succeed without a change.
     if (![400, 404].includes(entry.error.status)) entry.generation = undefined;
   }
-  const pause = entry.error ? 0 : Math.min(PAUSE_FACTOR * (Date.now() - start), PAUSE_MAX_MS);
+  const pause = entry.error ? 0 : Math.min(PAUSE_FACTOR * (performance.now() - start), PAUSE_MAX_MS);
   // A change of this page has reset the time meanwhile, and must show at once.
-  if (entry.notBefore > 0) entry.notBefore = Date.now() + Math.max(pause, PROBE_INTERVAL_MS / 2);
+  if (entry.notBefore > 0) entry.notBefore = performance.now() + Math.max(pause, PROBE_INTERVAL_MS / 2);
   entry.isLoading = false;
   redraw();
 }

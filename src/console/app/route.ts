@@ -1,6 +1,6 @@
 // Location within the console. It is in the fragment, as in `#/machines/7?q=os:linux`.
 
-import { redraw } from './dom';
+import { redraw } from './redraw';
 
 export function route() {
   const [path, ...query] = location.hash.slice(2).split('?');

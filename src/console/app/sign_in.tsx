@@ -1,34 +1,31 @@
 // Sign-in with an API key, with a link that works once, or at an identity provider (authorization code with PKCE, RFC 7636).
 
-import { ApiError, asError, call, storeKey, storedKey } from './api';
-import { h, redraw } from './dom';
+import { ApiError, OWNS_KEY, asError, call, storeKey, storedKey } from './api';
+import { redraw } from './redraw';
 import { Form, openDialog } from './form';
 import { live, probe } from './live';
 import { parameter } from './route';
-import { Message, Notice } from './ui';
+import { mainConsole, server } from './settings';
+import { announceSignIn, announceSignOut } from './tabs';
+import { Logo, Message, Notice } from './ui';
 
 const LOGIN = 'hydrascale.login';
-/** Set if the key was issued for this tab, and can be deleted at the sign-out. */
-const OWNS_KEY = 'hydrascale.owns-key';
 /** Lifetime of a key that replaces the key of a link: as long as after single sign-on. */
 const SESSION_MS = 12 * 3600_000;
 
-const { serverUrl, sso } = document.documentElement.dataset;
-/** Console behind the balancer, if this page is not that one. */
-export const mainConsole = new URL(serverUrl!).origin !== location.origin && `${serverUrl}/console`;
-
 export const SignIn = () => (
   <main class="sign-in">
+    <Logo />
     <h1>Sign in to Hydrascale</h1>
     {live.refusal && (
       <Notice tone="bad">
         <Message text={live.refusal} />
       </Notice>
     )}
-    {sso === 'true' && !mainConsole && <Form submit="Use single sign-on" action={startSso} />}
-    {sso === 'true' && mainConsole && (
+    {server.hasSso && !mainConsole() && <Form submit="Use single sign-on" action={startSso} />}
+    {server.hasSso && mainConsole() && (
       <p>
-        Single sign-on works at <a href={mainConsole}>{mainConsole}</a>.
+        Single sign-on works at <a href={`${server.url}/console`}>{server.url}/console</a>.
       </p>
     )}
     <Form
@@ -43,8 +40,8 @@ export const SignIn = () => (
 async function signInWith(key: string) {
   if (!/^[!-~]+$/.test(key)) throw new ApiError('an API key has only ASCII characters and no spaces', 400);
   await call('GET /v1/session', { key });
-  sessionStorage.removeItem(OWNS_KEY);
-  storeKey(key);
+  storeKey(key, false);
+  announceSignIn();
   await probe();
 }
 
@@ -64,8 +61,8 @@ async function finishLink() {
   try {
     const { apiKey } = await call<{ apiKey: string }>('POST /v1/apikey', { key, body: { lifetimeMs: SESSION_MS } });
     await call('DELETE /v1/session', { key });
-    storeKey(apiKey);
-    sessionStorage.setItem(OWNS_KEY, 'true');
+    storeKey(apiKey, true);
+    announceSignIn();
   } catch (thrown) {
     const { status, message } = asError(thrown);
     if (!storedKey())
@@ -81,8 +78,8 @@ async function finishSso() {
   try {
     if (!login) throw new ApiError('the sign-in was started in another tab; start it again');
     const token = await post('cli/token', { grant_type: 'authorization_code', code, code_verifier: login.verifier });
-    storeKey(token.access_token);
-    sessionStorage.setItem(OWNS_KEY, 'true');
+    storeKey(token.access_token, true);
+    announceSignIn();
   } catch (error) {
     if (!storedKey()) live.refusal = asError(error).message;
   }
@@ -91,7 +88,7 @@ async function finishSso() {
 
 const ownsKey = () => sessionStorage.getItem(OWNS_KEY) !== null;
 
-/** Forgets the key, and revokes it if it was issued for this tab. */
+/** Forgets the key, and revokes it if it was issued for this sign-in. */
 export async function signOut() {
   try {
     if (ownsKey()) await call('DELETE /v1/session');
@@ -105,6 +102,7 @@ export async function signOut() {
 }
 
 async function forgetKey() {
+  announceSignOut();
   sessionStorage.clear();
   location.reload();
 }

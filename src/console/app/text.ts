@@ -1,4 +1,6 @@
-// Formatting and parsing of short texts. Pure.
+// Formatting and parsing of short texts.
+
+import { now } from './clock';
 
 const UNITS: [string, number][] = [
   ['year', 365 * 86_400_000],
@@ -23,6 +25,10 @@ export const some = (items: string[], max: number) =>
 /** Splits a list at commas and white space. */
 export const words = (text: string) => text.split(/[\s,]+/).filter(Boolean);
 
-export const hasPassed = (time: string | null, now = Date.now()) => time !== null && Date.parse(time) <= now;
+export const hasPassed = (time: string | null, at = now()) => time !== null && Date.parse(time) <= at;
 
-export const inDays = (days: string) => new Date(Date.now() + Number(days) * 86_400_000).toISOString();
+export const inDays = (days: string) => new Date(now() + Number(days) * 86_400_000).toISOString();
+
+/** Returns a text as one word of a POSIX shell. */
+export const shellWord = (text: string) =>
+  /^[\w@%+=:,./-]+$/.test(text) ? text : `'${text.replaceAll("'", `'\\''`)}'`;

@@ -1,44 +1,19 @@
-// Fields of the API's responses that the console uses. /api/v1/docs describes them.
+// Responses of the API. `openapi.d.ts` is generated; API v2 and parts of the cluster's status have no schema.
 
-export interface Session {
-  actor: string;
-  user: User | null;
-  role: string | null;
-  permissions: string[];
-}
+import type * as Api from './openapi';
 
-export interface User {
-  id: string;
-  name: string;
-  displayName: string;
-  email: string;
-  createdAt: string;
-  role?: string;
-  groups?: string[];
-  suspendedBy?: string[];
-  suspensionReason?: string;
-  /** End of the grace period. */
-  mustLogInBy?: string;
-}
+export type Session = Api.GetSessionResponse;
 
-export interface Machine {
-  id: string;
-  name: string;
-  givenName: string;
-  user: User | null;
-  tags: string[];
-  ipAddresses: string[];
-  online: boolean;
-  lastSeen: string;
-  createdAt: string;
-  expiry: string | null;
-  awaitsApproval?: boolean;
-  availableRoutes: string[];
-  approvedRoutes: string[];
-  /** Routes for which the machine is the primary. */
-  subnetRoutes: string[];
+export type User = Api.User;
+
+/** The server sends these optional fields of the document in every response. */
+type Node = Api.Node & Required<Pick<Api.Node, 'user' | 'expiry' | 'preAuthKey'>> & { lastSeen: string };
+
+export interface Machine extends Node {
   /** Added by the console, once API v2 has answered. */
   device?: Device;
+  /** Added by the console: the newest release in the tailnet, if the machine runs an older one. */
+  newerRelease?: string;
 }
 
 export interface Device {
@@ -48,33 +23,28 @@ export interface Device {
   clientVersion: string;
   isEphemeral: boolean;
   sshEnabled: boolean;
-  clientConnectivity: { endpoints: string[]; derp: string; latency: Record<string, { latencyMs: number }> };
+  blocksIncomingConnections: boolean;
+  tailnetLockKey: string;
+  tailnetLockError: string;
+  distro?: { name: string; version: string };
+  clientConnectivity: {
+    endpoints: string[];
+    derp: string;
+    latency: Record<string, { latencyMs: number }>;
+    mappingVariesByDestIP: boolean;
+    clientSupports: Record<'ipv6' | 'pcp' | 'pmp' | 'udp' | 'upnp', boolean | null>;
+  };
 }
 
-export interface AccessList {
-  entries: AccessEntry[];
-  hosts: { nodes: string[]; networks: string[] }[];
-  complete: boolean;
-}
-
-export interface AccessEntry {
-  line: number;
-  src: AccessEnd;
-  dst: AccessEnd;
-  services: string[];
-  owners: 'any' | 'same' | 'other';
-}
-
-export interface AccessEnd {
-  selector: string;
-  hosts: number;
-}
+export type { AccessEnd, AccessEntry, AccessList, AuditRecord } from './openapi';
 
 export interface ClusterStatus {
   replicaId: number;
   leader: number | null;
   term: number;
   committedIndex: number;
+  /** Time of the cluster. */
+  time: string;
   quorum: boolean;
   toleratedFailures: number;
   members: Member[];
@@ -91,26 +61,9 @@ export interface Member {
   leaving: boolean;
   reachable: boolean;
   appliedIndex: number | null;
+  diskFreeBytes: number | null;
   certificate: { expiry: string; renewing: boolean } | null;
   announced: { version: string; regionId: number | null; streams: number; homes: number; drained: boolean } | null;
 }
 
-export interface AuditPage {
-  records: AuditRecord[];
-  next?: string;
-}
-
-export interface AuditRecord {
-  id: string;
-  time: string;
-  actor: string;
-  source: string;
-  replica: string;
-  action: string;
-  target: string;
-  result: 'done' | 'requested' | 'refused';
-  reason: string;
-  count: number;
-  changes: { object: string; field: string; before: string; after: string }[];
-  moreChanges: boolean;
-}
+export type AuditPage = Api.ListAuditRecordsResponse;

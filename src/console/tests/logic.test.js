@@ -5,7 +5,6 @@ import { test } from 'node:test';
 import { parseFilter } from '../app/machines/filter';
 import { entriesOf, hasPort } from '../app/policy/access';
 import { diff, merge } from '../app/policy/diff';
-import { problemsOf } from '../app/problems';
 
 const machine = (id, givenName, fields) => ({
   ...{ id, givenName, name: givenName, user: { name: 'alice', email: '' }, tags: [], ipAddresses: [`100.64.0.${id}`] },
@@ -82,14 +81,4 @@ test('access is selected by machine, user, tag, selector and port', () => {
   assert.deepEqual(counts, [1, 1, 1, 1, 0, 0]);
   const allows = ['*', 'tcp:22', '20-30', 'ssh:root', '2', '23', 'icmp:*'].map((it) => hasPort({ services: [it] }, 22));
   assert.deepEqual(allows, [true, true, true, true, false, false, false]);
-});
-
-test('each problem of a cluster has a command or a request that solves it', () => {
-  const member = (id, fields) => ({ id, name: `r${id}`, voter: true, reachable: true, appliedIndex: 9, ...fields });
-  const members = [member(1, { announced: { drained: true } }), member(2, { reachable: false }), member(3)];
-  const status = { quorum: true, committedIndex: 9, members, upgrade: { phase: 'finished' }, warnings: [] };
-  const [down, drained, ...others] = problemsOf(status);
-  assert.match(down.text, /r2 does not answer.*`hydrascale cluster replace 2`/);
-  assert.equal(drained.remedy.request, 'POST /v1/cluster/replica/1/undrain');
-  assert.deepEqual(others, []);
 });

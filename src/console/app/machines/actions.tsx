@@ -1,46 +1,59 @@
 // Changes of one or more machines.
 
-import { ApiError, asError, call, path } from '../api';
-import { h } from '../dom';
-import { DialogButton, type Values } from '../form';
+import { Check, Clock, type LucideIcon, Network, Pencil, Route, Tag, Trash2, UserRound } from 'lucide-preact';
+import { call, path } from '../api';
+import { DialogButton, type DialogProps, type Values, dialogItem } from '../form';
 import { can, change } from '../live';
-import { count, some, words } from '../text';
+import { count, words } from '../text';
 import type { Machine } from '../types';
-import { isExitRoute } from './filter';
+import { forEach, listed } from './bulk';
+import { readTagFields, readUserOptions } from './choices';
+import { ownerOf, waitingRoutes } from './filter';
+import { routeName, routesOf, withBothFamilies } from './routes';
 
-/** Number of requests at a time; a browser has six connections, and the page needs some. */
-const REQUESTS_MAX = 4;
-const EXIT_ROUTES = ['0.0.0.0/0', '::/0'];
+interface Action {
+  label: string;
+  icon: LucideIcon;
+  dialog: () => DialogProps;
+  isDestructive?: boolean;
+}
 
-/** Method with path, and body. */
-type Request = [string, object?];
-
-export function MachineActions({ machines }: { machines: Machine[] }) {
+/** Returns the changes that the session may make to these machines. */
+function actionsFor(machines: Machine[]): Action[] {
   const waiting = machines.filter((machine) => machine.awaitsApproval);
   const [canWrite, only] = [can('devices:core'), machines.length === 1 && machines[0]];
-  const hasRoutes = machines.some((it) => it.availableRoutes.length + it.approvedRoutes.length > 0);
-  return (
-    <div class="buttons">
-      {canWrite && waiting.length > 0 && <DialogButton dialog={() => approve(waiting)}>Approve</DialogButton>}
-      {canWrite && only && <DialogButton dialog={() => rename(only)}>Rename</DialogButton>}
-      {canWrite && <DialogButton dialog={() => editTags(machines)}>Edit tags</DialogButton>}
-      {can('devices:routes') && hasRoutes && (
-        <DialogButton dialog={() => (only ? editRoutes(only) : approveRoutes(machines))}>Edit routes</DialogButton>
-      )}
-      {canWrite && <DialogButton dialog={() => editExpiry(machines)}>Key expiry</DialogButton>}
-      {canWrite && <DialogButton dialog={() => remove(machines)}>Remove</DialogButton>}
-    </div>
-  );
+  const hasRoutes = only ? routesOf(only).length > 0 : machines.some((it) => waitingRoutes(it).length > 0);
+  // A key that is limited to users or tags gets no details, and may change neither addresses nor owners.
+  const isUnlimited = canWrite && only && only.device;
+  const action = (label: string, icon: LucideIcon, dialog: Action['dialog']) => ({ label, icon, dialog });
+  return [
+    canWrite && waiting.length > 0 && action('Approve', Check, () => approve(waiting)),
+    canWrite && only && action('Rename', Pencil, () => rename(only)),
+    canWrite && action('Edit tags', Tag, () => editTags(machines)),
+    can('devices:routes') && hasRoutes && only && action('Edit routes', Route, () => editRoutes(only)),
+    can('devices:routes') && hasRoutes && !only && action('Approve routes', Route, () => approveRoutes(machines)),
+    canWrite && action('Key expiry', Clock, () => editExpiry(machines)),
+    isUnlimited && action('Change address', Network, () => setAddress(only)),
+    isUnlimited && ownerOf(only) && can('users:read') && action('Change owner', UserRound, () => move(only)),
+    canWrite && { ...action('Remove', Trash2, () => remove(machines)), isDestructive: true },
+  ].filter((it) => !!it);
 }
+
+export const actionItems = (machines: Machine[]) =>
+  actionsFor(machines).map(({ label, dialog, ...item }) => dialogItem(label, dialog, item));
+
+export const ActionButtons = ({ machines }: { machines: Machine[] }) => (
+  <div class="buttons">
+    {actionsFor(machines).map(({ label, dialog, isDestructive }) => (
+      <DialogButton key={label} kind={isDestructive ? 'destructive' : undefined} dialog={dialog}>
+        {label}
+      </DialogButton>
+    ))}
+  </div>
+);
 
 const named = (machines: Machine[]) =>
   machines.length === 1 ? machines[0].givenName : count(machines.length, 'machine');
-
-const listed = (machines: Machine[]) =>
-  some(
-    machines.map((machine) => machine.givenName),
-    10,
-  );
 
 export const approve = (machines: Machine[]) => ({
   title: `Approve ${named(machines)}`,
@@ -61,27 +74,51 @@ const rename = ({ id, givenName }: Machine) => ({
   action: ({ newName }: Values) => change(path`POST /v1/node/${id}/rename/${newName.trim()}`),
 });
 
+const setAddress = ({ id, givenName, ipAddresses }: Machine) => ({
+  title: `Change the address of ${givenName}`,
+  submit: 'Save',
+  fields: [
+    {
+      name: 'ipv4',
+      label: 'IPv4 address',
+      value: ipAddresses.find((it) => !it.includes(':')),
+      hint: 'Open connections over IPv4 end.',
+    },
+  ],
+  action: ({ ipv4 }: Values) => change(path`POST /v2/device/${id}/ip`, { ipv4: ipv4.trim() }),
+});
+
+const move = ({ id, givenName, user }: Machine) => ({
+  title: `Change the owner of ${givenName}`,
+  submit: 'Save',
+  readFields() {
+    const { data: options, error } = readUserOptions();
+    const hint = 'The machine gets the access of this user.';
+    return { error, data: options && [{ name: 'user', label: 'Owner', options, value: user?.id, hint }] };
+  },
+  action: (values: Values) => change(path`POST /v1/node/${id}/user`, values),
+});
+
 function editTags(machines: Machine[]) {
-  const isOne = machines.length === 1;
-  const hint = 'Such as tag:web, tag:db. A machine with tags no longer belongs to a user.';
+  const before = machines.length === 1 ? machines[0].tags : [];
+  const chosen = (values: Values) => ('tags' in values ? words(values.tags) : Object.keys(values));
   return {
-    title: `Tags of ${named(machines)}`,
+    title: `${machines.length === 1 ? 'Tags of' : 'Add tags to'} ${named(machines)}`,
     submit: 'Save',
-    fields: [
-      { name: 'tags', label: isOne ? 'Tags' : 'Tags to add', value: isOne ? machines[0].tags.join(', ') : '', hint },
-    ],
-    action: forEach(machines, async ({ id, tags }, values) => [
+    content: <p class="quiet">A machine with tags no longer belongs to a user, and must keep at least one tag.</p>,
+    readFields: () => readTagFields(before),
+    action: forEach(machines, async ({ id }, values) => [
       path`POST /v1/node/${id}/tags`,
-      { tags: await edited(id, 'tags', isOne ? tags : [], words(values.tags)) },
+      { tags: await edited(id, 'tags', before, chosen(values)) },
     ]),
   };
 }
 
-function editRoutes({ id, givenName, availableRoutes, approvedRoutes }: Machine) {
-  const routes = new Set([...availableRoutes, ...approvedRoutes].map((it) => (isExitRoute(it) ? EXIT_ROUTES[0] : it)));
+export function editRoutes(machine: Machine) {
+  const { id, givenName, availableRoutes, approvedRoutes } = machine;
   const field = (route: string) => ({
     name: route,
-    label: isExitRoute(route) ? 'Exit node' : route,
+    label: routeName(route),
     type: 'checkbox' as const,
     value: approvedRoutes.includes(route),
     hint: availableRoutes.includes(route) ? '' : 'Not advertised at present.',
@@ -89,19 +126,27 @@ function editRoutes({ id, givenName, availableRoutes, approvedRoutes }: Machine)
   return {
     title: `Approved routes of ${givenName}`,
     submit: 'Save',
-    fields: [...routes].map(field),
+    fields: routesOf(machine).map(field),
     action: async (values: Values) => {
-      const chosen = Object.keys(values).flatMap((route) => (isExitRoute(route) ? EXIT_ROUTES : route));
+      const chosen = Object.keys(values).flatMap(withBothFamilies);
       const routes = await edited(id, 'approvedRoutes', approvedRoutes, chosen);
       return change(path`POST /v1/node/${id}/approve_routes`, { routes });
     },
   };
 }
 
+/** Approves one route of a machine, or withdraws the approval. */
+export async function setApproval({ id }: Machine, route: string, isApproved: boolean) {
+  const [before, after] = isApproved ? [[], withBothFamilies(route)] : [withBothFamilies(route), []];
+  return change(path`POST /v1/node/${id}/approve_routes`, {
+    routes: await edited(id, 'approvedRoutes', before, after),
+  });
+}
+
 const approveRoutes = (machines: Machine[]) => ({
   title: `Approve the routes of ${named(machines)}`,
   submit: 'Approve',
-  content: <p>This approves: {[...new Set(machines.flatMap((it) => it.availableRoutes))].join(', ')}.</p>,
+  content: <p>This approves: {[...new Set(machines.flatMap(waitingRoutes).map(routeName))].join(', ')}.</p>,
   action: forEach(machines, async ({ id, availableRoutes, approvedRoutes }) => [
     path`POST /v1/node/${id}/approve_routes`,
     { routes: await edited(id, 'approvedRoutes', approvedRoutes, [...approvedRoutes, ...availableRoutes]) },
@@ -110,6 +155,7 @@ const approveRoutes = (machines: Machine[]) => ({
 
 function editExpiry(machines: Machine[]) {
   const options: [string, string][] = [
+    ['', 'Choose'],
     ['disable', 'Never expire'],
     ['enable', 'Expire after the key duration of the tailnet'],
     ['now', 'Expire now, and require a new login'],
@@ -131,31 +177,4 @@ async function edited(id: string, field: 'tags' | 'approvedRoutes', before: stri
   const { node } = await call<{ node: Machine }>(path`GET /v1/node/${id}`);
   const kept = node[field].filter((item) => after.includes(item) || !before.includes(item));
   return [...new Set([...kept, ...after.filter((item) => !before.includes(item))])];
-}
-
-/** Returns an action that sends a request for each machine. If it is repeated, it skips those that are done. */
-function forEach(machines: Machine[], request: (machine: Machine, values: Values) => Request | Promise<Request>) {
-  const done = new Set<string>();
-  return async (values: Values) => {
-    const [queue, failures] = [[...machines], [] as [Machine, ApiError][]];
-    const work = async () => {
-      for (let machine; (machine = queue.shift()); ) {
-        const key = JSON.stringify([machine.id, values]);
-        if (done.has(key)) continue;
-        try {
-          const [line, body] = await request(machine, values);
-          // The list is loaded again only after the last requests.
-          await (queue.length < REQUESTS_MAX ? change(line, body) : call(line, { body }));
-          done.add(key);
-        } catch (error) {
-          failures.push([machine, asError(error)]);
-        }
-      }
-    };
-    await Promise.all(Array.from({ length: REQUESTS_MAX }, work));
-    if (failures.length === 0) return;
-    const [[, first], failed] = [failures[0], failures.map(([machine]) => machine)];
-    const scope = machines.length > 1 ? `failed for ${failed.length} of ${machines.length} (${listed(failed)}): ` : '';
-    throw new ApiError(scope + first.message, first.status, first.location);
-  };
 }

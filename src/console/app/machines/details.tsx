@@ -1,72 +1,123 @@
-// Page of one machine, and the labels of its state.
+// Page of one machine. It begins with the reasons for which the machine cannot connect.
 
-import { Fragment, h } from '../dom';
-import { link } from '../route';
-import { hasPassed } from '../text';
+import './details.css';
+import { Radio, SearchX } from 'lucide-preact';
+import { useState } from 'preact/hooks';
+import { asError, call, path } from '../api';
+import { History } from '../audit/history';
+import { DialogButton } from '../form';
+import { type Resource, can } from '../live';
+import { Menu } from '../menu';
 import type { Machine } from '../types';
-import { Badge, Facts, Notice, Section, Time } from '../ui';
-import { MachineActions } from './actions';
-import { isExitRoute, ownerOf, suspensionOf, waitingRoutes } from './filter';
+import { Button, Empty, Loaded, Message, Notice, Page, Status, type Tone } from '../ui';
+import { actionItems, approve } from './actions';
+import { type Check, diagnose } from './diagnosis';
+import { Connectivity, General, Identity, OwnRoutes, Posture } from './facts';
+import { isConnected } from './filter';
+import { Labels, LastSeen } from './labels';
+import { Reach } from './reach';
+import { linkItems } from './table';
 
-export const managedBy = (machine: Machine) => ownerOf(machine)?.name ?? machine.tags.join(', ');
+const BACK: [string, string] = ['Machines', '#/machines'];
 
-export const LastSeen = ({ machine }: { machine: Machine }) =>
-  suspensionOf(machine) ? (
-    <span>No access</span>
-  ) : machine.online ? (
-    <span class="connected">Connected</span>
-  ) : (
-    <Time at={machine.lastSeen} />
+export function Details({ id, machines }: { id: string; machines: Resource<Machine[]> }) {
+  const machine = machines.data?.find((it) => it.id === id);
+  if (machine) return <Found machine={machine} all={machines.data!} />;
+  const missing = () => <Empty icon={SearchX} title="This machine does not exist, or was removed." />;
+  return (
+    <Page title="Machine" back={BACK}>
+      <Loaded from={machines} show={missing} />
+    </Page>
   );
+}
 
-export function Labels({ machine }: { machine: Machine }) {
-  const active = machine.availableRoutes.filter((route) => machine.approvedRoutes.includes(route));
+function Found({ machine, all }: { machine: Machine; all: Machine[] }) {
+  const [pong, setPong] = useState<[Tone, string] | undefined>(undefined);
+  async function ping() {
+    setPong(['plain', 'Waiting for the answer…']);
+    try {
+      const { latencyMs } = await call<{ latencyMs: number }>(path`POST /v1/node/${machine.id}/debug/ping`);
+      setPong(['good', `The client answered the control server in ${latencyMs} ms.`]);
+    } catch (error) {
+      setPong(['bad', asError(error).message]);
+    }
+  }
+  const summary = (
+    <span class="machine-summary">
+      <LastSeen machine={machine} />
+      <Labels machine={machine} />
+    </span>
+  );
+  const actions = (
+    <>
+      {machine.online && machine.device && (
+        <Button icon={Radio} onClick={ping}>
+          Ping
+        </Button>
+      )}
+      <Menu label={`Actions for ${machine.givenName}`} items={[...linkItems(machine), ...actionItems([machine])]}>
+        Actions
+      </Menu>
+    </>
+  );
+  return (
+    <Page title={machine.givenName} back={BACK} summary={summary} actions={actions}>
+      <Diagnosis machine={machine} />
+      {pong && <Notice tone={pong[0]}>{pong[1]}</Notice>}
+      <div class="columns machine-columns">
+        <div>
+          <General machine={machine} />
+          <OwnRoutes machine={machine} all={all} />
+          <Identity machine={machine} />
+        </div>
+        <div>
+          {can('policy_file:read') && <Reach machine={machine} all={all} />}
+          {machine.device && <Connectivity device={machine.device} />}
+          {can('devices:posture_attributes:read') && <Posture machine={machine} />}
+        </div>
+      </div>
+      <History target={`node ${machine.id}`} />
+    </Page>
+  );
+}
+
+function Diagnosis({ machine }: { machine: Machine }) {
+  const checks = diagnose(machine);
+  const obstacle = checks.find((check) => check.tone === 'bad');
+  const notice = (check: Check) =>
+    check.problem && (
+      <Notice key={check.name} tone={check.tone} actions={<Remedy machine={machine} check={check} />}>
+        <strong>
+          {check === obstacle && 'This machine cannot connect. '}
+          {check.problem[0]}
+        </strong>
+        {'\n'}
+        <Message text={check.problem[1]} />
+      </Notice>
+    );
   return (
     <>
-      {suspensionOf(machine) && <Badge tone="bad">User suspended</Badge>}
-      {ownerOf(machine)?.mustLogInBy && <Badge tone="warn">User must log in</Badge>}
-      {machine.awaitsApproval && <Badge tone="warn">Needs approval</Badge>}
-      {hasPassed(machine.expiry) && <Badge tone="bad">Expired</Badge>}
-      {waitingRoutes(machine).length > 0 && <Badge tone="warn">Routes to approve</Badge>}
-      {active.some((route) => !isExitRoute(route)) && <Badge>Subnet router</Badge>}
-      {active.some(isExitRoute) && <Badge>Exit node</Badge>}
-      {machine.device?.isEphemeral && <Badge>Ephemeral</Badge>}
-      {suspensionOf(machine) && <small>No access, because {suspensionOf(machine)}.</small>}
+      {isConnected(machine) && (
+        <Notice tone="good">
+          <strong>This machine is connected.</strong> The policy decides what it can reach.
+        </Notice>
+      )}
+      {checks.map(notice)}
+      <ul class="card checks">
+        {checks.map(({ name, tone, state }) => (
+          <li key={name}>
+            <small>{name}</small>
+            <Status tone={tone}>{state}</Status>
+          </li>
+        ))}
+      </ul>
     </>
   );
 }
 
-export function Details({ machine }: { machine?: Machine }) {
-  if (!machine) {
-    return (
-      <Notice tone="warn">
-        This machine does not exist, or was removed. <a href="#/machines">Show all machines.</a>
-      </Notice>
-    );
-  }
-  const { device } = machine;
-  const facts = {
-    'Managed by': managedBy(machine),
-    'Last seen': <LastSeen machine={machine} />,
-    Addresses: machine.ipAddresses.join(', '),
-    'DNS name': device?.name,
-    'Host name': machine.name,
-    'Operating system': device?.os,
-    Version: device?.clientVersion,
-    'Key expiry': machine.expiry ? <Time at={machine.expiry} /> : 'never',
-    'Approved routes': machine.approvedRoutes.join(', '),
-    'Routes to approve': waitingRoutes(machine).join(', '),
-    'Home relay': device?.clientConnectivity.derp,
-    Endpoints: device?.clientConnectivity.endpoints.join(', '),
-    Created: <Time at={machine.createdAt} />,
-    Access: <a href={link('network', { of: machine.givenName })}>Who reaches it, and what it reaches</a>,
-  };
-  return (
-    <Section title={machine.givenName} actions={<MachineActions machines={[machine]} />}>
-      <p>
-        <Labels machine={machine} />
-      </p>
-      <Facts facts={facts} />
-    </Section>
-  );
+function Remedy({ machine, check }: { machine: Machine; check: Check }) {
+  if (check.name === 'Approval' && can('devices:core'))
+    return <DialogButton dialog={() => approve([machine])}>Approve</DialogButton>;
+  if (check.name === 'Owner' && can('users:read')) return <a href={`#/users/${machine.user!.id}`}>Open the user</a>;
+  return null;
 }

@@ -1,10 +1,15 @@
 // Search for machines. All words of a query must match; `-` before a word excludes. Pure.
 
+import { now } from '../clock';
 import { hasPassed } from '../text';
 import type { Machine } from '../types';
+import { versionOf } from './versions';
 
 /** Returns `undefined` if the answer depends on details that have not arrived. */
 type Test = (machine: Machine) => boolean | undefined;
+
+/** Time before the expiry of a key from which the console warns. */
+const EXPIRY_WARNING_MS = 14 * 86_400_000;
 
 export const isExitRoute = (route: string) => route.endsWith('/0');
 
@@ -17,9 +22,20 @@ export const suspensionOf = (machine: Machine) => ownerOf(machine)?.suspensionRe
 export const waitingRoutes = (machine: Machine) =>
   machine.availableRoutes.filter((route) => !machine.approvedRoutes.includes(route));
 
+export const expiresSoon = ({ expiry }: Machine) => !hasPassed(expiry) && hasPassed(expiry, now() + EXPIRY_WARNING_MS);
+
+/** Returns true if other machines refuse this one, whatever the policy says. */
+export const isBlocked = (it: Machine) =>
+  !!(suspensionOf(it) || it.awaitsApproval || hasPassed(it.expiry) || it.device?.tailnetLockError);
+
+export const isConnected = (machine: Machine) => machine.online && !isBlocked(machine);
+
 const STATES: Record<string, Test> = {
-  connected: (it) => it.online && !suspensionOf(it),
-  disconnected: (it) => !it.online || !!suspensionOf(it),
+  connected: isConnected,
+  disconnected: (it) => !isConnected(it),
+  expiring: expiresSoon,
+  'locked-out': (it) => it.device && !!it.device.tailnetLockError,
+  outdated: (it) => it.device && !!it.newerRelease,
   suspended: (it) => !!suspensionOf(it),
   expired: (it) => hasPassed(it.expiry),
   'needs-approval': (it) => !!it.awaitsApproval,
@@ -36,14 +52,13 @@ const KEYS: Record<string, (value: string) => Test> = {
   is: state,
   has: state,
   property: state,
-  disabled: (value) =>
-    value === 'any' ? (it) => STATES.expired(it) || STATES.suspended(it) || !!it.awaitsApproval : state(value),
+  disabled: (value) => (value === 'any' ? isBlocked : state(value)),
   lastseen: lastSeen,
   managedby: (value) => (it) => isManagedBy(it, value),
   user: (value) => (it) => isManagedBy(it, value),
   tag: (value) => (it) => isManagedBy(it, `tag:${value}`),
   os: (value) => (it) => it.device && it.device.os.toLowerCase() === value,
-  version: (value) => (it) => it.device?.clientVersion.startsWith(value),
+  version: (value) => (it) => it.device && `${versionOf(it)}.`.startsWith(value.replace(/\.?$/, '.')),
 };
 
 /** Returns the test for a query. Throws an error that names an invalid word. */
@@ -91,7 +106,15 @@ function searchText(machine: Machine) {
   let text = searchTexts.get(machine);
   if (text === undefined) {
     const [owner, { device }] = [ownerOf(machine), machine];
-    const names = [machine.givenName, machine.name, owner?.name, owner?.email, device?.os, device?.clientVersion];
+    const names = [
+      machine.givenName,
+      machine.name,
+      owner?.name,
+      owner?.displayName,
+      owner?.email,
+      device?.os,
+      device?.clientVersion,
+    ];
     text = [...names, ...machine.tags, ...machine.ipAddresses, ...machine.availableRoutes].join(' ').toLowerCase();
     searchTexts.set(machine, text);
   }

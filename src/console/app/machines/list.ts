@@ -2,6 +2,7 @@
 
 import { type Resource, can, read } from '../live';
 import type { Device, Machine } from '../types';
+import { markOutdated } from './versions';
 
 let joined: { nodes?: object; devices?: object; machines?: Machine[] } = {};
 
@@ -14,6 +15,7 @@ export function readMachines(): Resource<Machine[]> {
   if (nodes !== joined.nodes || devices !== joined.devices) {
     const byId = new Map(devices?.devices.map((device) => [device.id, device]));
     const machines = nodes?.nodes.map((node) => ({ ...node, device: byId.get(node.id) }));
+    markOutdated(machines ?? []);
     joined = { nodes, devices, machines: machines?.sort((a, b) => (a.givenName < b.givenName ? -1 : 1)) };
   }
   // A key that is limited to users or tags has no access to API v2.

@@ -1,77 +1,190 @@
 // Audit log, newest first, in pages.
 
+import { Download, ScrollText, X } from 'lucide-preact';
 import { call } from '../api';
-import { Fragment, h } from '../dom';
-import { type Field, Form, type Values } from '../form';
+import { Changes, Sentence } from '../audit/record';
+import { now } from '../clock';
+import { download } from '../download';
+import { DialogButton, openDialog } from '../form';
 import { read } from '../live';
+import { Menu } from '../menu';
 import { link, route, setParameters } from '../route';
 import type { AuditPage, AuditRecord } from '../types';
-import { Badge, Loaded, Table } from '../ui';
+import { Empty, Icon, Loaded, Page, Search } from '../ui';
 
-const RESULTS = ['', 'done', 'requested', 'refused'].map((it): [string, string] => [it, it || 'any']);
-const FILTERS: Field[] = [
-  { name: 'actor', label: 'Actor' },
-  { name: 'action', label: 'Action' },
-  { name: 'target', label: 'Target' },
-  { name: 'since', label: 'Since', hint: 'Such as 2026-01-31T00:00:00Z.' },
-  { name: 'result', label: 'Result', options: RESULTS },
-];
-
-const COLUMNS = {
-  Time: (it: AuditRecord) => <time datetime={it.time}>{it.time.slice(0, 19).replace('T', ' ')} UTC</time>,
-  Actor: (it: AuditRecord) => [
-    it.actor || 'unknown',
-    <small>{[it.source, it.replica].filter(Boolean).join(' at ')}</small>,
-  ],
-  Action: (it: AuditRecord) => [
-    `${it.action} `,
-    it.result !== 'done' && <Badge tone={it.result === 'refused' ? 'bad' : 'plain'}>{it.result}</Badge>,
-    it.count > 1 && <Badge>{it.count} times</Badge>,
-    <small>{it.target}</small>,
-  ],
-  Details: (it: AuditRecord) => it.reason || (it.changes.length > 0 && <Changes record={it} />),
+const FILTERS = ['actor', 'action', 'target', 'result', 'since', 'until'];
+const PAGE_RECORDS = '50';
+const EXPORT_PAGE_RECORDS = '1000';
+const PERIODS_IN_HOURS = { 'Last hour': 1, 'Last 24 hours': 24, 'Last 7 days': 168, 'Last 30 days': 720 };
+/** Texts that the names of actions contain. */
+const AREAS = {
+  Machines: 'node.',
+  Users: 'user.',
+  Policy: 'policy.',
+  Keys: 'key.',
+  'Sign-ins': 'sign_in',
+  Services: 'service.',
+  DNS: 'dns.',
+  Webhooks: 'webhook.',
+  Cluster: 'cluster.',
+  Replicas: 'replica.',
 };
+const RESULTS = { Done: 'done', Requested: 'requested', Refused: 'refused' };
+
+type Filters = Record<string, string>;
+
+const filterBy = (filters: Filters) => setParameters({ ...filters, before: '' });
 
 export function Audit() {
   const { query } = route();
-  const filters = Object.fromEntries(FILTERS.map(({ name }) => [name, query.get(name) ?? '']));
-  const fields = FILTERS.map((field) => ({ ...field, value: filters[field.name], isOptional: true }));
+  const filters: Filters = Object.fromEntries(FILTERS.map((name) => [name, query.get(name) ?? '']));
   const before = query.get('before') ?? '';
-  async function filter(values: Values) {
-    // This request returns the error for a field.
-    await call(`GET /v1/audit?${new URLSearchParams({ ...values, limit: '1' })}`);
-    setParameters({ ...values, before: '' });
-  }
+  const page = read<AuditPage>(`/v1/audit?${new URLSearchParams({ ...filters, before, limit: PAGE_RECORDS })}`);
   const show = ({ records, next }: AuditPage) => (
     <>
-      <Table rows={records} columns={COLUMNS} id={(it) => it.id} empty="No record was found." />
-      <p class="examples">
-        {before && <a href={link('audit', filters)}>Newest records</a>}
-        {next && <a href={link('audit', { ...filters, before: next })}>Older records</a>}
+      {records.length === 0 && (
+        <Empty icon={ScrollText} title="No record was found">
+          Choose a longer period, or remove a filter.
+        </Empty>
+      )}
+      {[...new Set(records.map(dayOf))].map((day) => (
+        <Day key={day} day={day} records={records.filter((it) => dayOf(it) === day)} />
+      ))}
+      <p class="buttons">
+        {before && (
+          <a class="button" href={link('audit', filters)}>
+            Newest records
+          </a>
+        )}
+        {next && (
+          <a class="button" href={link('audit', { ...filters, before: next })}>
+            Older records
+          </a>
+        )}
       </p>
     </>
   );
+  const dialog = () => ({
+    title: 'Export the audit log',
+    content: <p>The file has the records that match the filters, oldest first, as one line of JSON each.</p>,
+    action: () => exportRecords(filters),
+  });
   return (
-    <>
-      <div class="inline">
-        <Form fields={fields} submit="Filter" action={filter} />
-      </div>
-      <Loaded
-        from={read<AuditPage>(`/v1/audit?${new URLSearchParams({ ...filters, before, limit: '50' })}`)}
-        show={show}
-      />
-    </>
+    <Page
+      title="Audit log"
+      summary="Who changed what. Reads are not recorded."
+      actions={
+        <DialogButton icon={Download} dialog={dialog}>
+          Export
+        </DialogButton>
+      }
+    >
+      <Toolbar filters={filters} records={page.data?.records ?? []} />
+      <Loaded from={page} show={show} />
+    </Page>
   );
 }
 
-const Changes = ({ record }: { record: AuditRecord }) => (
-  <details>
-    <summary>Changes</summary>
-    {record.changes.map(({ object, field, before, after }) => (
-      <div>
-        {object} {field}: <del>{before}</del> <ins>{after}</ins>
-      </div>
-    ))}
-    {record.moreChanges && 'Further changes were not recorded.'}
-  </details>
+function Toolbar({ filters, records }: { filters: Filters; records: AuditRecord[] }) {
+  const choice = (title: string, name: string, values: Record<string, string>) => {
+    const chosen = filters[name] && (Object.keys(values).find((it) => values[it] === filters[name]) ?? filters[name]);
+    const items = Object.entries({ Any: '', ...values }).map(([label, value]) => ({
+      label,
+      onSelect: () => filterBy({ [name]: value }),
+    }));
+    const text = chosen ? `${title}: ${chosen}` : title;
+    return (
+      <Menu label={text} items={items}>
+        {text}
+      </Menu>
+    );
+  };
+  const actors = [...new Set(records.map((it) => it.actor).filter(Boolean))].sort();
+  return (
+    <div class="toolbar">
+      <Search
+        label="Target"
+        hint="Name or ID of a machine, user or key"
+        value={filters.target}
+        onChange={(target) => filterBy({ target })}
+      />
+      <Period filters={filters} />
+      {choice('Actor', 'actor', Object.fromEntries(actors.map((it) => [it, it])))}
+      {choice('Action', 'action', AREAS)}
+      {choice('Result', 'result', RESULTS)}
+      {Object.values(filters).some(Boolean) && (
+        <a class="button" href="#/audit">
+          <Icon of={X} />
+          Clear
+        </a>
+      )}
+    </div>
+  );
+}
+
+function Period({ filters: { since, until } }: { filters: Filters }) {
+  const presets = Object.entries(PERIODS_IN_HOURS).map(([label, hours]) => ({
+    label,
+    onSelect: () => filterBy({ since: new Date(now() - hours * 3600_000).toISOString(), until: '' }),
+  }));
+  const local = (day: string, time: string) => day && new Date(`${day}T${time}`).toISOString();
+  const chooseDates = () =>
+    openDialog({
+      title: 'Choose dates',
+      fields: [
+        { name: 'since', label: 'First day', type: 'date', isOptional: true },
+        { name: 'until', label: 'Last day', type: 'date', isOptional: true },
+      ],
+      submit: 'Filter',
+      action: async (days) =>
+        filterBy({ since: local(days.since, '00:00:00'), until: local(days.until, '23:59:59.999') }),
+    });
+  const items = [
+    { label: 'Any time', onSelect: () => filterBy({ since: '', until: '' }) },
+    ...presets,
+    { label: 'Choose dates', onSelect: chooseDates },
+  ];
+  const short = (time: string) => new Date(time).toLocaleString(undefined, { dateStyle: 'medium', timeStyle: 'short' });
+  const text = since ? `Since ${short(since)}` : until ? `Until ${short(until)}` : 'Period';
+  return (
+    <Menu label={text} items={items}>
+      {text}
+    </Menu>
+  );
+}
+
+const dayOf = (record: AuditRecord) => new Date(record.time).toLocaleDateString(undefined, { dateStyle: 'full' });
+
+const Day = ({ day, records }: { day: string; records: AuditRecord[] }) => (
+  <>
+    <h2 class="day">
+      <time>{day}</time>
+    </h2>
+    <ol class="records card">
+      {records.map((record) => (
+        <li key={record.id}>
+          <time datetime={record.time} title={record.time}>
+            {new Date(record.time).toTimeString().slice(0, 8)}
+          </time>
+          <div>
+            <Sentence record={record} />
+            <Changes record={record} />
+          </div>
+          <span class="origin measured">{[record.source, record.replica].filter(Boolean).join(' at ')}</span>
+        </li>
+      ))}
+    </ol>
+  </>
 );
+
+async function exportRecords(filters: Filters) {
+  const lines: string[] = [];
+  for (let after: string | undefined = '0'; after !== undefined; ) {
+    const page: AuditPage = await call(
+      `GET /v1/audit?${new URLSearchParams({ ...filters, after, limit: EXPORT_PAGE_RECORDS })}`,
+    );
+    lines.push(...page.records.map((record) => `${JSON.stringify(record)}\n`));
+    after = page.next ?? undefined;
+  }
+  download('audit.jsonl', new Blob(lines));
+}

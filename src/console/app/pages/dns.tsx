@@ -1,151 +1,185 @@
-// DNS settings of the tailnet, and its additional records.
+// DNS settings of the tailnet.
 
-import { ApiError, call, path } from '../api';
-import { Fragment, h } from '../dom';
-import { DialogButton, type Field, type Values } from '../form';
-import { can, change, read } from '../live';
-import { words } from '../text';
-import { Facts, Loaded, Section, Table } from '../ui';
+import { Pencil, Trash2 } from 'lucide-preact';
+import type { ComponentChildren } from 'preact';
+import * as changes from '../dns/changes';
+import { CONFIGURATION, type Configuration, PRESETS, type Resolver, addresses } from '../dns/changes';
+import { readDomain } from '../dns/domain';
+import { Records } from '../dns/records';
+import { DialogButton, type DialogProps, dialogItem } from '../form';
+import { can, read } from '../live';
+import { Menu, type MenuItem } from '../menu';
+import { readSettings } from '../settings/machines';
+import { OnOff, Origin, ResetButton, Setting, Switch } from '../settings/rows';
+import { Table } from '../table';
+import { Badge, Copyable, Loaded, Page, Section } from '../ui';
 
-const CONFIGURATION = '/v2/tailnet/-/dns/configuration';
-
-interface Resolver {
-  address: string;
-  useWithExitNode: boolean;
-}
-
-interface Configuration {
-  nameservers: Resolver[];
-  splitDNS: Record<string, Resolver[]>;
-  searchPaths: string[];
-  preferences: { magicDNS: boolean; overrideLocalDNS: boolean };
-}
-
-interface DnsRecord {
-  name: string;
-  type: string;
-  value: string;
-  source: 'config' | 'file' | 'api';
-}
+/** Keys of the configuration file. */
+const KEYS = {
+  magic: 'dns.magic_dns',
+  override: 'dns.override_local_dns',
+  global: 'dns.nameservers.global',
+  split: 'dns.nameservers.split',
+  search: 'dns.search_domains',
+};
 
 export function Dns() {
-  const settings = read<Configuration>(CONFIGURATION);
-  const { data } = settings;
-  const actions = data && [
-    <DialogButton dialog={() => edit(data)}>Edit settings</DialogButton>,
-    <DialogButton dialog={reset}>Use configuration file</DialogButton>,
-  ];
-  return (
+  const show = (settings: Configuration) => (
     <>
-      <Section title="Settings" actions={can('dns') && actions}>
-        <Loaded from={settings} show={showSettings} />
-      </Section>
-      <Section
-        title="Records"
-        actions={
-          can('dns') && (
-            <DialogButton kind="primary" dialog={add}>
-              Add record
-            </DialogButton>
-          )
-        }
-      >
-        <Loaded from={read<{ records: DnsRecord[] }>('/v1/dns/record')} show={showRecords} />
-      </Section>
+      <General {...settings} />
+      <NameServers {...settings} />
+      <SplitDomains {...settings} />
+      <SearchDomains {...settings} />
+      <Records />
     </>
+  );
+  const reset = can('dns') && <ResetButton keys={Object.values(KEYS)} path={CONFIGURATION} />;
+  return (
+    <Page title="DNS" summary="How machines resolve names while they are connected." actions={reset}>
+      <Loaded from={read<Configuration>(CONFIGURATION)} show={show} />
+    </Page>
   );
 }
 
-const addresses = (resolvers: Resolver[]) => resolvers.map((it) => it.address).join(' ');
-
-const splitLines = ({ splitDNS }: Configuration) =>
-  Object.entries(splitDNS).map(([domain, resolvers]) => `${domain} ${addresses(resolvers)}`.trim());
-
-function showSettings(settings: Configuration) {
-  const facts = {
-    MagicDNS: settings.preferences.magicDNS ? 'on' : 'off',
-    'Name servers': addresses(settings.nameservers) || 'none',
-    'Override local DNS': settings.preferences.overrideLocalDNS ? 'on' : 'off',
-    'Split DNS': splitLines(settings).join(', ') || 'none',
-    'Search domains': settings.searchPaths.join(', ') || 'none',
-  };
-  return <Facts facts={facts} />;
+function General({ preferences: { magicDNS, overrideLocalDNS }, nameservers }: Configuration) {
+  const [domain, settings] = [readDomain(), can('feature_settings:read') && readSettings().data];
+  const override = overrideLocalDNS
+    ? 'Machines use their local name servers again.'
+    : 'Machines no longer use their local name servers.';
+  return (
+    <div class="card">
+      <Setting
+        title="Domain of the tailnet"
+        about="End of the name of each machine and service. It is dns.base_domain in the configuration file."
+      >
+        {domain ? <Copyable text={domain} /> : <span class="quiet">Shown once a machine is visible</span>}
+      </Setting>
+      <Setting title="MagicDNS" about="Machines reach each other by name." origin={KEYS.magic}>
+        <Switch
+          name="MagicDNS"
+          isOn={magicDNS}
+          scope="dns"
+          effect={`Machines ${magicDNS ? 'no longer ' : ''}resolve the names of other machines and of services.`}
+          set={changes.setMagicDns}
+        />
+      </Setting>
+      <Setting
+        title="Override local DNS"
+        about="Machines use the name servers below instead of their own. It needs a name server."
+        origin={KEYS.override}
+      >
+        {overrideLocalDNS || nameservers.length > 0 ? (
+          <Switch
+            name="the override of local DNS"
+            isOn={overrideLocalDNS}
+            scope="dns"
+            effect={`${override} All settings on this page then override the configuration file.`}
+            set={changes.setOverride}
+          />
+        ) : (
+          <OnOff isOn={false} />
+        )}
+      </Setting>
+      {settings && (
+        <Setting
+          title="HTTPS certificates"
+          about="Machines get certificates for their names. It follows dns.certificates in the configuration file."
+        >
+          <OnOff isOn={settings.httpsEnabled} />
+        </Setting>
+      )}
+    </div>
+  );
 }
 
-function edit(settings: Configuration) {
-  const { magicDNS, overrideLocalDNS } = settings.preferences;
-  const hint = 'One domain per line, followed by its name servers.';
-  const fields: Field[] = [
-    { name: 'nameservers', label: 'Name servers', value: addresses(settings.nameservers), isOptional: true },
-    {
-      name: 'splitDNS',
-      label: 'Split DNS',
-      type: 'textarea',
-      value: splitLines(settings).join('\n'),
-      hint,
-      isOptional: true,
-    },
-    { name: 'searchPaths', label: 'Search domains', value: settings.searchPaths.join(' '), isOptional: true },
-    { name: 'magicDNS', label: 'MagicDNS', type: 'checkbox', value: magicDNS },
-    { name: 'overrideLocalDNS', label: 'Override local DNS', type: 'checkbox', value: overrideLocalDNS },
-  ];
-  // A name server that stays keeps the option that this form does not show.
-  const resolvers = (texts: string[], known: Resolver[] = []) =>
-    texts.map((address) => known.find((it) => it.address === address) ?? { address });
-  async function action(values: Values) {
-    if (JSON.stringify(await call(`GET ${CONFIGURATION}`)) !== JSON.stringify(settings)) {
-      throw new ApiError('another administrator has changed the settings; copy your input, and open them again');
-    }
-    const lines = values.splitDNS
-      .split('\n')
-      .map(words)
-      .filter((line) => line.length > 0);
-    const known = new Map(Object.entries(settings.splitDNS));
-    return change(`POST ${CONFIGURATION}`, {
-      nameservers: resolvers(words(values.nameservers), settings.nameservers),
-      splitDNS: Object.fromEntries(lines.map(([domain, ...rest]) => [domain, resolvers(rest, known.get(domain))])),
-      searchPaths: words(values.searchPaths),
-      preferences: { magicDNS: 'magicDNS' in values, overrideLocalDNS: 'overrideLocalDNS' in values },
-    });
-  }
-  const content = <p>On all replicas, these values then replace the values in the configuration file.</p>;
-  return { title: 'DNS settings', content, submit: 'Save', fields, action };
+interface ListProps {
+  title: string;
+  about: string;
+  origin: string;
+  /** Text and dialog of the button that adds a row. */
+  add: [string, () => DialogProps];
+  children: ComponentChildren;
 }
 
-const reset = () => ({
-  title: 'Use the configuration file',
-  content: <p>This discards the DNS settings that were made here or through the API.</p>,
-  action: () => change(`DELETE ${CONFIGURATION}`),
-});
+const List = ({ title, about, origin, add: [label, dialog], children }: ListProps) => (
+  <Section
+    title={title}
+    summary={[about, ' ', <Origin of={origin} />]}
+    actions={can('dns') && <DialogButton dialog={dialog}>{label}</DialogButton>}
+  >
+    {children}
+  </Section>
+);
 
-function showRecords({ records }: { records: DnsRecord[] }) {
-  const remove = ({ name, value }: DnsRecord) => ({
-    title: `Delete ${name}`,
+function rowMenu(name: string, remove: () => Promise<unknown>, ...others: MenuItem[]) {
+  const item = dialogItem('Remove', () => ({ title: `Remove ${name}`, action: remove }), {
+    icon: Trash2,
     isDestructive: true,
-    action: () => change(path`DELETE /v1/dns/record/${name}?value=${value}`),
   });
-  const columns = {
-    Name: (it: DnsRecord) => it.name,
-    Type: (it: DnsRecord) => it.type,
-    Value: (it: DnsRecord) => it.value,
-    Source: (it: DnsRecord) => it.source,
-    ...(can('dns') && {
-      Actions: (it: DnsRecord) =>
-        it.source === 'api' && (
-          <DialogButton about={it.name} dialog={() => remove(it)}>
-            Delete
-          </DialogButton>
-        ),
-    }),
-  };
-  return <Table rows={records} columns={columns} empty="There is no record beside the names of the machines." />;
+  return can('dns') && <Menu label={`Actions for ${name}`} items={[...others, item]} />;
 }
 
-const add = () => ({
-  title: 'Add a DNS record',
-  fields: [
-    { name: 'name', label: 'Name', hint: 'Such as grafana.example.com.' },
-    { name: 'value', label: 'Address', hint: 'IPv4 or IPv6.' },
-  ],
-  action: ({ name, value }: Values) => change('POST /v1/dns/record', { name: name.trim(), value: value.trim() }),
-});
+const resolver = ({ address, useWithExitNode }: Resolver) => (
+  <div>
+    <code>{address}</code> {useWithExitNode && <Badge>Also with an exit node</Badge>}
+  </div>
+);
+
+const operatorOf = ({ address }: Resolver) => Object.entries(PRESETS).find(([, all]) => all.includes(address))?.[0];
+
+const NameServers = ({ nameservers }: Configuration) => (
+  <List
+    title="Name servers"
+    about="They answer for all other domains."
+    origin={KEYS.global}
+    add={['Add name servers', changes.addNameServers]}
+  >
+    <Table
+      rows={nameservers}
+      columns={{ Address: resolver, Operator: operatorOf }}
+      id={(it) => it.address}
+      actions={({ address }) => rowMenu(address, () => changes.editNameServers([address], []))}
+      empty="Machines use their local name servers."
+    />
+  </List>
+);
+
+function SplitDomains({ splitDNS }: Configuration) {
+  function actions([domain, resolvers]: [string, Resolver[]]) {
+    const edit = dialogItem('Edit', () => changes.changeSplit(domain, addresses(resolvers)), { icon: Pencil });
+    return rowMenu(domain, () => changes.removeSplit(domain), edit);
+  }
+  return (
+    <List
+      title="Split DNS"
+      about="Domains that have their own name servers."
+      origin={KEYS.split}
+      add={['Add split domain', changes.addSplit]}
+    >
+      <Table
+        rows={Object.entries(splitDNS)}
+        columns={{ Domain: ([domain]) => domain, 'Name servers': ([, resolvers]) => resolvers.map(resolver) }}
+        id={([domain]) => domain}
+        actions={actions}
+        empty="There is no split domain."
+      />
+    </List>
+  );
+}
+
+const SearchDomains = ({ searchPaths }: Configuration) => (
+  <List
+    title="Search domains"
+    about="Machines append them to short names."
+    origin={KEYS.search}
+    add={['Add search domain', changes.addSearchDomain]}
+  >
+    <Table
+      rows={searchPaths}
+      columns={{ Domain: (domain) => domain }}
+      id={(domain) => domain}
+      actions={(domain) => rowMenu(domain, () => changes.editSearchDomains([domain], []))}
+      empty="There is no additional search domain."
+    />
+  </List>
+);

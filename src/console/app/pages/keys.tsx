@@ -1,163 +1,112 @@
-// Auth keys, with which machines join, and API keys.
+// Auth keys, with which machines join, API keys, and the keys of sign-ins.
 
-import { ApiError } from '../api';
-import { Fragment, h } from '../dom';
-import { DialogButton, type Field, type Values, showSecret } from '../form';
-import { can, change, read } from '../live';
-import { hasPassed, inDays, words } from '../text';
-import type { User } from '../types';
-import { Badge, Loaded, Section, Table, Time } from '../ui';
-import { readUsers } from './users';
+import { KeyRound, Plus } from 'lucide-preact';
+import type { ComponentChildren } from 'preact';
+import { DialogButton } from '../form';
+import { createApiKey, createAuthKey } from '../keys/create';
+import '../keys/keys.css';
+import { type ApiKey, type AuthKey, readApiKeys, readAuthKeys } from '../keys/list';
+import { ApiKeyTable, AuthKeyTable } from '../keys/tables';
+import { can } from '../live';
+import { link, parameter, setParameters } from '../route';
+import { Empty, Loaded, Page, Search, Tabs } from '../ui';
+import { readTags, readUsers } from '../users/list';
 
-interface AuthKey {
-  id: string;
-  key: string;
-  user: User | null;
-  aclTags: string[];
-  reusable: boolean;
-  ephemeral: boolean;
-  preapproved?: boolean;
-  used: boolean;
-  expiration: string;
-}
+const TABS = [
+  {
+    id: '',
+    title: 'Auth keys',
+    scopes: ['auth_keys:read'],
+    none: 'There is no auth key',
+    purpose: 'An auth key registers a machine without a login in a browser.',
+  },
+  {
+    id: 'api',
+    title: 'API keys',
+    scopes: ['api_access_tokens:read'],
+    none: 'There is no API key',
+    purpose: 'An API key lets a script or a tool manage the tailnet.',
+  },
+  {
+    id: 'sessions',
+    title: 'Sessions',
+    // Only the audit log tells a session from another API key.
+    scopes: ['api_access_tokens:read', 'logs:configuration:read'],
+    none: 'There is no session',
+    purpose: 'A session begins when an administrator uses single sign-on.',
+  },
+];
 
-interface ApiKey {
-  id: string;
-  prefix: string;
-  scopes?: string[];
-  expiration: string | null;
-  lastSeen: string | null;
-}
+type Tab = (typeof TABS)[number];
 
-const DAYS_MAX = 3650;
-
-export const Keys = () => (
-  <>
-    {can('auth_keys:read') && <AuthKeys />}
-    {can('api_access_tokens:read') && <ApiKeys />}
-  </>
-);
-
-function AuthKeys() {
-  const users = can('users:read') ? readUsers().data?.users : [];
-  const columns = {
-    Key: (it: AuthKey) => <code>{it.key}</code>,
-    For: (it: AuthKey) => it.aclTags.join(', ') || it.user?.name,
-    Kind: (it: AuthKey) =>
-      [
-        it.reusable ? 'Reusable' : it.used ? 'Used' : 'Single use',
-        it.ephemeral && 'Ephemeral',
-        it.preapproved && 'Preapproved',
-      ].map((label) => label && <Badge>{label}</Badge>),
-    Expiry: expiry,
-    ...(can('auth_keys') && { Actions: (it: AuthKey) => revoke(it, it.key, '/v1/preauthkey/expire') }),
-  };
-  const show = ({ preAuthKeys }: { preAuthKeys: AuthKey[] }) => (
-    <Table rows={preAuthKeys.toReversed()} columns={columns} id={(it) => it.id} empty="There is no auth key." />
-  );
-  const create = users && (
-    <DialogButton kind="primary" dialog={() => createAuthKey(users)}>
-      Create auth key
-    </DialogButton>
-  );
-  return (
-    <Section title="Auth keys" actions={can('auth_keys') && create}>
-      <Loaded from={read<{ preAuthKeys: AuthKey[] }>('/v1/preauthkey')} show={show} />
-    </Section>
-  );
-}
-
-function ApiKeys() {
-  const columns = {
-    Key: (it: ApiKey) => <code>{it.prefix}</code>,
-    Scopes: (it: ApiKey) => it.scopes?.join(', ') ?? 'all',
-    'Last used': (it: ApiKey) => (it.lastSeen ? <Time at={it.lastSeen} /> : 'never'),
-    Expiry: expiry,
-    ...(can('api_access_tokens') && { Actions: (it: ApiKey) => revoke(it, it.prefix, '/v1/apikey/expire') }),
-  };
-  const show = ({ apiKeys }: { apiKeys: ApiKey[] }) => (
-    <Table rows={apiKeys.toReversed()} columns={columns} id={(it) => it.id} empty="There is no API key." />
-  );
-  const create = (
-    <DialogButton kind="primary" dialog={createApiKey}>
-      Create API key
-    </DialogButton>
-  );
-  return (
-    <Section title="API keys" actions={can('api_access_tokens') && create}>
-      <Loaded from={read<{ apiKeys: ApiKey[] }>('/v1/apikey')} show={show} />
-    </Section>
-  );
-}
-
-/** The server's clock can be ahead, and a key that was just revoked must not look valid. */
-const hasExpired = ({ expiration }: AuthKey | ApiKey) => hasPassed(expiration, Date.now() + 5000);
-
-const expiry = (key: AuthKey | ApiKey) =>
-  hasExpired(key) ? <Badge tone="bad">Expired</Badge> : key.expiration ? <Time at={key.expiration} /> : 'never';
-
-function revoke(key: AuthKey | ApiKey, name: string, route: string) {
-  const dialog = () => ({
-    title: `Revoke ${name}`,
-    content: <p>The key stops working at once. Machines that have joined with it stay.</p>,
-    isDestructive: true,
-    action: () => change(`POST ${route}`, { id: key.id }),
-  });
-  return (
-    !hasExpired(key) && (
-      <DialogButton about={name} dialog={dialog}>
-        Revoke
+export function Keys() {
+  const tabs = TABS.filter(({ scopes }) => scopes.every(can));
+  const tab = tabs.find(({ id }) => id === parameter('tab')) ?? tabs[0];
+  const [users, tags] = [readUsers().data?.users, readTags()];
+  const actions = [
+    can('api_access_tokens') && <DialogButton dialog={createApiKey}>Create API key</DialogButton>,
+    can('auth_keys') && users && (
+      <DialogButton kind="primary" icon={Plus} dialog={() => createAuthKey(users, tags)}>
+        Create auth key
       </DialogButton>
-    )
+    ),
+  ];
+  const links = Object.fromEntries(tabs.map(({ id, title }) => [title, link('keys', { tab: id })]));
+  const names = new Map(users?.map((it) => [it.id, it.name]));
+  const authText = (it: AuthKey) => [
+    it.key,
+    it.description,
+    it.user?.name,
+    it.aclTags,
+    it.machines.map((one) => one.givenName),
+  ];
+  const apiText = (it: ApiKey) => [it.prefix, it.scopes, names.get(it.userId ?? '')];
+  const showApiKeys = (all: ApiKey[]) => (
+    <Filtered
+      tab={tab}
+      keys={all.filter((it) => it.isSession === (tab.id === 'sessions'))}
+      textOf={apiText}
+      Table={ApiKeyTable}
+    />
+  );
+  return (
+    <Page title="Keys" summary={tab.purpose} actions={actions}>
+      <Tabs links={links} current={tab.title} />
+      {tab.id ? (
+        <Loaded from={readApiKeys()} show={showApiKeys} />
+      ) : (
+        <Loaded
+          from={readAuthKeys()}
+          show={(all) => <Filtered tab={tab} keys={all} textOf={authText} Table={AuthKeyTable} />}
+        />
+      )}
+    </Page>
   );
 }
 
-const lifetime = (days: number): Field => ({
-  name: 'expiration',
-  label: 'Valid for days',
-  type: 'number',
-  value: `${days}`,
-});
-
-function expiration(days: string) {
-  if (Number(days) >= 1 && Number(days) <= DAYS_MAX) return inDays(days);
-  throw new ApiError(`enter a number of days from 1 to ${DAYS_MAX}`, 400, 'body.expiration');
+interface FilteredProps<T> {
+  tab: Tab;
+  keys: T[];
+  /** Values in which the search looks. */
+  textOf: (key: T) => unknown[];
+  Table: (props: { keys: T[]; empty: ComponentChildren }) => ComponentChildren;
 }
 
-function createAuthKey(users: User[]) {
-  const owners = users.map((user): [string, string] => [user.id, user.name]);
-  const fields: Field[] = [
-    { name: 'user', label: 'User', options: [...owners, ['', 'None, only tags']] },
-    { name: 'aclTags', label: 'Tags', isOptional: true, hint: 'Machines with tags belong to no user.' },
-    lifetime(1),
-    { name: 'reusable', label: 'Reusable', type: 'checkbox' },
-    { name: 'ephemeral', label: 'Ephemeral: remove machines that go offline', type: 'checkbox' },
-    { name: 'preapproved', label: 'Preapproved: skip device approval', type: 'checkbox' },
-  ];
-  async function action(values: Values) {
-    const { preAuthKey } = await change<{ preAuthKey: AuthKey }>('POST /v1/preauthkey', {
-      user: values.user || undefined,
-      aclTags: words(values.aclTags),
-      expiration: expiration(values.expiration),
-      reusable: 'reusable' in values,
-      ephemeral: 'ephemeral' in values,
-      preapproved: 'preapproved' in values,
-    });
-    const server = document.documentElement.dataset.serverUrl;
-    showSecret('New auth key', preAuthKey.key, `tailscale up --login-server ${server} --auth-key ${preAuthKey.key}`);
-  }
-  return { title: 'Create an auth key', fields, action };
-}
-
-function createApiKey() {
-  const hint = 'Such as all:read, or devices:core, auth_keys, policy_file, dns, users, cluster.';
-  async function action(values: Values) {
-    const body = { scopes: words(values.scopes), expiration: expiration(values.expiration) };
-    showSecret('New API key', (await change<{ apiKey: string }>('POST /v1/apikey/scoped', body)).apiKey);
-  }
-  return {
-    title: 'Create an API key',
-    fields: [{ name: 'scopes', label: 'Scopes', value: 'all:read', hint }, lifetime(90)],
-    action,
-  };
+function Filtered<T extends AuthKey | ApiKey>({ tab, keys, textOf, Table }: FilteredProps<T>) {
+  if (keys.length === 0) return <Empty icon={KeyRound} title={tab.none} />;
+  const [query, showsAll] = [parameter('q'), !!parameter('all')];
+  const found = keys.filter((it) => textOf(it).join(' ').toLowerCase().includes(query.toLowerCase()));
+  const valid = found.filter((it) => it.isValid);
+  return (
+    <>
+      <div class="toolbar">
+        <Search label="Search" hint="Search the keys" value={query} onChange={(q) => setParameters({ q })} />
+        <label class="option">
+          <input type="checkbox" checked={showsAll} onChange={() => setParameters({ all: showsAll ? '' : 'true' })} />
+          Show expired and used keys ({found.length - valid.length})
+        </label>
+      </div>
+      <Table keys={showsAll ? found : valid} empty={showsAll ? 'No key was found.' : 'No valid key was found.'} />
+    </>
+  );
 }

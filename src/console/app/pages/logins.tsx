@@ -1,13 +1,18 @@
 // Everything that waits for an administrator: logins, machines that need approval, and SSH checks.
 
-import { Fragment, h } from '../dom';
 import { DialogButton, type Values } from '../form';
+import { mayBeLimited } from '../keys/list';
+import { chips } from '../keys/tables';
 import { can, change, read } from '../live';
 import { approve, remove } from '../machines/actions';
-import { managedBy } from '../machines/details';
-import { machineName, readMachines } from '../machines/list';
-import type { Machine } from '../types';
-import { Loaded, Section, Table, Time } from '../ui';
+import { MachineLink, Owner } from '../machines/labels';
+import { machineName } from '../machines/list';
+import { blame, userField } from '../pickers';
+import { DeviceApproval, readSettings } from '../settings/machines';
+import { Table } from '../table';
+import type { Machine, User } from '../types';
+import { Loaded, Page, Section, Time } from '../ui';
+import { readUsers } from '../users/list';
 
 interface Login {
   /** Null if the session cannot decide. */
@@ -32,20 +37,36 @@ interface Pending {
   sshLogins: SshLogin[];
 }
 
+const readPending = () => read<Pending>('/v1/auth');
+const readWaiting = () => read<{ nodes: Machine[] }>('/v1/node?waiting=true');
+
+/** Returns the number of logins and machines about which the session can decide. */
+export function waitingCount() {
+  if (!can('devices:core') || mayBeLimited()) return 0;
+  const { registrations = [], sshLogins = [] } = readPending().data ?? {};
+  return registrations.length + sshLogins.length + (readWaiting().data?.nodes.length ?? 0);
+}
+
 export function Logins() {
-  const pending = read<Pending>('/v1/auth');
+  const pending = readPending();
+  const settings = can('feature_settings:read') && readSettings().data;
   return (
-    <>
-      <Section title="Pending logins">
+    <Page title="Logins" summary="Requests that wait for an administrator.">
+      <Section title="Pending logins" summary="Machines that have started a login, and have no owner yet.">
         <Loaded from={pending} show={({ registrations }) => <Registrations logins={registrations} />} />
       </Section>
-      <Section title="Machines that need approval">
-        <Loaded from={readMachines()} show={(all) => <Waiting machines={all.filter((it) => it.awaitsApproval)} />} />
+      <Section title="Machines that need approval" summary="Machines that have logged in, and have no access yet.">
+        <Loaded from={readWaiting()} show={({ nodes }) => <Waiting machines={nodes} />} />
       </Section>
-      <Section title="SSH checks">
+      <Section title="SSH checks" summary="SSH sessions for which the policy requires a confirmation.">
         <Loaded from={pending} show={({ sshLogins }) => <SshLogins logins={sshLogins} />} />
       </Section>
-    </>
+      {settings && (
+        <div class="card">
+          <DeviceApproval isOn={settings.devicesApprovalOn} />
+        </div>
+      )}
+    </Page>
   );
 }
 
@@ -54,40 +75,46 @@ const newestFirst = <T extends Login>(logins: T[]) =>
 
 const reject = ({ authId }: Login, name: string) => (
   <DialogButton
+    kind="destructive"
     about={name}
-    dialog={() => ({ title: `Reject ${name}`, action: () => change('POST /v1/auth/reject', { authId }) })}
+    dialog={() => ({
+      title: `Reject ${name}`,
+      isDestructive: true,
+      action: () => change('POST /v1/auth/reject', { authId }),
+    })}
   >
     Reject
   </DialogButton>
 );
 
 function Registrations({ logins }: { logins: Registration[] }) {
+  const users = readUsers().data?.users ?? [];
   const columns = {
-    'Reported name': (it: Registration) => [it.hostname, <small>{[it.os, ...it.requestedTags].join(', ')}</small>],
+    'Reported name': (it: Registration) => [it.hostname, ' ', chips(it.requestedTags)],
+    System: (it: Registration) => it.os,
+    ...(can('devices:core') && { Link: (it: Registration) => <code>…/{it.authId}</code> }),
     Started: (it: Registration) => <Time at={it.createdAt} />,
-    ...(can('devices:core') && {
-      Link: (it: Registration) => <code>…/{it.authId}</code>,
-      Actions: (it: Registration) => (
-        <div class="buttons">
-          <DialogButton about={it.hostname} dialog={() => register(it)}>
-            Register
-          </DialogButton>
-          {reject(it, it.hostname)}
-        </div>
-      ),
-    }),
   };
+  const actions = (it: Registration) => (
+    <>
+      <DialogButton about={it.hostname} dialog={() => register(it, users)}>
+        Register
+      </DialogButton>{' '}
+      {reject(it, it.hostname)}
+    </>
+  );
   return (
     <Table
       rows={newestFirst(logins)}
       columns={columns}
       id={(it) => it.authId ?? undefined}
+      actions={can('devices:core') ? actions : undefined}
       empty="No login is waiting."
     />
   );
 }
 
-const register = ({ authId, hostname, requestedTags }: Registration) => ({
+const register = ({ authId, hostname, requestedTags }: Registration, users: User[]) => ({
   title: `Register ${hostname}`,
   content: (
     <p>
@@ -95,57 +122,61 @@ const register = ({ authId, hostname, requestedTags }: Registration) => ({
       <code>{authId}</code>.{requestedTags.length > 0 && ` It requests tags: ${requestedTags.join(', ')}.`}
     </p>
   ),
-  fields: [{ name: 'user', label: 'User', hint: 'Name of the owner.' }],
-  action: ({ user }: Values) => change('POST /v1/auth/register', { authId, user: user.trim() }),
+  fields: [userField(users, 'Owner of the machine. Type to search.')],
+  action: ({ user }: Values) =>
+    change('POST /v1/auth/register', { authId, user: user.trim() }).catch(
+      blame(({ message }) => /user/.test(message) && 'user'),
+    ),
 });
 
 function Waiting({ machines }: { machines: Machine[] }) {
   const columns = {
-    Machine: (it: Machine) => <a href={`#/machines/${it.id}`}>{it.givenName}</a>,
-    'Managed by': managedBy,
+    Machine: (it: Machine) => <MachineLink machine={it} />,
+    Owner: (it: Machine) => <Owner machine={it} />,
     Created: (it: Machine) => <Time at={it.createdAt} />,
-    ...(can('devices:core') && {
-      Actions: (it: Machine) => (
-        <div class="buttons">
-          <DialogButton about={it.givenName} dialog={() => approve([it])}>
-            Approve
-          </DialogButton>
-          <DialogButton about={it.givenName} dialog={() => remove([it])}>
-            Remove
-          </DialogButton>
-        </div>
-      ),
-    }),
   };
-  return <Table rows={machines} columns={columns} id={(it) => it.id} empty="No machine is waiting." />;
+  const actions = (it: Machine) => (
+    <>
+      <DialogButton about={it.givenName} dialog={() => approve([it])}>
+        Approve
+      </DialogButton>{' '}
+      <DialogButton kind="destructive" about={it.givenName} dialog={() => remove([it])}>
+        Remove
+      </DialogButton>
+    </>
+  );
+  return (
+    <Table
+      rows={machines}
+      columns={columns}
+      id={(it) => it.id}
+      actions={can('devices:core') ? actions : undefined}
+      empty="No machine is waiting."
+    />
+  );
 }
 
 function SshLogins({ logins }: { logins: SshLogin[] }) {
   const name = (it: SshLogin) =>
     `${machineName(it.srcNodeId)} to ${machineName(it.dstNodeId)} ${it.localUser ? `as ${it.localUser}` : '(web client)'}`;
-  const allow = (it: SshLogin, title: string) => ({
-    title,
+  const allow = (it: SshLogin) => ({
+    title: `Approve ${name(it)}`,
     action: () => change('POST /v1/auth/approve', { authId: it.authId }),
   });
-  const columns = {
-    Login: name,
-    Started: (it: SshLogin) => <Time at={it.createdAt} />,
-    ...(can('devices:core') && {
-      Actions: (it: SshLogin) => (
-        <div class="buttons">
-          <DialogButton about={name(it)} dialog={() => allow(it, `Approve ${name(it)}`)}>
-            Approve
-          </DialogButton>
-          {reject(it, name(it))}
-        </div>
-      ),
-    }),
-  };
+  const actions = (it: SshLogin) => (
+    <>
+      <DialogButton about={name(it)} dialog={() => allow(it)}>
+        Approve
+      </DialogButton>{' '}
+      {reject(it, name(it))}
+    </>
+  );
   return (
     <Table
       rows={newestFirst(logins)}
-      columns={columns}
+      columns={{ Login: name, Started: (it) => <Time at={it.createdAt} /> }}
       id={(it) => it.authId ?? undefined}
+      actions={can('devices:core') ? actions : undefined}
       empty="No check is waiting."
     />
   );

@@ -1,37 +1,60 @@
-// List of machines. Only the rows near the screen exist, so that its size does not matter.
+// List of machines, with its filters and the actions for a selection.
 
+import '../machines/machines.css';
+import { Check, Download, MonitorSmartphone, Plus, SearchX } from 'lucide-preact';
+import { useMemo, useState } from 'preact/hooks';
 import { asError } from '../api';
-import { Fragment, h, redraw, useEffect, useMemo, useRef, useState } from '../dom';
-import { MachineActions } from '../machines/actions';
-import { Details, Labels, LastSeen, managedBy } from '../machines/details';
-import { parseFilter } from '../machines/filter';
+import { download } from '../download';
+import { ActionButtons } from '../machines/actions';
+import { openAddDevice } from '../machines/add';
+import { Checklist } from '../machines/checklist';
+import { toCsv } from '../machines/csv';
+import { Details } from '../machines/details';
+import { type Facet, chosenValues, facetsOf, toggled } from '../machines/facets';
+import { isConnected, parseFilter } from '../machines/filter';
 import { readMachines } from '../machines/list';
-import { link, parameter, route, setParameters } from '../route';
+import { MachineTable, SORT_KEYS } from '../machines/table';
+import { Menu } from '../menu';
+import { parameter, route, setParameters } from '../route';
+import { type Order, sorted } from '../table';
 import { count } from '../text';
 import type { Machine } from '../types';
-import { Loaded, Search } from '../ui';
-
-/** Height of a row, as in main.css. */
-const ROW_REM = 3.5;
-/** Rows beyond each edge of the screen, which the Tab key reaches. */
-const SPARE_ROWS = 6;
-const EXAMPLES = ['is:connected', 'is:needs-approval', 'is:expired', 'has:subnet', 'has:exit-node'];
-
-interface ListProps {
-  machines: Machine[];
-  selected: Set<string>;
-  select: (machines: Machine[], isSelected: boolean) => void;
-}
+import { Button, Empty, Loaded, Page, Search } from '../ui';
 
 export function Machines() {
-  const { id } = route();
-  const show = (all: Machine[]) => (id ? <Details machine={all.find((it) => it.id === id)} /> : <Overview all={all} />);
-  return <Loaded from={readMachines()} show={show} />;
+  const [{ id }, machines] = [route(), readMachines()];
+  if (id) return <Details id={id} machines={machines} />;
+  const add = (
+    <Button kind="primary" icon={Plus} onClick={openAddDevice}>
+      Add device
+    </Button>
+  );
+  const show = (all: Machine[]) => (
+    <>
+      {!parameter('q') && <Checklist machines={all} />}
+      {all.length > 0 ? (
+        <Overview all={all} />
+      ) : (
+        <Empty icon={MonitorSmartphone} title="No machines yet">
+          A device appears here as soon as it has joined the tailnet.
+        </Empty>
+      )}
+    </>
+  );
+  return (
+    <Page title="Machines" actions={add}>
+      <Loaded from={machines} show={show} />
+    </Page>
+  );
 }
 
 function Overview({ all }: { all: Machine[] }) {
   const query = parameter('q');
-  const { machines, error } = useMemo(() => search(all, query), [all, query]);
+  const [order, setOrder] = useState<Order>({ column: 'Machine' });
+  // Sorting takes longer than filtering, so it does not depend on the query.
+  const ordered = useMemo(() => sorted(all, SORT_KEYS[order.column], order.isDescending), [all, order]);
+  const { machines, error } = useMemo(() => search(ordered, query), [ordered, query]);
+  const facets = useMemo(() => facetsOf(all), [all]);
   const [selected, setSelected] = useState(new Set<string>());
   // An action never applies to a machine that the filter hides.
   const chosen = useMemo(() => machines.filter((it) => selected.has(it.id)), [machines, selected]);
@@ -40,32 +63,35 @@ function Overview({ all }: { all: Machine[] }) {
     some.forEach(({ id }) => (isSelected ? next.add(id) : next.delete(id)));
     setSelected(next);
   };
+  const clear = <Button onClick={() => setParameters({ q: '' })}>Clear the filter</Button>;
   return (
     <>
-      <Search
-        label="Search"
-        hint="name, address, user:alice, tag:web, os:linux"
-        value={query}
-        onChange={(q) => setParameters({ q })}
-      />
-      <p class="examples">
-        {EXAMPLES.map((q) => (
-          <a href={link('machines', { q })}>{q}</a>
+      <div class="toolbar machine-filters">
+        <Search
+          label="Search"
+          hint="Name, address, user:alice, tag:web"
+          value={query}
+          onChange={(q) => setParameters({ q })}
+        />
+        {facets.map((facet) => (
+          <FilterMenu key={facet.key} facet={facet} query={query} />
         ))}
-      </p>
-      <div class="toolbar">
-        <span role="status" class={error && 'error'}>
-          {error ?? `${machines.length < all.length ? `${machines.length} of ` : ''}${count(all.length, 'machine')}`}
-          {chosen.length > 0 && `, ${chosen.length} selected`}
-        </span>
-        {chosen.length > 0 && <MachineActions machines={chosen} />}
       </div>
-      {machines.length > 0 && <List machines={machines} selected={selected} select={select} />}
-      {all.length === 0 && (
-        <p>
-          To add a machine, create an <a href="#/keys">auth key</a>, or run{' '}
-          <code>tailscale up --login-server {document.documentElement.dataset.serverUrl}</code> on it.
-        </p>
+      <div class="toolbar machine-selection">
+        <span role="status" class={error ? 'error' : 'quiet'}>
+          {error ?? summary(all, machines, chosen)}
+        </span>
+        {chosen.length > 0 && <ActionButtons machines={chosen} />}
+        {machines.length > 0 && (
+          <Button icon={Download} onClick={() => exportCsv(chosen.length > 0 ? chosen : machines)}>
+            Export CSV
+          </Button>
+        )}
+      </div>
+      {machines.length > 0 ? (
+        <MachineTable machines={machines} order={order} onSort={setOrder} selected={selected} select={select} />
+      ) : (
+        <Empty icon={SearchX} title="No machine matches" action={clear} />
       )}
     </>
   );
@@ -79,78 +105,25 @@ function search(all: Machine[], query: string): { machines: Machine[]; error?: s
   }
 }
 
-function List({ machines, selected, select }: ListProps) {
-  const body = useRef<HTMLElement | null>(null);
-  const [first, end] = useVisibleRows(body.current, machines.length);
-  const areAll = machines.every((it) => selected.has(it.id));
-  const spacer = (rows: number) => rows > 0 && <tr aria-hidden style={{ height: `${rows * ROW_REM}rem` }} />;
+function summary(all: Machine[], shown: Machine[], chosen: Machine[]) {
+  const number = ({ length }: Machine[]) => length.toLocaleString('en');
+  const part = chosen.length > 0 ? `${number(chosen)} selected` : `${number(shown.filter(isConnected))} connected`;
+  return `${shown.length < all.length ? `${number(shown)} of ` : ''}${count(all.length, 'machine')}, ${part}`;
+}
+
+function FilterMenu({ facet: { title, key, choices }, query }: { facet: Facet; query: string }) {
+  const chosen = chosenValues(query, key);
+  const items = choices.map(({ value, label, count }) => ({
+    label,
+    note: count,
+    icon: chosen.includes(value) ? Check : undefined,
+    onSelect: () => setParameters({ q: toggled(query, key, value) }),
+  }));
   return (
-    <table class="machines" aria-rowcount={machines.length + 1}>
-      <thead>
-        <tr aria-rowindex="1">
-          <td>
-            <input
-              type="checkbox"
-              aria-label="Select all"
-              checked={areAll}
-              onChange={() => select(machines, !areAll)}
-            />
-          </td>
-          {['Machine', 'Address', 'System', 'Last seen'].map((name) => (
-            <th scope="col">{name}</th>
-          ))}
-        </tr>
-      </thead>
-      <tbody ref={body}>
-        {spacer(first)}
-        {machines.slice(first, end).map((machine, offset) => (
-          <Row
-            key={machine.id}
-            machine={machine}
-            index={first + offset}
-            isSelected={selected.has(machine.id)}
-            select={select}
-          />
-        ))}
-        {spacer(machines.length - end)}
-      </tbody>
-    </table>
+    <Menu label={`Filter by ${title} ${chosen.length || ''}`.trim()} items={items}>
+      {title} {chosen.length > 0 && <span class="counter">{chosen.length}</span>}
+    </Menu>
   );
 }
 
-function useVisibleRows(body: HTMLElement | null, total: number) {
-  useEffect(() => {
-    const events = ['scroll', 'resize'];
-    events.forEach((name) => addEventListener(name, redraw));
-    return () => events.forEach((name) => removeEventListener(name, redraw));
-  }, []);
-  const height = ROW_REM * parseFloat(getComputedStyle(document.documentElement).fontSize);
-  const size = Math.ceil(innerHeight / height) + 2 * SPARE_ROWS;
-  const above = Math.floor(-(body?.getBoundingClientRect().top ?? 0) / height) - SPARE_ROWS;
-  const first = Math.max(0, Math.min(above, total - size));
-  return [first, Math.min(total, first + size)];
-}
-
-function Row(props: { machine: Machine; index: number; isSelected: boolean; select: ListProps['select'] }) {
-  const { machine, isSelected } = props;
-  const toggle = () => props.select([machine], !isSelected);
-  return (
-    <tr aria-rowindex={props.index + 2}>
-      <td>
-        <input type="checkbox" aria-label={`Select ${machine.givenName}`} checked={isSelected} onChange={toggle} />
-      </td>
-      <td>
-        <a href={`#/machines/${machine.id}`}>{machine.givenName}</a> <Labels machine={machine} />
-        <small>{managedBy(machine)}</small>
-      </td>
-      <td>{machine.ipAddresses[0]}</td>
-      <td>
-        {machine.device?.os}
-        <small>{machine.device?.clientVersion.split('-')[0]}</small>
-      </td>
-      <td>
-        <LastSeen machine={machine} />
-      </td>
-    </tr>
-  );
-}
+const exportCsv = (machines: Machine[]) => download('machines.csv', new Blob([toCsv(machines)], { type: 'text/csv' }));

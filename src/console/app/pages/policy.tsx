@@ -1,65 +1,66 @@
-// Editor of the policy. A draft remembers the version from which it started, and outlasts a reload of the tab.
+// The policy: its text, forms for its groups and grants, and its history. All of them edit one draft.
 
-import { ApiError, asError, call } from '../api';
-import { Fragment, h, redraw, useEffect, useState } from '../dom';
-import { DialogButton, Form, openDialog } from '../form';
-import { can, change, read } from '../live';
-import { Editor, type Finding, findings } from '../policy/editor';
-import { History, type Stored } from '../policy/history';
+import { useLayoutEffect, useMemo, useState } from 'preact/hooks';
+import { asError } from '../api';
+import { DialogButton } from '../form';
+import { can, change } from '../live';
+import { useCheck } from '../policy/check';
+import { movedLine } from '../policy/diff';
+import { readDirectory } from '../policy/directory';
+import { NO_POLICY, type Stored, TEMPLATE, draft, readPolicy, setDraft } from '../policy/draft';
+import { Editor } from '../policy/editor';
+import type { Place } from '../policy/findings';
+import { type FormsProps, NoForms } from '../policy/forms';
+import { GrantForms } from '../policy/grants';
+import { GroupForms } from '../policy/groups';
+import { History } from '../policy/history';
+import { isYaml } from '../policy/hujson';
 import { Merge } from '../policy/merge';
+import { outline as outlineOf } from '../policy/outline';
 import { Question } from '../policy/question';
-import { Review, preview } from '../policy/review';
-import { Loaded } from '../ui';
+import { openReview } from '../policy/review';
+import { Findings, Verdict } from '../policy/verdict';
+import { link, parameter, setParameters } from '../route';
+import { Badge, Button, Loaded, Notice, Page, Tabs } from '../ui';
+import './policy.css';
 
-const DRAFT = 'hydrascale.draft';
-/** Time without typing after which the server checks the text. */
-const CHECK_DELAY_MS = 400;
-const NO_POLICY: Stored = {
-  text: '{\n  // All machines can reach each other.\n  "grants": [\n    {"src": ["*"], "dst": ["*"], "ip": ["*"]},\n  ],\n}\n',
-  etag: 'ts-default',
-};
-
-let draft: { text: string; base: Stored } | null = JSON.parse(sessionStorage.getItem(DRAFT) ?? 'null');
-
-function setDraft(next: typeof draft) {
-  draft = next;
-  sessionStorage.setItem(DRAFT, JSON.stringify(next));
-  redraw();
-}
+const TABS = ['Text', 'Groups', 'Grants', 'History'];
 
 export function Policy() {
-  const history = read<{ versions: unknown[] }>('/v1/policy/history');
-  if (!history.data?.versions.length) return <Loaded from={history} show={() => <Page current={NO_POLICY} />} />;
-  const stored = read<{ policy: string }>('/v1/policy');
-  // A text field has only line feeds.
-  const show = ({ policy }: { policy: string }) => (
-    <Page current={{ text: policy.replace(/\r\n?/g, '\n'), etag: stored.etag! }} />
-  );
-  return <Loaded from={stored} show={show} />;
+  const current = readPolicy();
+  const show = (current: Stored) => <Workspace current={current} />;
+  const content = <Loaded from={current} show={show} />;
+  return current.data ? content : <Page title="Policy">{content}</Page>;
 }
 
-function Page({ current }: { current: Stored }) {
+function Workspace({ current }: { current: Stored }) {
   // The draft was saved, by this tab or by another administrator.
   if (draft?.text === current.text) setDraft(null);
   const { text, base } = draft ?? { text: current.text, base: current };
+  const outline = useMemo(() => outlineOf(text), [text]);
   const check = useCheck(text);
+  const [place, goTo] = usePlace(current.text, text);
   const isBehind = base.etag !== current.etag;
-  const edit = (text: string) => setDraft(text === base.text ? null : { text, base });
+  const setText = (text: string) => setDraft(text === base.text ? null : { text, base });
+  const edit = can('policy_file') ? setText : undefined;
+  const directory = readDirectory();
+  const forms: FormsProps = { text, outline, directory, edit, showLine: (line) => goTo({ line, column: 0 }) };
+  const tabs = isYaml(text) ? ['Text', 'History'] : TABS;
+  const tab = tabs.find((title) => title.toLowerCase() === parameter('tab')) ?? 'Text';
+  const links = tabs.map((title) => [title, link('policy', { tab: title === 'Text' ? '' : title.toLowerCase() })]);
+  const found = check?.text === text ? check.found : undefined;
   return (
-    <>
-      {current === NO_POLICY && <p>No policy is set, so all machines can reach each other.</p>}
-      <Editor text={text} found={check?.found ?? []} isReadOnly={!can('policy_file')} onChange={edit} />
-      <p role="status" class="quiet">
-        {!check
-          ? 'Checking…'
-          : check.isValid
-            ? 'The policy is valid, and its tests pass.'
-            : 'The policy cannot be saved.'}
-      </p>
-      {draft && !isBehind && (
-        <Form submit="Review changes" action={() => review(text, base)}>
-          <DialogButton dialog={discard}>Discard</DialogButton>
-        </Form>
+    <Page
+      title="Policy"
+      summary={<Verdict check={found && check} hasTests={outline.hasTests} />}
+      actions={
+        draft && <DraftActions text={text} base={base} canSave={!!edit && !isBehind && check?.isValid !== false} />
+      }
+    >
+      {current === NO_POLICY && !draft && (
+        <Notice tone="plain" actions={edit && <Button onClick={() => edit(TEMPLATE)}>Use a template</Button>}>
+          No policy is set, so all machines can reach each other.
+        </Notice>
       )}
       {isBehind && (
         <Merge
@@ -69,45 +70,52 @@ function Page({ current }: { current: Stored }) {
           onMerged={(text) => setDraft({ text, base: current })}
         />
       )}
-      <Question etag={current.etag} />
-      <History current={current} />
-    </>
+      <Tabs links={Object.fromEntries(links)} current={tab} />
+      {tab !== 'Text' && <Findings {...forms} check={check} goTo={goTo} />}
+      <div class="policy-text" hidden={tab !== 'Text'}>
+        <Editor text={text} found={found} place={place} directory={directory} isReadOnly={!edit} onChange={setText} />
+        <div>
+          {tab === 'Text' && <Findings {...forms} check={check} goTo={goTo} />}
+          <Question etag={current.etag} text={text} edit={outline.isWellFormed ? edit : undefined} />
+        </div>
+      </div>
+      {tab === 'Groups' && (outline.isWellFormed ? <GroupForms {...forms} /> : <NoForms />)}
+      {tab === 'Grants' && (outline.isWellFormed ? <GrantForms {...forms} /> : <NoForms />)}
+      {tab === 'History' && <History current={current} />}
+    </Page>
   );
 }
 
-/** Returns the server's errors and warnings about a text, once they have arrived. */
-function useCheck(text: string) {
-  const [check, setCheck] = useState<{ text: string; isValid: boolean; found: Finding[] } | undefined>(undefined);
-  useEffect(() => {
-    let isWanted = true;
-    const run = async () => {
-      const result = await call<{ warnings?: string[] }>('POST /v1/policy/check', { body: { policy: text } }).catch(
-        asError,
-      );
-      if (!isWanted) return;
-      if (!(result instanceof ApiError))
-        setCheck({ text, isValid: true, found: findings(result.warnings ?? [], false) });
-      else if (result.location) setCheck({ text, isValid: false, found: findings(result.message.split('\n'), true) });
-      else if (result.status === 0 || result.status >= 429) timer = setTimeout(run, 5 * CHECK_DELAY_MS);
-      else setCheck({ text, isValid: false, found: findings([result.message], true) });
-    };
-    let timer = setTimeout(run, check ? CHECK_DELAY_MS : 0);
-    return () => ((isWanted = false), clearTimeout(timer));
-  }, [text]);
-  return check?.text === text ? check : undefined;
+/** Returns the place to which the cursor was last sent. The parameter `line` counts the lines of the policy in force. */
+function usePlace(inForce: string, shown: string) {
+  const [place, setPlace] = useState<Place | undefined>(undefined);
+  const line = Number.parseInt(parameter('line'));
+  useLayoutEffect(() => {
+    if (line > 0) setPlace({ line: movedLine(inForce.split('\n'), shown.split('\n'), line), column: 0 });
+  }, [line]);
+  const goTo = (place: Place) => (setParameters({ tab: '', line: '' }), setPlace({ ...place }));
+  return [place, goTo] as const;
 }
 
-async function review(policy: string, base: Stored) {
-  const content = <Review before={base.text} after={policy} preview={await preview(policy)} />;
+function DraftActions({ text, base, canSave }: { text: string; base: Stored; canSave: boolean }) {
   async function save() {
     try {
-      await change('PUT /v1/policy', { policy }, { ifMatch: base.etag });
+      await change('PUT /v1/policy', { policy: text }, { ifMatch: base.etag });
     } catch (error) {
       // After a conflict, the page offers the merge.
       if (asError(error).status !== 412) throw error;
     }
   }
-  openDialog({ title: 'Review changes', content, submit: 'Save', action: save });
+  const review = () =>
+    openReview({ title: 'Review changes', before: base.text, after: text, submit: 'Save', action: save });
+  const discard = () => ({ title: 'Discard the draft', isDestructive: true, action: async () => setDraft(null) });
+  return (
+    <>
+      <Badge tone="warn">Unsaved draft</Badge>
+      <DialogButton dialog={discard}>Discard</DialogButton>
+      <button type="button" class="primary review" disabled={!canSave} onClick={review}>
+        Review changes
+      </button>
+    </>
+  );
 }
-
-const discard = () => ({ title: 'Discard the draft', isDestructive: true, action: async () => setDraft(null) });

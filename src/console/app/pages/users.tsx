@@ -1,114 +1,76 @@
-// Users and their roles.
+// List of users.
 
-import { path } from '../api';
-import { Fragment, h } from '../dom';
-import { DialogButton, type Values, showWarnings } from '../form';
-import { can, change, read } from '../live';
-import { link, parameter, setParameters } from '../route';
-import type { User } from '../types';
-import { Badge, Loaded, Search, Table, Time } from '../ui';
-
-const ROLES = ['member', 'auditor', 'billing-admin', 'it-admin', 'network-admin', 'admin', 'owner'];
-const POLICY_AFFECTED = 'Parts of the policy no longer have an effect';
-
-export const readUsers = () => read<{ users: User[] }>('/v1/user');
+import { Plus, Users as People } from 'lucide-preact';
+import { DialogButton } from '../form';
+import { can } from '../live';
+import { parameter, route, setParameters } from '../route';
+import { server } from '../settings';
+import { count, words } from '../text';
+import { Empty, Loaded, Page, Search } from '../ui';
+import { createUser } from '../users/actions';
+import { UserPage } from '../users/details';
+import { type Person, readPeople } from '../users/list';
+import { UserTable, roleOf, sourceOf, stateOf } from '../users/table';
 
 export function Users() {
-  const query = parameter('q');
-  const matches = (it: User) => `${it.name} ${it.displayName} ${it.email}`.toLowerCase().includes(query.toLowerCase());
-  const columns = {
-    User: (it: User) => (
+  const [{ id }, people] = [route(), readPeople()];
+  if (!id) return <List />;
+  const user = people.data?.find((it) => it.id === id);
+  if (user) return <UserPage user={user} />;
+  return (
+    <Page title="User" back={['Users', '#/users']}>
+      <Loaded from={people} show={() => <Empty icon={People} title="This user does not exist, or was deleted" />} />
+    </Page>
+  );
+}
+
+function matches(user: Person, query: string) {
+  const text = [
+    user.name,
+    user.displayName,
+    user.email,
+    roleOf(user),
+    stateOf(user),
+    sourceOf(user),
+    ...user.allGroups,
+  ];
+  return words(query.toLowerCase()).every((word) => text.join(' ').toLowerCase().includes(word));
+}
+
+function List() {
+  const [people, query] = [readPeople(), parameter('q')];
+  const found = people.data?.filter((it) => matches(it, query)) ?? [];
+  const suspended = found.filter((it) => it.suspendedBy).length;
+  const summary =
+    people.data &&
+    `${query && `${found.length} of `}${count(people.data.length, 'user')}${suspended ? `, ${suspended} suspended` : ''}`;
+  const create = can('users') && (
+    <DialogButton kind="primary" icon={Plus} dialog={createUser}>
+      Create user
+    </DialogButton>
+  );
+  const show = (all: Person[]) =>
+    all.length === 0 ? (
+      <Empty icon={People} title="There is no user yet">
+        A user owns machines.{' '}
+        {server.hasSso ? 'Users appear here at their first login.' : 'Create one for each person.'}
+      </Empty>
+    ) : (
       <>
-        <a href={link('machines', { q: `user:${it.name}` })}>{it.name}</a>{' '}
-        {it.suspendedBy && <Badge tone="bad">Suspended by {it.suspendedBy.join(', ')}</Badge>}
-        {it.mustLogInBy && <Badge tone="warn">Must log in</Badge>}
-        {it.suspensionReason && <small>No access, because {it.suspensionReason}.</small>}
-        <small>{[it.displayName, it.email, ...(it.groups ?? [])].filter(Boolean).join(', ')}</small>
+        <div class="toolbar">
+          <Search
+            label="Search"
+            hint="Search by name, email, group, role or state"
+            value={query}
+            onChange={(q) => setParameters({ q })}
+          />
+        </div>
+        <UserTable users={found} empty="No user matches the search." />
       </>
-    ),
-    Role: (it: User) => it.role ?? 'member',
-    Created: (it: User) => <Time at={it.createdAt} />,
-    ...(can('users') && { Actions: actions }),
-  };
-  const show = ({ users }: { users: User[] }) => (
-    <Table rows={users.filter(matches)} columns={columns} id={(it) => it.id} empty="No user was found." />
-  );
+    );
   return (
-    <>
-      <div class="filters">
-        <Search label="Search" value={query} onChange={(q) => setParameters({ q })} />
-        {can('users') && (
-          <DialogButton kind="primary" dialog={create}>
-            Create user
-          </DialogButton>
-        )}
-      </div>
-      <Loaded from={readUsers()} show={show} />
-    </>
+    <Page title="Users" summary={summary ?? '\u00a0'} actions={create}>
+      <Loaded from={people} show={show} />
+    </Page>
   );
 }
-
-function actions(user: User) {
-  const isSuspended = user.suspendedBy?.includes('admin');
-  return (
-    <div class="buttons">
-      <DialogButton about={user.name} dialog={() => rename(user)}>
-        Rename
-      </DialogButton>
-      <DialogButton about={user.name} dialog={() => setRole(user)}>
-        Set role
-      </DialogButton>
-      <DialogButton about={user.name} dialog={() => (isSuspended ? restore : suspend)(user)}>
-        {isSuspended ? 'Restore' : 'Suspend'}
-      </DialogButton>
-      <DialogButton about={user.name} dialog={() => remove(user)}>
-        Delete
-      </DialogButton>
-    </div>
-  );
-}
-
-const create = () => ({
-  title: 'Create a user',
-  fields: [
-    { name: 'name', label: 'Name' },
-    { name: 'displayName', label: 'Display name', isOptional: true },
-    { name: 'email', label: 'Email', isOptional: true },
-  ],
-  action: (values: Values) => change('POST /v1/user', values),
-});
-
-async function changeUser(request: string) {
-  showWarnings(POLICY_AFFECTED, (await change<{ warnings?: string[] }>(request)).warnings);
-}
-
-const rename = ({ id, name }: User) => ({
-  title: `Rename ${name}`,
-  fields: [{ name: 'newName', label: 'Name', value: name }],
-  action: ({ newName }: Values) => changeUser(path`POST /v1/user/${id}/rename/${newName.trim()}`),
-});
-
-const setRole = ({ id, name, role }: User) => ({
-  title: `Role of ${name}`,
-  fields: [{ name: 'role', label: 'Role', value: role, options: ROLES.map((it): [string, string] => [it, it]) }],
-  action: (values: Values) => change(path`POST /v1/user/${id}/role/${values.role}`),
-});
-
-const suspend = ({ id, name }: User) => ({
-  title: `Suspend ${name}`,
-  content: <p>The machines and keys of this user stop working until you restore the user.</p>,
-  isDestructive: true,
-  action: () => change(path`POST /v1/user/${id}/suspend`),
-});
-
-const restore = ({ id, name }: User) => ({
-  title: `Restore ${name}`,
-  action: () => change(path`POST /v1/user/${id}/restore`),
-});
-
-const remove = ({ id, name }: User) => ({
-  title: `Delete ${name}`,
-  content: <p>This also deletes the keys of this user. Remove the user's machines first.</p>,
-  isDestructive: true,
-  action: () => changeUser(path`DELETE /v1/user/${id}`),
-});

@@ -18,9 +18,23 @@ export function entriesOf(list: AccessList, name: string, machines: Machine[]): 
 }
 
 /** Returns true if an entry allows a port with any protocol. */
-export const hasPort = (entry: AccessEntry, port: number) =>
+export const hasPort = (entry: { services: string[] }, port: number) =>
   entry.services.some((service) => {
     const [found, first = 0, last = first || 65_535] =
       /^(?:tcp:|udp:|sctp:)?(?:\*|(\d+)(?:-(\d+))?)$/.exec(service) ?? [];
     return found ? Number(first) <= port && port <= Number(last) : port === 22 && service.startsWith('ssh:');
   });
+
+export const serviceName = (service: string) => (service === '*' ? 'all' : service);
+
+/** Returns the condition on the owners of an entry's pairs; nothing if it excludes no pair. */
+export function ownersNote(list: AccessList, { owners, src, dst }: AccessEntry, machines: Machine[]) {
+  if (owners !== 'other') return owners === 'same' ? 'only machines of the same user' : '';
+  // A tagged machine belongs to no user.
+  const [sources, destinations] = [src, dst].map(({ selector, hosts }) => {
+    const ids = new Set(selector.startsWith('tag:') ? [] : list.hosts[hosts].nodes);
+    if (machines.length === 0) return new Set(ids.size > 0 ? ['unknown'] : []);
+    return new Set(machines.filter((it) => ids.has(it.id) && it.tags.length === 0).map((it) => it.user?.name));
+  });
+  return [...sources].some((user) => destinations.has(user)) ? 'except machines of the same user' : '';
+}

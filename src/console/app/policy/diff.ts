@@ -76,3 +76,13 @@ function apply(base: string[], start: number, end: number, changes: Change[]) {
   const changed = changes.flatMap((change, index) => [...base.slice(keptFrom(index), change.start), ...change.lines]);
   return [...changed, ...base.slice(keptFrom(changes.length), end)];
 }
+
+/** Returns the number that a line of `before` has in `after`, from 1. A changed line stays within its change. */
+export function movedLine(before: string[], after: string[], line: number) {
+  let shift = 0;
+  for (const { start, end, lines } of diff(before, after).filter((change) => change.start < line)) {
+    if (line <= end) return shift + Math.min(line, start + Math.max(lines.length, 1));
+    shift += lines.length - (end - start);
+  }
+  return line + shift;
+}

@@ -1,11 +1,13 @@
 // Stored versions of the policy, and the return to one of them.
 
-import { asError, call } from '../api';
-import { h } from '../dom';
-import { openDialog } from '../form';
+import { call } from '../api';
+import { openLater } from '../form';
 import { can, change, read } from '../live';
-import { Badge, Button, Loaded, Notice, Section, Table, Time } from '../ui';
-import { Diff, Review, preview } from './review';
+import { Table } from '../table';
+import { Badge, Button, Loaded, Time } from '../ui';
+import { NO_POLICY, type Stored, withLineFeeds } from './draft';
+import { Diff } from './editor';
+import { failure, openReview } from './review';
 
 interface Version {
   version: number;
@@ -13,46 +15,63 @@ interface Version {
   updatedAt: string;
 }
 
-/** Text of a version, with its ETag. */
-export interface Stored {
-  text: string;
-  etag: string;
-}
-
 export function History({ current }: { current: Stored }) {
   const show = ({ versions }: { versions: Version[] }) => {
     const columns = {
-      Version: (it: Version) => it.version,
+      Version: (it: Version) => [
+        <strong>Version {it.version} </strong>,
+        it === versions[0] && <Badge tone="good">In force</Badge>,
+      ],
       Author: (it: Version) => it.author,
       Saved: (it: Version) => <Time at={it.updatedAt} />,
-      Actions: (it: Version) =>
-        it === versions[0] ? (
-          <Badge tone="good">In force</Badge>
-        ) : (
+    };
+    const actions = (it: Version) => (
+      <>
+        {it !== versions[0] && (
           <Button label={`Compare version ${it.version}`} onClick={() => compare(it.version, current)}>
             Compare
           </Button>
-        ),
-    };
-    return <Table rows={versions} columns={columns} id={(it) => it.version} empty="No policy was saved yet." />;
+        )}{' '}
+        {(it !== versions.at(-1) || it.version === 1) && (
+          <Button label={`Changes of version ${it.version}`} onClick={() => showChanges(it, versions)}>
+            Changes
+          </Button>
+        )}
+      </>
+    );
+    return (
+      <Table
+        rows={versions}
+        columns={columns}
+        actions={actions}
+        id={(it) => it.version}
+        empty="No policy was saved yet."
+      />
+    );
   };
-  return (
-    <Section title="History">
-      <Loaded from={read<{ versions: Version[] }>('/v1/policy/history')} show={show} />
-    </Section>
+  return <Loaded from={read<{ versions: Version[] }>('/v1/policy/history')} show={show} />;
+}
+
+const textOf = async (version: number) =>
+  withLineFeeds((await call<{ policy: string }>(`GET /v1/policy/history/${version}`)).policy);
+
+/** Shows the difference of a version from the one before it. */
+async function showChanges(shown: Version, versions: Version[]) {
+  const previous = versions[versions.indexOf(shown) + 1];
+  const content = Promise.all([previous ? textOf(previous.version) : NO_POLICY.text, textOf(shown.version)]).then(
+    ([before, after]) => <Diff before={before} after={after} />,
+    failure,
+  );
+  await openLater(
+    `Changes of version ${shown.version}`,
+    content.then((content) => ({ content })),
   );
 }
 
+/** Shows the effect of a return to a version. */
 async function compare(version: number, current: Stored) {
   const title = `Return to version ${version}`;
-  let policy;
-  try {
-    ({ policy } = await call<{ policy: string }>(`GET /v1/policy/history/${version}`));
-    const content = <Review before={current.text} after={policy} preview={await preview(policy)} />;
-    const action = () => change('POST /v1/policy/rollback', { version }, { ifMatch: current.etag });
-    openDialog({ title, content, submit: 'Roll back', action: can('policy_file') ? action : undefined });
-  } catch (error) {
-    const difference = policy && <Diff before={current.text} after={policy} />;
-    openDialog({ title, content: [<Notice tone="bad">{asError(error).message}</Notice>, difference] });
-  }
+  const rollBack = () => change('POST /v1/policy/rollback', { version }, { ifMatch: current.etag });
+  const action = can('policy_file') ? rollBack : undefined;
+  await openReview({ title, before: current.text, after: textOf(version), submit: 'Roll back', action });
 }

@@ -1,16 +1,17 @@
 // Merge of a draft with a version that another administrator has saved meanwhile.
 
-import { Fragment, h, useMemo } from '../dom';
+import { useMemo } from 'preact/hooks';
 import { type Field, Form, type Values } from '../form';
 import { count } from '../text';
-import { Notice, Section } from '../ui';
+import { Notice } from '../ui';
 import { merge } from './diff';
-import { Diff } from './review';
+import { Diff, Sides } from './editor';
 
 const CHOICES: [string, string][] = [
-  ['both', 'Both, mine first'],
-  ['mine', 'Mine'],
-  ['theirs', 'Theirs'],
+  ['', 'Choose'],
+  ['both', 'Keep both, mine first'],
+  ['mine', 'Keep mine'],
+  ['theirs', 'Keep theirs'],
 ];
 
 export function Merge(props: { base: string; mine: string; theirs: string; onMerged: (text: string) => void }) {
@@ -31,25 +32,31 @@ export function Merge(props: { base: string; mine: string; theirs: string; onMer
   }
 
   return (
-    <Section title="Merge">
+    <section class="card merge" aria-label="Merge">
       <Notice tone="warn">
         Another version was saved while you were editing. Your draft is kept; merge it before you save.{' '}
         {conflicts.length > 0 ? `It has ${count(conflicts.length, 'conflict')}.` : 'The changes do not overlap.'}
       </Notice>
-      <h3>Their changes</h3>
-      <Diff before={base} after={theirs} />
-      <h3>Your changes</h3>
-      <Diff before={base} after={mine} />
       {conflicts.map((conflict, index) => (
         <>
-          <h3>Conflict {index + 1}</h3>
-          <div class="sides">
-            <pre>{`Mine:\n${conflict.mine.join('\n')}`}</pre>
-            <pre>{`Theirs:\n${conflict.theirs.join('\n')}`}</pre>
-          </div>
+          <h2>Conflict {index + 1}</h2>
+          <small>Your lines are on the left, and theirs on the right.</small>
+          <Sides mine={conflict.mine.join('\n')} theirs={conflict.theirs.join('\n')} />
         </>
       ))}
-      <Form key={theirs} fields={fields} submit="Merge into my draft" action={apply} />
-    </Section>
+      <div class="inline">
+        <Form key={theirs} fields={fields} submit="Merge into my draft" action={apply} />
+      </div>
+      <div class="columns">
+        <section>
+          <h2>Your changes</h2>
+          <Diff label="Your changes" before={base} after={mine} />
+        </section>
+        <section>
+          <h2>Their changes</h2>
+          <Diff label="Their changes" before={base} after={theirs} />
+        </section>
+      </div>
+    </section>
   );
 }

@@ -1,79 +1,98 @@
 // Effect of a policy before it is saved: its differences in text and in access.
 
-import { call } from '../api';
-import { Fragment, h, useMemo } from '../dom';
-import { machineName } from '../machines/list';
+import { asError, call } from '../api';
+import { openLater } from '../form';
+import { machineName, readMachines } from '../machines/list';
+import { useRedraw } from '../redraw';
+import { Table } from '../table';
 import { some } from '../text';
 import type { AccessEnd, AccessEntry, AccessList } from '../types';
-import { Notice, Table } from '../ui';
-import { diff } from './diff';
+import { Message, Notice } from '../ui';
+import { ownersNote, serviceName } from './access';
+import { Diff } from './editor';
 
-const CONTEXT_LINES = 2;
 const NAMES_MAX = 6;
-const OWNERS = { any: '', same: 'only machines of the same user', other: 'except machines of the same user' };
 
-export interface Preview {
+interface Preview {
   gained: AccessList;
   lost: AccessList;
   warnings: string[];
 }
 
-export const preview = (policy: string) => call<Preview>('POST /v1/policy/preview', { body: { policy } });
+interface ReviewProps {
+  title: string;
+  before: string;
+  after: string | Promise<string>;
+  submit: string;
+  action?: () => Promise<unknown>;
+}
 
-export const Review = (props: { before: string; after: string; preview: Preview }) => (
-  <>
-    <h3>Text</h3>
-    <Diff before={props.before} after={props.after} />
-    {props.preview.warnings.length > 0 && <Notice tone="warn">{props.preview.warnings.join('\n')}</Notice>}
-    <h3>Who gains access</h3>
-    <AccessTable list={props.preview.gained} empty="No machine gains access." />
-    <h3>Who loses access</h3>
-    <AccessTable list={props.preview.lost} empty="No machine loses access." />
-  </>
+/** Opens the review of a text. If the server would refuse the text, it shows the reason and offers no action. */
+export const openReview = ({ title, ...props }: ReviewProps) => openLater(title, review(props));
+
+async function review({ before, after, ...dialog }: Omit<ReviewProps, 'title'>) {
+  let difference;
+  try {
+    const policy = await after;
+    difference = <Diff before={before} after={policy} />;
+    const preview = await call<Preview>('POST /v1/policy/preview', { body: { policy } });
+    return { ...dialog, content: [<Effect {...preview} />, difference] };
+  } catch (error) {
+    return { content: [failure(error), difference] };
+  }
+}
+
+export const failure = (error: unknown) => (
+  <Notice tone="bad">
+    <Message text={asError(error).message} />
+  </Notice>
 );
 
-export function Diff({ before, after }: { before: string; after: string }) {
-  const old = useMemo(() => before.split('\n'), [before]);
-  const changes = useMemo(() => diff(old, after.split('\n')), [old, after]);
-  if (changes.length === 0) return <p class="quiet">The texts are equal.</p>;
-  const marked = (lines: string[], sign: string) => lines.map((line) => `${sign} ${line}\n`).join('');
+function Effect({ gained, lost, warnings }: Preview) {
+  useRedraw();
   return (
-    <pre class="diff">
-      {changes.map(({ start, end, lines }, index) => (
-        <div>
-          <span class="quiet">{`line ${start + 1}\n`}</span>
-          {marked(old.slice(Math.max(start - CONTEXT_LINES, changes[index - 1]?.end ?? 0), start), ' ')}
-          <del>{marked(old.slice(start, end), '-')}</del>
-          <ins>{marked(lines, '+')}</ins>
-        </div>
-      ))}
-    </pre>
+    // With the focus here, a long review opens at its start.
+    <div class="effect" tabindex={-1} autofocus>
+      {warnings.length > 0 && (
+        <Notice tone="warn">
+          <Message text={warnings.join('\n')} />
+        </Notice>
+      )}
+      <p class="quiet">
+        The lists cover the machines that exist now. The rules also apply to machines that join later.
+      </p>
+      <h3>Who gains access</h3>
+      <AccessTable list={gained} empty="No machine gains access." />
+      <h3>Who loses access</h3>
+      <AccessTable list={lost} empty="No machine loses access." />
+      <h3>Text</h3>
+    </div>
   );
 }
 
-export function AccessTable({ list, empty }: { list: AccessList; empty: string }) {
-  const end = ({ selector, hosts }: AccessEnd) => {
-    const { nodes, networks } = list.hosts[hosts];
-    const names = nodes.map((id, index) => (index < NAMES_MAX ? machineName(id) : id));
-    return (
-      <>
-        {selector}
-        <small>{[some(names, NAMES_MAX), some(networks, NAMES_MAX)].filter(Boolean).join('; ')}</small>
-      </>
-    );
-  };
+/** Returns the first machines and networks of one end of an entry. */
+export function hostNames(list: AccessList, { hosts }: AccessEnd) {
+  const { nodes, networks } = list.hosts[hosts];
+  const names = nodes.map((id, index) => (index < NAMES_MAX ? machineName(id) : id));
+  return [some(names, NAMES_MAX), some(networks, NAMES_MAX)].filter(Boolean).join('; ');
+}
+
+export const Incomplete = () => (
+  <Notice tone="warn">The policy is too large to evaluate. This list is not reliable.</Notice>
+);
+
+function AccessTable({ list, empty }: { list: AccessList; empty: string }) {
+  const end = (end: AccessEnd) => [<code>{end.selector}</code>, <small>{hostNames(list, end)}</small>];
   const columns = {
     From: (it: AccessEntry) => end(it.src),
-    To: (it: AccessEntry) => [end(it.dst), it.owners !== 'any' && <small>{OWNERS[it.owners]}</small>],
-    Ports: (it: AccessEntry) => services(it),
+    To: (it: AccessEntry) => [end(it.dst), <small>{ownersNote(list, it, readMachines().data ?? [])}</small>],
+    Ports: (it: AccessEntry) => it.services.map(serviceName).join(', '),
     Rule: (it: AccessEntry) => (it.line ? `line ${it.line}` : 'default'),
   };
   return (
     <>
-      {!list.complete && <Notice tone="warn">The policy is too large to evaluate. This list is not reliable.</Notice>}
+      {!list.complete && <Incomplete />}
       {(list.complete || list.entries.length > 0) && <Table rows={list.entries} columns={columns} empty={empty} />}
     </>
   );
 }
-
-export const services = (entry: AccessEntry) => entry.services.map((it) => (it === '*' ? 'all' : it)).join(', ');

@@ -1,0 +1,23 @@
+// Checks that the console's copy of the API's schemas is current. UPDATE_GOLDENS=1 replaces it.
+const assert = require('node:assert/strict');
+const fs = require('node:fs');
+
+const FILE = `${__dirname}/../../../src/console/schemas.json`;
+
+/** Returns the schemas of an OpenAPI document, one in each line, without their descriptions. */
+function format({ components }) {
+  const withoutText = (key, value) => (key === 'description' && typeof value === 'string' ? undefined : value);
+  const line = ([name, schema]) => `"${name}": ${JSON.stringify(schema, withoutText)}`;
+  return `{\n${Object.entries(components.schemas).map(line).join(',\n')}\n}\n`;
+}
+
+async function checkSchemas({ page, serverUrl }) {
+  const text = format(await (await page.request.get(`${serverUrl}/api/v1/openapi.json`)).json());
+  if (process.env.UPDATE_GOLDENS) fs.writeFileSync(FILE, text);
+  assert.ok(
+    fs.readFileSync(FILE, 'utf8') === text,
+    'src/console/schemas.json is outdated: run this with UPDATE_GOLDENS=1',
+  );
+}
+
+module.exports = { checkSchemas };

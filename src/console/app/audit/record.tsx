@@ -1,0 +1,100 @@
+// One audit record: its sentence with links, and its changes.
+
+import './audit.css';
+import { useState } from 'preact/hooks';
+import { can, read } from '../live';
+import { readMachines } from '../machines/list';
+import { diff } from '../policy/diff';
+import { count } from '../text';
+import type { AuditRecord, User } from '../types';
+import { Badge, Button, Loaded, Message } from '../ui';
+import { type Mention, type Part, partsOf, sentenceOf } from './sentence';
+
+/** Number of changes that are shown without a click. */
+const CHANGES_SHOWN = 3;
+
+export const Sentence = ({ record }: { record: AuditRecord }) => (
+  <>
+    <strong>{record.actor ? partsOf(record.actor).map(show) : 'An unknown caller'}</strong>{' '}
+    {sentenceOf(record).map(show)} {record.result === 'refused' && <Badge tone="bad">Refused</Badge>}
+    {record.count > 1 && <Badge>{record.count} times</Badge>}
+  </>
+);
+
+function show(part: Part) {
+  if (typeof part === 'string') return part;
+  const { name, href } = lookUp(part);
+  const text = part.name ?? name ?? `${part.kind === 'node' ? 'machine' : part.kind} ${part.id}`;
+  return href ? <a href={href}>{text}</a> : text;
+}
+
+/** Returns the present name and the page of an object, if it still exists and the session may read it. */
+function lookUp({ kind, id }: Mention): { name?: string; href?: string } {
+  if (kind === 'policy') return { name: `version ${id} of the policy` };
+  if (kind === 'service') return { name: id, href: can('services:read') ? `#/services/${id}` : undefined };
+  const users = kind === 'user' && can('users:read') ? read<{ users: User[] }>('/v1/user').data?.users : undefined;
+  const machines = kind === 'node' ? readMachines().data : undefined;
+  const name = users?.find((it) => it.id === id)?.name ?? machines?.find((it) => it.id === id)?.givenName;
+  return name ? { name, href: `#/${kind === 'node' ? 'machines' : 'users'}/${id}` } : {};
+}
+
+export function Changes({ record }: { record: AuditRecord }) {
+  const [isOpen, setOpen] = useState(false);
+  const version = record.changes.find((it) => it.field === 'policy version');
+  if (record.reason)
+    return (
+      <small>
+        <Message text={record.reason} />
+      </small>
+    );
+  if (version && can('policy_file:read')) {
+    return (
+      <details onToggle={(event) => setOpen(event.currentTarget.open)}>
+        <summary>Changed lines</summary>
+        {isOpen && <PolicyDiff before={version.before} after={version.after} />}
+      </details>
+    );
+  }
+  const [{ changes }, hidden] = [record, record.changes.length - CHANGES_SHOWN];
+  const hasOneObject = changes.every((it) => it.object === changes[0].object);
+  return (
+    <div class="changes">
+      {changes.slice(0, isOpen ? undefined : CHANGES_SHOWN).map(({ object, field, before, after }) => (
+        <span>
+          {!hasOneObject && [partsOf(object, record).map(show), ': ']}
+          {field} {before && <del>{valueOf(field, before)}</del>} {after && <ins>{valueOf(field, after)}</ins>}
+        </span>
+      ))}
+      {!isOpen && hidden > 0 && (
+        <Button kind="ghost" onClick={() => setOpen(true)}>
+          {count(hidden, 'more change')}
+        </Button>
+      )}
+      {isOpen && record.moreChanges && <span>Further changes were not recorded.</span>}
+    </div>
+  );
+}
+
+const valueOf = (field: string, value: string) =>
+  field === 'user' ? (lookUp({ kind: 'user', id: value }).name ?? value) : value;
+
+function PolicyDiff(versions: { before: string; after: string }) {
+  const [before, after] = [versions.before, versions.after].map((version) =>
+    Number(version) ? read<{ policy: string }>(`/v1/policy/history/${version}`) : { data: { policy: '' } },
+  );
+  const show = (old: string[], text: string) => (
+    <pre class="lines-changed">
+      {diff(old, text.split('\n')).map(({ start, end, lines }) => [
+        <small>Line {start + 1}</small>,
+        old.slice(start, end).map((line) => <del>- {line}</del>),
+        lines.map((line) => <ins>+ {line}</ins>),
+      ])}
+    </pre>
+  );
+  return (
+    <Loaded
+      from={before}
+      show={(old) => <Loaded from={after} show={({ policy }) => show(old.policy.split('\n'), policy)} />}
+    />
+  );
+}

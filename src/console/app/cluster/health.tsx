@@ -1,0 +1,42 @@
+// State of the cluster, as the header of every page shows it.
+
+import './cluster.css';
+import { now, setClock } from '../clock';
+import { type Resource, can, live, read } from '../live';
+import type { ClusterStatus } from '../types';
+import { Icon, TONE_ICONS } from '../ui';
+import { headlineOf } from './problems';
+import { type Sample, withStatus } from './timeline';
+
+let seen: { status?: ClusterStatus; samples: Sample[] } = { samples: [] };
+
+/** Returns the status of the cluster, and what this tab has seen of it. */
+export function readStatus(): Resource<ClusterStatus> & { samples: Sample[] } {
+  const { data, error } = read<ClusterStatus>('/v1/cluster/status', true);
+  if (data && data !== seen.status) {
+    setClock(data.time);
+    seen = { status: data, samples: withStatus(seen.samples, data, now()) };
+  }
+  // A replica without a quorum no longer answers, so its last status can show a healthy cluster.
+  return {
+    data: data && { ...data, quorum: data.quorum && live.outage?.status !== 503 },
+    error,
+    samples: seen.samples,
+  };
+}
+
+/** Returns the headline, which says so if the status is outdated. */
+export const currentHeadline = (status: ClusterStatus) =>
+  live.outage && status.quorum ? ({ tone: 'warn', text: 'State unknown' } as const) : headlineOf(status);
+
+export function Health() {
+  const status = can('cluster:read') && readStatus().data;
+  if (!status) return null;
+  const { tone, text } = currentHeadline(status);
+  return (
+    <a class={`health ${tone}`} href="#/cluster" aria-label={`Cluster: ${text}`} title={text}>
+      <Icon of={TONE_ICONS[tone]} />
+      <span>{text.split(',')[0]}</span>
+    </a>
+  );
+}

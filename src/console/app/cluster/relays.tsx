@@ -1,0 +1,49 @@
+// Relays, with the latencies that the connected machines have measured.
+
+import { useMemo } from 'preact/hooks';
+import { readMachines } from '../machines/list';
+import { Table } from '../table';
+import { count } from '../text';
+import type { Machine } from '../types';
+import { Section } from '../ui';
+
+interface Relay {
+  name: string;
+  homes: number;
+  /** In milliseconds, ascending. */
+  latencies: number[];
+}
+
+export function Relays() {
+  const machines = readMachines().data;
+  const relays = useMemo(() => measuredRelays(machines ?? []), [machines]);
+  const latency = ({ latencies }: Relay, part: number) => (
+    <span class="measured">{latencies[Math.floor(part * (latencies.length - 1))].toFixed(1)} ms</span>
+  );
+  const columns = {
+    Relay: (it: Relay) => it.name,
+    'Home of': (it: Relay) => <span class="measured">{count(it.homes, 'machine')}</span>,
+    Latency: (it: Relay) => latency(it, 0.5),
+    'Slowest 5 %': (it: Relay) => latency(it, 0.95),
+  };
+  return (
+    <Section title="Relays">
+      <Table rows={relays} columns={columns} id={(it) => it.name} empty="No connected machine has measured a relay." />
+    </Section>
+  );
+}
+
+function measuredRelays(machines: Machine[]) {
+  const relays = new Map<string, Relay>();
+  for (const { device } of machines.filter((machine) => machine.online)) {
+    for (const [name, { latencyMs }] of Object.entries(device?.clientConnectivity.latency ?? {})) {
+      const relay = relays.get(name) ?? { name, homes: 0, latencies: [] };
+      relays.set(name, relay);
+      relay.homes += Number(device?.clientConnectivity.derp === name);
+      // Clients report the value, and JSON turns one that is too large into null.
+      relay.latencies.push(latencyMs ?? Infinity);
+    }
+  }
+  relays.forEach((relay) => relay.latencies.sort((a, b) => a - b));
+  return [...relays.values()].sort((a, b) => (a.name < b.name ? -1 : 1));
+}

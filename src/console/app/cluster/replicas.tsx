@@ -1,0 +1,99 @@
+// Table of the replicas, and the way to add one.
+
+import { Plus } from 'lucide-preact';
+import { DialogButton, dialogItem, openDialog } from '../form';
+import { can, change } from '../live';
+import { Menu } from '../menu';
+import { Table } from '../table';
+import { count } from '../text';
+import type { ClusterStatus, Member } from '../types';
+import { Badge, Code, Section, Status, Time } from '../ui';
+import { confirm } from './confirm';
+import { lagOf } from './problems';
+
+export function Replicas({ status }: { status: ClusterStatus }) {
+  const known = (member: Member, value: number | null | undefined, show: (value: number) => string) =>
+    member.reachable && <span class="measured">{value == null ? 'unknown' : show(value)}</span>;
+  const columns = {
+    Replica: (it: Member) => [<strong>{it.name}</strong>, <small>{it.addr}</small>],
+    State: (it: Member) => <State status={status} member={it} />,
+    Version: (it: Member) => it.announced?.version,
+    Clients: (it: Member) => known(it, it.announced?.streams, (number) => `${number} connected`),
+    Relay: (it: Member) => known(it, it.announced?.homes, (number) => `home of ${count(number, 'machine')}`),
+    Behind: (it: Member) => known(it, lagOf(status, it), (lag) => count(lag, 'change')),
+    'Free disk': (it: Member) => known(it, it.diskFreeBytes, (bytes) => `${(bytes / 2 ** 30).toFixed(1)} GiB`),
+    'Certificate ends': (it: Member) => it.certificate && <Time at={it.certificate.expiry} />,
+  };
+  const actions = can('cluster') && status.quorum ? (it: Member) => <Actions status={status} member={it} /> : undefined;
+  return (
+    <Section title="Replicas">
+      <Table rows={status.members} columns={columns} id={(it) => it.id} actions={actions} empty="" />
+    </Section>
+  );
+}
+
+function State({ status, member }: { status: ClusterStatus; member: Member }) {
+  const { id, reachable, leaving, voter, nonVoting, announced } = member;
+  if (!reachable) return <Status tone="bad">Down</Status>;
+  const role = leaving ? 'Leaving' : voter ? 'Voter' : nonVoting ? 'Non-voting' : 'Learner';
+  return (
+    <>
+      {id === status.leader ? <Status tone="good">Leader</Status> : <Status tone="plain">{role}</Status>}{' '}
+      {announced?.drained && <Badge tone="warn">Drained</Badge>}
+    </>
+  );
+}
+
+function Actions({ status, member }: { status: ClusterStatus; member: Member }) {
+  const { id, name, reachable, voter, announced } = member;
+  const serves = (it: Member) => it.reachable && !it.announced?.drained;
+  const item = (label: string, title: string, text: string, path: string, body?: object) =>
+    dialogItem(label, () => confirm(title, text, `POST /v1/cluster/${path}`, body));
+  const items = [
+    serves(member) &&
+      voter &&
+      id !== status.leader &&
+      item('Make leader', `Make ${name} the leader`, 'Changes pause for a moment.', 'leader', { to: id }),
+    serves(member) &&
+      status.members.some((it) => it.id !== id && serves(it)) &&
+      item('Drain', `Drain ${name}`, 'Its clients move to the other replicas.', `replica/${id}/drain`),
+    reachable &&
+      announced?.drained &&
+      item('Undrain', `Undrain ${name}`, 'It accepts clients again.', `replica/${id}/undrain`),
+  ];
+  return <Menu label={`Actions for ${name}`} items={items} />;
+}
+
+export function AddReplica() {
+  const dialog = () => ({
+    title: 'Add a replica',
+    content: (
+      <p>
+        A join token admits one replica within an hour. The replica gets all data and secrets of the cluster. Use an odd
+        number of voters.
+      </p>
+    ),
+    submit: 'Create join token',
+    action: async () => showSteps((await change<{ joinToken: string }>('POST /v1/cluster/join-token', {})).joinToken),
+  });
+  return (
+    <DialogButton icon={Plus} dialog={dialog}>
+      Add replica
+    </DialogButton>
+  );
+}
+
+function showSteps(token: string) {
+  const content = (
+    <>
+      <p>
+        Install Hydrascale on the new host, with the configuration of the other replicas and its own name and address.
+        Then run this there as root. The token is not shown again.
+      </p>
+      <Code text={`runuser -u hydrascale -- hydrascale cluster join ${token}`} />
+      <Code text="systemctl enable --now hydrascale" />
+      <p>The replica votes once it has caught up. Add it to your load balancer.</p>
+    </>
+  );
+  openDialog({ title: 'Start the new replica', content });
+}

@@ -1,0 +1,134 @@
+// Frame around every page: navigation, search, health, and the state of the connection.
+
+import { LogOut, Menu as Bars, Search } from 'lucide-preact';
+import { useLayoutEffect, useState } from 'preact/hooks';
+import { Health } from './cluster/health';
+import { can, live } from './live';
+import { PAGES, type PageEntry, findPage, isReadable } from './pages';
+import { waitingCount } from './pages/logins';
+import { link, route } from './route';
+import { mainConsole } from './settings';
+import { signOut } from './sign_in';
+import { duration } from './text';
+import { Button, Icon, Logo, Message, Notice, Page } from './ui';
+
+export function Frame() {
+  const [isMenuOpen, setMenuOpen] = useState(false);
+  return (
+    <div class={isMenuOpen ? 'frame with-menu' : 'frame'}>
+      <header>
+        <a class="brand" href="#/">
+          <Logo />
+          <span>Hydrascale</span>
+        </a>
+        <div class="top">
+          {can('devices:core:read') && <Finder />}
+          <Health />
+          <button
+            type="button"
+            class="ghost toggle"
+            aria-label="Pages"
+            aria-expanded={isMenuOpen}
+            onClick={() => setMenuOpen(!isMenuOpen)}
+          >
+            <Icon of={Bars} />
+          </button>
+        </div>
+      </header>
+      <Navigation onNavigate={() => setMenuOpen(false)} />
+      <Main />
+    </div>
+  );
+}
+
+/** Opens the list of machines with a filter. */
+function Finder() {
+  function onSubmit(event: SubmitEvent) {
+    event.preventDefault();
+    const form = event.target as HTMLFormElement;
+    location.hash = link('machines', { q: String(new FormData(form).get('q')) });
+    form.reset();
+  }
+  return (
+    <form class="search" role="search" onSubmit={onSubmit}>
+      <Icon of={Search} />
+      <input
+        name="q"
+        type="search"
+        aria-label="Find a machine"
+        placeholder="Find a machine by name, address or user"
+        autocapitalize="off"
+        autocomplete="off"
+        spellcheck={false}
+      />
+    </form>
+  );
+}
+
+function Navigation({ onNavigate }: { onNavigate: () => void }) {
+  const parts = Object.entries(PAGES).map(([heading, pages]) => [heading, pages.filter(isReadable)] as const);
+  const { user, role, actor } = live.session!;
+  const entry = ({ path, title, icon }: PageEntry) => {
+    const waiting = path === 'logins' ? waitingCount() : 0;
+    return (
+      <a key={path} href={`#/${path}`} aria-current={path === route().page ? 'page' : undefined} onClick={onNavigate}>
+        <Icon of={icon} />
+        {title}
+        {waiting > 0 && (
+          <span class="counter" title="waiting for you">
+            {waiting}
+          </span>
+        )}
+      </a>
+    );
+  };
+  return (
+    <nav aria-label="Pages">
+      {parts.map(([heading, pages]) => pages.length > 0 && [<p>{heading}</p>, pages.map(entry)])}
+      <div class="account">
+        <span>{user ? `${user.name} (${role})` : actor}</span>
+        <Button kind="ghost" icon={LogOut} onClick={signOut}>
+          Sign out
+        </Button>
+      </div>
+    </nav>
+  );
+}
+
+function Main() {
+  const { page, id } = route();
+  const entry = findPage(page);
+  // A session that may not read the machines starts at another page.
+  const first = location.hash.length <= 2 && Object.values(PAGES).flat().find(isReadable);
+  useLayoutEffect(() => void (first && first !== entry && location.replace(`#/${first.path}`)), [first]);
+  return (
+    <main key={`${page}/${id}`} tabindex={-1}>
+      {!entry && <Page title="Page not found" summary="Choose a page from the navigation." />}
+      {entry && isReadable(entry) && <entry.Content />}
+      {entry && !isReadable(entry) && (
+        <Page title={entry.title}>
+          <Notice tone="warn">
+            This page needs the permission {entry.scopes[0]}:read. Ask an administrator for it.
+          </Notice>
+        </Page>
+      )}
+    </main>
+  );
+}
+
+export function Outage() {
+  if (!live.outage) return null;
+  const [age, other] = [performance.now() - live.confirmedAt, mainConsole()];
+  return (
+    <div class="outage" role="alert">
+      <strong>{live.outage.status === 503 ? 'The replica has no quorum.' : 'The replica does not answer.'}</strong>{' '}
+      {age >= 0 && <span aria-live="off">This page shows data from {duration(age)} ago. </span>}
+      {other ? <a href={other + location.hash}>Continue on another replica.</a> : 'Trying other replicas.'}{' '}
+      <small>
+        <Message
+          text={`Reason: ${live.outage.message}. For details, run \`hydrascale cluster status\` on a replica.`}
+        />
+      </small>
+    </div>
+  );
+}

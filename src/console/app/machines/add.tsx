@@ -1,0 +1,162 @@
+// Dialog that leads through adding a device, and shows the device when it has joined.
+
+import './add.css';
+import { LoaderCircle } from 'lucide-preact';
+import { useRef, useState } from 'preact/hooks';
+import { ApiError } from '../api';
+import { type Field, Form, type Values, openDialog } from '../form';
+import { type Resource, can, change, live } from '../live';
+import { waitingCount } from '../pages/logins';
+import { useRedraw } from '../redraw';
+import { server } from '../settings';
+import type { Machine, User } from '../types';
+import { Button, Code, CopyButton, Icon, Loaded, Notice } from '../ui';
+import { readTags, readUserOptions } from './choices';
+import { isConnected } from './filter';
+import { type Guide, guidesFor } from './guides';
+import { Labels, MachineLink } from './labels';
+import { readMachines } from './list';
+import { QrCode } from './qr';
+
+const KEY_LIFETIME_MS = 86_400_000;
+/** Number of new machines that the dialog names. */
+const ARRIVALS_MAX = 3;
+
+interface Key {
+  key: string;
+  reusable: boolean;
+  user: User | null;
+  aclTags: string[];
+}
+
+export const openAddDevice = () => openDialog({ title: 'Add device', isWide: true, content: <AddDevice /> });
+
+function AddDevice() {
+  useRedraw();
+  const [system, setSystem] = useState('Linux');
+  const [key, setKey] = useState<Key | undefined>(undefined);
+  const guides = guidesFor(server.url, key?.key);
+  const guide = guides[system];
+  return (
+    <div class="add-device">
+      <div class="tabs">
+        {Object.keys(guides).map((name) => (
+          <button type="button" aria-pressed={name === system} onClick={() => setSystem(name)}>
+            {name}
+          </button>
+        ))}
+      </div>
+      <div class="guide">
+        <ol>
+          {guide.key !== 'none' && (
+            <li>
+              {key ? (
+                <CreatedKey authKey={key} onReset={() => setKey(undefined)} />
+              ) : (
+                <KeyStep guide={guide} onKey={setKey} />
+              )}
+            </li>
+          )}
+          {guide.steps.map(({ text, link, code }) => (
+            <li key={text}>
+              {text}{' '}
+              {link && (
+                <a href={link[1]} target={link[1].startsWith('#') ? undefined : '_blank'} rel="noreferrer">
+                  {link[0]}
+                </a>
+              )}
+              {code && <Code text={code} />}
+            </li>
+          ))}
+        </ol>
+        {guide.share && <Share url={guide.share[0]} caption={guide.share[1]} />}
+      </div>
+      <Arrivals />
+    </div>
+  );
+}
+
+const Share = ({ url, caption }: { url: string; caption: string }) => (
+  <figure>
+    <QrCode text={url} />
+    <figcaption>
+      <a href={url} target="_blank" rel="noreferrer">
+        {caption}
+      </a>
+      <CopyButton text={url} what="the link" />
+    </figcaption>
+  </figure>
+);
+
+const CreatedKey = ({ authKey, onReset }: { authKey: Key; onReset: () => void }) => (
+  <>
+    The steps below contain a key for <strong>{authKey.aclTags[0] ?? authKey.user?.name}</strong>. It adds{' '}
+    {authKey.reusable ? 'any number of devices' : 'one device'} within a day, and is not shown again.{' '}
+    <Button onClick={onReset}>Create another key</Button>
+  </>
+);
+
+function KeyStep({ guide, onKey }: { guide: Guide; onKey: (key: Key) => void }) {
+  const login = server.hasSso ? 'its user signs in with single sign-on' : 'you confirm its login on the page Logins';
+  const otherwise = guide.key === 'optional' && <span class="quiet">Without a key, {login}.</span>;
+  const owners = can('auth_keys') && readOwnerField();
+  if (!owners) return <>Ask an administrator for an auth key. {otherwise}</>;
+  const reusable: Field = { name: 'reusable', label: 'For several devices', type: 'checkbox' };
+  const show = (owner: Field) => (
+    <Form fields={[owner, reusable]} submit="Create key" action={(values) => createKey(values).then(onKey)} />
+  );
+  return (
+    <div class="inline">
+      Create an auth key. {otherwise}
+      <Loaded from={owners} show={show} />
+    </div>
+  );
+}
+
+/** Returns the field for the owner of a new device; nothing if the session can name no owner. */
+function readOwnerField(): Resource<Field> | undefined {
+  const own = live.session?.user;
+  const users = can('users:read') ? readUserOptions() : { data: own ? [[own.id, own.name] as [string, string]] : [] };
+  const tags = can('policy_file:read') ? readTags() : { data: [] };
+  if (!users.data || !tags.data) return { error: users.error ?? tags.error };
+  if (users.data.length === 0 && can('users')) return { data: { name: 'name', label: 'Name of the first user' } };
+  const options = [...users.data, ...tags.data.map((tag): [string, string] => [tag, tag])];
+  if (options.length === 0) return undefined;
+  if (options.length > 1) options.unshift(['', 'Choose a user or a tag']);
+  return { data: { name: 'user', label: 'Owner', options } };
+}
+
+async function createKey({ name, user, reusable }: Values) {
+  const owner = name ? (await change<{ user: User }>('POST /v1/user', { name: name.trim() })).user.id : user;
+  if (!owner) throw new ApiError('choose the owner of the device', 400, 'body.user');
+  const body = { ...(owner.startsWith('tag:') ? { aclTags: [owner] } : { user: owner }), reusable: !!reusable };
+  return (await change<{ preAuthKey: Key }>('POST /v1/preauthkey', { ...body, lifetimeMs: KEY_LIFETIME_MS }))
+    .preAuthKey;
+}
+
+/** Shows the machines that have joined since the dialog was opened. */
+function Arrivals() {
+  const machines = readMachines().data;
+  const known = useRef<Set<string> | undefined>(undefined);
+  known.current ??= machines && new Set(machines.map((it) => it.id));
+  const added = machines?.filter((it) => !known.current!.has(it.id)) ?? [];
+  const arrival = (machine: Machine) => (
+    <Notice key={machine.id} tone={isConnected(machine) ? 'good' : 'plain'}>
+      <MachineLink machine={machine} /> {isConnected(machine) ? 'is connected' : 'has registered'} with the address{' '}
+      {machine.ipAddresses[0]}. <Labels machine={machine} />
+    </Notice>
+  );
+  return (
+    <>
+      {added.slice(-ARRIVALS_MAX).map(arrival)}
+      {added.length === 0 && (
+        <div class="notice plain waiting" role="status">
+          <Icon of={LoaderCircle} />
+          <div>
+            Waiting for the device… {waitingCount() > 0 && <a href="#/logins">A login waits for your confirmation.</a>}
+          </div>
+        </div>
+      )}
+    </>
+  );
+}

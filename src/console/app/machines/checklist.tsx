@@ -1,0 +1,123 @@
+// First steps on a young tailnet.
+
+import { Circle, CircleCheck } from 'lucide-preact';
+import type { ComponentChildren } from 'preact';
+import { DialogButton, type Values } from '../form';
+import { can, change, read } from '../live';
+import { redraw } from '../redraw';
+import { server } from '../settings';
+import { some } from '../text';
+import type { AuditPage, Machine } from '../types';
+import { Button, Icon } from '../ui';
+import { openAddDevice } from './add';
+import { readHasPolicy, readUserOptions } from './choices';
+
+/** Number of machines up to which a tailnet is young. */
+const MACHINES_MAX = 5;
+const HIDDEN = 'hydrascale.checklist-hidden';
+
+interface Step {
+  title: string;
+  text: string;
+  /** Undefined until the response has arrived. */
+  isDone?: boolean;
+  action: ComponentChildren;
+}
+
+export function Checklist({ machines }: { machines: Machine[] }) {
+  if (machines.length > MACHINES_MAX || !can('devices:core') || localStorage.getItem(HIDDEN)) return null;
+  const steps = [can('users') && userStep(), ...deviceSteps(machines), ...laterSteps()].filter((it) => !!it);
+  const done = steps.filter((step) => step.isDone).length;
+  if (done === steps.length) return null;
+  if (steps.some((step) => step.isDone === undefined)) return <div class="checklist-pending" />;
+  const hide = () => (localStorage.setItem(HIDDEN, 'true'), redraw());
+  return (
+    <section class="card checklist">
+      <div class="heading">
+        <h2>Set up your tailnet</h2>
+        <span class="quiet">
+          {done} of {steps.length} done
+        </span>
+        <Button kind="ghost" label="Hide the checklist" onClick={hide}>
+          Hide
+        </Button>
+      </div>
+      <ol>
+        {steps.map(({ title, text, isDone, action }) => (
+          <li key={title} class={isDone ? 'done' : undefined}>
+            <span role="img" aria-label={isDone ? 'Done' : 'To do'}>
+              <Icon of={isDone ? CircleCheck : Circle} />
+            </span>
+            <strong>{title}</strong>
+            <span class="quiet">{text}</span>
+            {!isDone && action}
+          </li>
+        ))}
+      </ol>
+    </section>
+  );
+}
+
+function userStep(): Step {
+  const names = readUserOptions().data?.map(([, name]) => name);
+  const dialog = () => ({
+    title: 'Create the first user',
+    fields: [{ name: 'name', label: 'Name', hint: 'Such as alice.' }],
+    action: ({ name }: Values) => change('POST /v1/user', { name: name.trim() }),
+  });
+  return {
+    title: 'Create a user',
+    text: names?.length ? some(names, 3) : 'Each device belongs to a user or has tags.',
+    isDone: names && names.length > 0,
+    action: <DialogButton dialog={dialog}>Create user</DialogButton>,
+  };
+}
+
+function deviceSteps(machines: Machine[]): Step[] {
+  const [first, second] = machines.toSorted((a, b) => Number(a.id) - Number(b.id));
+  const joined = (machine?: Machine) => machine && `${machine.givenName} has joined.`;
+  return [
+    {
+      title: 'Connect a device',
+      text: joined(first) ?? 'Waiting for the first device. It uses the official Tailscale client.',
+      isDone: !!first,
+      action: <Button onClick={openAddDevice}>Add first device</Button>,
+    },
+    {
+      title: 'Connect a second device',
+      text: joined(second) ?? 'The two devices then reach each other by name, from any network.',
+      isDone: !!second,
+      action: first && <Button onClick={openAddDevice}>Add second device</Button>,
+    },
+  ];
+}
+
+function laterSteps(): (Step | false)[] {
+  const open = (href: string, text: string) => (
+    <a class="button" href={href}>
+      {text}
+    </a>
+  );
+  const readBackups = () => read<AuditPage>('/v1/audit?action=cluster.backup&result=requested&limit=1').data;
+  const backups = can('cluster:read') && can('logs:configuration:read') && readBackups();
+  return [
+    can('feature_settings:read') && {
+      title: 'Set up single sign-on',
+      text: 'People add their own devices with the account of your identity provider.',
+      isDone: server.hasSso,
+      action: open('#/settings', 'Open settings'),
+    },
+    can('policy_file') && {
+      title: 'Write a policy',
+      text: 'Without a policy, every machine can reach every other one.',
+      isDone: readHasPolicy().data,
+      action: open('#/policy', 'Write policy'),
+    },
+    backups !== false && {
+      title: 'Make a backup',
+      text: 'Replicas survive a failure, but do not undo a wrong deletion.',
+      isDone: backups && backups.records.length > 0,
+      action: open('#/cluster', 'Open backups'),
+    },
+  ];
+}

@@ -1,0 +1,42 @@
+// Users and tags that a form offers.
+
+import { parse } from 'jsonc-parser';
+import { ApiError } from '../api';
+import type { Field } from '../form';
+import { type Resource, can, read } from '../live';
+import type { User } from '../types';
+
+/** Returns the names of the users by their ids, in the order of the names. */
+export function readUserOptions(): Resource<[string, string][]> {
+  const { data, error } = read<{ users: User[] }>('/v1/user');
+  const options = data?.users.map((user): [string, string] => [user.id, user.name]);
+  return { error, data: options?.sort((a, b) => (a[1] < b[1] ? -1 : 1)) };
+}
+
+/** Returns true if a policy was ever saved. */
+export function readHasPolicy(): Resource<boolean> {
+  const { data, error } = read<{ versions: unknown[] }>('/v1/policy/history');
+  return { error, data: data && data.versions.length > 0 };
+}
+
+/** Returns the tags that the policy defines. */
+export function readTags(): Resource<string[]> {
+  const hasPolicy = readHasPolicy();
+  if (!hasPolicy.data) return { error: hasPolicy.error, data: hasPolicy.data === false ? [] : undefined };
+  const { data, error } = read<{ policy: string }>('/v1/policy');
+  if (!data) return { error };
+  // The server ignores the case of a section's name.
+  const section = Object.entries(parse(data.policy) ?? {}).find(([name]) => name.toLowerCase() === 'tagowners');
+  return { data: Object.keys(section?.[1] ?? {}).sort() };
+}
+
+/** Returns a checkbox for each tag, or a text field if the session may not read the policy. */
+export function readTagFields(current: string[]): Resource<Field[]> {
+  if (!can('policy_file:read'))
+    return { data: [{ name: 'tags', label: 'Tags', value: current.join(', '), hint: 'Such as tag:web, tag:db.' }] };
+  const { data, error } = readTags();
+  if (!data) return { error };
+  const tags = [...new Set([...data, ...current])];
+  if (tags.length === 0) return { error: new ApiError('The policy defines no tags. Add them to `tagOwners` first.') };
+  return { data: tags.map((tag) => ({ name: tag, label: tag, type: 'checkbox', value: current.includes(tag) })) };
+}

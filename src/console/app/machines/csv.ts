@@ -1,0 +1,33 @@
+// Export of machines for spreadsheets. Pure.
+
+import type { Machine } from '../types';
+import { isConnected, ownerOf } from './filter';
+import { systemOf, versionOf } from './versions';
+
+const COLUMNS: Record<string, (machine: Machine) => unknown> = {
+  ID: (it) => it.id,
+  Name: (it) => it.givenName,
+  'Host name': (it) => it.name,
+  User: (it) => ownerOf(it)?.name,
+  Tags: (it) => it.tags.join(' '),
+  Addresses: (it) => it.ipAddresses.join(' '),
+  System: systemOf,
+  Version: versionOf,
+  Connected: isConnected,
+  'Last seen': (it) => it.lastSeen,
+  Created: (it) => it.createdAt,
+  'Key expiry': (it) => it.expiry,
+  'Approved routes': (it) => it.approvedRoutes.join(' '),
+};
+
+/** Clients choose their host names. An apostrophe keeps a spreadsheet from running one as a formula. */
+function cell(value: unknown) {
+  // Some spreadsheets split at semicolons or tabs, and then ignore the quotes.
+  const text = String(value ?? '').replace(/(^|[;\t\r\n])(?=[\s"]*[=+\-@])/g, "$1'");
+  return `"${text.replaceAll('"', '""')}"`;
+}
+
+export function toCsv(machines: Machine[]) {
+  const rows = machines.map((machine) => Object.values(COLUMNS).map((value) => value(machine)));
+  return [Object.keys(COLUMNS), ...rows].map((row) => `${row.map(cell).join(',')}\r\n`).join('');
+}

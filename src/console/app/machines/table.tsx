@@ -1,0 +1,123 @@
+// Table of machines. Only the rows near the screen exist, so that its size does not matter.
+
+import { Waypoints } from 'lucide-preact';
+import { can } from '../live';
+import { Menu } from '../menu';
+import { redraw } from '../redraw';
+import { link } from '../route';
+import { type Order, SortHeading, type SortKey } from '../table';
+import type { Machine } from '../types';
+import { Copyable } from '../ui';
+import { actionItems } from './actions';
+import { isConnected, ownerOf } from './filter';
+import { Labels, LastSeen, MachineLink, Owner, System, SystemIcon } from './labels';
+import { systemOf, versionOf } from './versions';
+import { useVirtualRows } from './virtual';
+
+/** Screens on which a row has two lines, as in machines.css. */
+const NARROW = matchMedia('(max-width: 48rem)');
+NARROW.addEventListener('change', redraw);
+const ROW_REM = { wide: 2.25, narrow: 3.5 };
+
+export const SORT_KEYS: Record<string, SortKey<Machine>> = {
+  Machine: (it) => it.givenName,
+  Owner: (it) => ownerOf(it)?.name ?? it.tags.join(),
+  Address: (it) => it.ipAddresses[0] ?? '',
+  System: (it) => `${systemOf(it)} ${versionOf(it)}`,
+  'Last seen': (it) => (isConnected(it) ? Number.MIN_SAFE_INTEGER : -Date.parse(it.lastSeen)),
+};
+
+interface TableProps {
+  machines: Machine[];
+  order: Order;
+  onSort: (order: Order) => void;
+  selected: Set<string>;
+  select: (machines: Machine[], isSelected: boolean) => void;
+}
+
+export function MachineTable({ machines, order, onSort, selected, select }: TableProps) {
+  const rem = parseFloat(getComputedStyle(document.documentElement).fontSize);
+  const height = Math.round(rem * (NARROW.matches ? ROW_REM.narrow : ROW_REM.wide));
+  const { body, first, end } = useVirtualRows(machines.length, height);
+  const areAll = machines.every((it) => selected.has(it.id));
+  const spacer = (rows: number) => rows > 0 && <tr aria-hidden style={{ height: `${rows * height}px` }} />;
+  return (
+    <table class="machines" aria-rowcount={machines.length + 1}>
+      <thead>
+        <tr aria-rowindex={1}>
+          <td>
+            <input
+              type="checkbox"
+              aria-label="Select all"
+              checked={areAll}
+              onChange={() => select(machines, !areAll)}
+            />
+          </td>
+          {Object.keys(SORT_KEYS).map((name) => (
+            <SortHeading name={name} order={order} onSort={onSort} />
+          ))}
+          <td />
+        </tr>
+      </thead>
+      <tbody ref={body}>
+        {spacer(first)}
+        {machines.slice(first, end).map((machine, offset) => (
+          <tr
+            key={machine.id}
+            class={selected.has(machine.id) ? 'selected' : undefined}
+            aria-rowindex={first + offset + 2}
+            style={{ height: `${height}px` }}
+          >
+            <Cells machine={machine} isSelected={selected.has(machine.id)} select={select} />
+          </tr>
+        ))}
+        {spacer(machines.length - end)}
+      </tbody>
+    </table>
+  );
+}
+
+function Cells({
+  machine,
+  isSelected,
+  select,
+}: {
+  machine: Machine;
+  isSelected: boolean;
+  select: TableProps['select'];
+}) {
+  const toggle = () => select([machine], !isSelected);
+  return (
+    <>
+      <td>
+        <input type="checkbox" aria-label={`Select ${machine.givenName}`} checked={isSelected} onChange={toggle} />
+      </td>
+      <td class="name">
+        <SystemIcon machine={machine} />
+        <MachineLink machine={machine} />
+        <Labels machine={machine} />
+      </td>
+      <td class="owner">
+        <Owner machine={machine} />
+      </td>
+      <td class="address">{machine.ipAddresses[0] && <Copyable text={machine.ipAddresses[0]} />}</td>
+      <td class="system">
+        <System machine={machine} />
+      </td>
+      <td class="seen">
+        <LastSeen machine={machine} />
+      </td>
+      <td class="more">
+        <Menu label={`Actions for ${machine.givenName}`} items={[...linkItems(machine), ...actionItems([machine])]} />
+      </td>
+    </>
+  );
+}
+
+export const linkItems = ({ givenName }: Machine) => [
+  can('policy_file:read') && {
+    label: 'Show access',
+    icon: Waypoints,
+    onSelect: () => (location.hash = link('network', { of: givenName })),
+  },
+];

@@ -1,0 +1,32 @@
+// Rules behind one cell of the matrix.
+
+import { readMachines } from '../machines/list';
+import { ownersNote, serviceName } from '../policy/access';
+import type { Rule } from '../policy/outline';
+import { hostNames } from '../policy/review';
+import { useRedraw } from '../redraw';
+import type { AccessList } from '../types';
+import { Facts } from '../ui';
+import type { Cell, Link } from './cells';
+
+export function CellRules({ cell, list, rules }: { cell: Cell; list: AccessList; rules: Rule[] }) {
+  useRedraw();
+  const show = ({ line, services, entry }: Link) => {
+    const [rule, ...others] = rules.filter((rule) => rule.line === line);
+    const facts = {
+      Ports: services.map(serviceName).join(', '),
+      From: entry && hostNames(list, entry.src),
+      To: entry && hostNames(list, entry.dst),
+      Condition: entry && ownersNote(list, entry, readMachines().data ?? []),
+      Machines: !entry && 'None at present. The rule applies once both sides have machines or routes.',
+    };
+    return (
+      <div class="cell-rule">
+        {line > 0 ? <a href={`#/policy?line=${line}`}>Line {line} of the policy</a> : 'Default: all access is allowed'}
+        {rule && others.length === 0 && <pre>{`${rule.comment && `// ${rule.comment}\n`}${rule.text}`}</pre>}
+        <Facts facts={facts} />
+      </div>
+    );
+  };
+  return <>{cell.links.map(show)}</>;
+}

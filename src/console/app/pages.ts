@@ -1,0 +1,81 @@
+// The pages of the console, in the order of the navigation.
+
+import {
+  Activity,
+  Boxes,
+  FileLock2,
+  Globe,
+  KeyRound,
+  LogIn,
+  type LucideIcon,
+  MonitorSmartphone,
+  Route,
+  ScrollText,
+  Settings as Gear,
+  Users as People,
+  UsersRound,
+  Waypoints,
+} from 'lucide-preact';
+import type { ComponentChildren } from 'preact';
+import { can } from './live';
+import { Audit } from './pages/audit';
+import { Cluster } from './pages/cluster';
+import { Dns } from './pages/dns';
+import { Groups } from './pages/groups';
+import { Keys } from './pages/keys';
+import { Logins } from './pages/logins';
+import { Machines } from './pages/machines';
+import { Network } from './pages/network';
+import { Policy } from './pages/policy';
+import { Routes } from './pages/routes';
+import { Services } from './pages/services';
+import { Settings } from './pages/settings';
+import { Users } from './pages/users';
+
+export interface PageEntry {
+  /** First segment of the location. */
+  path: string;
+  title: string;
+  icon: LucideIcon;
+  Content: () => ComponentChildren;
+  /** Scopes of which a session needs one, to read. */
+  scopes: string[];
+}
+
+const page = (
+  path: string,
+  title: string,
+  icon: LucideIcon,
+  Content: PageEntry['Content'],
+  ...scopes: string[]
+): PageEntry => ({ path, title, icon, Content, scopes });
+
+/** Pages by the heading of their part of the navigation. */
+export const PAGES: Record<string, PageEntry[]> = {
+  Tailnet: [
+    page('machines', 'Machines', MonitorSmartphone, Machines, 'devices:core'),
+    page('users', 'Users', People, Users, 'users'),
+    page('groups', 'Groups', UsersRound, Groups, 'users'),
+    page('services', 'Services', Boxes, Services, 'services'),
+    page('routes', 'Routes', Route, Routes, 'devices:core'),
+    page('dns', 'DNS', Globe, Dns, 'dns'),
+  ],
+  Access: [
+    page('policy', 'Policy', FileLock2, Policy, 'policy_file'),
+    page('network', 'Network', Waypoints, Network, 'policy_file'),
+    page('logins', 'Logins', LogIn, Logins, 'devices:core'),
+    page('keys', 'Keys', KeyRound, Keys, 'auth_keys', 'api_access_tokens'),
+  ],
+  Operations: [
+    page('cluster', 'Cluster', Activity, Cluster, 'cluster'),
+    page('audit', 'Audit log', ScrollText, Audit, 'logs:configuration'),
+    page('settings', 'Settings', Gear, Settings, 'feature_settings', 'oauth_keys', 'federated_keys', 'webhooks'),
+  ],
+};
+
+export const findPage = (path: string) =>
+  Object.values(PAGES)
+    .flat()
+    .find((it) => it.path === path);
+
+export const isReadable = ({ scopes }: PageEntry) => scopes.some((scope) => can(`${scope}:read`));

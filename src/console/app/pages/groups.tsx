@@ -1,0 +1,144 @@
+// Groups of the policy and of identity providers.
+
+import { UsersRound } from 'lucide-preact';
+import { chips } from '../keys/tables';
+import { can } from '../live';
+import { link, parameter, route, setParameters } from '../route';
+import { Table } from '../table';
+import { count, some } from '../text';
+import { Badge, Chip, Empty, Loaded, Notice, Page, Search, Section } from '../ui';
+import { type Entry, type Group, inSection, propertyOf, usesOf } from '../users/groups';
+import { groupLink, hasYamlPolicy, readEntries, readGroups, readPeople } from '../users/list';
+import { UserTable } from '../users/table';
+
+const seesPolicy = () => can('policy_file:read') && !hasYamlPolicy();
+const lineLink = (line: number) => link('policy', { line: `${line}` });
+const sourceOf = ({ name, line }: Group) => (line ? 'Policy' : `Identity provider ${name.split('@').pop()}`);
+
+export function Groups() {
+  const [{ id }, groups] = [route(), readGroups()];
+  if (!id) return <List />;
+  const group = groups.data?.find(({ name }) => id === name || id === encodeURIComponent(name));
+  if (group) return <GroupPage group={group} />;
+  return (
+    <Page title="Group" back={['Groups', '#/groups']}>
+      <Loaded from={groups} show={() => <Empty icon={UsersRound} title="This group does not exist" />} />
+    </Page>
+  );
+}
+
+function List() {
+  const [query, entries] = [parameter('q'), readEntries().data ?? []];
+  const names = (it: Group) => it.members.map((user) => user.name);
+  const matches = (it: Group) => [it.name, ...names(it)].join(' ').toLowerCase().includes(query.toLowerCase());
+  const uses = (it: Group) => usesOf(entries, it.name).length;
+  const columns = {
+    Group: { key: (it: Group) => it.name, cell: (it: Group) => <a href={groupLink(it.name)}>{it.name}</a> },
+    Members: {
+      key: (it: Group) => it.members.length,
+      cell: (it: Group) => (
+        <>
+          {count(it.members.length, 'user')} <span class="quiet">{some(names(it), 3)}</span>{' '}
+          {it.unknown.length > 0 && <Badge tone="warn">{count(it.unknown.length, 'unknown name')}</Badge>}
+        </>
+      ),
+    },
+    ...(seesPolicy() && {
+      'Used in': { key: uses, cell: (it: Group) => (uses(it) ? count(uses(it), 'place') : <Badge>Unused</Badge>) },
+    }),
+    Source: { key: sourceOf, cell: sourceOf },
+  };
+  const edit = can('policy_file') && (
+    <a class="button" href="#/policy?tab=groups">
+      Edit in the policy
+    </a>
+  );
+  const show = (groups: Group[]) =>
+    groups.length === 0 ? (
+      <Empty icon={UsersRound} title="There is no group yet">
+        A rule for a group applies to all of its members. Define groups in the policy, or let your identity provider
+        send them.
+      </Empty>
+    ) : (
+      <>
+        <div class="toolbar">
+          <Search
+            label="Search"
+            hint="Search by group or member"
+            value={query}
+            onChange={(q) => setParameters({ q })}
+          />
+        </div>
+        <Table
+          rows={groups.filter(matches)}
+          columns={columns}
+          id={(it) => it.name}
+          order={{ column: 'Group' }}
+          empty="No group matches the search."
+        />
+      </>
+    );
+  const obstacle = hasYamlPolicy() ? 'it is in YAML' : 'you need the permission policy_file:read';
+  const summary = seesPolicy()
+    ? 'Groups of the policy and of identity providers.'
+    : `Groups of identity providers. Groups of the policy are not shown, because ${obstacle}.`;
+  return (
+    <Page title="Groups" summary={summary} actions={edit}>
+      <Loaded from={readGroups()} show={show} />
+    </Page>
+  );
+}
+
+const USE_COLUMNS = {
+  Line: (it: Entry) => <a href={lineLink(it.line)}>Line {it.line}</a>,
+  Section: (it: Entry) => it.section,
+  From: (it: Entry) => chips(propertyOf(it, 'src')),
+  To: (it: Entry) => chips(['dst', 'target'].flatMap((name) => propertyOf(it, name))),
+  Allows: (it: Entry) => ['ip', 'users', 'attr'].flatMap((name) => propertyOf(it, name)).join(', '),
+};
+
+function Uses({ name }: { name: string }) {
+  const uses = usesOf(readEntries().data ?? [], name);
+  const tags = inSection(uses, 'tagOwners');
+  return (
+    <>
+      <Section title="Rules" summary="Parts of the policy that name this group.">
+        <Table rows={uses.filter((it) => !tags.includes(it))} columns={USE_COLUMNS} empty="No rule names this group." />
+      </Section>
+      {tags.length > 0 && (
+        <Section title="Tags" summary="Members can give these tags to their machines.">
+          <div class="card">
+            {tags.map((it) => (
+              <Chip text={it.name} href={lineLink(it.line)} />
+            ))}
+          </div>
+        </Section>
+      )}
+    </>
+  );
+}
+
+function GroupPage({ group }: { group: Group }) {
+  const { name, line, members, unknown } = group;
+  const ids = new Set(members.map((it) => it.id));
+  const summary = line ? `Defined in line ${line} of the policy.` : `${sourceOf(group)} decides who is a member.`;
+  const edit = line && (
+    <a class="button" href={lineLink(line)}>
+      {can('policy_file') ? 'Edit in the policy' : 'Show in the policy'}
+    </a>
+  );
+  return (
+    <Page title={name} summary={summary} back={['Groups', '#/groups']} actions={edit}>
+      {unknown.length > 0 && (
+        <Notice tone="warn">These names match no user, or several, and have no effect: {some(unknown, 20)}.</Notice>
+      )}
+      <Section title="Members" summary={count(members.length, 'user')}>
+        <Loaded
+          from={readPeople()}
+          show={(all) => <UserTable users={all.filter((it) => ids.has(it.id))} empty="This group has no member." />}
+        />
+      </Section>
+      {seesPolicy() && <Uses name={name} />}
+    </Page>
+  );
+}

@@ -1,0 +1,144 @@
+// Subnets with their routers, exit nodes, and routes that wait for approval.
+
+import { Globe, Route } from 'lucide-preact';
+import { useMemo } from 'preact/hooks';
+import { DialogButton, dialogItem } from '../form';
+import { can } from '../live';
+import { setApproval } from '../machines/actions';
+import { isExitRoute } from '../machines/filter';
+import { LastSeen, MachineLink, Owner } from '../machines/labels';
+import { readMachines } from '../machines/list';
+import { type Offer, ROLE_TONES, offersOf, routeName } from '../machines/routes';
+import { Menu } from '../menu';
+import { Table } from '../table';
+import type { Machine } from '../types';
+import { Badge, Empty, Loaded, Page, Section, Status } from '../ui';
+
+/** Route with its approved routers. */
+type Subnet = [string, Offer[]];
+
+export const Routes = () => (
+  <Page title="Routes" summary="Networks that machines reach through subnet routers and exit nodes.">
+    <Loaded from={readMachines()} show={(machines) => <Lists machines={machines} />} />
+  </Page>
+);
+
+function Lists({ machines }: { machines: Machine[] }) {
+  const offers = useMemo(() => machines.flatMap(offersOf), [machines]);
+  const waiting = offers.filter((it) => it.role === 'Needs approval');
+  const approved = offers.filter((it) => it.role !== 'Needs approval');
+  return (
+    <>
+      {waiting.length > 0 && <Waiting offers={waiting} />}
+      <Subnets offers={approved.filter((it) => !isExitRoute(it.route))} />
+      <ExitNodes offers={approved.filter((it) => isExitRoute(it.route))} />
+    </>
+  );
+}
+
+const MACHINE_COLUMNS = {
+  Machine: { cell: (it: Offer) => <MachineLink machine={it.machine} />, key: (it: Offer) => it.machine.givenName },
+  Owner: (it: Offer) => <Owner machine={it.machine} />,
+  'Last seen': (it: Offer) => <LastSeen machine={it.machine} />,
+};
+
+const idOf = ({ machine, route }: Offer) => `${machine.id} ${route}`;
+const describe = ({ machine, route }: Offer) =>
+  isExitRoute(route) ? `${machine.givenName} as exit node` : `${route} of ${machine.givenName}`;
+
+function Waiting({ offers }: { offers: Offer[] }) {
+  const columns = {
+    Route: { cell: (it: Offer) => <strong>{routeName(it.route)}</strong>, key: (it: Offer) => it.route },
+    ...MACHINE_COLUMNS,
+  };
+  const approve = (offer: Offer) => {
+    const traffic = isExitRoute(offer.route) ? 'their traffic to the internet' : `their traffic for ${offer.route}`;
+    const dialog = () => ({
+      title: `Approve ${describe(offer)}`,
+      content: (
+        <p>
+          Machines can then send {traffic} through {offer.machine.givenName}, if the policy allows it.
+        </p>
+      ),
+      action: () => setApproval(offer.machine, offer.route, true),
+    });
+    return (
+      <DialogButton about={describe(offer)} dialog={dialog}>
+        Approve
+      </DialogButton>
+    );
+  };
+  return (
+    <Section title="Waiting for approval" summary="An advertised route carries no traffic until it is approved.">
+      <Table rows={offers} columns={columns} id={idOf} empty="" actions={can('devices:routes') ? approve : undefined} />
+    </Section>
+  );
+}
+
+function Subnets({ offers }: { offers: Offer[] }) {
+  const routers =
+    (...roles: Offer['role'][]) =>
+    ([, all]: Subnet) =>
+      all
+        .filter((it) => roles.includes(it.role))
+        .map((it, index) => [index > 0 && ', ', <MachineLink machine={it.machine} />]);
+  const columns = {
+    Subnet: { cell: ([route]: Subnet) => <strong>{route}</strong>, key: ([route]: Subnet) => route },
+    State: ([, all]: Subnet) => <SubnetState offers={all} />,
+    Primary: routers('Primary'),
+    Standby: routers('Standby'),
+    Unavailable: routers('Unavailable', 'Not advertised'),
+  };
+  const empty = (
+    <Empty icon={Route} title="No approved subnet">
+      A subnet router connects devices that do not run Tailscale. "Add device" on the page Machines has the steps.
+    </Empty>
+  );
+  const actions = ([route, all]: Subnet) => <Menu label={`Actions for ${route}`} items={all.map(withdrawItem)} />;
+  const rows = [...Map.groupBy(offers, (it) => it.route)];
+  return (
+    <Section title="Subnets" summary="The primary router carries the traffic. If it fails, a standby takes over.">
+      <Table
+        rows={rows}
+        columns={columns}
+        id={([route]) => route}
+        order={{ column: 'Subnet' }}
+        empty={empty}
+        actions={actions}
+      />
+    </Section>
+  );
+}
+
+function SubnetState({ offers }: { offers: Offer[] }) {
+  const has = (role: Offer['role']) => offers.some((it) => it.role === role);
+  if (!has('Primary')) return <Status tone="bad">No router available</Status>;
+  return <Status tone="good">{has('Standby') ? 'Served, with standby' : 'Served, no standby'}</Status>;
+}
+
+function ExitNodes({ offers }: { offers: Offer[] }) {
+  const columns = { ...MACHINE_COLUMNS, State: ({ role }: Offer) => <Badge tone={ROLE_TONES[role]}>{role}</Badge> };
+  const empty = (
+    <Empty icon={Globe} title="No approved exit node">
+      To offer one, run <code>tailscale set --advertise-exit-node</code> on a machine.
+    </Empty>
+  );
+  const actions = (it: Offer) => <Menu label={`Actions for ${it.machine.givenName}`} items={[withdrawItem(it)]} />;
+  return (
+    <Section title="Exit nodes" summary="A device can send all its traffic to the internet through one of these.">
+      <Table rows={offers} columns={columns} id={idOf} empty={empty} actions={actions} />
+    </Section>
+  );
+}
+
+function withdrawItem(offer: Offer) {
+  const dialog = () => ({
+    title: `Withdraw the approval of ${describe(offer)}`,
+    submit: 'Withdraw',
+    content: <p>{offer.machine.givenName} then no longer carries this traffic.</p>,
+    action: () => setApproval(offer.machine, offer.route, false),
+  });
+  return (
+    can('devices:routes') && dialogItem(`Withdraw from ${offer.machine.givenName}`, dialog, { isDestructive: true })
+  );
+}

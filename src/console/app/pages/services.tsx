@@ -1,0 +1,100 @@
+// List of services.
+
+import { Boxes, Plus } from 'lucide-preact';
+import { DialogButton } from '../form';
+import { chips } from '../keys/tables';
+import { can } from '../live';
+import { Menu } from '../menu';
+import { parameter, route, setParameters } from '../route';
+import { createService, serviceActions } from '../services/actions';
+import { Availability, ServicePage } from '../services/details';
+import { Funnel } from '../services/funnel';
+import { type Service, readServices } from '../services/list';
+import { Table } from '../table';
+import { Copyable, Empty, Loaded, Page, Search } from '../ui';
+import { hasYamlPolicy, readTags } from '../users/list';
+
+/** Maximum number of rows for which the list shows the hosts: each row needs its own request. */
+const ROWS_WITH_HOSTS_MAX = 25;
+
+export function Services() {
+  const [{ id }, services] = [route(), readServices()];
+  if (!id) return <List />;
+  const service = services.data?.vipServices.find(({ name }) =>
+    [name, encodeURIComponent(name), name.slice('svc:'.length)].includes(id),
+  );
+  if (service) return <ServicePage service={service} />;
+  return (
+    <Page title="Service" back={['Services', '#/services']}>
+      <Loaded from={services} show={() => <Empty icon={Boxes} title="This service does not exist, or was deleted" />} />
+    </Page>
+  );
+}
+
+function List() {
+  const tags = readTags();
+  const create = can('services') && (
+    <DialogButton kind="primary" icon={Plus} dialog={() => createService(tags)}>
+      Create service
+    </DialogButton>
+  );
+  const show = ({ vipServices }: { vipServices: Service[] }) =>
+    vipServices.length > 0 ? (
+      <Found services={vipServices} />
+    ) : (
+      <Empty icon={Boxes} title="There is no service yet">
+        Create a service for an application that must stay reachable when one of its machines fails or is replaced.
+      </Empty>
+    );
+  return (
+    <Page
+      title="Services"
+      summary="A service has one name and one address, and several machines can host it."
+      actions={create}
+    >
+      <Loaded from={readServices()} show={show} />
+      {can('policy_file:read') && !hasYamlPolicy() && <Funnel />}
+    </Page>
+  );
+}
+
+function Found({ services }: { services: Service[] }) {
+  const query = parameter('q');
+  const rows = services.filter((it) =>
+    [it.name, it.comment, it.addrs, it.tags].join(' ').toLowerCase().includes(query.toLowerCase()),
+  );
+  const columns = {
+    Service: {
+      key: (it: Service) => it.name,
+      cell: (it: Service) => (
+        <>
+          <a href={`#/services/${it.name}`}>{it.name}</a> <span class="quiet">{it.comment}</span>
+        </>
+      ),
+    },
+    Address: (it: Service) => it.addrs[0] && <Copyable text={it.addrs[0]} />,
+    Ports: (it: Service) => it.ports.join(', '),
+    Tags: (it: Service) => chips(it.tags),
+    ...(rows.length <= ROWS_WITH_HOSTS_MAX && { Hosts: (it: Service) => <Availability service={it} /> }),
+  };
+  return (
+    <>
+      <div class="toolbar">
+        <Search
+          label="Search"
+          hint="Search by name, address or tag"
+          value={query}
+          onChange={(q) => setParameters({ q })}
+        />
+      </div>
+      <Table
+        rows={rows}
+        columns={columns}
+        id={(it) => it.name}
+        order={{ column: 'Service' }}
+        actions={(it) => <Menu label={`Actions for ${it.name}`} items={serviceActions(it)} />}
+        empty="No service matches the search."
+      />
+    </>
+  );
+}

@@ -1,0 +1,18 @@
+// Settings of the tailnet, and its integrations.
+
+import { can } from '../live';
+import { Clients } from '../settings/clients';
+import { MachineSettings } from '../settings/machines';
+import { SingleSignOn } from '../settings/sso';
+import { Webhooks } from '../settings/webhooks';
+import { Page } from '../ui';
+
+export const Settings = () => (
+  <Page title="Settings" summary="A change applies to all replicas at once.">
+    {can('feature_settings:read') && <MachineSettings />}
+    <SingleSignOn />
+    {can('oauth_keys:read') && <Clients kind="client" />}
+    {can('federated_keys:read') && <Clients kind="federated" />}
+    {can('webhooks:read') && <Webhooks />}
+  </Page>
+);

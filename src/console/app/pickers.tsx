@@ -1,0 +1,97 @@
+// Fields in which the user chooses from names that exist.
+
+import { ApiError, asError } from './api';
+import type { Field, Picker } from './form';
+import { can } from './live';
+import './pickers.css';
+import type { User } from './types';
+
+/** Descriptions of the scopes. */
+const SCOPES = {
+  all: 'Everything',
+  'devices:core': 'Machines',
+  'devices:routes': 'Routes',
+  'devices:posture_attributes': 'Posture',
+  users: 'Users',
+  services: 'Services',
+  dns: 'DNS',
+  policy_file: 'Policy',
+  auth_keys: 'Auth keys',
+  api_access_tokens: 'API keys',
+  oauth_keys: 'OAuth clients',
+  federated_keys: 'Federation',
+  webhooks: 'Webhooks',
+  feature_settings: 'Settings',
+  'logs:configuration': 'Audit log',
+  cluster: 'Cluster',
+};
+
+const Toggle = (props: { text: string; label?: string; isOn: boolean; onClick: () => void }) => (
+  <button type="button" class="pick" aria-label={props.label} aria-pressed={props.isOn} onClick={props.onClick}>
+    {props.text}
+  </button>
+);
+
+export const pickFrom =
+  (names: string[]): Picker =>
+  (chosen, choose) => (
+    <div class="picks">
+      {names.map((name) => {
+        const isOn = chosen.includes(name);
+        const onClick = () => choose(isOn ? chosen.filter((it) => it !== name) : [...chosen, name]);
+        return <Toggle key={name} text={name} isOn={isOn} onClick={onClick} />;
+      })}
+    </div>
+  );
+
+/** Offers only the scopes that the session has, because the server refuses others. */
+const pickScopes: Picker = (chosen, choose) => {
+  function toggle(area: string, scope: string, text: string, title: string) {
+    const [isOn, others] = [chosen.includes(scope), chosen.filter((it) => it !== area && it !== `${area}:read`)];
+    const onClick = () => choose(isOn ? others : [...others, scope]);
+    return can(scope) && <Toggle text={text} label={`${text}: ${title}`} isOn={isOn} onClick={onClick} />;
+  }
+  const readable = Object.entries(SCOPES).filter(([area]) => can(`${area}:read`));
+  return (
+    <div class="scopes">
+      {readable.map(([area, title]) => (
+        <div key={area}>
+          <span>{title}</span>
+          {area !== 'logs:configuration' && toggle(area, area, 'Write', title)}
+          {toggle(area, `${area}:read`, 'Read', title)}
+        </div>
+      ))}
+    </div>
+  );
+};
+
+export const scopesField = (scopes: string[]): Field => ({
+  name: 'scopes',
+  label: 'Scopes',
+  value: scopes.join(', '),
+  hint: 'The right to write includes the right to read.',
+  picker: pickScopes,
+});
+
+export const tagsField = (known: string[], hint: string, tags: string[] = []): Field => ({
+  name: 'tags',
+  label: 'Tags',
+  value: tags.join(', '),
+  hint,
+  isOptional: true,
+  picker: pickFrom(known),
+});
+
+export const userField = (users: User[], hint: string): Field => ({
+  name: 'user',
+  label: 'User',
+  hint,
+  suggestions: users.map((user) => user.name).sort(),
+});
+
+/** Returns a handler that shows a refusal of the input at the field that `fieldOf` names, if it names one. */
+export const blame = (fieldOf: (error: ApiError) => string | false) => (thrown: unknown) => {
+  const error = asError(thrown);
+  const field = [400, 404, 409].includes(error.status) && fieldOf(error);
+  throw field ? new ApiError(error.message, error.status, `body.${field}`) : error;
+};

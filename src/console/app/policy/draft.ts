@@ -1,0 +1,59 @@
+// The policy in force and the draft. A draft remembers the version from which it started, and outlasts a reload.
+
+import { type Resource, read } from '../live';
+import { redraw } from '../redraw';
+
+const DRAFT = 'hydrascale.draft';
+
+/** Text of a version, with its ETag. */
+export interface Stored {
+  text: string;
+  etag: string;
+}
+
+export const NO_POLICY: Stored = {
+  text: '{\n  // All machines can reach each other.\n  "grants": [\n    {"src": ["*"], "dst": ["*"], "ip": ["*"]},\n  ],\n}\n',
+  etag: 'ts-default',
+};
+
+export const TEMPLATE = `{
+  // Groups of users. Write a user as "alice@" or as an email address.
+  "groups": {
+    "group:ops": [],
+  },
+
+  // Tags identify servers. The owners of a tag can assign it.
+  "tagOwners": {
+    "tag:server": ["autogroup:admin", "group:ops"],
+  },
+
+  // A connection is denied unless a grant allows it.
+  "grants": [
+    // Users reach their own machines.
+    {"src": ["autogroup:member"], "dst": ["autogroup:self"], "ip": ["*"]},
+    // Users reach websites on servers.
+    {"src": ["autogroup:member"], "dst": ["tag:server"], "ip": ["tcp:80", "tcp:443"]},
+    // Administrators and operators reach all ports of servers.
+    {"src": ["autogroup:admin", "group:ops"], "dst": ["tag:server"], "ip": ["*"]},
+  ],
+}
+`;
+
+export let draft: { text: string; base: Stored } | null = JSON.parse(sessionStorage.getItem(DRAFT) ?? 'null');
+
+export function setDraft(next: typeof draft) {
+  draft = next;
+  sessionStorage.setItem(DRAFT, JSON.stringify(next));
+  redraw();
+}
+
+/** The editor has only line feeds. */
+export const withLineFeeds = (text: string) => text.replace(/\r\n?/g, '\n');
+
+/** Returns the policy in force, which is `NO_POLICY` before the first one is saved. */
+export function readPolicy(): Resource<Stored> {
+  const history = read<{ versions: unknown[] }>('/v1/policy/history');
+  if (!history.data?.versions.length) return { data: history.data && NO_POLICY, error: history.error };
+  const { data, etag, error } = read<{ policy: string }>('/v1/policy');
+  return { data: data && { text: withLineFeeds(data.policy), etag: etag! }, error };
+}

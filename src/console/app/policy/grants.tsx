@@ -1,0 +1,112 @@
+// Grants of the draft, and the form that changes one.
+
+import { Plus, Waypoints } from 'lucide-preact';
+import { useState } from 'preact/hooks';
+import { DialogButton, type DialogProps, type Field, type Values, dialogItem } from '../form';
+import { Menu } from '../menu';
+import { Table } from '../table';
+import { count } from '../text';
+import { Badge, Empty, Search } from '../ui';
+import { serviceName } from './access';
+import { checkEntry } from './check';
+import { DRAFT_NOTE, type FormsProps, Names, removeItem } from './forms';
+import { addEntry, find, members, setStrings, strings } from './hujson';
+import { namesAt } from './names';
+import type { Rule } from './outline';
+import { listField, picked } from './picker';
+
+const LISTS: Field[] = [
+  { name: 'src', label: 'Sources', hint: 'Groups, users, tags or addresses. Press Enter after each.' },
+  { name: 'dst', label: 'Destinations', hint: 'Also services, subnets and autogroup:internet.' },
+  { name: 'ip', label: 'Ports', hint: 'Such as tcp:443, 8000-8999, or * for all.' },
+];
+const COMMENT: Field = {
+  name: 'comment',
+  label: 'Comment',
+  hint: 'Optional. The reason for the grant.',
+  isOptional: true,
+};
+
+const list = (grant: Rule | undefined, name: string) => strings(find(grant?.node, name));
+
+/** Returns the fields of a grant that the form does not change. */
+const otherFields = (grant: Rule) =>
+  members(grant.node).flatMap(([key]) => (LISTS.some(({ name }) => name === key.toLowerCase()) ? [] : [key]));
+
+const COLUMNS = {
+  Sources: { cell: (it: Rule) => <Names names={it.src} />, key: (it: Rule) => it.src.join() },
+  Destinations: { cell: (it: Rule) => <Names names={list(it, 'dst')} />, key: (it: Rule) => list(it, 'dst').join() },
+  Ports: (it: Rule) => [
+    <code>{list(it, 'ip').map(serviceName).join(', ')} </code>,
+    otherFields(it).map((key) => <Badge>{key}</Badge>),
+  ],
+  Comment: (it: Rule) => it.comment && <span class="quiet">{it.comment}</span>,
+  Line: { cell: (it: Rule) => it.line, key: (it: Rule) => it.line },
+};
+
+export function GrantForms(props: FormsProps) {
+  const { outline, edit, showLine } = props;
+  const [query, setQuery] = useState('');
+  const grants = outline.rules.filter((rule) => rule.section === 'grants');
+  const others = outline.rules.length - grants.length;
+  const rows = grants.filter((it) => (it.text + it.comment).toLowerCase().includes(query.toLowerCase()));
+  const actions = (it: Rule) => {
+    const items = [
+      edit && dialogItem('Edit', () => grantDialog(props, it)),
+      { label: 'Show in the text', onSelect: () => showLine(it.line) },
+      removeItem(props, `Remove the grant in line ${it.line}`, ['grants', it.index], it.text),
+    ];
+    return <Menu label={`Actions for the grant in line ${it.line}`} items={items} />;
+  };
+  const empty = (
+    <Empty icon={Waypoints} title={query ? 'No grant matches' : 'The policy has no grants'}>
+      {outline.allowsAll
+        ? 'Every machine can reach every other one. The first grant ends that: only what grants allow then works.'
+        : 'A grant lets its sources connect to ports of its destinations.'}
+    </Empty>
+  );
+  return (
+    <>
+      <div class="toolbar">
+        <Search label="Filter grants" hint="Filter by name, port or comment" value={query} onChange={setQuery} />
+        {edit && (
+          <DialogButton icon={Plus} dialog={() => grantDialog(props)}>
+            Add grant
+          </DialogButton>
+        )}
+      </div>
+      <Table rows={rows} columns={COLUMNS} actions={actions} id={(it) => it.index} empty={empty} />
+      {others > 0 && (
+        <p class="quiet">
+          The text also has {count(others, 'rule')} in <code>acls</code> or <code>ssh</code>.
+        </p>
+      )}
+    </>
+  );
+}
+
+function grantDialog({ text, outline, directory, edit }: FormsProps, grant?: Rule): DialogProps {
+  const path = ['grants', grant?.index ?? outline.rules.filter((rule) => rule.section === 'grants').length];
+  const lists = LISTS.map((field) =>
+    listField(
+      { ...field, isOptional: field.name === 'ip' && !!find(grant?.node, 'app') },
+      list(grant, field.name),
+      namesAt([...path, field.name], text, directory),
+    ),
+  );
+  async function action(values: Values) {
+    const entries = LISTS.map(({ name }) => [name, picked(values[name])] as const);
+    const next = grant
+      ? entries.reduce((text, [name, names]) => setStrings(text, [...path, name], names), text)
+      : addEntry(text, 'grants', { value: Object.fromEntries(entries), comment: values.comment.trim() });
+    await checkEntry(next, path, ([field = '']) => String(field).toLowerCase());
+    edit!(next);
+  }
+  return {
+    title: grant ? `Edit the grant in line ${grant.line}` : 'Add grant',
+    content: DRAFT_NOTE,
+    fields: grant ? lists : [...lists, COMMENT],
+    submit: grant ? 'Change draft' : 'Add to draft',
+    action,
+  };
+}

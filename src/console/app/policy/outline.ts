@@ -1,0 +1,86 @@
+// Groups, rules and tests that the text of a policy contains. Pure.
+
+import type { Node } from 'jsonc-parser';
+import { commentOf, find, isYaml, items, lineCounter, members, parse, source, strings } from './hujson';
+
+export interface Group {
+  name: string;
+  members: string[];
+  line: number;
+  comment: string;
+}
+
+export interface Rule {
+  section: keyof typeof TARGETS;
+  /** Position in the section. */
+  index: number;
+  line: number;
+  /** The rule on one line. */
+  text: string;
+  comment: string;
+  src: string[];
+  /** Destinations, with their services in the notation of the list of access. */
+  targets: { dst: string; services: string[] }[];
+  node: Node;
+}
+
+const TARGETS = {
+  acls(rule: Node) {
+    const proto = find(rule, 'proto')?.value;
+    return strings(find(rule, 'dst') ?? find(rule, 'ports')).map((text) => {
+      const colon = text.lastIndexOf(':');
+      const ports = text.slice(colon + 1).split(',');
+      return { dst: text.slice(0, colon), services: ports.map((port) => (proto ? `${proto}:${port}` : port)) };
+    });
+  },
+  grants: (rule: Node) =>
+    targets(rule, [...strings(find(rule, 'ip')), ...members(find(rule, 'app')).map(([name]) => `app:${name}`)]),
+  ssh: (rule: Node) =>
+    targets(
+      rule,
+      strings(find(rule, 'users')).map((user) => `ssh:${user}`),
+    ),
+};
+
+const targets = (rule: Node, services: string[]) => strings(find(rule, 'dst')).map((dst) => ({ dst, services }));
+
+export function outline(text: string) {
+  const { root, isWellFormed } = parse(text);
+  const lineOf = lineCounter(text);
+  const groups = members(find(root, 'groups')).map(
+    ([name, node]): Group => ({
+      name,
+      members: strings(node),
+      line: lineOf(node.parent!.offset),
+      comment: commentOf(text, node),
+    }),
+  );
+  return {
+    isWellFormed,
+    groups,
+    rules: (['acls', 'grants', 'ssh'] as const).flatMap((section) => rulesOf(text, root, section)),
+    /** True if the policy has neither `acls` nor `grants`. */
+    allowsAll: isWellFormed && ['acls', 'grants'].every((section) => find(root, section)?.type !== 'array'),
+    hasTests: isYaml(text)
+      ? /^(ssh)?tests:\s*(#.*\s*)*(-|\[\s*\{)/im.test(text)
+      : ['tests', 'sshTests'].some((section) => items(find(root, section)).length > 0),
+  };
+}
+
+export type Outline = ReturnType<typeof outline>;
+
+function rulesOf(text: string, root: Node | undefined, section: Rule['section']) {
+  const lineOf = lineCounter(text);
+  return items(find(root, section)).map(
+    (node, index): Rule => ({
+      section,
+      index,
+      node,
+      line: lineOf(node.offset),
+      text: source(node),
+      comment: commentOf(text, node),
+      src: strings(find(node, 'src') ?? find(node, 'users')),
+      targets: TARGETS[section](node),
+    }),
+  );
+}

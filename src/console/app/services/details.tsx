@@ -1,0 +1,128 @@
+// Page of one service, with its hosts.
+
+import { Ban, Check, RotateCcw, Server } from 'lucide-preact';
+import { History } from '../audit/history';
+import { readDomain } from '../dns/domain';
+import { dialogItem } from '../form';
+import { chips } from '../keys/tables';
+import { can, change } from '../live';
+import { Menu } from '../menu';
+import { link } from '../route';
+import { Table } from '../table';
+import { count } from '../text';
+import { Code, Copyable, Empty, Facts, Loaded, Message, Page, Section, Status } from '../ui';
+import { usesOf } from '../users/groups';
+import { readEntries } from '../users/list';
+import { serviceActions } from './actions';
+import { type Host, type Service, readHosts, servicePath } from './list';
+
+const APPROVALS = {
+  'approved:manual': 'By an administrator',
+  'approved:auto': 'By the policy',
+  'not-approved': 'None',
+};
+
+export function Availability({ service }: { service: Service }) {
+  const hosts = readHosts(service).data?.hosts;
+  if (!hosts) return null;
+  if (hosts.length === 0) return <Status tone="plain">No host</Status>;
+  const healthy = hosts.filter((it) => !it.problem).length;
+  return (
+    <Status tone={healthy === hosts.length ? 'good' : healthy > 0 ? 'warn' : 'bad'}>
+      {healthy} of {count(hosts.length, 'host')} healthy
+    </Status>
+  );
+}
+
+export function ServicePage({ service }: { service: Service }) {
+  const { name, comment, addrs, ports, tags } = service;
+  const domain = readDomain();
+  const uses = (readEntries().data ?? []).filter((entry) =>
+    [name, ...tags, ...addrs].some((it) => usesOf([entry], it).length),
+  );
+  const facts = {
+    State: <Availability service={service} />,
+    'DNS name': domain && <Copyable text={`${name.replace('svc:', '')}.${domain}`} />,
+    Addresses: addrs.map((it, index) => [index > 0 && <br />, <Copyable text={it} />]),
+    Ports: ports.join(', '),
+    Tags: tags.length > 0 && chips(tags),
+    'Named in the policy':
+      uses.length > 0 &&
+      uses.map(({ line }, index) => [index > 0 && ', ', <a href={link('policy', { line: `${line}` })}>line {line}</a>]),
+  };
+  const actions = (
+    <Menu label={`Actions for ${name}`} items={serviceActions(service)}>
+      Actions
+    </Menu>
+  );
+  return (
+    <Page title={name} summary={comment} back={['Services', '#/services']} actions={actions}>
+      <Section title="Details">
+        <Facts facts={facts} />
+      </Section>
+      <Section title="Hosts" summary="Each client uses one healthy host, and moves to another one when it fails.">
+        <Loaded from={readHosts(service)} show={({ hosts }) => <Hosts service={service} hosts={hosts} />} />
+      </Section>
+      <Section title="Add a host" summary="Run this on a machine that has a tag, with your application on port 8000.">
+        <Code text={serveCommand(service)} />
+      </Section>
+      {can('logs:configuration:read') && <History target={name} />}
+    </Page>
+  );
+}
+
+function serveCommand({ name, ports }: Service) {
+  const numbers = ports.map((it) => /^(?:tcp:)?(\d+)$/.exec(it)?.[1]);
+  const serve = `tailscale serve --service=${name}`;
+  if (numbers.length === 0 || numbers.includes(undefined)) return `${serve} --tun`;
+  return numbers.map((port) => `${serve} --${{ 80: 'http', 443: 'https' }[port!] ?? 'tcp'}=${port} 8000`).join('\n');
+}
+
+const HOST_COLUMNS = {
+  Host: (it: Host) => <a href={`#/machines/${it.nodeId}`}>{it.name}</a>,
+  Approval: (it: Host) => APPROVALS[it.approvalLevel],
+  State: ({ problem }: Host) => (
+    <>
+      <Status tone={problem ? 'warn' : 'good'}>{problem ? 'Gets no connections' : 'Healthy'}</Status>
+      {problem && (
+        <small>
+          <Message text={problem} />
+        </small>
+      )}
+    </>
+  ),
+};
+
+function Hosts({ service, hosts }: { service: Service; hosts: Host[] }) {
+  function items({ nodeId, name, approvalLevel, problem }: Host) {
+    // The API shows a refusal only as the problem of the host.
+    const isRefused = problem.includes('has refused');
+    const decide = (title: string, effect: string, method: string, body?: object) => () => ({
+      title,
+      content: <p>{effect}</p>,
+      action: () => change(`${method} ${servicePath(service.name)}/device/${nodeId}/approved`, body),
+    });
+    const approve = decide(`Approve ${name}`, 'The approval ends when the tags of the machine change.', 'POST', {
+      approved: true,
+    });
+    const refuse = decide(`Refuse ${name}`, 'Its clients move to the other hosts, if there are any.', 'POST', {
+      approved: false,
+    });
+    const reset = decide(`Reset ${name}`, 'The section autoApprovers of the policy decides about this host.', 'DELETE');
+    return [
+      approvalLevel !== 'approved:manual' && dialogItem('Approve', approve, { icon: Check }),
+      (approvalLevel === 'approved:manual' || isRefused) &&
+        dialogItem('Let the policy decide', reset, { icon: RotateCcw }),
+      !isRefused && dialogItem('Refuse', refuse, { icon: Ban, isDestructive: true }),
+    ];
+  }
+  return (
+    <Table
+      rows={hosts}
+      columns={HOST_COLUMNS}
+      id={(it) => it.nodeId}
+      actions={(it) => can('services') && <Menu label={`Actions for ${it.name}`} items={items(it)} />}
+      empty={<Empty icon={Server} title="No machine advertises this service" />}
+    />
+  );
+}

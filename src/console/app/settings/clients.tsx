@@ -1,0 +1,156 @@
+// OAuth clients and federated identities.
+
+import { Pencil, Trash2 } from 'lucide-preact';
+import { ApiError, call } from '../api';
+import { DialogButton, type Field, type Values, dialogItem, openDialog } from '../form';
+import { CREDENTIALS, type Credential, readCredentials } from '../keys/list';
+import { chips } from '../keys/tables';
+import { can, change } from '../live';
+import { Menu } from '../menu';
+import { scopesField, tagsField } from '../pickers';
+import { server } from '../settings';
+import { Table } from '../table';
+import { shellWord, words } from '../text';
+import { Code, Copyable, Facts, Loaded, Section, Time } from '../ui';
+import { readTags } from '../users/list';
+import { formatClaims, parseClaims } from './claims';
+
+const KINDS = {
+  client: {
+    title: 'OAuth clients',
+    noun: 'OAuth client',
+    scope: 'oauth_keys',
+    summary: 'Credentials that do not expire, for tools such as Terraform and the Kubernetes operator.',
+  },
+  federated: {
+    title: 'Federated identities',
+    noun: 'federated identity',
+    scope: 'federated_keys',
+    summary: 'A CI job or a pod logs in with the ID token of its platform, and needs no stored secret.',
+  },
+};
+const ISSUERS = ['https://token.actions.githubusercontent.com', 'https://gitlab.com', 'https://accounts.google.com'];
+
+type Kind = keyof typeof KINDS;
+
+const nameOf = (it: Credential) => it.description || it.id;
+
+const trust = (it: Credential) => (
+  <>
+    <code>{it.subject}</code>
+    <small>{[it.issuer, ...formatClaims(it.customClaimRules)].join(', ')}</small>
+  </>
+);
+
+export function Clients({ kind }: { kind: Kind }) {
+  const [{ title, noun, scope, summary }, tags] = [KINDS[kind], readTags()];
+  const columns = {
+    Client: (it: Credential) => [it.description && <div>{it.description}</div>, <Copyable text={it.id} />],
+    ...(kind === 'federated' && { Accepts: trust }),
+    Scopes: (it: Credential) => chips(it.scopes),
+    Tags: (it: Credential) => chips(it.tags),
+    Created: (it: Credential) => <Time at={it.created} />,
+  };
+  function actions(it: Credential) {
+    // The server refuses to change a client that has more rights than the session.
+    const canChange = can(scope) && (can('all') || (it.scopes ?? []).every(can));
+    const items = [
+      kind === 'federated' && { label: 'Show how to log in', onSelect: () => showUse(nameOf(it), it) },
+      canChange && dialogItem('Edit', () => edit(kind, tags, it), { icon: Pencil }),
+      canChange && dialogItem('Delete', () => remove(it), { icon: Trash2, isDestructive: true }),
+    ];
+    return <Menu label={`Actions for ${nameOf(it)}`} items={items} />;
+  }
+  const show = ({ keys }: { keys: Credential[] }) => (
+    <Table
+      rows={keys.filter((it) => it.keyType === kind)}
+      columns={columns}
+      id={(it) => it.id}
+      actions={actions}
+      empty={`There is no ${noun}.`}
+    />
+  );
+  const create = can(scope) && <DialogButton dialog={() => edit(kind, tags)}>{`Create ${noun}`}</DialogButton>;
+  return (
+    <Section title={title} summary={summary} actions={create}>
+      <Loaded from={readCredentials()} show={show} />
+    </Section>
+  );
+}
+
+const trustFields = (old?: Credential): Field[] => [
+  { name: 'issuer', label: 'Issuer', value: old?.issuer, suggestions: ISSUERS, hint: 'URL of the platform.' },
+  {
+    name: 'subject',
+    label: 'Subject',
+    value: old?.subject,
+    hint: 'Such as repo:acme/app:*, where * is any text. Anyone can get a token from a public platform, so start with your organization and the separator after it.',
+  },
+  { name: 'audience', label: 'Audience', value: old?.audience, isOptional: true, hint: 'By default a unique value.' },
+  {
+    name: 'customClaimRules',
+    label: 'Other claims',
+    type: 'textarea',
+    value: formatClaims(old?.customClaimRules).join('\n'),
+    isOptional: true,
+    hint: 'One NAME=PATTERN per line, such as repository_owner_id=1234567.',
+  },
+];
+
+function trustOf({ issuer, subject, audience, ...values }: Values) {
+  const customClaimRules = parseClaims(values.customClaimRules);
+  if (typeof customClaimRules === 'string') throw new ApiError(customClaimRules, 400, 'body.customClaimRules');
+  return { issuer: issuer.trim(), subject: subject.trim(), audience: audience.trim() || undefined, customClaimRules };
+}
+
+/** Returns the dialog that changes a client, or that creates one. */
+function edit(kind: Kind, tags: string[], old?: Credential) {
+  const fields = [
+    { name: 'description', label: 'Description', value: old?.description, isOptional: true },
+    ...(kind === 'federated' ? trustFields(old) : []),
+    scopesField(old?.scopes ?? (kind === 'federated' && can('auth_keys') ? ['auth_keys'] : [])),
+    tagsField(tags, 'Tags that the client can assign. Required to write machines or auth keys.', old?.tags),
+  ];
+  async function action(values: Values) {
+    const body = {
+      keyType: kind,
+      description: values.description.trim(),
+      scopes: words(values.scopes),
+      tags: words(values.tags),
+      ...(kind === 'federated' && trustOf(values)),
+    };
+    if (!old) return showUse(`New ${KINDS[kind].noun}`, await change(`POST ${CREDENTIALS}`, body));
+    if (JSON.stringify(await call(`GET ${CREDENTIALS}/${old.id}`)) !== JSON.stringify(old))
+      throw new ApiError('another administrator has changed the client; copy your input, and open it again');
+    await change(`PUT ${CREDENTIALS}/${old.id}`, body);
+  }
+  return {
+    title: old ? `Edit ${nameOf(old)}` : `Create ${KINDS[kind].noun}`,
+    fields,
+    action,
+    ...(old && { submit: 'Save' }),
+  };
+}
+
+function showUse(title: string, { id, key, audience, tags }: Credential) {
+  const join = `tailscale up --login-server ${server.url} --advertise-tags ${shellWord(`${tags}`)} --client-id ${id} --id-token "$ID_TOKEN"`;
+  const exchange = `curl -d client_id=${id} -d "jwt=$ID_TOKEN" ${server.url}/api/v2/oauth/token-exchange`;
+  const content = (
+    <>
+      <Facts facts={{ 'Client ID': <Copyable text={id} />, Audience: audience && <Copyable text={audience} /> }} />
+      <p>
+        {key
+          ? 'Copy the secret now. It is not shown again.'
+          : 'The workload requests an ID token for this audience, and runs:'}
+      </p>
+      {key ? <Code text={key} what="the secret" /> : <Code text={tags ? join : exchange} />}
+    </>
+  );
+  openDialog({ title, content });
+}
+
+const remove = (client: Credential) => ({
+  title: `Delete ${nameOf(client)}`,
+  content: <p>Its access tokens stop working at once. The machines and keys that it has created stay.</p>,
+  action: () => change(`DELETE ${CREDENTIALS}/${client.id}`),
+});

@@ -1,0 +1,94 @@
+// Settings that apply to all machines.
+
+import { DialogButton, type Values } from '../form';
+import { can, change, read } from '../live';
+import { count } from '../text';
+import { Loaded, Section } from '../ui';
+import { ResetButton, Setting, Switch } from './rows';
+
+const SETTINGS = '/v2/tailnet/-/settings';
+
+interface Settings {
+  devicesApprovalOn: boolean;
+  devicesAutoUpdatesOn: boolean;
+  /** 0 if keys do not expire. */
+  devicesKeyDurationDays: number;
+  httpsEnabled: boolean;
+}
+
+export const readSettings = () => read<Settings>(SETTINGS);
+const update = (values: Partial<Settings>) => change(`PATCH ${SETTINGS}`, values);
+
+export function MachineSettings() {
+  const show = (settings: Settings) => (
+    <div class="card">
+      <DeviceApproval isOn={settings.devicesApprovalOn} />
+      <KeyLifetime days={settings.devicesKeyDurationDays} />
+      <AutoUpdates isOn={settings.devicesAutoUpdatesOn} />
+    </div>
+  );
+  const reset = can('feature_settings') && (
+    <ResetButton keys={['node.expiry', 'auto_update.enabled']} path={SETTINGS} />
+  );
+  return (
+    <Section title="Machines" actions={reset}>
+      <Loaded from={readSettings()} show={show} />
+    </Section>
+  );
+}
+
+export const DeviceApproval = ({ isOn }: { isOn: boolean }) => (
+  <Setting title="Device approval" about="A new machine has no access until an administrator approves it.">
+    <Switch
+      name="device approval"
+      isOn={isOn}
+      scope="feature_settings"
+      effect={
+        isOn
+          ? 'New machines get access as soon as they have logged in.'
+          : 'New machines wait for an approval, unless their auth key is preapproved. Existing machines keep their access.'
+      }
+      set={(devicesApprovalOn) => update({ devicesApprovalOn })}
+    />
+  </Setting>
+);
+
+function KeyLifetime({ days }: { days: number }) {
+  const hint = 'With 0, keys do not expire. The value applies from the next login of each machine.';
+  const dialog = () => ({
+    title: 'Key lifetime',
+    submit: 'Save',
+    fields: [{ name: 'devicesKeyDurationDays', label: 'Days', type: 'number' as const, value: `${days}`, hint }],
+    action: (values: Values) => update({ devicesKeyDurationDays: Number(values.devicesKeyDurationDays) }),
+  });
+  return (
+    <Setting
+      title="Key lifetime"
+      about="Time after which the machine of a user must log in again."
+      origin="node.expiry"
+    >
+      {days ? count(days, 'day') : 'No expiry'}
+      {can('feature_settings') && (
+        <DialogButton about="key lifetime" dialog={dialog}>
+          Edit
+        </DialogButton>
+      )}
+    </Setting>
+  );
+}
+
+const AutoUpdates = ({ isOn }: { isOn: boolean }) => (
+  <Setting
+    title="Automatic updates"
+    about="Clients install new versions of Tailscale, unless they have their own setting."
+    origin="auto_update.enabled"
+  >
+    <Switch
+      name="automatic updates"
+      isOn={isOn}
+      scope="feature_settings"
+      effect="This changes the default. A client that already has a setting keeps it."
+      set={(devicesAutoUpdatesOn) => update({ devicesAutoUpdatesOn })}
+    />
+  </Setting>
+);

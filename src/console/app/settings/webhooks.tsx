@@ -1,0 +1,145 @@
+// Webhooks, to which the cluster sends events.
+
+import { Pencil, RefreshCw, Send, Trash2 } from 'lucide-preact';
+import { call, path } from '../api';
+import { DialogButton, type Field, type Values, dialogItem, showSecret } from '../form';
+import { can, change, read } from '../live';
+import { Menu } from '../menu';
+import { pickFrom } from '../pickers';
+import { Table } from '../table';
+import { count, some, words } from '../text';
+import { Loaded, Section, Status, Time } from '../ui';
+
+const WEBHOOKS = '/v2/tailnet/-/webhooks';
+const FORMATS: [string, string][] = [
+  ['', 'JSON'],
+  ['slack', 'Slack'],
+  ['mattermost', 'Mattermost'],
+  ['googlechat', 'Google Chat'],
+  ['discord', 'Discord'],
+];
+/** Events by the scopes that a subscription needs. */
+const EVENTS = {
+  'devices:core:read users:read services:read policy_file:read': 'categoryTailnetManagement',
+  'devices:core:read': `categoryDeviceMisconfigurations nodeCreated nodeDeleted nodeNeedsApproval nodeApproved
+    nodeNeedsSignature nodeSigned nodeKeyExpiringInOneDay nodeKeyExpired subnetIPForwardingNotEnabled
+    exitNodeIPForwardingNotEnabled`,
+  'users:read': 'userCreated userDeleted userSuspended userRestored userRoleUpdated',
+  'services:read': `serviceCreated serviceUpdated serviceDeleted serviceHostAdvertised serviceHostApproved
+    serviceHostRefused`,
+  'policy_file:read': 'policyUpdate',
+};
+
+interface Webhook {
+  endpointId: string;
+  endpointUrl: string;
+  providerType: string;
+  creatorLoginName: string;
+  created: string;
+  subscriptions: string[];
+  queuedEvents: number;
+  secret?: string;
+}
+
+const eventsThat = (areAllowed: boolean) =>
+  Object.entries(EVENTS).flatMap(([scopes, events]) => (words(scopes).every(can) === areAllowed ? words(events) : []));
+
+/** The user, the path and the query of a URL can be a secret. */
+const hostOf = ({ endpointUrl }: Webhook) => /\/\/(?:[^/?#]*@)?([^/?#]*)/.exec(endpointUrl)?.[1] ?? '';
+
+const COLUMNS = {
+  Endpoint: (it: Webhook) => [hostOf(it), <small>{new Map(FORMATS).get(it.providerType) ?? it.providerType}</small>],
+  Events: (it: Webhook) => some(it.subscriptions, 3),
+  Queue: ({ queuedEvents }: Webhook) =>
+    queuedEvents ? <Status tone="warn">{count(queuedEvents, 'event')}</Status> : <Status tone="good">Empty</Status>,
+  Created: (it: Webhook) => [<Time at={it.created} />, it.creatorLoginName && <small>by {it.creatorLoginName}</small>],
+};
+
+export function Webhooks() {
+  const show = ({ webhooks }: { webhooks: Webhook[] }) => (
+    <Table
+      rows={webhooks}
+      columns={COLUMNS}
+      id={(it) => it.endpointId}
+      actions={actions}
+      empty="There is no webhook."
+    />
+  );
+  return (
+    <Section
+      title="Webhooks"
+      summary="Events for a chat or for your own program. An event stays in the queue until the endpoint accepts it."
+      actions={can('webhooks') && <DialogButton dialog={create}>Create webhook</DialogButton>}
+    >
+      <Loaded from={read<{ webhooks: Webhook[] }>(WEBHOOKS)} show={show} />
+    </Section>
+  );
+}
+
+function actions(webhook: Webhook) {
+  if (!can('webhooks') || eventsThat(false).some((it) => webhook.subscriptions.includes(it))) return null;
+  const [host, route] = [hostOf(webhook), path`/v2/webhooks/${webhook.endpointId}`];
+  const test = () => ({
+    title: `Test ${host}`,
+    content: (
+      <p>This adds an event of the type test to the queue. The queue is empty once the endpoint has accepted it.</p>
+    ),
+    action: () => change(`POST ${route}/test`),
+  });
+  const edit = () => ({
+    title: `Events for ${host}`,
+    submit: 'Save',
+    fields: [eventsField(webhook.subscriptions)],
+    async action(values: Values) {
+      const [before, after] = [webhook.subscriptions, words(values.subscriptions)];
+      const { subscriptions: current } = await call<Webhook>(`GET ${route}`);
+      await change(`PATCH ${route}`, { subscriptions: withDifference(current, before, after) });
+    },
+  });
+  const rotate = () => ({
+    title: `Rotate the secret of ${host}`,
+    content: <p>Later events are signed with a new secret. Give it to the endpoint.</p>,
+    action: async () => showSecret('New secret', (await change<Webhook>(`POST ${route}/rotate`)).secret!),
+  });
+  const remove = () => ({
+    title: `Delete the webhook for ${host}`,
+    content: <p>This also deletes the events in its queue.</p>,
+    action: () => change(`DELETE ${route}`),
+  });
+  const items = [
+    dialogItem('Send test event', test, { icon: Send }),
+    dialogItem('Edit events', edit, { icon: Pencil }),
+    dialogItem('Rotate secret', rotate, { icon: RefreshCw }),
+    dialogItem('Delete', remove, { icon: Trash2, isDestructive: true }),
+  ];
+  return <Menu label={`Actions for ${host}`} items={items} />;
+}
+
+/** Applies an edit to a list that another administrator may have changed. */
+const withDifference = (current: string[], before: string[], after: string[]) => [
+  ...new Set([
+    ...current.filter((it) => after.includes(it) || !before.includes(it)),
+    ...after.filter((it) => !before.includes(it)),
+  ]),
+];
+
+const eventsField = (events: string[]): Field => ({
+  name: 'subscriptions',
+  label: 'Events',
+  value: events.join(', '),
+  hint: 'The two categories together contain all events.',
+  picker: pickFrom(eventsThat(true)),
+});
+
+const create = () => ({
+  title: 'Create a webhook',
+  fields: [
+    { name: 'endpointUrl', label: 'URL', hint: 'Such as https://example.com/events.' },
+    { name: 'providerType', label: 'Format', options: FORMATS },
+    eventsField(eventsThat(true).filter((it) => it.startsWith('category'))),
+  ],
+  async action({ endpointUrl, providerType, subscriptions }: Values) {
+    const body = { endpointUrl: endpointUrl.trim(), providerType, subscriptions: words(subscriptions) };
+    showSecret('Secret for the signatures', (await change<Webhook>(`POST ${WEBHOOKS}`, body)).secret!);
+  },
+});

@@ -1,0 +1,102 @@
+// Changes of users.
+
+import { Ban, Pencil, RotateCcw, ShieldCheck, Trash2 } from 'lucide-preact';
+import { path } from '../api';
+import { type Values, dialogItem, showWarnings } from '../form';
+import { can, change, live } from '../live';
+import { route } from '../route';
+import type { User } from '../types';
+import type { Person } from './list';
+
+const COMMON = 'all:read auth_keys api_access_tokens webhooks';
+/** Roles with their descriptions, and the scopes that a session needs to grant them. */
+const ROLES = [
+  ['member', 'no access to the console', 'users'],
+  ['auditor', 'reads everything', 'all:read'],
+  ['billing-admin', 'reads everything', 'all:read'],
+  [
+    'it-admin',
+    'manages users and machines',
+    `${COMMON} users devices:core devices:posture_attributes feature_settings`,
+  ],
+  ['network-admin', 'manages the policy, DNS and routes', `${COMMON} policy_file dns devices:routes services`],
+  ['admin', 'manages everything', 'all'],
+  ['owner', 'manages everything, and appoints owners', 'all'],
+];
+
+export function userActions(user: Person) {
+  if (!can('users')) return [];
+  return [
+    dialogItem('Rename', () => rename(user), { icon: Pencil }),
+    dialogItem('Set role', () => setRole(user), { icon: ShieldCheck }),
+    user.suspendedBy?.includes('admin')
+      ? dialogItem('Restore', () => restore(user), { icon: RotateCcw })
+      : dialogItem('Suspend', () => suspend(user), { icon: Ban, isDestructive: true }),
+    user.activity?.deviceCount === 0 && dialogItem('Delete', () => remove(user), { icon: Trash2, isDestructive: true }),
+  ];
+}
+
+export const createUser = () => ({
+  title: 'Create a user',
+  fields: [
+    { name: 'name', label: 'Name', hint: 'The policy refers to the user by this name, or by the email address.' },
+    { name: 'displayName', label: 'Display name', isOptional: true },
+    { name: 'email', label: 'Email', isOptional: true },
+  ],
+  action: (values: Values) => change('POST /v1/user', values),
+});
+
+async function changeUser(request: string) {
+  const { warnings } = await change<{ warnings?: string[] }>(request);
+  showWarnings('Parts of the policy no longer have an effect', warnings);
+}
+
+const rename = ({ id, name }: User) => ({
+  title: `Rename ${name}`,
+  fields: [{ name: 'newName', label: 'Name', value: name }],
+  action: ({ newName }: Values) => changeUser(path`POST /v1/user/${id}/rename/${newName.trim()}`),
+});
+
+function setRole({ id, name, role = 'member' }: User) {
+  const isOwner = (live.session?.role ?? 'owner') === 'owner';
+  const options = ROLES.filter(
+    ([one, , scopes]) => one === role || (scopes.split(' ').every(can) && (one !== 'owner' || isOwner)),
+  ).map(([one, text]): [string, string] => [one, `${one}: ${text}`]);
+  return {
+    title: `Role of ${name}`,
+    fields: [{ name: 'role', label: 'Role', value: role ?? undefined, options }],
+    action: (values: Values) => change(path`POST /v1/user/${id}/role/${values.role}`),
+  };
+}
+
+const suspend = ({ id, name }: User) => ({
+  title: `Suspend ${name}`,
+  content: (
+    <p>
+      The machines and keys of this user stop working until an administrator restores the user.
+      {id === live.session?.user?.id && ' You are this user, so your session ends.'}
+    </p>
+  ),
+  action: () => change(path`POST /v1/user/${id}/suspend`),
+});
+
+const restore = ({ id, name, suspendedBy = [] }: User) => ({
+  title: `Restore ${name}`,
+  content: (
+    <p>
+      {suspendedBy.length > 1
+        ? 'The identity provider has also suspended this user. That suspension stays.'
+        : 'The machines and keys of this user work again.'}
+    </p>
+  ),
+  action: () => change(path`POST /v1/user/${id}/restore`),
+});
+
+const remove = ({ id, name }: User) => ({
+  title: `Delete ${name}`,
+  content: <p>This also deletes the keys of this user. You cannot undo it.</p>,
+  async action() {
+    await changeUser(path`DELETE /v1/user/${id}`);
+    if (route().page === 'users' && route().id) location.hash = '#/users';
+  },
+});

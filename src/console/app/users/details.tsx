@@ -1,0 +1,117 @@
+// Page of one user.
+
+import { History } from '../audit/history';
+import { ApiKeyTable, AuthKeyTable } from '../keys/tables';
+import { readApiKeys, readAuthKeys } from '../keys/list';
+import { can } from '../live';
+import { actionItems } from '../machines/actions';
+import { Labels, LastSeen, MachineLink, System } from '../machines/labels';
+import { readMachines } from '../machines/list';
+import { Menu } from '../menu';
+import { link } from '../route';
+import { Table } from '../table';
+import type { Machine } from '../types';
+import { Copyable, Facts, Loaded, Notice, Page, Section, Time } from '../ui';
+import { userActions } from './actions';
+import { type Person, hasYamlPolicy } from './list';
+import { UserState, groupChips, lastSeen, roleOf, sourceOf } from './table';
+
+export function UserPage({ user }: { user: Person }) {
+  const actions = (
+    <Menu label={`Actions for ${user.name}`} items={userActions(user)}>
+      Actions
+    </Menu>
+  );
+  const summary = [user.displayName, user.email].filter(Boolean).join(' · ');
+  return (
+    <Page title={user.name} summary={summary} back={['Users', '#/users']} actions={actions}>
+      {user.suspensionReason && <Notice tone="bad">This user has no access, because {user.suspensionReason}.</Notice>}
+      {user.mustLogInBy && !user.suspendedBy && (
+        <Notice tone="warn">
+          This user will be suspended <Time at={user.mustLogInBy} />, unless the user logs in again.
+        </Notice>
+      )}
+      <Profile user={user} />
+      {can('devices:core:read') && <Machines user={user} />}
+      {can('auth_keys:read') && (
+        <Section title="Auth keys">
+          <Loaded
+            from={readAuthKeys()}
+            show={(keys) => (
+              <AuthKeyTable keys={keys.filter((it) => it.user?.id === user.id)} empty="This user has no auth key." />
+            )}
+          />
+        </Section>
+      )}
+      <ApiKeys user={user} />
+      {can('logs:configuration:read') && <History target={`user ${user.id}`} />}
+    </Page>
+  );
+}
+
+function Profile({ user }: { user: Person }) {
+  const account = {
+    Source: sourceOf(user),
+    'ID at the provider': user.providerId,
+    ID: <Copyable text={user.id} />,
+    Created: <Time at={user.createdAt} />,
+    'Last seen': lastSeen(user),
+  };
+  const access = {
+    State: <UserState user={user} />,
+    Role: roleOf(user),
+    Groups:
+      user.allGroups.length > 0 ? groupChips(user.allGroups) : can('policy_file:read') && !hasYamlPolicy() && 'None',
+    Activity: can('logs:configuration:read') && (
+      <a href={link('audit', { actor: `user ${user.id} (` })}>Changes that this user has made</a>
+    ),
+  };
+  return (
+    <div class="columns">
+      <Section title="Access">
+        <Facts facts={access} />
+      </Section>
+      <Section title="Account">
+        <Facts facts={account} />
+      </Section>
+    </div>
+  );
+}
+
+function Machines({ user }: { user: Person }) {
+  const columns = {
+    Machine: (it: Machine) => [<MachineLink machine={it} />, ' ', <Labels machine={it} />],
+    Address: (it: Machine) => it.ipAddresses[0] && <Copyable text={it.ipAddresses[0]} />,
+    System: (it: Machine) => <System machine={it} />,
+    'Key expiry': (it: Machine) => (it.expiry ? <Time at={it.expiry} /> : 'never'),
+    'Last seen': (it: Machine) => <LastSeen machine={it} />,
+  };
+  const show = (machines: Machine[]) => (
+    <Table
+      rows={machines.filter((it) => it.user?.id === user.id)}
+      columns={columns}
+      id={(it) => it.id}
+      actions={(it) => <Menu label={`Actions for ${it.givenName}`} items={actionItems([it])} />}
+      empty="This user has no machine."
+    />
+  );
+  const hasSome = !!user.activity?.deviceCount;
+  return (
+    <Section
+      title="Machines"
+      summary={hasSome && can('users') && 'To delete this user, remove these machines first.'}
+      actions={hasSome && <a href={link('machines', { q: `user:${user.name}` })}>Manage these machines</a>}
+    >
+      <Loaded from={readMachines()} show={show} />
+    </Section>
+  );
+}
+
+function ApiKeys({ user }: { user: Person }) {
+  const keys = readApiKeys().data?.filter((it) => it.userId === user.id && it.isValid);
+  return keys?.length ? (
+    <Section title="API keys and sessions">
+      <ApiKeyTable keys={keys} empty="" />
+    </Section>
+  ) : null;
+}

@@ -1,0 +1,73 @@
+// Users with their activity and groups, and what the pages need from the policy.
+
+import { type Resource, can, read } from '../live';
+import { isYaml } from '../policy/hujson';
+import type { User } from '../types';
+import { type Entry, type Group, entriesOf, groupsOf, inSection } from './groups';
+
+/** User in API v2. */
+interface Activity {
+  id: string;
+  deviceCount: number;
+  currentlyConnected: boolean;
+  lastSeen: string;
+}
+
+export interface Person extends User {
+  /** Absent until API v2 has answered. */
+  activity?: Activity;
+  /** Groups of the policy and of identity providers. */
+  allGroups: string[];
+}
+
+const NO_USERS = { users: [] };
+
+/** Returns a function that computes its result again only when an argument changes. */
+function remembered<A extends unknown[], R>(compute: (...values: A) => R) {
+  let last: { values: A; result: R } | undefined;
+  return (...values: A) => {
+    if (!last || values.some((it, index) => it !== last!.values[index])) last = { values, result: compute(...values) };
+    return last.result;
+  };
+}
+
+const parsed = remembered(entriesOf);
+const grouped = remembered(groupsOf);
+const joined = remembered((users: User[], activities: Activity[] | undefined, groups: Group[]) => {
+  const byId = new Map(activities?.map((it) => [it.id, it]));
+  const names = new Map(users.map((user) => [user.id, [] as string[]]));
+  for (const group of groups) for (const { id } of group.members) names.get(id)!.push(group.name);
+  return users.map((user): Person => ({ ...user, activity: byId.get(user.id), allGroups: names.get(user.id)! }));
+});
+
+export const readUsers = (): Resource<{ users: User[] }> => (can('users:read') ? read('/v1/user') : { data: NO_USERS });
+
+/** Returns no entries if there is no policy, or if the session may not read it. */
+export function readEntries(): Resource<Entry[]> {
+  if (!can('policy_file:read')) return { data: parsed('') };
+  const { data, error } = read<{ policy: string }>('/v1/policy');
+  return error?.status === 404 ? { data: parsed('') } : { data: data && parsed(data.policy), error };
+}
+
+/** Returns true if the entries are missing because the policy is in YAML. */
+export const hasYamlPolicy = () =>
+  can('policy_file:read') && isYaml(read<{ policy: string }>('/v1/policy').data?.policy ?? '');
+
+export const readTags = () => inSection(readEntries().data ?? [], 'tagOwners').map((it) => it.name);
+
+export function readGroups(): Resource<Group[]> {
+  const [users, entries] = [readUsers(), readEntries()];
+  return {
+    data: users.data && entries.data && grouped(entries.data, users.data.users),
+    error: users.error ?? entries.error,
+  };
+}
+
+export function readPeople(): Resource<Person[]> {
+  const [{ data, error }, groups] = [readUsers(), readGroups()];
+  const activities = read<{ users: Activity[] }>('/v2/tailnet/-/users');
+  return { data: data && joined(data.users, activities.data?.users, groups.data ?? []), error: error ?? groups.error };
+}
+
+export const userLink = ({ id }: { id: string }) => `#/users/${id}`;
+export const groupLink = (name: string) => `#/groups/${encodeURIComponent(name)}`;

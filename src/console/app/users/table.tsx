@@ -1,0 +1,70 @@
+// Table of users, and the labels of their state.
+
+import type { ComponentChildren } from 'preact';
+import { Menu } from '../menu';
+import { Table } from '../table';
+import type { User } from '../types';
+import { Chip, Status, Time } from '../ui';
+import { userActions } from './actions';
+import { type Person, groupLink, userLink } from './list';
+import './users.css';
+
+/** Number of groups that a row shows. */
+const GROUPS_MAX = 2;
+
+export const roleOf = (user: User) => user.role ?? 'member';
+export const sourceOf = (user: User) => (user.providerId ? 'Single sign-on' : 'Local');
+export const stateOf = (user: User) => (user.suspendedBy ? 'Suspended' : user.mustLogInBy ? 'Must log in' : 'Active');
+
+export const UserState = ({ user }: { user: User }) => (
+  <Status tone={user.suspendedBy ? 'bad' : user.mustLogInBy ? 'warn' : 'good'}>{stateOf(user)}</Status>
+);
+
+export function lastSeen({ activity, suspendedBy }: Person) {
+  if (!activity) return null;
+  if (activity.deviceCount === 0) return <span class="quiet">No machine</span>;
+  if (!activity.currentlyConnected) return <Time at={activity.lastSeen} />;
+  return suspendedBy ? 'No access' : <Status tone="good">Connected</Status>;
+}
+
+const seenAt = ({ activity }: Person) =>
+  !activity?.deviceCount ? 0 : activity.currentlyConnected ? Number.MAX_SAFE_INTEGER : Date.parse(activity.lastSeen);
+
+export const groupChips = (names: string[]) =>
+  names.map((name) => <Chip key={name} text={name} href={groupLink(name)} />);
+
+const COLUMNS = {
+  User: {
+    key: (it: Person) => it.name,
+    cell: (it: Person) => (
+      <>
+        <a href={userLink(it)}>{it.name}</a> <span class="quiet">{it.displayName || it.email}</span>
+      </>
+    ),
+  },
+  Role: { key: roleOf, cell: roleOf },
+  Groups: {
+    key: (it: Person) => it.allGroups.join(),
+    cell: ({ allGroups }: Person) => [
+      groupChips(allGroups.slice(0, GROUPS_MAX)),
+      allGroups.length > GROUPS_MAX && <span class="quiet">+{allGroups.length - GROUPS_MAX}</span>,
+    ],
+  },
+  Machines: { key: (it: Person) => it.activity?.deviceCount ?? 0, cell: (it: Person) => it.activity?.deviceCount },
+  'Last seen': { key: seenAt, cell: lastSeen },
+  Source: { key: sourceOf, cell: sourceOf },
+  State: { key: stateOf, cell: (it: Person) => <UserState user={it} /> },
+};
+
+export const UserTable = ({ users, empty }: { users: Person[]; empty: ComponentChildren }) => (
+  <div class="compact">
+    <Table
+      rows={users}
+      columns={COLUMNS}
+      id={(it) => it.id}
+      order={{ column: 'User' }}
+      actions={(it) => <Menu label={`Actions for ${it.name}`} items={userActions(it)} />}
+      empty={empty}
+    />
+  </div>
+);

@@ -1,0 +1,44 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { entriesOf, groupsOf, propertyOf, usesOf } from '../app/users/groups';
+
+const POLICY = `{
+  // "group:commented"
+  "Groups": {
+    "group:dev": ["ann@", "ann@example.com", "bob@example.com", "gone@"],
+  },
+  "tagOwners": {"tag:web": ["group:dev"]},
+  "grants": [
+    {"src": ["group:dev", "group:empty@default"], "Dst": ["tag:web"], "ip": ["443"]},
+  ],
+}`;
+const USERS = [
+  { name: 'ann', email: 'ann@example.com' },
+  { name: 'bob', email: 'bob@example.com', groups: ['group:/ops@default'] },
+];
+
+test('groups come from the policy and from providers', () => {
+  const short = ({ name, line, members, unknown }) => [name, line, members.map((it) => it.name), unknown];
+  assert.deepEqual(groupsOf(entriesOf(POLICY), USERS).map(short), [
+    ['group:dev', 4, ['ann', 'bob'], ['gone@']],
+    ['group:/ops@default', undefined, ['bob'], []],
+    ['group:empty@default', undefined, [], []],
+  ]);
+});
+
+test('a name that matches two users is no member', () => {
+  const [group] = groupsOf(entriesOf('{"groups": {"group:a": ["ann@"]}}'), [{ name: 'ann' }, { name: 'ann' }]);
+  assert.deepEqual([group.members, group.unknown], [[], ['ann@']]);
+});
+
+test('the uses of a group have their lines', () => {
+  const [owner, grant, ...others] = usesOf(entriesOf(POLICY), 'group:dev');
+  assert.deepEqual(
+    [owner.line, owner.name, grant.line, propertyOf(grant, 'dst'), others],
+    [6, 'tag:web', 8, ['tag:web'], []],
+  );
+});
+
+test('an empty policy has no entries', () => {
+  for (const text of ['', '{}', '{"groups": null, "randomizeClientPort": true}']) assert.deepEqual(entriesOf(text), []);
+});

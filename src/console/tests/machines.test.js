@@ -1,0 +1,88 @@
+// Tests of the pure parts of the pages for machines and routes.
+
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { toCsv } from '../app/machines/csv';
+import { diagnose } from '../app/machines/diagnosis';
+import { facetsOf, toggled } from '../app/machines/facets';
+import { parseFilter } from '../app/machines/filter';
+import { guidesFor } from '../app/machines/guides';
+import { offersOf } from '../app/machines/routes';
+import { markOutdated } from '../app/machines/versions';
+import { inDays } from '../app/text';
+
+const machine = (fields, device) => ({
+  ...{ id: '1', givenName: 'laptop', name: 'laptop', user: { name: 'alice', email: '' }, tags: [], ipAddresses: [] },
+  ...{ online: true, lastSeen: inDays(-1), expiry: null, availableRoutes: [], approvedRoutes: [], subnetRoutes: [] },
+  device: { os: 'linux', clientVersion: '1.90.1-t123', ...device },
+  ...fields,
+});
+
+test('an export contains no formula', () => {
+  const names = {
+    '=1+1': `"'=1+1"`,
+    ' @SUM(A1)': `"' @SUM(A1)"`,
+    'a;-1': `"a;'-1"`,
+    'a\n+1': `"a\n'+1"`,
+    'a",=1': '"a"",=1"',
+    'web-1': '"web-1"',
+  };
+  for (const [name, cell] of Object.entries(names))
+    assert.ok(toCsv([machine({ name })]).includes(`"laptop",${cell},"alice"`), name);
+});
+
+test('the count of a choice is the number of machines that its word finds', () => {
+  const machines = [
+    machine({}, { clientVersion: '1.90.10', os: 'macOS' }),
+    machine({ tags: ['tag:web', 'tag:db'], expiry: inDays(2) }, { sshEnabled: true }),
+    machine({ user: { name: 'Bob', suspensionReason: 'a reason' } }),
+  ];
+  for (const { key, choices } of facetsOf(machines)) {
+    assert.ok(choices.length > 0, key);
+    for (const { value, count } of choices)
+      assert.equal(machines.filter(parseFilter(toggled('', key, value))).length, count, `${key}:${value}`);
+  }
+});
+
+test('a choice changes only its own word of the query', () => {
+  assert.equal(toggled('web os:linux -os:ios', 'os', 'macos'), 'web os:linux,macos -os:ios');
+  assert.equal(toggled('OS:Linux web', 'os', 'linux'), 'web');
+});
+
+test('a machine is outdated if another one runs a newer stable release', () => {
+  const machines = ['1.98.4', '1.100.0', '1.100.2', '1.101.7', ''].map((it) => machine({}, { clientVersion: it }));
+  markOutdated(machines);
+  assert.equal(machines.map((it) => it.newerRelease).join(), '1.100,,,,');
+});
+
+test('each obstacle is explained, and its machine is not connected', () => {
+  const cases = [
+    [machine({ user: { name: 'bob', suspensionReason: 'a reason' } }), /bob is suspended/],
+    [machine({ expiry: inDays(-2) }), /expired 2 days ago/],
+    [machine({ awaitsApproval: true }), /waits for approval/],
+    [machine({}, { tailnetLockError: 'no valid signature' }), /no valid signature/],
+    [machine({ online: false }), /last seen 1 day ago/],
+  ];
+  const causes = (it) => diagnose(it).flatMap((check) => check.problem?.[0] ?? []);
+  for (const [it, cause] of cases) {
+    assert.match(causes(it).join(), cause);
+    assert.ok(!parseFilter('is:connected')(it));
+  }
+  assert.deepEqual(causes(machine()), []);
+});
+
+test('a router has one role for each route', () => {
+  const routes = { availableRoutes: ['0.0.0.0/0', '::/0', 'a', 'b', 'c'], approvedRoutes: ['::/0', 'a', 'b', 'd'] };
+  const roles = (online) => offersOf(machine({ ...routes, subnetRoutes: ['a'], online })).map((it) => it.role);
+  assert.deepEqual(roles(true), ['Available', 'Primary', 'Standby', 'Needs approval', 'Not advertised']);
+  assert.deepEqual(roles(false).slice(0, 3), Array(3).fill('Unavailable'));
+});
+
+test('each guide names the server, and shares no key', () => {
+  for (const [system, { key, steps, share }] of Object.entries(guidesFor('https://hs.example', 'SECRET'))) {
+    const code = steps.map((step) => step.code).join();
+    assert.ok(code.includes('https://hs.example'), system);
+    assert.equal(code.includes('SECRET'), key !== 'none', system);
+    assert.ok(!share?.[0].includes('SECRET'), system);
+  }
+});

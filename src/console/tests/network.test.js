@@ -1,0 +1,37 @@
+// Tests of the matrix of access.
+
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { arrange, linksOf, portsOf, select } from '../app/network/cells';
+
+const entry = (line, src, dst, services) => ({
+  ...{ line, services, owners: 'any' },
+  ...{ src: { selector: src, hosts: 0 }, dst: { selector: dst, hosts: 1 } },
+});
+const LIST = {
+  entries: [
+    entry(1, 'group:dev', 'tag:db', ['tcp:5432']),
+    entry(2, 'tag:ci, group:dev', 'tag:db', ['ssh:root', 'ssh:git']),
+  ],
+  hosts: [{ nodes: ['1'] }, { nodes: ['2'] }],
+  complete: true,
+};
+const RULES = [{ line: 1, src: ['group:dev', 'group:new'], targets: [{ dst: 'tag:db', services: ['tcp:5432'] }] }];
+const LINKS = linksOf(LIST, RULES);
+
+test('each selector appears once, also if it has no machines', () => {
+  const { sources, destinations, cells } = arrange(LINKS);
+  assert.deepEqual([sources, destinations], [['group:dev', 'group:new', 'tag:ci'], ['tag:db']]);
+  assert.deepEqual(portsOf(cells.get('group:dev').get('tag:db')), ['tcp:5432', 'ssh']);
+  assert.deepEqual(
+    LINKS.filter((link) => !link.entry).map((link) => link.src),
+    ['group:new'],
+  );
+});
+
+test('links are selected by a part of a name and by port', () => {
+  const sources = (name, port) => select(LINKS, LIST, [], name, port).map((link) => link.src);
+  assert.deepEqual(sources('new', ''), ['group:new']);
+  assert.deepEqual(sources('', '22'), ['tag:ci', 'group:dev']);
+  assert.deepEqual(sources('tag:db', '5432'), ['group:dev', 'group:new']);
+});
