@@ -81,7 +81,7 @@ struct StreamsArguments {
     #[arg(long, default_value_t = 0)]
     changes: u32,
     /// Seconds without progress after which the run fails
-    #[arg(long, default_value_t = 60)]
+    #[arg(long, default_value_t = 180)]
     timeout: u64,
     /// Process ids of the replicas, to measure their CPU time and memory
     #[arg(long, value_delimiter = ',')]
