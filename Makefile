@@ -1,10 +1,11 @@
 # make run             start three replicas on loopback behind one port
 # make unit            run the unit tests of all packages; FILTER=text selects tests
 # make test            run all tests, with real clients and killed replicas; TEST=failover runs one group of scenarios
-# make check           check format, lints, docs, licences and dependencies; writes nothing
-# make console         build the web console from src/console/app; needs Node.js
+# make check           check format, lints, docs, licences and dependencies; changes no source
+# make console         format, check and build the web console in src/console
 # make simulate        run every command under 2,000 seeds of simulated faults; resumes and writes the report
 # make bench           measure a release build beside BASELINE, etcd, derper and the machine's limits
+# make docs            build the documentation as a site into SITE, and check its links
 # make dist            build a release with its SBOM into DIST
 #
 # Parts of make test
@@ -28,7 +29,7 @@
 # make conformance     compare the policy engine and the API with the captures in HYDRASCALE_CONFORMANCE_DIR
 # make test-operator   run Tailscale's Kubernetes operator against a cluster; needs micromamba
 # make test-keycloak   run single sign-on against Keycloak; needs Maven and a JDK 21 or newer
-# make test-upgrade    upgrade a cluster that runs the revision BASELINE
+# make test-upgrade    upgrade a cluster that runs the previous release, or the revision PREVIOUS
 #
 # Releases
 # make advisories      check the dependencies for known vulnerabilities; needs access to RustSec's database
@@ -42,7 +43,8 @@
 # make bench-snapshot  measure a snapshot of 100,000 nodes; 5 minutes
 # make bench-logins    measure 500 logins at once at a slow identity provider
 # make bench-api       measure the list of 10,000 nodes, compared with a copy of its bytes
-# make bench-console   measure the console with 5,000 machines and with Lighthouse
+# make bench-console   measure the console with 10,000 machines and with Lighthouse
+# make bench-funnel    measure the throughput of the Funnel ingress, compared with a TCP forwarder
 # make bench-policy    measure time, instructions and memory of the policy engine
 #
 # Every target first installs the packages that it needs, on Debian as root; elsewhere it prints the line to run.
@@ -61,24 +63,28 @@ STAGE := .ci/stage
 CARGO_DENY := $(HYDRASCALE_TEST_CACHE)/tools/bin/cargo-deny
 SERVER := $(CARGO_TARGET_DIR)/debug/hydrascale
 GATE := $(CARGO_TARGET_DIR)/debug/cost-gate benches/gate/expected.json
-# The revision that upgrade tests start from and that measurements compare with.
+# The revision that measurements compare with.
 BASELINE ?= 4218534
 BASELINE_COMMIT = $(shell git rev-parse --short --verify --quiet "$(BASELINE)^{commit}" || echo "$(BASELINE)")
 BASELINE_SERVER = $(HYDRASCALE_TEST_CACHE)/predecessor/$(BASELINE_COMMIT)/hydrascale
+# The revision that upgrade tests start from: the newest release before this commit, or BASELINE if there is none.
+PREVIOUS ?= $(shell git describe --tags --abbrev=0 --match 'v[0-9]*' HEAD^ 2>/dev/null || echo "$(BASELINE)")
+PREVIOUS_COMMIT = $(shell git rev-parse --short --verify --quiet "$(PREVIOUS)^{commit}" || echo "$(PREVIOUS)")
+PREVIOUS_SERVER = $(HYDRASCALE_TEST_CACHE)/predecessor/$(PREVIOUS_COMMIT)/hydrascale
 # Cargo unifies features over the selected packages and targets. Every build of the tests selects the
 # workspace and a test, so that nothing is compiled twice.
 TEST_BUILD := cargo build --locked --workspace --test scenarios --bin hydrascale
 # The features that the tests select, for a build of the server alone.
-TEST_FEATURES := hydrascale-api/testing,hydrascale-control/testing,hydrascale-migration/testing,hydrascale-relay/testing
+TEST_FEATURES := hydrascale-api/testing,hydrascale-control/testing,hydrascale-identity/testing,hydrascale-migration/testing,hydrascale-relay/testing
 RELEASE_BUILD := cargo build --locked --release --workspace --bin hydrascale
 CARGO_TEST := cargo test --locked --workspace
 
 .DEFAULT_GOAL := help
 .NOTPARALLEL:
-.PHONY: help run unit test check console simulate bench dist integration gate chaos chaos-long planted crash-loop \
+.PHONY: help run unit test check console docs simulate bench dist integration gate chaos chaos-long planted crash-loop \
   audit-kills frozen attack fuzz scenarios conformance test-operator test-keycloak test-upgrade advisories reproducible \
   packages test-packages first-run bench-failover bench-snapshot bench-logins bench-api bench-console bench-policy \
-  soak report build test-build setup-build setup-tools
+  bench-funnel soak report build test-build setup-build setup-tools
 
 help:
 	@sed -n '/^$$/q;s/^# \{0,1\}//p' Makefile
@@ -87,6 +93,7 @@ check: setup-build setup-tools
 	@$(STAGE) format cargo fmt --all --check
 	@$(STAGE) console .ci/console check
 	@.ci/packages python
+	@$(STAGE) links python3 -B deploy/site/links.py
 	@$(STAGE) architecture .ci/architecture
 	@$(STAGE) clippy cargo clippy --locked --workspace --all-targets -- -D warnings
 	@RUSTDOCFLAGS="-D warnings" $(STAGE) docs cargo doc --locked --workspace --no-deps
@@ -95,6 +102,12 @@ check: setup-build setup-tools
 
 console:
 	@.ci/console build
+
+# The reference is generated from the server. EXECUTABLE=file uses that file instead of a new build.
+SITE ?= $(HYDRASCALE_TEST_CACHE)/site
+docs: $(if $(EXECUTABLE),,build)
+	@.ci/packages python
+	@mdbook=$$(.ci/mdbook) && $(STAGE) site python3 -B deploy/site/build.py "$$mdbook" $(or $(EXECUTABLE),$(SERVER)) $(SITE)
 
 # TEST=failover selects a group of scenarios (a module of chaos-tests/tests/main.rs).
 # FILTER=text selects the tests whose names contain the text, and includes the ignored scenarios.
@@ -206,6 +219,7 @@ advisories: setup-tools
 DIST ?= $(HYDRASCALE_TEST_CACHE)/dist
 BUILD_DIST := $(if $(SHARED),,env -u ROCKSDB_LIB_DIR) .ci/dist
 dist: setup-build
+	@.ci/packages python
 	@.ci/tools cargo-auditable cargo-cyclonedx
 	@$(STAGE) dist $(BUILD_DIST) $(DIST)
 
@@ -215,16 +229,16 @@ reproducible: dist
 
 # EXECUTABLE=file packages that file instead of a new release build.
 packages: $(if $(EXECUTABLE),,dist)
-	@.ci/packages packaging
+	@.ci/packages packaging python
 	@.ci/tools cargo-deb cargo-generate-rpm
 	@$(STAGE) packages .ci/package $(or $(EXECUTABLE),$(DIST)/hydrascale) $(DIST)
 
 # FILTER=text selects the tests whose names contain the text. They need root and micromamba.
 test-packages: packages
 	@.ci/packages installation
-	@$(STAGE) predecessor-build .ci/predecessor $(BASELINE_COMMIT)
+	@$(STAGE) predecessor-build .ci/predecessor $(PREVIOUS_COMMIT)
 	@$(STAGE) kubernetes .ci/kubernetes
-	@HYDRASCALE_PREDECESSOR=$(BASELINE_SERVER) $(STAGE) installation .ci/installation $(DIST) $(FILTER)
+	@HYDRASCALE_PREDECESSOR=$(PREVIOUS_SERVER) $(STAGE) installation .ci/installation $(DIST) $(FILTER)
 
 scenarios: test-build
 	@$(STAGE) scenarios .ci/scenarios
@@ -236,8 +250,8 @@ test-keycloak:
 	@$(MAKE) --no-print-directory test TEST=keycloak FILTER=Keycloak
 
 test-upgrade: setup-build
-	@$(STAGE) predecessor-build .ci/predecessor $(BASELINE_COMMIT)
-	@HYDRASCALE_PREDECESSOR=$(BASELINE_SERVER) $(MAKE) --no-print-directory test TEST=predecessor
+	@$(STAGE) predecessor-build .ci/predecessor $(PREVIOUS_COMMIT)
+	@HYDRASCALE_PREDECESSOR=$(PREVIOUS_SERVER) $(MAKE) --no-print-directory test TEST=predecessor
 
 # HYDRASCALE_CONFORMANCE_DIR is an absolute path. .github/CONTRIBUTING.md says where the data comes from.
 CONFORMANCE := $(CARGO_TEST) --lib --no-fail-fast -- --ignored --nocapture conformance::
@@ -307,6 +321,10 @@ bench-console:
 	@npm install --prefix $(HYDRASCALE_TEST_CACHE)/clients/lighthouse --ignore-scripts --no-audit --no-fund lighthouse@12.8.2
 	@$(MAKE) --no-print-directory test TEST=console FILTER=measure
 
+# HYDRASCALE_BIN=file measures that executable, such as a release build.
+bench-funnel:
+	@$(MAKE) --no-print-directory test TEST=funnel FILTER=measure
+
 bench-policy: setup-build
 	@.ci/bench-policy
 
@@ -316,6 +334,7 @@ build: setup-build
 setup-build:
 	@.ci/packages build
 	@$(STAGE) rocksdb .ci/rocksdb
+	@.ci/console bundle
 
 test-build: setup-build
 	@$(STAGE) test-build $(TEST_BUILD)

@@ -1,0 +1,270 @@
+"""Generates the reference pages from an executable and from the example configuration."""
+
+import json
+import re
+import socket
+import subprocess
+import sys
+import tempfile
+import time
+import urllib.request
+from collections import defaultdict
+from contextlib import ExitStack, contextmanager
+from pathlib import Path
+
+from pages import ROOT
+
+START_LIMIT_S = 60
+# A setting of the top level, active or commented out.
+TOP_KEY = re.compile(r"^(?:# )?([a-z][a-z0-9_]*):(?: |$)", re.M)
+# Options of every command, which only the first section shows.
+GLOBAL_OPTION = re.compile(r"^ +(?:-\w, )?--(?:config <FILE>|output <FORMAT>|force|help)(?![\w-]).*\n(?: {10}.*\n)*\n?", re.M)
+REGISTRATION = re.compile(
+    r'(?:self\.(\w+)\s*\.|registry\.)register\(\s*(?:(?:&mut )?registry,\s*)?"(\w+)",\s*(?:help|"([^"]+)")(?:,\s*self\.(\w+))?'
+)
+# Sections of the page. A metric is in the one with its longest prefix.
+METRIC_GROUPS = {
+    "hydrascale_": "Replica",
+    "hydrascale_raft_": "Raft",
+    "derp_": "Relay",
+    "stun_": "STUN",
+    "process_": "Process",
+    "": "Names from headscale",
+    "hydrascale_ingress_": "Funnel ingress",
+}
+CONFIG = """\
+server_url: http://127.0.0.1:{client}
+listen_addr: 127.0.0.1:{client}
+metrics_listen_addr: 127.0.0.1:{metrics}
+unix_socket: replica.sock
+prefixes: {{v4: 100.64.0.0/10}}
+dns:
+  base_domain: tailnet.example.com
+  override_local_dns: false
+  certificates: {{provider: builtin, builtin: {{listen_addr: "127.0.0.1:{dns}", nameservers: [ns.example.com]}}}}
+derp: {{check_addresses: false, server: {{stun_listen_addr: "127.0.0.1:{stun}"}}}}
+cluster: {{data_dir: data, peer_listen_addr: "127.0.0.1:{peer}", peer_advertise_addr: "127.0.0.1:{peer}"}}
+"""
+
+
+def generate(executable):
+    """Returns the text of each page by its file name. Links are relative to this folder."""
+    openapi, metrics = observe(executable)
+    return {
+        "configuration.md": configuration((ROOT / "deploy/config-example.yaml").read_text()),
+        "commands.md": commands(executable),
+        "rest.md": routes(openapi),
+        "rest-types.md": types(openapi["components"]["schemas"]),
+        "metrics.md": metric_tables(exported_metrics(metrics)),
+    }
+
+
+def observe(executable):
+    """Starts a replica and an ingress on loopback. Returns the OpenAPI document, and the metrics of both."""
+    with ExitStack() as stack:
+        listeners = [stack.enter_context(socket.create_server(("127.0.0.1", 0))) for _ in range(6)]
+        names = ("client", "metrics", "dns", "stun", "peer", "ingress")
+        ports = {name: listener.getsockname()[1] for name, listener in zip(names, listeners)}
+    with tempfile.TemporaryDirectory() as folder:
+        Path(folder, "config.yaml").write_text(CONFIG.format(**ports))
+        replica = [executable, "--config", "config.yaml"]
+        ingress = [executable, "ingress", "--listen=127.0.0.1:0", "--tailscaled-socket=none.sock"]
+        ingress.append(f"--metrics-listen=127.0.0.1:{ports['ingress']}")
+        subprocess.run([*replica, "cluster", "init"], cwd=folder, env={}, check=True, stdout=subprocess.DEVNULL)
+        with running([*replica, "serve"], folder) as get:
+            get(ports["client"], "/health/ready")
+            openapi = json.loads(get(ports["client"], "/api/v1/openapi.json"))
+            metrics = get(ports["metrics"], "/metrics")
+        with running(ingress, folder) as get:
+            return openapi, metrics + get(ports["ingress"], "/metrics")
+
+
+@contextmanager
+def running(command, folder):
+    """Runs a server, and yields a function that requests a path from it as soon as it answers."""
+    log = Path(folder, "log")
+    with log.open("w") as output:
+        process = subprocess.Popen(command, cwd=folder, env={}, stdout=output, stderr=output)
+    direct = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+
+    def get(port, path):
+        deadline = time.monotonic() + START_LIMIT_S
+        while True:
+            try:
+                with direct.open(f"http://127.0.0.1:{port}{path}", timeout=START_LIMIT_S) as response:
+                    return response.read().decode()
+            except OSError as error:
+                if process.poll() is not None or time.monotonic() > deadline:
+                    sys.exit(f"cannot get {path}: {error}\n{log.read_text()}")
+                time.sleep(0.1)
+
+    try:
+        yield get
+    finally:
+        process.kill()
+        process.wait()
+
+
+def prose(text):
+    """Returns text of the code as one line of Markdown, without anything that would be read as HTML."""
+    parts = " ".join(text.split()).split("`")
+    parts[::2] = [re.sub(r"([<*\[])", r"\\\1", part) for part in parts[::2]]
+    return "`".join(parts)
+
+
+def table(header, rows):
+    lines = [header, ["---"] * len(header), *rows]
+    return "".join("| " + " | ".join(cell.replace("|", r"\|") for cell in line) + " |\n" for line in lines) + "\n"
+
+
+def configuration(example):
+    introduction, *blocks = re.split(r"\n\n(?=\S)", example.strip())
+    page = "# Configuration\n\n"
+    page += "This page is generated from [config-example.yaml](../config-example.yaml), which the packages install.\n"
+    page += "A setting that is commented out is optional, and its value may be an example instead of the default.\n\n"
+    page += re.sub(r"^# ?", "", introduction, flags=re.M) + "\n\n"
+    for block in blocks:
+        # A comment such as "# true: ..." looks like a setting.
+        keys = [key for key in TOP_KEY.findall(block) if key not in ("true", "false")]
+        title = ", ".join(f"`{key}`" for key in keys[:3]) + (", ..." if keys[3:] else "")
+        page += f"## {title}\n\n" if keys else ""
+        if comment := re.match(r"(?:# (?!\w+:(?: |$)).*\n)+", block, re.M):
+            text = prose(re.sub(r"^# ", "", comment[0], flags=re.M))
+            page += re.sub(r"\b[A-Z-]+\.md\b", r"[\g<0>](../\g<0>)", text) + "\n\n"
+            block = block[comment.end() :]
+        page += f"```yaml\n{block}\n```\n\n"
+    return page
+
+
+def commands(executable):
+    def describe(words):
+        command = ["hydrascale", *words, "--help"]
+        text = subprocess.run(command, executable=executable, env={}, check=True, stdout=subprocess.PIPE, text=True).stdout
+        about, usage = text.split("Usage:", 1)
+        listed = re.search(r"^Commands:\n((?:  .*\n)+)", usage, re.M)
+        children = [it for it in re.findall(r"^  (\S+)", listed[1], re.M) if it != "help"] if listed else []
+        if words:
+            usage = GLOBAL_OPTION.sub("", usage).replace("\nOptions:\n\n", "\n").removesuffix("Options:\n")
+            yield f"{'#' * min(len(words) + 1, 4)} {' '.join(words)}\n\n"
+            yield "".join(prose(it) + "\n\n" for it in about.strip().split("\n\n"))
+        yield f"```text\nUsage:{usage.rstrip()}\n```\n\n"
+        for child in children:
+            yield from describe([*words, child])
+
+    page = "# Command line\n\nThis page is generated from `hydrascale --help`. The options of the first block apply to all\n"
+    page += "commands. [HEADSCALE.md](../HEADSCALE.md#command-line) lists the differences from headscale's command line.\n\n"
+    return page + "".join(describe([]))
+
+
+def type_name(schema):
+    if "$ref" in schema:
+        name = schema["$ref"].rpartition("/")[2]
+        return f"[{name}](rest-types.md#{name.lower()})"
+    if "oneOf" in schema:
+        return " or ".join(map(type_name, schema["oneOf"]))
+    if "enum" in schema:
+        return " or ".join(f"`{value}`" for value in schema["enum"])
+    kinds = schema.get("type", "any")
+    names = {}
+    if "items" in schema:
+        names["array"] = f"array of {type_name(schema['items'])}"
+    if isinstance(schema.get("additionalProperties"), dict):
+        names["object"] = f"map to {type_name(schema['additionalProperties'])}"
+    return " or ".join(names.get(kind, kind) for kind in (kinds if isinstance(kinds, list) else [kinds]))
+
+
+def description(item):
+    return prose(" ".join(it.get("description", "") for it in [item, *item.get("oneOf", [])]))
+
+
+def content_types(item):
+    bodies = item.get("content", {}).items()
+    return ", ".join(type_name(body["schema"]) if kind.endswith("json") else f"`{kind}`" for kind, body in bodies)
+
+
+def routes(openapi):
+    def resolved(item):
+        return openapi["components"][item["$ref"].split("/")[2]][item["$ref"].split("/")[3]] if "$ref" in item else item
+
+    groups, errors = defaultdict(str), {}
+    for path, operations in openapi["paths"].items():
+        for method, operation in operations.items():
+            text = f"### `{method.upper()} {path}`\n\n" + ("**Deprecated.** " if operation.get("deprecated") else "")
+            text += f"{prose(operation['summary'])}. {description(operation)}\n\n"
+            rows = [
+                [f"`{it['name']}`", it["in"], type_name(it["schema"]), "yes" if it.get("required") else "", description(it)]
+                for it in map(resolved, operation.get("parameters", []))
+            ]
+            text += table(["Parameter", "In", "Type", "Required", "Description"], rows) if rows else ""
+            if "requestBody" in operation:
+                text += f"- Request: {content_types(operation['requestBody'])}\n"
+            failures = {status: it for status, it in operation["responses"].items() if "$ref" in it}
+            errors.update(failures)
+            for status, response in operation["responses"].items():
+                if status not in failures:
+                    text += f"- Response {status}: {content_types(response) or description(response)}\n"
+            groups[operation["tags"][0]] += text + (f"- [Errors](#errors): {', '.join(failures)}\n\n" if failures else "\n")
+    page = f"# REST API v1\n\n{description(openapi['info'])}\n\n"
+    page += "This page is generated from `/api/v1/openapi.json`, which every replica serves. [API.md](../API.md) describes\n"
+    page += "API v2, gRPC and webhooks.\n\n"
+    page += "".join(f"## {tag}\n\n{text}" for tag, text in sorted(groups.items()))
+    rows = [[status, description(resolved(it)), content_types(resolved(it))] for status, it in sorted(errors.items())]
+    return page + "## Errors\n\n" + table(["Status", "Meaning", "Body"], rows)
+
+
+def types(schemas):
+    page = "# Types of REST API v1\n\nThis page is generated from `/api/v1/openapi.json`. It has the bodies of [the routes](rest.md).\n\n"
+    for name, schema in schemas.items():
+        page += f"## {name}\n\n{description(schema)}\n\n"
+        rows = [
+            [f"`{field}`", type_name(it), "yes" if field in schema.get("required", []) else "", description(it)]
+            for field, it in schema.get("properties", {}).items()
+        ]
+        page += table(["Field", "Type", "Required", "Description"], rows) if rows else f"Type: {type_name(schema)}\n\n"
+    return page
+
+
+def exported_metrics(text):
+    """Returns the type, the labels and the help of each metric in a response of /metrics, by its name."""
+    metrics = {}
+    for name, help_text, kind, samples in re.findall(r"^# HELP (\w+) (.*)\n# TYPE \w+ (\w+)\n((?:[^#].*\n)*)", text, re.M):
+        # OpenMetrics names a counter without the suffix of its samples.
+        name = name.removesuffix("_total") + "_total" if kind == "counter" else name
+        labels = sorted(set(re.findall(r'[{,](\w+)="', samples)) - {"le"})
+        metrics[name] = kind, labels, help_text
+    return metrics
+
+
+def registered_metrics():
+    """Returns the type and the help of the metrics with labels, by name. /metrics omits them while they have no series."""
+    metrics = {}
+    for file in sorted((ROOT / "src").rglob("*.rs")):
+        if "tests" in file.parts or file.stem.endswith("tests"):
+            continue
+        code = file.read_text()
+        for found in REGISTRATION.finditer(code):
+            field = re.search(rf"\b{found[1] or found[4]}: (Family|LimitCounter)<(.*)>,", code)
+            if not field:
+                continue
+            before = code[: found.start()]
+            kind = next((it for it in ("Gauge", "Histogram") if field[2].endswith(it)), "Counter").lower()
+            prefixes = re.findall(r'with_prefix\("(\w+)"\)', before)[-1:]
+            name = "_".join([*prefixes, found[2]]) + ("_total" if kind == "counter" else "")
+            metrics[name] = kind, (found[3] or re.findall(r'let help =\s*"([^"]+)"', before)[-1]) + "."
+    return metrics
+
+
+def metric_tables(metrics):
+    for name, (kind, help_text) in registered_metrics().items():
+        name = name if name in metrics or name.startswith("hydrascale_") else f"hydrascale_{name}"
+        metrics.setdefault(name, (kind, None, help_text))
+    groups = {title: [] for title in METRIC_GROUPS.values()}
+    for name, (kind, labels, help_text) in sorted(metrics.items()):
+        title = METRIC_GROUPS[max(filter(name.startswith, METRIC_GROUPS), key=len)]
+        labels = "†" if labels is None else ", ".join(f"`{label}`" for label in labels)
+        groups[title].append([f"`{name}`", kind, labels, prose(help_text)])
+    page = "# Metrics\n\nA replica serves `/metrics` at `metrics_listen_addr`, and a Funnel ingress at `--metrics-listen`.\n"
+    page += "[Monitoring](../monitoring/README.md) has dashboards and alert rules. This page is generated from the metrics of a\n"
+    page += "running replica and ingress. A metric with † has labels, and appears only after its first event; its row\n"
+    page += "comes from the source code.\n\n"
+    return page + "".join(f"## {title}\n\n" + table(["Metric", "Type", "Labels", "Meaning"], rows) for title, rows in groups.items())
