@@ -68,7 +68,7 @@ services:
     restart: unless-stopped
 
   haproxy:
-    image: haproxy:2.6
+    image: haproxy:2.6.36
     environment:
       REPLICA_A: 172.30.0.11:8080
       REPLICA_B: 172.30.0.12:8080
@@ -79,6 +79,38 @@ services:
     networks: {default: {ipv4_address: 172.30.0.10}}
     # HAProxy reserves memory for each file that it may open.
     ulimits: {nofile: 65536}
+    restart: unless-stopped
+
+  # The public side of Funnel (FUNNEL.md): HOST=ADDRESS FUNNEL_AUTH_KEY=KEY docker compose --profile funnel up --detach
+  ingress:
+    profiles: [funnel]
+    image: hydrascale
+    pull_policy: never
+    user: hydrascale
+    cap_drop: [ALL]
+    security_opt: ["no-new-privileges:true"]
+    command: [ingress, --listen, "0.0.0.0:20443=443", --tailscaled-socket, /run/tailscale/tailscaled.sock]
+    ports: ["443:20443"]
+    volumes: ["ingress-socket:/run/tailscale"]
+    depends_on: {secret: {condition: service_completed_successfully}}
+    networks: {default: {ipv4_address: 172.30.0.15}}
+    restart: unless-stopped
+
+  ingress-node:
+    profiles: [funnel]
+    image: tailscale/tailscale:v1.102.5
+    hostname: ingress
+    cap_drop: [ALL]
+    security_opt: ["no-new-privileges:true"]
+    environment:
+      TS_AUTHKEY: ${FUNNEL_AUTH_KEY:-}
+      TS_AUTH_ONCE: "true"
+      TS_EXTRA_ARGS: --login-server=http://${HOST}:8080
+      TS_SOCKET: /run/tailscale/tailscaled.sock
+      TS_STATE_DIR: /var/lib/tailscale
+      TS_USERSPACE: "true"
+    volumes: ["ingress-state:/var/lib/tailscale", "ingress-socket:/run/tailscale"]
+    networks: {default: {ipv4_address: 172.30.0.16}}
     restart: unless-stopped
 
 configs:
@@ -99,4 +131,4 @@ networks:
   default:
     ipam: {config: [{subnet: 172.30.0.0/24}]}
 
-volumes: {secret: {}, data-a: {}, data-b: {}, data-c: {}}
+volumes: {secret: {}, data-a: {}, data-b: {}, data-c: {}, ingress-state: {}, ingress-socket: {}}

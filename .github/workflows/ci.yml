@@ -4,6 +4,7 @@ on:
   push:
     branches: [main]
   pull_request:
+  workflow_call:
 
 permissions:
   contents: read
@@ -18,7 +19,7 @@ jobs:
     timeout-minutes: 90
     # The pictures of the console are taken with Debian's Chromium. The scenarios need root, to create namespaces.
     container:
-      image: rust:1.95-bookworm
+      image: rust:1.95.0-bookworm
       options: --privileged
     steps:
       - uses: actions/checkout@v5

@@ -140,7 +140,7 @@ class Packages(Test):
         machine.run("apt-get install --yes /root/other.deb")
 
     def previous_deb(self):
-        """Returns a package with the executable of an earlier commit (BASELINE of the Makefile)."""
+        """Returns a package with the executable of an earlier commit (PREVIOUS of the Makefile)."""
         script = f"""dpkg-deb --raw-extract {DIST}/hydrascale.deb previous
             {DEPLOY}/../.ci/relocate $HYDRASCALE_PREDECESSOR previous/usr
             sed -i 's/^Version: .*/Version: 0.0.1/' previous/DEBIAN/control

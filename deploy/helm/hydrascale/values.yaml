@@ -25,6 +25,23 @@ relay:
   serviceType: LoadBalancer
   annotations: {}
 
+# Public side of Funnel (FUNNEL.md): pods with `hydrascale ingress` and tailscaled, behind a Service of their own.
+funnel:
+  # Number of pods; 0 starts none.
+  replicas: 0
+  # Secret whose key `authkey` is a reusable, ephemeral pre-auth key with the tag of the ingresses.
+  authKeySecret: ""
+  ports: [443]
+  # Further flags of `hydrascale ingress`, such as --node-rate=100.
+  args: []
+  tailscaleImage: tailscale/tailscale:v1.102.5
+  service:
+    type: LoadBalancer
+    annotations: {}
+  # Of each of the two containers.
+  resources:
+    requests: {cpu: 100m, memory: 64Mi}
+
 # Keys of config-example.yaml. The chart sets the addresses, the paths and the bootstrap.
 config:
   prefixes:

@@ -3,6 +3,11 @@ app.kubernetes.io/name: hydrascale
 app.kubernetes.io/instance: {{ .Release.Name }}
 {{- end }}
 
+{{- define "hydrascale.funnelLabels" -}}
+app.kubernetes.io/name: hydrascale-funnel
+app.kubernetes.io/instance: {{ .Release.Name }}
+{{- end }}
+
 {{- define "hydrascale.config" -}}
 {{- $fixed := dict
   "server_url" (required "set serverUrl to the URL at which clients reach the cluster" .Values.serverUrl)

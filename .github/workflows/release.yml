@@ -1,0 +1,215 @@
+# Publishes the version of a tag. RELEASING.md describes the variables.
+name: Release
+
+on:
+  push:
+    tags: ["v[0-9]+.[0-9]+.[0-9]+"]
+
+permissions:
+  contents: read
+
+concurrency: release
+
+defaults:
+  run:
+    shell: bash
+
+env:
+  MAINTAINER: ${{ vars.MAINTAINER }}
+  REPOSITORY_URL: ${{ github.server_url }}/${{ github.repository }}
+
+jobs:
+  prepare:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 5
+    outputs:
+      version: ${{ steps.names.outputs.version }}
+      image: ${{ steps.names.outputs.image }}
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - run: .ci/release-notes "$GITHUB_REF_NAME"
+      - id: names
+        env:
+          IMAGE: ${{ vars.IMAGE || format('ghcr.io/{0}', github.repository) }}
+        run: |
+          : "${MAINTAINER:?set this variable of the repository, as .github/RELEASING.md describes}"
+          printf 'version=%s\nimage=%s\n' "${GITHUB_REF_NAME#v}" "${IMAGE,,}" >>"$GITHUB_OUTPUT"
+
+  ci:
+    needs: prepare
+    uses: ./.github/workflows/ci.yml
+
+  upgrade:
+    needs: prepare
+    runs-on: ubuntu-24.04
+    timeout-minutes: 120
+    container:
+      image: rust:1.95.0-bookworm
+      options: --privileged
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          fetch-depth: 0
+          persist-credentials: false
+      - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - run: make test-upgrade
+
+  packages:
+    needs: prepare
+    strategy:
+      matrix:
+        include: &architectures
+          - {arch: amd64, runner: ubuntu-24.04}
+          - {arch: arm64, runner: ubuntu-24.04-arm}
+    runs-on: ${{ matrix.runner }}
+    timeout-minutes: 180
+    # The executable needs the C library of this image, or a newer one.
+    container: rust:1.95.0-bookworm
+    env:
+      NAME: hydrascale-${{ needs.prepare.outputs.version }}-${{ matrix.arch }}
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          # The revision of a package is the number of commits.
+          fetch-depth: 0
+          persist-credentials: false
+      - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - run: make packages DIST=/tmp/dist
+      - name: Install the package
+        run: |
+          apt-get update
+          apt-get install --yes /tmp/dist/hydrascale.deb
+          hydrascale version
+      - name: Collect the files
+        run: |
+          mkdir /tmp/assets
+          cp LICENSE-* /tmp/dist
+          cd /tmp/dist
+          cp hydrascale.deb "/tmp/assets/$NAME.deb"
+          cp hydrascale.rpm "/tmp/assets/$NAME.rpm"
+          tar --create --gzip --file "/tmp/assets/$NAME.tar.gz" hydrascale hydrascale.cdx.json console-licences.txt LICENSE-*
+      - uses: actions/upload-artifact@v4
+        with:
+          name: assets-${{ matrix.arch }}
+          path: /tmp/assets
+
+  site:
+    needs: packages
+    runs-on: ubuntu-24.04
+    timeout-minutes: 30
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - uses: actions/download-artifact@v5
+        with:
+          name: assets-amd64
+          path: /tmp/assets
+      - run: tar --extract --file /tmp/assets/*.tar.gz --directory /tmp/assets
+      - run: make docs EXECUTABLE=/tmp/assets/hydrascale SITE=/tmp/site
+      - uses: actions/upload-pages-artifact@v4
+        with:
+          path: /tmp/site
+
+  images:
+    needs: [prepare, ci, upgrade, packages, site]
+    strategy:
+      matrix:
+        include: *architectures
+    runs-on: ${{ matrix.runner }}
+    timeout-minutes: 30
+    permissions:
+      contents: read
+      packages: write
+    env:
+      IMAGE: ${{ needs.prepare.outputs.image }}
+      VERSION: ${{ needs.prepare.outputs.version }}
+      ARCH: ${{ matrix.arch }}
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - uses: actions/download-artifact@v5
+        with:
+          name: assets-${{ matrix.arch }}
+          path: /tmp/assets
+      - &login
+        name: Log in to the registry
+        env:
+          REGISTRY_USER: ${{ vars.REGISTRY_USER || github.actor }}
+          REGISTRY_TOKEN: ${{ secrets.REGISTRY_TOKEN || github.token }}
+        run: docker login --username "$REGISTRY_USER" --password-stdin "${IMAGE%%/*}" <<<"$REGISTRY_TOKEN"
+      - name: Build and push the images
+        run: |
+          # This folder replaces the stage `build` of the Containerfile.
+          mkdir -p /tmp/build/src/target/release
+          tar --extract --file /tmp/assets/*.tar.gz --directory /tmp/build/src/target/release
+          strip /tmp/build/src/target/release/hydrascale
+          for target in "" headscale; do
+            name=$IMAGE:$VERSION${target:+-$target}-$ARCH
+            docker buildx build --load --file deploy/Containerfile --build-context build=/tmp/build \
+              ${target:+--target "$target"} --tag "$name" \
+              --label "org.opencontainers.image.source=$REPOSITORY_URL" \
+              --label "org.opencontainers.image.authors=$MAINTAINER" \
+              --label "org.opencontainers.image.version=$VERSION" \
+              --label "org.opencontainers.image.revision=$GITHUB_SHA" .
+            docker run --rm "$name" version
+            docker push "$name"
+          done
+
+  publish:
+    needs: [prepare, images]
+    runs-on: ubuntu-24.04
+    timeout-minutes: 15
+    permissions:
+      contents: write
+      packages: write
+    env:
+      IMAGE: ${{ needs.prepare.outputs.image }}
+      VERSION: ${{ needs.prepare.outputs.version }}
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - uses: actions/download-artifact@v5
+        with:
+          pattern: assets-*
+          merge-multiple: true
+          path: /tmp/assets
+      - *login
+      - name: Join the architectures
+        run: |
+          for name in "$IMAGE:$VERSION" "$IMAGE:$VERSION-headscale"; do
+            docker buildx imagetools create --tag "$name" "$name-amd64" "$name-arm64"
+          done
+      - name: Package the chart
+        run: |
+          sed -i "s|^  repository: hydrascale$|  repository: $IMAGE|" deploy/helm/hydrascale/values.yaml
+          grep -qxF "  repository: $IMAGE" deploy/helm/hydrascale/values.yaml
+          helm package deploy/helm/hydrascale --destination /tmp/assets
+      - name: Create the release
+        env:
+          GH_TOKEN: ${{ github.token }}
+          GH_REPO: ${{ github.repository }}
+        run: |
+          .ci/release-notes "$GITHUB_REF_NAME" >/tmp/notes.md
+          printf '\n### Image\n\n    docker pull %s\n' "$IMAGE:$VERSION" >>/tmp/notes.md
+          cd /tmp/assets
+          sha256sum hydrascale-* >SHA256SUMS
+          gh release create "$GITHUB_REF_NAME" --verify-tag --title "Hydrascale $VERSION" --notes-file /tmp/notes.md ./*
+
+  pages:
+    needs: publish
+    runs-on: ubuntu-24.04
+    timeout-minutes: 15
+    permissions:
+      pages: write
+      id-token: write
+    environment:
+      name: github-pages
+      url: ${{ steps.deploy.outputs.page_url }}
+    steps:
+      - id: deploy
+        uses: actions/deploy-pages@v4
