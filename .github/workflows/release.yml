@@ -89,7 +89,7 @@ jobs:
           cd /tmp/dist
           cp hydrascale.deb "/tmp/assets/$NAME.deb"
           cp hydrascale.rpm "/tmp/assets/$NAME.rpm"
-          tar --create --gzip --file "/tmp/assets/$NAME.tar.gz" hydrascale hydrascale.cdx.json console-licences.txt LICENSE-*
+          tar --create --gzip --file "/tmp/assets/$NAME.tar.gz" hydrascale hydrascale.cdx.json third-party-licences.txt LICENSE-*
       - uses: actions/upload-artifact@v4
         with:
           name: assets-${{ matrix.arch }}
