@@ -29,6 +29,14 @@ pub mod c2n {
     }
 }
 
+/// Messages between replicas about the recent history of the cluster.
+pub mod history {
+    /// Version 1.
+    pub mod v1 {
+        include!(concat!(env!("OUT_DIR"), "/hydrascale.history.v1.rs"));
+    }
+}
+
 /// Messages between replicas, and records on their disks.
 pub mod raft {
     /// Version 1.

@@ -481,6 +481,16 @@ impl Replica {
         self.inner.core.message_handler.set(handler).is_ok()
     }
 
+    /// Returns the [`MessageHandler::counter`] of this replica, or of another one at its last
+    /// response to a probe.
+    pub fn application_counter(&self, of: ReplicaId) -> Option<u64> {
+        let core = &self.inner.core;
+        match of == self.id() {
+            true => core.message_handler.get().map(|it| it.counter()),
+            false => core.probes.last(of.0).map(|it| it.application_counter),
+        }
+    }
+
     /// Returns the current values of the counters.
     pub fn metrics(&self) -> ReplicaMetrics {
         self.inner.core.counters.snapshot()

@@ -1,5 +1,6 @@
 //! Cluster administration: status, join tokens, members, keys and upgrades.
 
+mod history;
 mod status;
 
 use hydrascale_core::rights::Area::{Cluster, Secrets};
@@ -15,11 +16,17 @@ use crate::parameter::path;
 use crate::schema::Time;
 use crate::{Empty, Endpoint, File, NoBody};
 
+pub use self::history::{ClusterHistory, HistoryEvent, HistorySample, ReplicaSample};
 pub use self::status::{AnnouncedStatus, ClusterReport, MemberReport, UpgradePhase, UpgradeStatus};
 
 pub const GET_CLUSTER_STATUS: Endpoint<NoBody, ClusterReport> =
     Endpoint::v1(Get, "/cluster/status", Read(Cluster), "cluster.status")
         .openapi("getClusterStatus", "Show the status; needs no leader")
+        .without_leader();
+
+pub const GET_CLUSTER_HISTORY: Endpoint<NoBody, ClusterHistory> =
+    Endpoint::v1(Get, "/cluster/history", Read(Cluster), "cluster.history")
+        .openapi("getClusterHistory", "Show the last hour; needs no leader")
         .without_leader();
 
 pub const GET_CLUSTER_DIGEST: Endpoint<NoBody, Digest> =

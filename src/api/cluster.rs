@@ -13,7 +13,8 @@ use axum::extract::{Path, State as AxumState};
 use data_encoding::HEXLOWER;
 use hydrascale_api_types::Empty;
 use hydrascale_api_types::cluster::{
-    self as endpoints, ClusterReport, CreateJoinToken, CreatedJoinToken, Digest, JoinTokens,
+    self as endpoints, ClusterHistory, ClusterReport, CreateJoinToken, CreatedJoinToken, Digest,
+    JoinTokens,
 };
 
 use super::blocking::run_blocking;
@@ -31,6 +32,7 @@ const TOKEN_TTL_MAX: Duration = Duration::from_secs(7 * 24 * 3600);
 pub(super) fn routes() -> Routes {
     Routes::default()
         .serve(endpoints::GET_CLUSTER_STATUS, status)
+        .serve(endpoints::GET_CLUSTER_HISTORY, history)
         .serve(endpoints::GET_CLUSTER_DIGEST, digest)
         .serve(endpoints::GET_BACKUP, backup::get)
         .serve(endpoints::LIST_JOIN_TOKENS, list_join_tokens)
@@ -55,6 +57,11 @@ pub(super) fn routes() -> Routes {
 /// Returns the cluster status as known by this replica, which need not be the leader.
 async fn status(AxumState(api): AxumState<ApiState>) -> Json<ClusterReport> {
     Json(api.cluster.report())
+}
+
+/// Returns the leaders, outages and load of the last hour, from the memory of this replica.
+async fn history(AxumState(api): AxumState<ApiState>) -> Json<ClusterHistory> {
+    Json(api.cluster.history().report(api.cluster.now()))
 }
 
 /// Returns a hash of the whole state, to compare replicas: equal if they have applied the same

@@ -2,6 +2,7 @@
 
 mod draining;
 mod follow;
+mod history;
 mod keys;
 mod members;
 mod removal;
@@ -68,6 +69,8 @@ pub enum ClusterCommand {
     Upgrade(UpgradeCommand),
     /// Show the status of the cluster and its replicas
     Status,
+    /// Show the leaders, outages and relayed traffic of the last hour
+    History,
     /// Print a hash of the state, equal on replicas that have applied the same changes
     Digest,
 }
@@ -93,6 +96,7 @@ pub async fn run(command: ClusterCommand, context: &mut Context<'_, '_>) -> anyh
         ClusterCommand::ResetTime(args) => reset_time::reset_time(args, context).await,
         ClusterCommand::Upgrade(command) => upgrade::run(command, context).await,
         ClusterCommand::Status => status::status(context).await,
+        ClusterCommand::History => history::history(context).await,
         ClusterCommand::Digest => {
             let digest = context.api()?.call(GET_CLUSTER_DIGEST.call([])).await?;
             context.out.result(&digest.digest, &digest)

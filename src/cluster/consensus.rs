@@ -52,6 +52,11 @@ pub trait Consensus: Send + Sync + 'static {
         None
     }
 
+    /// Returns the bytes that a replica has relayed since its start, as of its last response.
+    fn relayed_bytes(&self, _of: ReplicaId) -> Option<u64> {
+        None
+    }
+
     /// Returns the sealing keys of this replica.
     fn sealing_keys(&self) -> Arc<SealingKeys> {
         Arc::default()

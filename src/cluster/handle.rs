@@ -24,6 +24,7 @@ use super::consensus::Consensus;
 use super::error::{ProposeError, ReadError};
 use super::freshness::Freshness;
 use super::hash_queue::HashQueue;
+use super::history::History;
 use super::join_settings::JoinSettings;
 use super::key_uses::KeyUses;
 use super::machine::{Applied, Machine};
@@ -49,6 +50,7 @@ pub(super) struct Inner {
     caught_up: CaughtUp,
     policy: PolicyReader,
     pub(super) hash_queue: HashQueue,
+    pub(super) history: Arc<History>,
     replica: ReplicaId,
     incarnation: u64,
     pub(super) has_acme_settings: AtomicBool,
@@ -98,6 +100,7 @@ impl Cluster {
             caught_up,
             policy: PolicyReader::default(),
             hash_queue: HashQueue::default(),
+            history: Arc::new(History::new()),
             replica,
             incarnation,
             has_acme_settings: AtomicBool::new(false),

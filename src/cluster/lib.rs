@@ -24,6 +24,7 @@ mod freshness;
 mod handle;
 mod hash_queue;
 mod health;
+mod history;
 pub mod imported_hash;
 mod imported_secrets;
 mod join_settings;
@@ -54,6 +55,7 @@ pub use self::consensus::{BackupBytes, Consensus, MemberChange, SealingPlan};
 pub use self::error::{ProposeError, ReadError};
 pub use self::handle::{Cluster, StreamGuard};
 pub use self::health::describe_offset;
+pub use self::history::History;
 #[cfg(any(test, feature = "testing"))]
 pub use self::imported_secrets::testing::{argon2_of, bcrypt_of};
 pub use self::join_settings::JoinSettings;

@@ -24,7 +24,8 @@ const DOWN_AFTER: Duration = Duration::from_secs(10);
 /// that they never stay online beyond it.
 const DOWN_AFTER_MAX: Duration = Duration::from_secs(20);
 
-/// Starts the presence task; it acts only while this replica leads.
+/// Starts the presence task; it acts only while this replica leads. On every replica, its ticks also
+/// record the history.
 pub fn spawn_presence(cluster: Cluster, timing_multiplier: u32, tasks: &mut JoinSet<()>) {
     tasks.spawn(async move {
         let mut timers = ContactTimers::new(down_after(timing_multiplier));
@@ -32,6 +33,7 @@ pub fn spawn_presence(cluster: Cluster, timing_multiplier: u32, tasks: &mut Join
         loop {
             ticks.tick().await;
             let status = cluster.status();
+            cluster.record_history(&status, timing_multiplier);
             let unresponsive = timers.unresponsive(&status, Instant::now());
             if status.role != Role::Leader {
                 continue;

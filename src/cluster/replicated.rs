@@ -110,6 +110,10 @@ impl Consensus for Replica {
         })
     }
 
+    fn relayed_bytes(&self, of: ReplicaId) -> Option<u64> {
+        self.application_counter(of)
+    }
+
     fn sealing_keys(&self) -> Arc<SealingKeys> {
         self.keyring().keys()
     }

@@ -249,22 +249,27 @@ fn dead_member(member: &MemberReport) -> Option<String> {
 
 fn announced(state: &State, id: ReplicaId) -> Option<AnnouncedStatus> {
     let replica = state.replica(id)?;
-    let streams = state
-        .map_streams()
-        .filter(|stream| stream.replica == id && stream.incarnation == replica.incarnation)
-        .filter(|stream| stream.closed_at.is_none())
-        .count();
     Some(AnnouncedStatus {
         version: replica.version.clone(),
         config_digest: replica.config_digest.clone(),
         region_id: replica.region_id,
-        streams,
+        streams: count_streams(state, id),
         home_node_count: replica
             .region_id
             .map_or(0, |region| count_home_nodes(state, region)),
         drained: replica.drained_since.is_some(),
         dead: replica.down_since.is_some(),
     })
+}
+
+/// Counts the nodes whose newest map stream runs on a replica.
+pub(super) fn count_streams(state: &State, id: ReplicaId) -> usize {
+    let incarnation = state.replica(id).map(|replica| replica.incarnation);
+    state
+        .map_streams()
+        .filter(|stream| stream.replica == id && Some(stream.incarnation) == incarnation)
+        .filter(|stream| stream.closed_at.is_none())
+        .count()
 }
 
 /// Returns a description of each member's version if the versions differ.

@@ -1,6 +1,6 @@
 //! Transport between this replica's relay and the relays of the other replicas, over the replica
 //! connections: these are authenticated and need no leader. The same streams carry the messages
-//! about requests to clients.
+//! about requests to clients and about the history of the cluster.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Weak};
@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::{Stream, StreamExt, future, stream};
+use hydrascale_cluster::History;
 use hydrascale_core::types::ReplicaId;
 use hydrascale_maps::c2n::C2n;
 use hydrascale_raft::{MessageHandler, MessageSink, Replica, Status};
@@ -28,15 +29,18 @@ pub(super) fn spawn(
     replica: &Replica,
     relay: RelayHandle,
     c2n: &Arc<C2n>,
+    history: &Arc<History>,
     tasks: &mut JoinSet<()>,
 ) {
-    let (acceptor, signals) = StreamAcceptor::new(relay.clone(), Arc::downgrade(c2n));
+    let (acceptor, signals) =
+        StreamAcceptor::new(relay.clone(), Arc::downgrade(c2n), Arc::downgrade(history));
     // There is one relay per process, so this is set once.
     let _ = replica.set_message_handler(Arc::new(acceptor));
     tasks.spawn(maintain_streams(
         replica.clone(),
         relay,
         c2n.clone(),
+        history.clone(),
         signals,
     ));
 }
@@ -45,6 +49,7 @@ async fn maintain_streams(
     replica: Replica,
     relay: RelayHandle,
     c2n: Arc<C2n>,
+    history: Arc<History>,
     signals: Arc<PeerStreamSignals>,
 ) {
     let mut status = replica.status();
@@ -56,6 +61,7 @@ async fn maintain_streams(
                 replica.clone(),
                 relay.clone(),
                 c2n.clone(),
+                history.clone(),
                 to,
                 signals.of(to),
             )
@@ -105,11 +111,12 @@ async fn maintain_stream(
     replica: Replica,
     relay: RelayHandle,
     c2n: Arc<C2n>,
+    history: Arc<History>,
     to: ReplicaId,
     signal: Arc<Notify>,
 ) {
     loop {
-        let messages = messages(&relay, &c2n, to);
+        let messages = messages(&relay, &c2n, &history, to);
         if let Err(error) = replica.send_messages(to, messages).await {
             tracing::debug!(%error, "stream to other relay failed");
         }
@@ -121,11 +128,13 @@ async fn maintain_stream(
 fn messages(
     relay: &RelayHandle,
     c2n: &C2n,
+    history: &History,
     to: ReplicaId,
 ) -> impl Stream<Item = Bytes> + Send + use<> {
     let relay = relay.mesh_stream(to).map(Some).chain(stream::iter([None]));
-    let both = stream::select(relay, c2n.messages_for(to).map(Some));
-    both.scan((), |(), message| future::ready(message)).boxed()
+    let others = stream::select(c2n.messages_for(to), history.messages_for(to));
+    let all = stream::select(relay, others.map(Some));
+    all.scan((), |(), message| future::ready(message)).boxed()
 }
 
 /// Waits until the next attempt is due.
@@ -155,16 +164,22 @@ struct StreamAcceptor {
     relay: RelayHandle,
     /// Weak, because it refers to the replica that owns this receiver.
     c2n: Weak<C2n>,
+    history: Weak<History>,
     signals: Arc<PeerStreamSignals>,
 }
 
 impl StreamAcceptor {
     /// Creates a receiver with its notifications.
-    fn new(relay: RelayHandle, c2n: Weak<C2n>) -> (Self, Arc<PeerStreamSignals>) {
+    fn new(
+        relay: RelayHandle,
+        c2n: Weak<C2n>,
+        history: Weak<History>,
+    ) -> (Self, Arc<PeerStreamSignals>) {
         let signals = Arc::<PeerStreamSignals>::default();
         let acceptor = Self {
             relay,
             c2n,
+            history,
             signals: signals.clone(),
         };
         (acceptor, signals)
@@ -178,7 +193,13 @@ impl MessageHandler for StreamAcceptor {
             from,
             relay: self.relay.mesh_receiver(from),
             c2n: self.c2n.clone(),
+            history: self.history.clone(),
         })
+    }
+
+    /// Counts each relayed packet once, at the relay of its sender.
+    fn counter(&self) -> u64 {
+        self.relay.metrics().received.bytes.get()
     }
 }
 
@@ -186,12 +207,15 @@ struct IncomingStream {
     from: ReplicaId,
     relay: MeshReceiver,
     c2n: Weak<C2n>,
+    history: Weak<History>,
 }
 
 impl MessageSink for IncomingStream {
     fn receive(&mut self, message: Bytes) {
-        let c2n = self.c2n.upgrade();
-        if !c2n.is_some_and(|c2n| c2n.receive(self.from, &message)) {
+        let (c2n, history) = (self.c2n.upgrade(), self.history.upgrade());
+        if !c2n.is_some_and(|c2n| c2n.receive(self.from, &message))
+            && !history.is_some_and(|history| history.receive(self.from, &message))
+        {
             self.relay.receive(message);
         }
     }
@@ -208,7 +232,8 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_restarted_relay_gets_the_streams_of_others_without_delay() {
         let relay = TestRelay::start(|_| Verdict::Allow);
-        let (acceptor, signals) = StreamAcceptor::new(relay.handle.clone(), Weak::new());
+        let (acceptor, signals) =
+            StreamAcceptor::new(relay.handle.clone(), Weak::new(), Weak::new());
         let streams_here = |from: ReplicaId| drop(acceptor.open(from));
         let [early, late, other] = [2, 3, 4].map(ReplicaId);
 

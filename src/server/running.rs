@@ -141,7 +141,8 @@ impl RunningReplica {
             sources,
             &mut tasks,
         )?;
-        mesh::spawn(&replica, relay.handle(), clients.streams.c2n(), &mut tasks);
+        let (c2n, history) = (clients.streams.c2n(), cluster.history());
+        mesh::spawn(&replica, relay.handle(), c2n, history, &mut tasks);
         if let Some(listener) = listeners.metrics {
             let sources = MetricsSources {
                 cluster: cluster.clone(),

@@ -18,6 +18,7 @@ module.exports = async ({ open }) => {
   await other.page.close();
   await settings(admin);
   await signOut(admin);
+  await history(open, key);
   await lostQuorum(await open(), await open(), key);
 };
 
@@ -193,6 +194,40 @@ async function signOut(admin) {
   await expectRefusal(admin, 'API key', 'hskey-api-wrong', 'Sign in', /key/);
   assert.match(JSON.stringify(await administer('audit list --action session.delete')), /carol/);
   await admin.page.close();
+}
+
+/** A new tab shows traffic and an outage from before it was opened, even on the replica that was killed. */
+async function history(open, key) {
+  const openAt = async (replica) => {
+    const tab = await open();
+    await tab.signIn(key, `http://10.99.0.${11 + replica}:8080`);
+    await tab.goTo('Cluster');
+    return tab;
+  };
+  const traffic = (tab) => tab.page.locator('.relayed [aria-label^="up to"]:not([aria-label="up to 0 B/s"])').first();
+  const witnesses = [await openAt(0), await openAt(1)];
+  await ask({ join: ['receiver', ''] });
+  // Only the first packets between two clients are relayed, and the history has a gap if the whole host stalls.
+  for (let round = 1; ; round += 1) {
+    await ask({ join: [`sender${round}`, ''] });
+    await ask({ expect: [`sender${round}`, 'ping -c 1 --until-direct=false receiver', 'pong'] });
+    const waits = await Promise.allSettled(witnesses.map((it) => traffic(it).waitFor({ timeout: 15_000 })));
+    if (waits.every((it) => it.status === 'fulfilled')) break;
+    assert.ok(round < 4, 'the page shows no relayed traffic');
+  }
+  await ask({ kill: 2 });
+  for (const witness of witnesses) {
+    await witness.see('c stopped answering');
+    await witness.page.close();
+  }
+  await ask({ start: 2 });
+  const tab = await openAt(2);
+  await tab.see('c stopped answering');
+  await tab.see('c answers again');
+  await tab.see('became the leader');
+  await traffic(tab).waitFor();
+  await tab.page.close();
+  assert.ok((await administer('cluster history')).events.some(({ text }) => text === 'c stopped answering'));
 }
 
 async function lostQuorum(admin, direct, key) {

@@ -6,6 +6,7 @@ const { default: pixelmatch } = require('pixelmatch');
 const { PNG } = require('pngjs');
 const { createCompany } = require('./company');
 const { administer, ask, createKey, leader } = require('./fixture');
+const { createHistory } = require('./history');
 const { checkSchemas } = require('./schemas');
 
 const MODES = {
@@ -48,6 +49,7 @@ module.exports = async ({ open, serverUrl }) => {
   differences.push(...(await check(admin, 'first-run')));
   await page.goto('about:blank');
   await fillTailnet(admin);
+  await page.route('**/api/v1/cluster/history', (route) => route.fulfill({ json: createHistory() }));
   for (const [name, location, text] of PAGES) {
     // A busy machine can cause an election.
     if (name === 'cluster' && (await leader()) !== 0) await administer('cluster transfer-leader 1');
@@ -102,8 +104,8 @@ function freeze() {
   const each = (selector, change) => copy.querySelectorAll(selector).forEach(change);
   each('time', (it) => (it.textContent = 'some time'));
   each('.measured', (it) => (it.textContent = '#'));
-  // These depend on the relays and the replicas that the clients have chosen, and on the time.
-  each('.columns tr + tr:has(.measured), .picture .share, .lanes svg > *, .events li', (it) => it.remove());
+  // These depend on the relays and the replicas that the clients have chosen.
+  each('.columns tr + tr:has(.measured), .picture .share', (it) => it.remove());
   each(
     '.health:not(.good)',
     (it) => (Object.assign(it, { className: 'health good' }).lastChild.textContent = 'Healthy'),

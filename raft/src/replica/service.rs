@@ -453,6 +453,7 @@ impl Core {
                 free_bytes: space.available,
                 size_bytes: space.total,
             }),
+            application_counter: self.message_handler.get().map_or(0, |it| it.counter()),
             suspect_is_gone: false,
             digest: None,
         }

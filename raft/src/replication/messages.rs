@@ -13,6 +13,12 @@ pub trait MessageHandler: Send + Sync + 'static {
     /// Called when `from` opens a stream. An earlier stream from the same replica may still be
     /// open.
     fn open(&self, from: ReplicaId) -> Box<dyn MessageSink>;
+
+    /// Returns a number that is sent with each response to a probe, and so needs no message. Other
+    /// replicas read it with [`crate::Replica::application_counter`].
+    fn counter(&self) -> u64 {
+        0
+    }
 }
 
 /// Receiver of one stream from another replica; dropped when the stream has ended.

@@ -20,6 +20,8 @@ async fn a_replica_without_a_leader_accepts_keys_for_stale_reads_for_ten_seconds
     tailnet.control.advance(Duration::from_secs(2));
     assert_eq!(stale(&tailnet, &key, "GET", "/cluster/status").await, 503);
     assert_eq!(tailnet.call("GET", "/cluster/status", None).await.0, 200);
+    assert_eq!(stale(&tailnet, &key, "GET", "/cluster/history").await, 503);
+    assert_eq!(tailnet.call("GET", "/cluster/history", None).await.0, 200);
 }
 
 #[tokio::test(start_paused = true)]

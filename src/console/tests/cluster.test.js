@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { headlineOf, problemsOf } from '../app/cluster/problems';
-import { eventsOf, periodsOf, withStatus } from '../app/cluster/timeline';
+import { periodsOf, rate, trafficOf } from '../app/cluster/timeline';
 
 const member = (id, fields) => ({ id, name: `r${id}`, voter: true, reachable: true, appliedIndex: 9, ...fields });
 const HEALTHY = {
@@ -42,20 +42,22 @@ test('the headline says what the cluster tolerates', () => {
   ]);
 });
 
-test('the timeline has changes and gaps, and forgets after an hour', () => {
-  const looks = [
-    [0, HEALTHY],
-    [11, HEALTHY],
-    [12, DEGRADED],
-    [14, DEGRADED],
-    [90, DEGRADED],
-  ];
-  const samples = looks.reduce((earlier, [second, status]) => withStatus(earlier, status, second * 1000), []);
-  const periods = periodsOf(samples, 'r2').map(({ from, to, state }) => `${state} ${from / 1000}-${to / 1000}`);
-  assert.deepEqual(periods, ['leader 0-12', 'down 12-14', 'down 90-90']);
-  assert.deepEqual(
-    eventsOf(samples).map((it) => it.text),
-    ['r3 became the leader', 'r2 stopped answering'],
-  );
-  assert.equal(withStatus(samples, HEALTHY, 4000_000).length, 1);
+const sample = (from, to, isUp, relayedBytes) => ({
+  from: new Date(from * 1000).toISOString(),
+  to: new Date(to * 1000).toISOString(),
+  replicas: [1, 2].map((id) => ({ id, reachable: isUp, leader: isUp && id === 2, relayedBytes })),
+});
+const HISTORY = {
+  samples: [sample(0, 30, true, 200), sample(30, 31, true, 110), sample(31, 40, false, 0), sample(90, 90, false, 0)],
+};
+const texts = (steps) => steps.map(({ from, to, value }) => `${value} ${from / 1000}-${to / 1000}`);
+
+test('equal states are joined, but not over a gap', () => {
+  assert.deepEqual(texts(periodsOf(HISTORY, 2)), ['leader 0-31', 'down 31-40', 'down 90-90']);
+});
+
+test('a short sample causes no peak of the traffic', () => {
+  assert.deepEqual(texts(trafficOf(HISTORY, 2)), ['10 0-31', '0 31-40', '0 90-90']);
+  assert.equal(trafficOf(HISTORY)[0].value, 20);
+  assert.deepEqual([0.2, 999, 1234567].map(rate), ['0 B/s', '1 kB/s', '1.2 MB/s']);
 });

@@ -60,6 +60,8 @@ pub(crate) struct ProbeAnswer {
     pub(crate) levels: Levels,
     /// True if it does not allow an automatic raise of the cluster's feature level.
     pub(crate) manual_upgrade: bool,
+    /// Its [`crate::MessageHandler::counter`].
+    pub(crate) application_counter: u64,
 }
 
 impl ProbeAnswer {
@@ -93,6 +95,7 @@ impl ProbeAnswer {
             certificate: Arc::new(certificate(reply)),
             levels: levels_of(reply),
             manual_upgrade: reply.manual_upgrade,
+            application_counter: reply.application_counter,
         }
     }
 

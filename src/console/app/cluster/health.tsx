@@ -1,27 +1,24 @@
 // State of the cluster, as the header of every page shows it.
 
 import './cluster.css';
-import { now, setClock } from '../clock';
+import { setClock } from '../clock';
 import { type Resource, can, live, read } from '../live';
 import type { ClusterStatus } from '../types';
 import { Icon, TONE_ICONS } from '../ui';
 import { headlineOf } from './problems';
-import { type Sample, withStatus } from './timeline';
 
-let seen: { status?: ClusterStatus; samples: Sample[] } = { samples: [] };
+let seen: ClusterStatus | undefined;
 
-/** Returns the status of the cluster, and what this tab has seen of it. */
-export function readStatus(): Resource<ClusterStatus> & { samples: Sample[] } {
+export function readStatus(): Resource<ClusterStatus> {
   const { data, error } = read<ClusterStatus>('/v1/cluster/status', true);
-  if (data && data !== seen.status) {
+  if (data && data !== seen) {
     setClock(data.time);
-    seen = { status: data, samples: withStatus(seen.samples, data, now()) };
+    seen = data;
   }
   // A replica without a quorum no longer answers, so its last status can show a healthy cluster.
   return {
     data: data && { ...data, quorum: data.quorum && live.outage?.status !== 503 },
     error,
-    samples: seen.samples,
   };
 }
 

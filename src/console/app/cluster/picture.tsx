@@ -2,6 +2,8 @@
 
 import type { ClusterStatus, Member } from '../types';
 import { count } from '../text';
+import { readHistory } from './recent';
+import { rate, trafficOf } from './timeline';
 
 const [WIDTH, HEIGHT, RADIUS, MARGIN] = [480, 300, 34, 62];
 
@@ -10,6 +12,11 @@ export function Picture({ status }: { status: ClusterStatus }) {
   const placed = members.map((member, index) => ({ member, ...place(index, members.length) }));
   const leader = placed.find(({ member }) => member.id === status.leader && member.reachable && status.quorum);
   const clients = members.reduce((sum, it) => sum + streamsOf(it), 0);
+  const history = readHistory().data;
+  const relayed = ({ id, reachable }: Member) => {
+    const last = reachable && history && trafficOf(history, id).at(-1);
+    return last ? `, relays ${rate(last.value)}` : '';
+  };
   return (
     <svg
       class="picture card"
@@ -49,7 +56,7 @@ export function Picture({ status }: { status: ClusterStatus }) {
           </text>
           <text y={15}>{!member.reachable ? 'down' : member === leader?.member ? 'leader' : 'follower'}</text>
           <text class="measured" y={y < HEIGHT / 2 ? -RADIUS - 14 : RADIUS + 23}>
-            {count(streamsOf(member), 'client')}
+            {count(streamsOf(member), 'client') + relayed(member)}
           </text>
         </g>
       ))}

@@ -1,50 +1,30 @@
-// Leaders, outages and clients over the time for which this tab has been open.
+// Leaders, outages, clients and relayed traffic of the last hour.
 
-import { area, curveStepAfter } from 'd3-shape';
+import { area } from 'd3-shape';
+import { read } from '../live';
+import type { GetClusterHistoryResponse as ClusterHistory } from '../openapi';
 import { count, duration } from '../text';
-import { Status, Time } from '../ui';
-import { type Sample, eventsOf, periodsOf } from './timeline';
+import type { Member } from '../types';
+import { Loaded, Status, Time } from '../ui';
+import { type Step, axisOf, clientsOf, periodsOf, rate, trafficOf } from './timeline';
 
-/** Shortest time on the axis. */
-const SPAN_MIN_MS = 120_000;
-const EVENTS_SHOWN = 4;
-const TONES = { leader: 'good', up: 'plain', down: 'bad' } as const;
+/** Smallest width of an outage in percent of the axis, so that one of a few seconds is visible. */
+const OUTAGE_WIDTH_MIN = 0.6;
+const TONES: Record<string, 'good' | 'bad'> = { leader: 'good', down: 'bad', quorumLost: 'bad' };
 
-export function Recent({ samples, names }: { samples: Sample[]; names: string[] }) {
-  const now = samples.at(-1)?.to ?? 0;
-  const span = Math.max(SPAN_MIN_MS, now - (samples[0]?.from ?? now));
-  const x = (time: number) => 100 * (1 - (now - time) / span);
-  const total = (sample: Sample) => Object.values(sample.streams).reduce((sum, it) => sum + it, 0);
-  const most = Math.max(1, ...samples.map(total));
-  const chart = area<Sample>(
-    (it) => x(it.from),
-    100,
-    (it) => 100 - (92 * total(it)) / most,
-  ).curve(curveStepAfter);
-  const events = eventsOf(samples).slice(0, EVENTS_SHOWN);
-  return (
-    <div class="recent card">
+export const readHistory = () => read<ClusterHistory>('/v1/cluster/history', true);
+
+export function Recent({ members }: { members: Member[] }) {
+  const show = (history: ClusterHistory) => (
+    <>
       <div class="lanes">
-        {names.map((name) => [
-          <span>{name}</span>,
-          <svg viewBox="0 0 100 100" preserveAspectRatio="none" aria-hidden="true">
-            {periodsOf(samples, name).map(({ from, to, state }) => (
-              <rect class={state} x={x(from)} width={x(to) - x(from)} height={100} />
-            ))}
-          </svg>,
-        ])}
+        {members.map(({ id, name }) => [<span>{name}</span>, <Lane history={history} id={id} />])}
         <span>Clients</span>
-        <svg
-          class="chart"
-          viewBox="0 0 100 100"
-          preserveAspectRatio="none"
-          role="img"
-          aria-label={`At most ${count(most, 'client')}`}
-        >
-          <path d={chart([...samples, ...samples.slice(-1).map((it) => ({ ...it, from: now }))]) ?? ''} />
-        </svg>
+        <Chart history={history} steps={clientsOf(history)} format={(it) => count(it, 'client')} />
+        <span>Relayed</span>
+        <Chart history={history} steps={trafficOf(history)} format={rate} />
         <div class="axis">
-          <small class="measured">{duration(span)} ago</small>
+          <small>{duration(axisOf(history).span)} ago</small>
           <small>now</small>
         </div>
       </div>
@@ -53,14 +33,64 @@ export function Recent({ samples, names }: { samples: Sample[]; names: string[] 
         <Status tone="plain">Follower</Status>
         <Status tone="bad">Down</Status>
       </div>
-      <ul class="events">
-        {events.length === 0 && <li class="quiet">No change of leader and no outage since this tab was opened.</li>}
-        {events.map(({ at, state, text }) => (
+      <ul class="events" tabIndex={0} aria-label="Leaders and outages">
+        {history.events.length === 0 && <li class="quiet">No change of leader and no outage in this time.</li>}
+        {[...history.events].reverse().map(({ time, kind, text }) => (
           <li>
-            <Status tone={TONES[state]}>{text}</Status> <Time at={new Date(at).toISOString()} />
+            <Status tone={TONES[kind] ?? 'plain'}>{text}</Status> <Time at={time} />
           </li>
         ))}
       </ul>
+    </>
+  );
+  return (
+    <div class="recent card">
+      <Loaded from={readHistory()} show={show} />
+    </div>
+  );
+}
+
+/** Current relayed traffic of one replica, with a small chart. */
+export function Relayed({ member }: { member: Member }) {
+  const history = readHistory().data;
+  if (!history) return null;
+  const steps = trafficOf(history, member.id);
+  return (
+    <div class="relayed">
+      <Chart history={history} steps={steps} format={rate} />
+      {member.reachable && rate(steps.at(-1)?.value ?? 0)}
+    </div>
+  );
+}
+
+function Lane({ history, id }: { history: ClusterHistory; id: number }) {
+  const { x } = axisOf(history);
+  const show = ({ from, to, value }: Step<string>) => {
+    const width = Math.max(x(to) - x(from), value === 'down' ? OUTAGE_WIDTH_MIN : 0);
+    return (
+      <rect class={value} x={x(to) - width} width={width} height={100}>
+        <title>{`${value === 'up' ? 'follower' : value} for ${duration(to - from)}`}</title>
+      </rect>
+    );
+  };
+  return (
+    <svg viewBox="0 0 100 100" preserveAspectRatio="none" aria-hidden="true">
+      {periodsOf(history, id).map(show)}
+    </svg>
+  );
+}
+
+function Chart(props: { history: ClusterHistory; steps: Step[]; format: (value: number) => string }) {
+  const { x } = axisOf(props.history);
+  const most = Math.max(0, ...props.steps.map((it) => it.value));
+  const bar = ({ from, to, value }: Step) => area<number>(x, 100, 100 - (92 * value) / (most || 1))([from, to]);
+  const label = `up to ${props.format(most)}`;
+  return (
+    <div class="chart" role="img" aria-label={label} title={label}>
+      <svg viewBox="0 0 100 100" preserveAspectRatio="none">
+        <path d={props.steps.map(bar).join('')} />
+      </svg>
+      <small>{label}</small>
     </div>
   );
 }

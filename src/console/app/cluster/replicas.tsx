@@ -10,6 +10,7 @@ import type { ClusterStatus, Member } from '../types';
 import { Badge, Code, Section, Status, Time } from '../ui';
 import { confirm } from './confirm';
 import { lagOf } from './problems';
+import { Relayed } from './recent';
 
 export function Replicas({ status }: { status: ClusterStatus }) {
   const known = (member: Member, value: number | null | undefined, show: (value: number) => string) =>
@@ -19,7 +20,10 @@ export function Replicas({ status }: { status: ClusterStatus }) {
     State: (it: Member) => <State status={status} member={it} />,
     Version: (it: Member) => it.announced?.version,
     Clients: (it: Member) => known(it, it.announced?.streams, (number) => `${number} connected`),
-    Relay: (it: Member) => known(it, it.announced?.homes, (number) => `home of ${count(number, 'machine')}`),
+    Relay: (it: Member) => [
+      <Relayed member={it} />,
+      <small>{known(it, it.announced?.homes, (number) => `home of ${count(number, 'machine')}`)}</small>,
+    ],
     Behind: (it: Member) => known(it, lagOf(status, it), (lag) => count(lag, 'change')),
     'Free disk': (it: Member) => known(it, it.diskFreeBytes, (bytes) => `${(bytes / 2 ** 30).toFixed(1)} GiB`),
     'Certificate ends': (it: Member) => it.certificate && <Time at={it.certificate.expiry} />,

@@ -1,61 +1,61 @@
-// What this tab has seen of the cluster in the last hour. Pure.
+// Periods and series from the history of the cluster. Pure.
 
-import type { ClusterStatus } from '../types';
+import type { GetClusterHistoryResponse as ClusterHistory, HistorySample, ReplicaSample } from '../openapi';
 
-export const SPAN_MS = 3600_000;
-/** Time after which a state that has not changed is sampled again, for the chart of clients. */
-const SAMPLE_MS = 10_000;
-/** A longer time between two looks is a gap, as when the tab was hidden. */
-const GAP_MS = 15_000;
+/** Shortest time on the axis. */
+const SPAN_MIN_MS = 120_000;
+/** Shortest time over which a rate is averaged. Counters arrive once a second, so a short sample is imprecise. */
+const RATE_MS = 5000;
 
-export type ReplicaState = 'leader' | 'up' | 'down';
-
-/** Period in which the states of the replicas were the same. Times are in milliseconds since 1970. */
-export interface Sample {
+/** Value in a period. Times are in milliseconds since 1970. */
+export interface Step<T = number> {
   from: number;
   to: number;
-  /** By the name of the replica. */
-  states: Record<string, ReplicaState>;
-  streams: Record<string, number>;
+  value: T;
 }
 
-/** Returns the samples with a new status, and without those that are too old. */
-export function withStatus(samples: Sample[], { members, leader, quorum }: ClusterStatus, now: number): Sample[] {
-  const stateOf = (id: number, isReachable: boolean): ReplicaState =>
-    !isReachable ? 'down' : id === leader && quorum ? 'leader' : 'up';
-  const states = Object.fromEntries(members.map((it) => [it.name, stateOf(it.id, it.reachable)]));
-  const streams = Object.fromEntries(members.map((it) => [it.name, (it.reachable && it.announced?.streams) || 0]));
-  const kept = samples.filter((it) => it.to > now - SPAN_MS && it.to <= now);
-  const last = kept.at(-1);
-  if (!last || now - last.to > GAP_MS) return [...kept, { from: now, to: now, states, streams }];
-  const earlier = [...kept.slice(0, -1), { ...last, to: now }];
-  const isSame = JSON.stringify(last.states) === JSON.stringify(states) && now - last.from < SAMPLE_MS;
-  return isSame ? earlier : [...earlier, { from: now, to: now, states, streams }];
+const stepOf = <T>({ from, to }: HistorySample, value: T) => ({ from: Date.parse(from), to: Date.parse(to), value });
+const sum = (replicas: ReplicaSample[], field: 'streams' | 'relayedBytes') =>
+  replicas.reduce((total, it) => total + it[field], 0);
+
+/** Returns the length of the time axis, and the position of a time on it in percent. */
+export function axisOf({ time, samples }: ClusterHistory) {
+  const now = Date.parse(time);
+  const span = Math.max(SPAN_MIN_MS, now - Date.parse(samples[0]?.from ?? time));
+  return { span, x: (at: number) => 100 * (1 - (now - at) / span) };
 }
 
-/** Returns the periods of one replica, with equal neighbours joined. */
-export function periodsOf(samples: Sample[], name: string) {
-  const periods: { from: number; to: number; state: ReplicaState }[] = [];
-  for (const { from, to, states } of samples.filter((it) => name in it.states)) {
-    const last = periods.at(-1);
-    if (last?.state === states[name] && last.to === from) last.to = to;
-    else periods.push({ from, to, state: states[name] });
+/** Returns the states of one replica, with equal neighbours joined. */
+export function periodsOf({ samples }: ClusterHistory, id: number) {
+  const periods: Step<string>[] = [];
+  for (const sample of samples) {
+    const [replica, last] = [sample.replicas.find((it) => it.id === id), periods.at(-1)];
+    if (!replica) continue;
+    const step = stepOf(sample, !replica.reachable ? 'down' : replica.leader ? 'leader' : 'up');
+    if (last?.value === step.value && last.to === step.from) last.to = step.to;
+    else periods.push(step);
   }
   return periods;
 }
 
-/** Returns the changes of the replicas' states in words, the newest first. */
-export function eventsOf(samples: Sample[]) {
-  const events = samples.slice(1).flatMap(({ from, states }, index) =>
-    Object.entries(states).flatMap(([name, state]) => {
-      const before = samples[index].states[name];
-      const texts = [
-        before !== 'down' && state === 'down' && 'stopped answering',
-        before === 'down' && state !== 'down' && 'answers again',
-        before !== 'leader' && state === 'leader' && 'became the leader',
-      ];
-      return texts.filter((text) => text !== false).map((text) => ({ at: from, state, text: `${name} ${text}` }));
-    }),
-  );
-  return events.reverse();
+export const clientsOf = ({ samples }: ClusterHistory) => samples.map((it) => stepOf(it, sum(it.replicas, 'streams')));
+
+/** Returns the relayed bytes per second of one replica, or of all. */
+export function trafficOf({ samples }: ClusterHistory, id?: number): Step[] {
+  const steps: Step[] = [];
+  for (const sample of samples) {
+    const replicas = sample.replicas.filter((it) => id === undefined || it.id === id);
+    const [step, last] = [stepOf(sample, sum(replicas, 'relayedBytes')), steps.at(-1)];
+    if (last?.to === step.from && step.to - step.from < RATE_MS)
+      Object.assign(last, { to: step.to, value: last.value + step.value });
+    else steps.push(step);
+  }
+  return steps.map((it) => ({ ...it, value: (1000 * it.value) / Math.max(1000, it.to - it.from) }));
+}
+
+export function rate(bytesPerSecond: number) {
+  const units = ['B/s', 'kB/s', 'MB/s', 'GB/s'];
+  const rounded = Number(Math.round(bytesPerSecond).toPrecision(2));
+  const power = [1e3, 1e6, 1e9].filter((it) => rounded >= it).length;
+  return `${rounded / 1000 ** power} ${units[power]}`;
 }

@@ -21,7 +21,7 @@ export function Cluster() {
       <Headline status={status} />
       <div class="columns">
         <Picture status={status} />
-        <Recent samples={resource.samples} names={status.members.map((it) => it.name)} />
+        <Recent members={status.members} />
       </div>
       <Replicas status={status} />
       <div class="columns">

@@ -1,0 +1,253 @@
+use hydrascale_raft::MemberStatus;
+
+use super::recorder::REQUESTS_MAX;
+use super::samples::SAMPLES_MAX;
+use super::*;
+
+const FAILOVER: [&str; 3] = [
+    "10 r1 stopped answering",
+    "10 r2 became the leader",
+    "30 r1 answers again",
+];
+
+/// Counter of relayed bytes of every replica.
+struct Relayed(u64);
+
+impl Load for Relayed {
+    fn has_started(&self, id: ReplicaId) -> bool {
+        id.0 <= 3
+    }
+
+    fn streams(&self, _: ReplicaId) -> u64 {
+        7
+    }
+
+    fn relayed_bytes(&self, _: ReplicaId) -> Option<u64> {
+        Some(self.0)
+    }
+}
+
+struct Observer {
+    id: ReplicaId,
+    recorder: Recorder,
+    /// Time since the start of the test.
+    elapsed_ms: i64,
+    relayed: Relayed,
+    requests: Vec<(ReplicaId, Envelope)>,
+}
+
+impl Observer {
+    fn new(id: u64) -> Self {
+        Self {
+            id: ReplicaId(id),
+            recorder: Recorder::default(),
+            elapsed_ms: 0,
+            relayed: Relayed(0),
+            requests: Vec::new(),
+        }
+    }
+
+    /// Returns replica 2 after it has seen [`FAILOVER`].
+    fn of_failover() -> Self {
+        let mut observer = Self::new(2);
+        observer.sees("L++", 10).sees("-L+", 20).sees("+L+", 10);
+        observer
+    }
+
+    /// Reads a clock that differs by hours between the replicas.
+    fn now_ms(&self) -> i64 {
+        self.elapsed_ms + 10_000_000 * i64::try_from(self.id.0).unwrap()
+    }
+
+    /// Observes replicas that lead (`L`), follow (`+`) or are down (`-`), and relay 1000 bytes/s.
+    fn sees(&mut self, states: &str, seconds: usize) -> &mut Self {
+        let members = (1..).zip(states.chars()).map(|(id, state)| MemberStatus {
+            id: ReplicaId(id),
+            name: format!("r{id}"),
+            reachable: state != '-',
+            ..MemberStatus::default()
+        });
+        let status = Status {
+            replica_id: self.id,
+            leader: states.find('L').map(|index| ReplicaId(index as u64 + 1)),
+            quorum: states.matches('-').count() < 2,
+            members: members.collect(),
+            ..Status::default()
+        };
+        for _ in 0..2 * seconds {
+            self.elapsed_ms += 500;
+            self.relayed.0 += 500;
+            let requests = self.recorder.tick(&status, &self.relayed, 1, self.now_ms());
+            self.requests.extend(requests);
+        }
+        self
+    }
+
+    fn pauses(&mut self, seconds: i64) -> &mut Self {
+        self.elapsed_ms += 1000 * seconds;
+        self.relayed.0 += 1000 * seconds.unsigned_abs();
+        self
+    }
+
+    /// Delivers the last request for `other` at once, and its reply after a delay.
+    fn asks(&mut self, other: &mut Self, delay_ms: i64) {
+        let (_, request) = self
+            .requests
+            .drain(..)
+            .rfind(|(to, _)| *to == other.id)
+            .unwrap();
+        let (sent_ms, age_ms) = (request.sent_ms, self.now_ms() - request.sent_ms);
+        let reply = other
+            .recorder
+            .receive(self.id, request, other.now_ms() - age_ms);
+        self.recorder
+            .receive(other.id, reply.unwrap(), sent_ms + delay_ms);
+    }
+
+    fn report(&self) -> ClusterHistory {
+        let samples = self.recorder.samples();
+        assert!(
+            samples
+                .iter()
+                .flat_map(|it| [it.from_ms, it.to_ms])
+                .is_sorted()
+        );
+        view::report(
+            samples,
+            self.now_ms(),
+            Timestamp::from_unix_ms(self.elapsed_ms),
+        )
+    }
+
+    fn events(&self) -> Vec<String> {
+        let events = self.report().events.into_iter();
+        events
+            .map(|it| format!("{} {}", it.time.unix_ms() / 1000, it.text))
+            .collect()
+    }
+
+    fn relayed_by(&self, index: usize) -> u64 {
+        self.report()
+            .samples
+            .iter()
+            .map(|it| it.replicas[index].relayed_bytes)
+            .sum()
+    }
+}
+
+#[test]
+fn a_restarted_replica_learns_its_own_outage_from_a_replica_with_another_clock() {
+    let (mut restarted, mut other) = (Observer::new(1), Observer::of_failover());
+    restarted
+        .pauses(30)
+        .sees("+--", 1)
+        .sees("+L-", 1)
+        .sees("+L+", 8);
+    restarted.asks(&mut other, 0);
+    assert_eq!(other.events(), FAILOVER);
+    assert_eq!(restarted.events(), FAILOVER);
+    assert!(restarted.relayed_by(2).abs_diff(other.relayed_by(2)) < 1000);
+}
+
+#[test]
+fn a_frozen_replica_invents_no_outage_and_learns_its_own() {
+    let mut frozen = Observer::new(1);
+    frozen
+        .sees("L++", 10)
+        .pauses(20)
+        .sees("L--", 1)
+        .sees("+L-", 1)
+        .sees("+L+", 8);
+    assert_eq!(frozen.events(), ["32 r2 became the leader"]);
+    frozen.asks(&mut Observer::of_failover(), 0);
+    assert_eq!(frozen.events(), FAILOVER);
+    frozen.pauses(1).sees("+L-", 1).sees("+L+", 5);
+    assert_eq!(frozen.events(), FAILOVER);
+}
+
+#[test]
+fn the_view_of_a_quorum_replaces_the_view_of_a_replica_that_was_cut_off() {
+    let (mut cut_off, mut other) = (Observer::new(1), Observer::of_failover());
+    cut_off
+        .sees("L++", 10)
+        .sees("+--", 20)
+        .sees("+L-", 1)
+        .sees("+L+", 9);
+    cut_off.asks(&mut other, 0);
+    assert_eq!(cut_off.events(), FAILOVER);
+}
+
+#[test]
+fn a_replica_that_notices_a_return_later_adds_no_second_outage() {
+    let (mut cut_off, mut other) = (Observer::new(1), Observer::new(2));
+    other.sees("L++", 10).sees("-L+", 21);
+    cut_off.sees("L++", 10).sees("+--", 20).sees("+L+", 1);
+    cut_off.asks(&mut other, 1200);
+    assert_eq!(cut_off.events(), FAILOVER);
+}
+
+#[test]
+fn a_lost_quorum_is_learned_from_the_only_survivor() {
+    let (mut survivor, mut restarted) = (Observer::new(1), Observer::new(2));
+    survivor.sees("L++", 10).sees("+--", 20).sees("L+-", 10);
+    restarted.pauses(30).sees("L+-", 10).asks(&mut survivor, 0);
+    let expected = [
+        "10 r2 stopped answering",
+        "10 r3 stopped answering",
+        "10 The quorum was lost",
+        "35 r2 answers again",
+        "35 The quorum was restored",
+    ];
+    assert_eq!(restarted.events(), expected);
+}
+
+#[test]
+fn a_joining_replica_and_a_missed_heartbeat_are_no_events() {
+    let mut observer = Observer::new(2);
+    observer
+        .sees("L+", 10)
+        .sees("L+-", 1)
+        .sees("L++-", 60)
+        .sees("++++", 9)
+        .sees("L+++", 1);
+    assert!(observer.events().is_empty());
+}
+
+#[test]
+fn a_late_reply_is_ignored_and_requested_again() {
+    let (mut restarted, mut other) = (Observer::new(1), Observer::of_failover());
+    restarted.pauses(39).sees("+L+", 1).asks(&mut other, 3000);
+    assert!(restarted.events().is_empty());
+    restarted.sees("+L+", 5).asks(other.sees("+L+", 5), 0);
+    assert_eq!(restarted.events(), FAILOVER);
+}
+
+#[test]
+fn requests_end_with_a_reply_or_at_their_limit() {
+    let mut observer = Observer::new(1);
+    observer
+        .sees("L++", 1)
+        .asks(Observer::new(2).sees("L++", 1), 0);
+    observer.sees("L++", 600);
+    let asked: Vec<_> = observer.requests.iter().map(|(to, _)| to.0).collect();
+    assert_eq!(asked, [3; REQUESTS_MAX as usize - 1]);
+}
+
+#[test]
+fn traffic_is_counted_over_a_restart_but_not_over_an_outage() {
+    let mut observer = Observer::new(1);
+    observer.sees("L++", 11).relayed = Relayed(0);
+    observer.sees("L++", 10).sees("L+-", 50).sees("L++", 10);
+    assert_eq!([1, 2].map(|it| observer.relayed_by(it)), [80_000, 29_500]);
+}
+
+#[test]
+fn samples_are_limited_by_age_and_by_number() {
+    let mut observer = Observer::new(1);
+    for _ in 0..SAMPLES_MAX {
+        observer.sees("L++", 1).sees("L+-", 1);
+    }
+    assert_eq!(observer.report().samples.len(), SAMPLES_MAX);
+    assert_eq!(observer.sees("L++", 3600).report().samples.len(), 120);
+    assert!(observer.events().is_empty());
+}
