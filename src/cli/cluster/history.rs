@@ -33,12 +33,12 @@ fn render(history: &ClusterHistory, color: bool) -> String {
         events.row([time::format(event.time).into(), event.text.as_str().into()]);
     }
     let events = match history.events.is_empty() {
-        true => "No change of leader and no outage\n".to_owned(),
+        true => "No change of leader and no outage".to_owned(),
         false => events.render(color),
     };
     let (since, totals) = (time::format(first.from), totals(&history.samples));
     format!(
-        "History since {since} UTC\n{}\n{events}",
+        "History since {since} UTC\n{}\n\n{events}\n",
         totals.render(color)
     )
 }
