@@ -29,8 +29,8 @@ use clap::error::ErrorKind;
 use clap::{CommandFactory, FromArgMatches};
 use hydrascale_cli::{
     Context, Output, Spelling, apikeys, audit, auth, certificate, debug, dns, federated_identities,
-    health, login, nodes, oauth_clients, oidc, policy, preauthkeys, routes, services, users,
-    webhooks,
+    health, login, nodes, oauth_clients, oidc, policy, preauthkeys, routes, services, settings,
+    users, webhooks,
 };
 use hydrascale_config::{ClientConfig, Config, Environment, OutputForm};
 use hydrascale_demo::DemoArgs;
@@ -187,6 +187,7 @@ fn execute(
         | Command::Whoami
         | Command::Audit(_)
         | Command::Dns(_)
+        | Command::Settings(_)
         | Command::Services(_)
         | Command::Webhooks(_)
         | Command::Certificate(_)
@@ -250,6 +251,7 @@ async fn run_async(command: Command, context: &mut Context<'_, '_>) -> anyhow::R
         Command::Audit(command) => audit::run(command, context).await,
         Command::Certificate(command) => certificate::run(command, context).await,
         Command::Dns(command) => dns::run(command, context).await,
+        Command::Settings(command) => settings::run(command, context).await,
         Command::Services(command) => services::run(command, context).await,
         Command::Webhooks(command) => webhooks::run(command, context).await,
         Command::Cluster(command) => cluster::run(command, context).await,

@@ -128,11 +128,11 @@ pub struct RollbackRequest {
 pub struct ExplainResponse(pub Explanation);
 
 /// Who can reach whom.
-#[derive(Serialize)]
+#[derive(Serialize, Deserialize)]
 pub struct AccessResponse(pub AccessList);
 
 /// Effect of a policy, compared with the one in force.
-#[derive(Serialize)]
+#[derive(Serialize, Deserialize)]
 pub struct Preview {
     pub gained: AccessList,
     pub lost: AccessList,

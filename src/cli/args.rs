@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use clap::Args;
+use clap::{Args, ValueEnum};
 
 /// Flags accepted by every command.
 #[derive(Clone, Debug, Args)]
@@ -27,6 +27,27 @@ pub enum Spelling {
     Current,
     /// `namespaces` or `machines`, which headscale has removed: they print what version 0.22 printed.
     Old,
+}
+
+/// Value of a setting that is on or off.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub enum Switch {
+    /// Turn the setting on
+    On,
+    /// Turn the setting off
+    Off,
+}
+
+impl Switch {
+    pub(super) fn is_on(self) -> bool {
+        self == Self::On
+    }
+}
+
+/// Returns the values of a list argument, for which `""` is the empty list.
+pub(super) fn without_empty(mut values: Vec<String>) -> Vec<String> {
+    values.retain(|value| !value.is_empty());
+    values
 }
 
 /// Value of `--output` that names no format.

@@ -2,14 +2,21 @@
 
 use clap::{Args, Subcommand};
 use hydrascale_api_types::logins::{
-    AUTH_APPROVE, AUTH_REGISTER, AUTH_REJECT, DecisionRequest, RegisterRequest,
+    AUTH_APPROVE, AUTH_REGISTER, AUTH_REJECT, DecisionRequest, LIST_PENDING_LOGINS, PendingLogins,
+    RegisterRequest,
 };
+use hydrascale_config::OutputForm;
 
 use crate::context::Context;
+use crate::table::{Table, or_empty};
+use crate::time;
 
 /// The `auth` commands.
 #[derive(Debug, Subcommand)]
 pub enum AuthCommand {
+    /// List pending node registrations, SSH logins and web client sign-ins
+    #[command(visible_aliases = ["ls", "show"])]
+    List,
     /// Register a pending node as a node of a user
     Register {
         /// User who will own the node
@@ -36,6 +43,7 @@ pub struct LoginArgs {
 /// Runs a command of this group.
 pub async fn run(command: AuthCommand, context: &mut Context<'_, '_>) -> anyhow::Result<()> {
     let (endpoint, login, sentence) = match command {
+        AuthCommand::List => return list(context).await,
         AuthCommand::Register { user, login } => return register(user, login, context).await,
         AuthCommand::Approve(login) => (AUTH_APPROVE, login, "Auth request approved"),
         AuthCommand::Reject(login) => (AUTH_REJECT, login, "Auth request rejected"),
@@ -45,6 +53,45 @@ pub async fn run(command: AuthCommand, context: &mut Context<'_, '_>) -> anyhow:
     };
     let answer = context.api()?.send(endpoint.call([]), &body).await?;
     context.out.result(sentence, &answer)
+}
+
+async fn list(context: &mut Context<'_, '_>) -> anyhow::Result<()> {
+    let logins = context.api()?.call(LIST_PENDING_LOGINS.call([])).await?;
+    // headscale lacks this command, so its output has only one form.
+    context.out.set_form(OutputForm::RestApi);
+    let text = table(&logins).render(context.out.has_color());
+    context.out.result(&text, &logins)
+}
+
+fn table(logins: &PendingLogins) -> Table {
+    let registrations = logins.registrations.iter().map(|login| {
+        let mut facts = vec![login.hostname.as_str(), &login.os];
+        facts.extend(login.requested_tags.iter().map(String::as_str));
+        facts.retain(|fact| !fact.is_empty());
+        let request = format!("register {}", facts.join(", "));
+        (&login.auth_id, login.created_at, request)
+    });
+    let ssh_logins = logins.ssh_logins.iter().map(|login| {
+        let nodes = format!(
+            "from node {} to node {}",
+            login.src_node_id, login.dst_node_id
+        );
+        let request = match login.local_user.as_str() {
+            "" => format!("web client {nodes}"),
+            user => format!("SSH {nodes} as {user}"),
+        };
+        (&login.auth_id, login.created_at, request)
+    });
+    let mut table = Table::new(&["Auth ID", "Started", "Request"]);
+    for (id, started, request) in registrations.chain(ssh_logins) {
+        table.row([
+            or_empty(id.as_ref()).into(),
+            time::shown(started).into(),
+            // Clients that have not logged in choose parts of this text.
+            request.escape_debug().to_string().into(),
+        ]);
+    }
+    table
 }
 
 async fn register(

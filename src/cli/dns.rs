@@ -1,5 +1,7 @@
 //! The `dns` commands.
 
+mod settings;
+
 use std::net::IpAddr;
 
 use clap::Subcommand;
@@ -9,6 +11,8 @@ use hydrascale_api_types::dns::{
 
 use crate::context::Context;
 use crate::table::Table;
+
+pub use self::settings::{ServersArgs, SetCommand};
 
 /// The `dns` commands.
 #[derive(Debug, Subcommand)]
@@ -35,6 +39,13 @@ pub enum DnsCommand {
         /// Address of the record to delete; by default all records of the name
         value: Option<IpAddr>,
     },
+    /// Show the name servers, the search domains and the other DNS settings in effect
+    Settings,
+    /// Change a DNS setting; the new value overrides the configuration file
+    #[command(subcommand)]
+    Set(SetCommand),
+    /// Take all DNS settings from the configuration file again; added records stay
+    Reset,
 }
 
 /// Runs a command of this group.
@@ -68,5 +79,8 @@ pub async fn run(command: DnsCommand, context: &mut Context<'_, '_>) -> anyhow::
             let answer = api.call(call.optional_query("value", value)).await?;
             context.out.result("Records deleted", &answer)
         }
+        DnsCommand::Settings => settings::show(context).await,
+        DnsCommand::Set(command) => settings::set(command, context).await,
+        DnsCommand::Reset => settings::reset(context).await,
     }
 }

@@ -10,6 +10,7 @@ use hydrascale_api_types::v2::keys::{
 };
 use hydrascale_config::OutputForm;
 
+use crate::args::without_empty;
 use crate::context::Context;
 use crate::table::Table;
 use crate::value::Value;
@@ -68,7 +69,7 @@ pub struct Settings {
     #[arg(short, long = "scope", value_name = "SCOPE", value_delimiter = ',')]
     scopes: Vec<String>,
     /// Tag that the identity can give to nodes, required for auth_keys and devices:core; can be
-    /// repeated
+    /// repeated; "" for none
     #[arg(short, long = "tag", value_name = "TAG", value_delimiter = ',')]
     tags: Vec<String>,
     /// Purpose of the identity, at most 50 characters
@@ -97,7 +98,7 @@ impl Settings {
                 false => claims,
             }),
             scopes: or_old(self.scopes, old.scopes),
-            tags: or_old(self.tags, old.tags),
+            tags: or_old(self.tags, old.tags).map(without_empty),
             description: self.description.or(Some(old.description)),
             ..KeyRequest::default()
         })

@@ -31,6 +31,7 @@ mod progress;
 mod protobuf;
 pub mod routes;
 pub mod services;
+pub mod settings;
 mod stored_login;
 mod table;
 mod time;
@@ -38,7 +39,7 @@ pub mod users;
 mod value;
 pub mod webhooks;
 
-pub use self::args::{GlobalArgs, Spelling};
+pub use self::args::{GlobalArgs, Spelling, Switch};
 pub use self::client::{AddressError, ApiClient, ClientError, TlsError};
 pub use self::context::Context;
 pub use self::format::Format;

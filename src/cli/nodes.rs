@@ -12,7 +12,7 @@ use hydrascale_api_types::nodes::{
     MOVE_NODE, MoveRequest, NodeResponse, RENAME_NODE, RoutesRequest, SET_APPROVED_ROUTES,
     SET_TAGS, TagsRequest,
 };
-use hydrascale_api_types::v2::devices::{AddressRequest, SET_IPV4};
+use hydrascale_api_types::v2::devices::{AddressRequest, KeyRequest, SET_IPV4, SET_KEY};
 use hydrascale_api_types::{Call, NoBody};
 use hydrascale_core::types::Timestamp;
 use hydrascale_net::clock;
@@ -141,6 +141,9 @@ pub struct ExpireArgs {
     /// Disable the expiry of the node's key; overrides --expiry
     #[arg(short, long)]
     disable: bool,
+    /// Enable a disabled expiry again; the key then expires after the tailnet's key lifetime
+    #[arg(long, conflicts_with_all = ["expiry", "disable"])]
+    enable: bool,
 }
 
 /// Runs a command of this group.
@@ -269,6 +272,9 @@ async fn register(
 }
 
 async fn expire(args: ExpireArgs, noun: &str, context: &mut Context<'_, '_>) -> anyhow::Result<()> {
+    if args.enable {
+        return enable_expiry(args.node.identifier, context).await;
+    }
     let outcome = match args.expiry {
         _ if args.disable => "expiry disabled",
         Some(at) if at > clock::now() => "expiration updated",
@@ -280,6 +286,15 @@ async fn expire(args: ExpireArgs, noun: &str, context: &mut Context<'_, '_>) -> 
     };
     let call = EXPIRE_NODE.call([&args.node.identifier]);
     update(context, call, &body, &format!("{noun} {outcome}")).await
+}
+
+async fn enable_expiry(id: u64, context: &mut Context<'_, '_>) -> anyhow::Result<()> {
+    let body = KeyRequest {
+        key_expiry_disabled: false,
+    };
+    context.api()?.send(SET_KEY.call([&id]), &body).await?;
+    let node = context.api()?.call(GET_NODE.call([&id])).await?.node;
+    context.out.result("Node expiry enabled", &node)
 }
 
 async fn delete(id: u64, context: &mut Context<'_, '_>) -> anyhow::Result<()> {

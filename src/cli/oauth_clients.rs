@@ -1,13 +1,14 @@
 //! The `oauth-clients` commands.
 
 use anyhow::ensure;
-use clap::Subcommand;
+use clap::{Args, Subcommand};
 use hydrascale_api_types::v2::OWN_TAILNET;
 use hydrascale_api_types::v2::keys::{
-    CREATE_KEY, DELETE_KEY, GET_KEY, KeyJson, KeyRequest, LIST_KEYS,
+    CREATE_KEY, DELETE_KEY, GET_KEY, KeyJson, KeyRequest, LIST_KEYS, UPDATE_KEY,
 };
 use hydrascale_config::OutputForm;
 
+use crate::args::without_empty;
 use crate::context::Context;
 use crate::table::Table;
 use crate::time;
@@ -42,6 +43,15 @@ pub enum OauthClientsCommand {
     /// List OAuth clients
     #[command(visible_aliases = ["ls", "show"])]
     List,
+    /// Change the given properties of an OAuth client; its secret stays valid
+    Update {
+        /// Id of the client
+        #[arg(short, long)]
+        id: String,
+        /// Properties to change.
+        #[command(flatten)]
+        changes: Changes,
+    },
     /// Delete an OAuth client and its tokens
     #[command(visible_aliases = ["remove", "del"])]
     Delete {
@@ -49,6 +59,21 @@ pub enum OauthClientsCommand {
         #[arg(short, long)]
         id: String,
     },
+}
+
+/// New properties of an OAuth client.
+#[derive(Debug, Args)]
+#[group(required = true, multiple = true)]
+pub struct Changes {
+    /// Complete list of scopes, separated by commas
+    #[arg(short, long = "scope", value_name = "SCOPE", value_delimiter = ',')]
+    scopes: Option<Vec<String>>,
+    /// Complete list of tags, separated by commas; "" for none
+    #[arg(short, long = "tag", value_name = "TAG", value_delimiter = ',')]
+    tags: Option<Vec<String>>,
+    /// Purpose of the client, at most 50 characters
+    #[arg(short, long)]
+    description: Option<String>,
 }
 
 /// Runs a command of this group.
@@ -84,15 +109,9 @@ pub async fn run(
             context.out.result(&text, &made)
         }
         OauthClientsCommand::List => list(context).await,
+        OauthClientsCommand::Update { id, changes } => update(context, &id, changes).await,
         OauthClientsCommand::Delete { id } => {
-            let key = context
-                .api()?
-                .call(GET_KEY.call([&OWN_TAILNET, &id]))
-                .await?;
-            ensure!(
-                is_client(&key),
-                "{id} is not the id of an OAuth client: see `oauth-clients list`"
-            );
+            get(context, &id).await?;
             context
                 .api()?
                 .call(DELETE_KEY.call([&OWN_TAILNET, &id]))
@@ -103,6 +122,31 @@ pub async fn run(
             )
         }
     }
+}
+
+async fn get(context: &mut Context<'_, '_>, id: &str) -> anyhow::Result<KeyJson> {
+    let call = GET_KEY.call([&OWN_TAILNET, &id]);
+    let key = context.api()?.call(call).await?;
+    ensure!(
+        is_client(&key),
+        "{id} is not the id of an OAuth client: see `oauth-clients list`"
+    );
+    Ok(key)
+}
+
+async fn update(context: &mut Context<'_, '_>, id: &str, changes: Changes) -> anyhow::Result<()> {
+    let old = get(context, id).await?;
+    let body = KeyRequest {
+        key_type: Some(KEY_TYPE.to_owned()),
+        scopes: Some(changes.scopes.map_or(old.scopes, without_empty)),
+        tags: Some(changes.tags.map_or(old.tags, without_empty)),
+        description: changes.description.or(Some(old.description)),
+        ..KeyRequest::default()
+    };
+    let call = UPDATE_KEY.call([&OWN_TAILNET, &id]);
+    let changed = context.api()?.send(call, &body).await?;
+    let text = format!("OAuth client {id} updated");
+    context.out.result(&text, &changed)
 }
 
 async fn list(context: &mut Context<'_, '_>) -> anyhow::Result<()> {

@@ -1,5 +1,6 @@
 //! The `policy` commands.
 
+mod access;
 mod explain;
 
 use std::path::Path;
@@ -62,6 +63,10 @@ pub enum PolicyCommand {
     Diff(DiffArgs),
     /// Explain which rules allow a connection, and which nearly match
     Explain(ExplainArgs),
+    /// List who can reach whom under the current policy
+    Access,
+    /// Show who would gain and lose access with a new policy, without changing anything
+    Preview(FileArgs),
     /// Restore an older version of the policy
     Rollback {
         /// Version to restore [default: the previous version]
@@ -143,6 +148,8 @@ pub async fn run(command: PolicyCommand, context: &mut Context<'_, '_>) -> anyho
         PolicyCommand::History => history(context).await,
         PolicyCommand::Diff(args) => diff(args, context).await,
         PolicyCommand::Explain(args) => explain::run(args, context).await,
+        PolicyCommand::Access => access::list(context).await,
+        PolicyCommand::Preview(args) => access::preview(read(context, &args.file)?, context).await,
         PolicyCommand::Rollback { version } => rollback(version, context).await,
     }
 }

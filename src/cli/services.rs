@@ -9,6 +9,7 @@ use hydrascale_api_types::v2::services::{
     LIST_SERVICES, RESET_APPROVAL, SET_APPROVAL, SET_SERVICE, ServiceJson,
 };
 
+use crate::args::without_empty;
 use crate::context::Context;
 use crate::table::Table;
 
@@ -76,15 +77,14 @@ pub struct Definition {
 impl Definition {
     /// Returns `base` with the values of the given arguments.
     fn over(self, base: ServiceJson) -> ServiceJson {
-        let list = |texts: Vec<String>| texts.into_iter().filter(|it| !it.is_empty()).collect();
         ServiceJson {
             name: Some(self.name),
             display_name: self.display_name.or(base.display_name),
             addrs: self.ip.map(|ip| vec![ip.to_string()]),
             comment: self.comment.or(base.comment),
             annotations: base.annotations,
-            ports: self.ports.map(list).or(base.ports),
-            tags: self.tags.map(list).or(base.tags),
+            ports: self.ports.map(without_empty).or(base.ports),
+            tags: self.tags.map(without_empty).or(base.tags),
         }
     }
 }

@@ -57,6 +57,11 @@ pub(super) fn or_empty(value: Option<impl ToString>) -> String {
     value.map(|value| value.to_string()).unwrap_or_default()
 }
 
+/// Formats the value of a setting.
+pub(super) const fn on_or_off(is_on: bool) -> &'static str {
+    if is_on { "on" } else { "off" }
+}
+
 impl Table {
     pub(super) fn new(header: &[&'static str]) -> Self {
         Self {

@@ -4,7 +4,7 @@ use clap::Subcommand;
 use hydrascale_api_types::v2::OWN_TAILNET;
 use hydrascale_api_types::v2::webhooks::{
     CREATE_WEBHOOK, CreateRequest, DELETE_WEBHOOK, LIST_WEBHOOKS, ROTATE_SECRET, TEST_WEBHOOK,
-    WebhookJson,
+    UPDATE_WEBHOOK, UpdateRequest, WebhookJson,
 };
 
 use crate::context::Context;
@@ -31,6 +31,14 @@ pub enum WebhooksCommand {
     /// List webhooks and the lengths of their queues
     #[command(visible_aliases = ["ls", "show"])]
     List,
+    /// Replace the events that a webhook receives
+    Update {
+        /// ID of the webhook
+        id: u64,
+        /// Complete list of event types or categories, separated by commas
+        #[arg(long, value_delimiter = ',', required = true)]
+        events: Vec<String>,
+    },
     /// Send a test event
     Test {
         /// ID of the webhook
@@ -71,6 +79,13 @@ pub async fn run(command: WebhooksCommand, context: &mut Context<'_, '_>) -> any
         WebhooksCommand::List => {
             let webhooks = api.call(LIST_WEBHOOKS.call([&OWN_TAILNET])).await?.webhooks;
             context.out.list(&table(&webhooks), &webhooks)
+        }
+        WebhooksCommand::Update { id, events } => {
+            let body = UpdateRequest {
+                subscriptions: Some(events),
+            };
+            let answer = api.send(UPDATE_WEBHOOK.call([&id]), &body).await?;
+            context.out.result("Webhook updated", &answer)
         }
         WebhooksCommand::Test { id } => {
             let answer = api.call(TEST_WEBHOOK.call([&id])).await?;

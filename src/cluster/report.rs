@@ -75,8 +75,8 @@ fn overridden_keys(state: &State) -> Option<String> {
     let keys = state.overridden_keys().join(", ");
     (!keys.is_empty()).then(|| {
         format!(
-            "{keys}: set through the API; to use the configuration file again, send DELETE to \
-             /api/v2/tailnet/-/dns/configuration or /api/v2/tailnet/-/settings"
+            "{keys}: set through the API; to use the configuration file again, run `dns reset` \
+             or `settings reset`"
         )
     })
 }

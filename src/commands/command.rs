@@ -20,6 +20,7 @@ use hydrascale_cli::policy::PolicyCommand;
 use hydrascale_cli::preauthkeys::PreauthkeysCommand;
 use hydrascale_cli::routes::RoutesCommand;
 use hydrascale_cli::services::ServicesCommand;
+use hydrascale_cli::settings::SettingsCommand;
 use hydrascale_cli::users::UsersCommand;
 use hydrascale_cli::webhooks::WebhooksCommand;
 use hydrascale_demo::DemoArgs;
@@ -101,7 +102,7 @@ pub(super) enum Command {
     /// Manage single routes by their ids, as in headscale up to 0.25
     #[command(subcommand, visible_aliases = ["route", "r"])]
     Routes(RoutesCommand),
-    /// Approve or reject pending node registrations and SSH logins
+    /// List, approve or reject pending node registrations and SSH logins
     #[command(subcommand)]
     Auth(AuthCommand),
     /// Manage the access policy
@@ -122,9 +123,12 @@ pub(super) enum Command {
     /// Read the audit log
     #[command(subcommand)]
     Audit(AuditCommand),
-    /// Manage additional DNS records
+    /// Manage DNS settings and additional records
     #[command(subcommand)]
     Dns(DnsCommand),
+    /// Manage the lifetime of node keys, automatic updates and device approval
+    #[command(subcommand)]
+    Settings(SettingsCommand),
     /// Manage services, which have one address on several hosts
     #[command(subcommand, visible_alias = "service")]
     Services(ServicesCommand),

@@ -9,6 +9,7 @@ mod forms;
 mod headscale;
 mod removal;
 mod transfer;
+mod updates;
 
 use std::ffi::OsString;
 use std::fmt::Write as _;

@@ -20,7 +20,7 @@ use super::{call, environment, mask, serve, start_replica};
 use crate::commands::command::Cli;
 
 /// Groups of commands that have one form.
-const ONE_FORM: [&str; 18] = [
+const ONE_FORM: [&str; 19] = [
     "import",
     "ingress",
     "export",
@@ -35,6 +35,7 @@ const ONE_FORM: [&str; 18] = [
     "oidc",
     "version",
     "policy",
+    "settings",
     "cluster",
     "backup",
     "generate",
@@ -45,15 +46,15 @@ const ONE_FORM: [&str; 18] = [
 const LOG_SECONDS: &str = "1750000000";
 
 /// Replica that answers on a socket.
-struct Replica {
-    environment: Environment,
+pub(super) struct Replica {
+    pub(super) environment: Environment,
     _server: Runtime,
     _folder: TempDir,
 }
 
 impl Replica {
     /// Starts a replica; `fill` creates its nodes and serves it on the given socket.
-    fn start(fill: impl AsyncFnOnce(&Path)) -> Self {
+    pub(super) fn start(fill: impl AsyncFnOnce(&Path)) -> Self {
         let folder = tempfile::tempdir().unwrap();
         let socket = folder.path().join("replica.sock");
         let server = tokio::runtime::Builder::new_multi_thread()

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
 use super::super::report::RuleKind;
 use super::entries::Entries;
@@ -17,7 +17,7 @@ const BYTES_MAX: usize = 4 << 20;
 const OWNERS_MAX: usize = 10_000_000;
 
 /// Who can reach whom.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AccessList {
     /// Entries in the order of the file: `acls`, `grants`, `ssh`. They can overlap.
     pub entries: Vec<AccessEntry>,
@@ -28,7 +28,7 @@ pub struct AccessList {
 }
 
 /// Access of each source to each other destination.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AccessEntry {
     /// List that contains the rule.
     pub kind: RuleKind,
@@ -45,7 +45,7 @@ pub struct AccessEntry {
 }
 
 /// Sources or destinations of an entry.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AccessEnd {
     /// Selector in the rule. The entry can be about a part of its hosts.
     pub selector: String,
@@ -54,7 +54,7 @@ pub struct AccessEnd {
 }
 
 /// Nodes, and addresses behind routers.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HostsReport {
     /// Ids of the nodes.
     pub nodes: Vec<String>,

@@ -1,0 +1,91 @@
+//! The `settings` commands.
+
+use clap::{Args, Subcommand};
+use hydrascale_api_types::v2::OWN_TAILNET;
+use hydrascale_api_types::v2::settings::{
+    GET_SETTINGS, RESET_SETTINGS, SettingsJson, UPDATE_SETTINGS, UpdateRequest,
+};
+
+use crate::args::Switch;
+use crate::context::Context;
+use crate::table::{Table, on_or_off};
+
+/// The `settings` commands.
+#[derive(Debug, Subcommand)]
+pub enum SettingsCommand {
+    /// Show the settings in effect
+    #[command(visible_aliases = ["get", "list", "ls"])]
+    Show,
+    /// Change the given settings; the new values override the configuration file
+    #[command(visible_alias = "update")]
+    Set(SetArgs),
+    /// Take the key lifetime and automatic updates from the configuration file again
+    Reset,
+}
+
+/// Arguments of `settings set`.
+#[derive(Debug, Args)]
+#[group(required = true, multiple = true)]
+pub struct SetArgs {
+    /// Lifetime of node keys, from the next login of each node; 0 for no expiry
+    #[arg(long, value_name = "DAYS")]
+    key_lifetime_days: Option<u64>,
+    /// Make clients install new versions, unless they have their own setting
+    #[arg(long, value_name = "VALUE")]
+    auto_updates: Option<Switch>,
+    /// Make new nodes wait for `nodes approve`
+    #[arg(long, value_name = "VALUE")]
+    device_approval: Option<Switch>,
+}
+
+impl SetArgs {
+    /// Returns a request in which the settings that are not given are null, which keeps them.
+    fn into_request(self) -> UpdateRequest {
+        let switch = |value: Option<Switch>| serde_json::Value::from(value.map(Switch::is_on));
+        let values = [
+            ("devicesKeyDurationDays", self.key_lifetime_days.into()),
+            ("devicesAutoUpdatesOn", switch(self.auto_updates)),
+            ("devicesApprovalOn", switch(self.device_approval)),
+        ];
+        UpdateRequest::from_iter(values.map(|(name, value)| (name.to_owned(), value)))
+    }
+}
+
+/// Runs a command of this group.
+pub async fn run(command: SettingsCommand, context: &mut Context<'_, '_>) -> anyhow::Result<()> {
+    match command {
+        SettingsCommand::Show => {
+            let call = GET_SETTINGS.call([&OWN_TAILNET]);
+            let settings = context.api()?.call(call).await?;
+            let text = table(&settings).render(context.out.has_color());
+            context.out.result(&text, &settings)
+        }
+        SettingsCommand::Set(args) => {
+            let call = UPDATE_SETTINGS.call([&OWN_TAILNET]);
+            let settings = context.api()?.send(call, &args.into_request()).await?;
+            context.out.result("Settings updated", &settings)
+        }
+        SettingsCommand::Reset => {
+            let question = "Take node.expiry and auto_update.enabled from the configuration file?";
+            if !context.confirm(question, "Settings not changed")? {
+                return Ok(());
+            }
+            let call = RESET_SETTINGS.call([&OWN_TAILNET]);
+            let settings = context.api()?.call(call).await?;
+            context.out.result("Settings reset", &settings)
+        }
+    }
+}
+
+fn table(settings: &SettingsJson) -> Table {
+    let days = match settings.devices_key_duration_days {
+        0 => "0 (no expiry)".to_owned(),
+        days => days.to_string(),
+    };
+    let mut table = Table::new(&["Setting", "Value"]);
+    let mut row = |name: &str, value: &str| table.row([name.into(), value.into()]);
+    row("key-lifetime-days", &days);
+    row("auto-updates", on_or_off(settings.devices_auto_updates_on));
+    row("device-approval", on_or_off(settings.devices_approval_on));
+    table
+}
