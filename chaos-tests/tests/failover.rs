@@ -258,10 +258,10 @@ async fn kills(context: Context) -> Result<()> {
 }
 
 async fn snapshot(context: Context) -> Result<()> {
-    // Concurrent registrations share an entry, so there may be as few as 50.
+    // Concurrent registrations share an entry, so there may be as few as 133.
     const SNAPSHOT_EVERY: u64 = 20;
     const JOINS: usize = 400;
-    const AT_ONCE: usize = 8;
+    const AT_ONCE: usize = 3;
     const PURGED_LIMIT: Duration = Duration::from_secs(5);
     let options = Options {
         snapshot_every: Some(SNAPSHOT_EVERY),
@@ -269,8 +269,10 @@ async fn snapshot(context: Context) -> Result<()> {
     };
     let mut cluster = Cluster::start_with(&context, 3, options).await?;
     let auth_key = cluster.create_auth_key("people").await?;
-    let held = cluster.replica(2)?.metric(LAST_LOG_INDEX).await?;
     cluster.kill(2).await?;
+    // Entries can arrive until the kill. The stopped replica has no valid one beyond the leader's log.
+    let leader = cluster.replica(cluster.leader().await?)?;
+    let held = leader.metric(LAST_LOG_INDEX).await?;
     let server = cluster.replica(0)?.client_address();
     let key = fetch_server_key(server).await?;
     let join = async |number: usize| -> Result<()> {
@@ -294,13 +296,19 @@ async fn snapshot(context: Context) -> Result<()> {
         .try_collect::<Vec<()>>()
         .await?;
     // A leader retains the log entries that it is currently sending.
-    let leader = cluster.replica(cluster.leader().await?)?;
     let purged = async || {
-        let index = leader.metric(PURGED_INDEX).await.ok()?;
-        (index > held).then_some(())
+        let index = async |replica| {
+            cluster
+                .replica(replica)
+                .ok()?
+                .metric(PURGED_INDEX)
+                .await
+                .ok()
+        };
+        (index(0).await? > held && index(1).await? > held).then_some(())
     };
     wait::until(
-        "the leader has purged log entries that the stopped replica needs",
+        "both replicas have purged log entries that the stopped replica needs",
         PURGED_LIMIT,
         purged,
     )

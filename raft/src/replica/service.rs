@@ -206,6 +206,8 @@ impl Peer for PeerService {
             );
         })?;
         file.note("received", began);
+        // Readers see the installed state before the call below returns.
+        self.core.counters.snapshots_received.add_one();
         self.core.contact.renew();
         let installed = self
             .core
@@ -213,7 +215,6 @@ impl Peer for PeerService {
             .install_full_snapshot(vote, file.into_raft())
             .await;
         let installed = installed.map_err(|fatal| unavailable(&fatal))?;
-        self.core.counters.snapshots_received.add_one();
         Ok(Response::new(pb::SnapshotReply {
             vote: Some(vote_to_proto(&installed.vote)),
         }))
