@@ -233,7 +233,7 @@ impl Team {
         let (_, change) = self.apply(Op::SetPolicy(v1::SetPolicy {
             text,
             author: "bench".into(),
-            replaces: None,
+            ..Default::default()
         }))?;
         Ok(change)
     }

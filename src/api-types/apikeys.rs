@@ -10,14 +10,15 @@ use utoipa::ToSchema;
 use crate::Method::{Delete, Get, Post};
 use crate::Permission::{Read, Write};
 use crate::parameter::Kind::Text;
-use crate::parameter::path;
+use crate::parameter::{DETAILS, path};
 use crate::schema::Time;
 use crate::{ApiKeyJson, Empty, Endpoint, IdText, NoBody};
 
 pub const LIST_API_KEYS: Endpoint<NoBody, KeysResponse> =
     Endpoint::v1(Get, "/apikey", Read(ApiKeys), "apikey.list")
         .openapi("listApiKeys", "List API keys")
-        .grpc("ListApiKeys");
+        .grpc("ListApiKeys")
+        .parameters(&[DETAILS]);
 
 pub const CREATE_API_KEY: Endpoint<CreateRequest, KeyResponse> =
     Endpoint::v1(Post, "/apikey", Write(ApiKeys), "apikey.create")
@@ -61,6 +62,8 @@ pub struct CreateRequest {
     #[serde(rename = "lifetimeMs")]
     pub lifetime_ms: Option<u64>,
     pub scopes: Option<BTreeSet<String>>,
+    /// Purpose of the key, at most 255 bytes.
+    pub description: Option<String>,
 }
 
 #[derive(Clone, Default, Serialize, Deserialize, ToSchema)]

@@ -46,6 +46,12 @@ pub struct UserJson {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<Time>)]
     pub must_log_in_by: Option<Timestamp>,
+    /// True if an identity provider sets the role; only in the list of users.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub role_is_managed: bool,
+    /// True if the policy uses the name, and the caller may change users but not the policy.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub name_is_locked: bool,
 }
 
 /// Roles by their names in policies, without the prefix `autogroup:`.
@@ -101,6 +107,8 @@ impl UserJson {
                 .collect(),
             suspension_reason: user.suspension_reason().map(str::to_owned),
             must_log_in_by: user.must_log_in_by(),
+            role_is_managed: false,
+            name_is_locked: false,
         }
     }
 
@@ -127,6 +135,8 @@ impl UserJson {
             suspended_by: Vec::new(),
             suspension_reason: None,
             must_log_in_by: None,
+            role_is_managed: false,
+            name_is_locked: false,
         }
     }
 }
@@ -158,6 +168,11 @@ pub struct PreAuthKeyJson {
     pub acl_tags: Vec<String>,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub preapproved: bool,
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub description: String,
+    /// Caller that created the key; only in a list with `details`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub creator: Option<String>,
 }
 
 impl PreAuthKeyJson {
@@ -168,6 +183,7 @@ impl PreAuthKeyJson {
         Self {
             expiration: Some(key.expires_at.unwrap_or(Timestamp::GO_ZERO)),
             key: secret.map_or_else(shown, ToOwned::to_owned),
+            description: key.description.clone(),
             ..Self::of_node(state, key)
         }
     }
@@ -188,6 +204,8 @@ impl PreAuthKeyJson {
             created_at: key.created_at,
             acl_tags: key.tags.clone(),
             preapproved: key.preapproved,
+            description: String::new(),
+            creator: None,
         }
     }
 }
@@ -211,6 +229,15 @@ pub struct ApiKeyJson {
     pub scopes: Vec<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub user_id: Option<String>,
+    /// Purpose of the key; for a session, the address and host that signed in.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub description: String,
+    /// Caller that created the key; only in a list with `details`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub creator: Option<String>,
+    /// True if a sign-in issued the key.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_session: bool,
 }
 
 impl ApiKeyJson {
@@ -223,6 +250,9 @@ impl ApiKeyJson {
             last_seen: key.last_used_at,
             scopes: key.scopes.clone(),
             user_id: key.user_id.map(|id| id.to_string()),
+            description: key.description.clone(),
+            creator: None,
+            is_session: key.is_session,
         }
     }
 }

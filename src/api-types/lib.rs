@@ -20,6 +20,7 @@ pub mod dns;
 mod endpoint;
 pub mod health;
 mod id;
+pub mod inventory;
 mod json;
 pub mod logins;
 pub mod migration;

@@ -96,6 +96,8 @@ pub struct PendingRegistration {
     pub hostname: String,
     pub os: String,
     pub requested_tags: Vec<String>,
+    /// IP address from which the login was started.
+    pub source: Option<String>,
     #[schema(value_type = Time)]
     pub created_at: Timestamp,
 }

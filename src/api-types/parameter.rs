@@ -62,3 +62,7 @@ impl Parameter {
         self
     }
 }
+
+/// Parameter of lists whose default form must stay that of headscale.
+pub(crate) const DETAILS: Parameter =
+    query("details", Kind::Flag, "Include the creator of each key.");

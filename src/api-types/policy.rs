@@ -96,6 +96,8 @@ pub struct PolicyVersionJson {
     pub updated_at: Timestamp,
     pub bytes: usize,
     pub etag: String,
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub comment: String,
 }
 
 #[derive(Clone, Serialize, Deserialize, ToSchema)]
@@ -109,6 +111,8 @@ pub struct PolicyRequest {
     pub policy: String,
     /// Name of the author, as given by the caller.
     pub author: Option<String>,
+    /// Reason for the change, at most 255 bytes.
+    pub comment: Option<String>,
 }
 
 #[derive(Clone, Serialize, Deserialize, ToSchema)]

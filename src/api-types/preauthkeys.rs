@@ -8,7 +8,7 @@ use utoipa::ToSchema;
 use crate::Method::{Delete, Get, Post};
 use crate::Permission::{Read, Write};
 use crate::parameter::Kind::Id;
-use crate::parameter::query;
+use crate::parameter::{DETAILS, query};
 use crate::schema::Time;
 use crate::{Empty, Endpoint, IdText, NoBody, PreAuthKeyJson};
 
@@ -16,7 +16,7 @@ pub const LIST_PRE_AUTH_KEYS: Endpoint<NoBody, KeysResponse> =
     Endpoint::v1(Get, "/preauthkey", Read(AuthKeys), "preauthkey.list")
         .openapi("listPreAuthKeys", "List pre-auth keys")
         .grpc("ListPreAuthKeys")
-        .parameters(&[query("user", Id, "Filter by owner.")])
+        .parameters(&[query("user", Id, "Filter by owner."), DETAILS])
         .for_limited_keys();
 
 pub const CREATE_PRE_AUTH_KEY: Endpoint<CreateRequest, KeyResponse> =
@@ -69,6 +69,8 @@ pub struct CreateRequest {
     pub lifetime_ms: Option<u64>,
     #[serde(alias = "acl_tags")]
     pub acl_tags: Option<Vec<String>>,
+    /// Purpose of the key, at most 255 bytes.
+    pub description: Option<String>,
 }
 
 #[derive(Clone, Default, Serialize, Deserialize, ToSchema)]

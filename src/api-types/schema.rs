@@ -68,6 +68,8 @@ struct ClusterStatus {
     warnings: Vec<String>,
     /// Configuration keys that have no effect or another name.
     notices: Vec<String>,
+    /// Keys of the configuration file whose values were replaced through the API.
+    overridden_keys: Option<Vec<String>>,
 }
 
 #[derive(ToSchema)]

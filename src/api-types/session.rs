@@ -20,12 +20,23 @@ pub const DELETE_SESSION: Endpoint<NoBody, Empty> =
         .for_limited_keys();
 
 #[derive(Clone, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
 pub struct SessionResponse {
     pub actor: String,
     pub user: Option<UserJson>,
     pub role: Option<String>,
     /// Current rights, as scopes.
     pub permissions: Vec<String>,
+    /// Users (`user:ID`) and tags to which the key is limited.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub limited_to: Vec<String>,
+    /// Roles that the caller can give, and whose users it can change.
+    pub grantable_roles: Vec<String>,
+    /// True if the policy comes from a file, so that no caller can change it.
+    pub policy_is_file: bool,
+    /// Cluster time, by which expiries are judged.
+    #[schema(value_type = Time)]
+    pub time: Timestamp,
     #[schema(value_type = Option<Time>)]
     pub expiration: Option<Timestamp>,
 }

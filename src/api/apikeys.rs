@@ -16,7 +16,7 @@ use hydrascale_core::types::{Timestamp, UserId};
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{CreateApiKey, DeleteApiKey, ExpireApiKey};
 
-use super::body::{JsonBody, Params, parse_id};
+use super::body::{JsonBody, Params, checked_text, parse_id};
 use super::caller::Caller;
 use super::error::{ApiError, ErrorKind};
 use super::expiry::expiry;
@@ -35,10 +35,15 @@ pub(super) fn routes() -> Routes {
         .serve(endpoints::DELETE_API_KEY, delete)
 }
 
-async fn list(ReadState(state): ReadState) -> Json<KeysResponse> {
-    Json(KeysResponse {
-        api_keys: state.api_keys().map(|key| ApiKeyJson::new(key)).collect(),
-    })
+async fn list(ReadState(state): ReadState, params: Params) -> Result<Json<KeysResponse>, ApiError> {
+    let has_details = params.flag("details")?;
+    let keys = state.api_keys().map(|key| ApiKeyJson {
+        creator: has_details.then(|| key.creator.clone()),
+        ..ApiKeyJson::new(key)
+    });
+    Ok(Json(KeysResponse {
+        api_keys: keys.collect(),
+    }))
 }
 
 /// Creates an API key. Only this response contains the secret. Without `expiration` the key is
@@ -64,6 +69,8 @@ async fn create(
         expires_at_ms: Some(expiration.unwrap_or(Timestamp::GO_ZERO).unix_ms()),
         scopes,
         user_id: caller.user.map(|user| user.id.0),
+        description: checked_text(body.description, "body.description")?,
+        creator: caller.name,
     });
     api.cluster.propose(op).await?;
     Ok(Json(KeyResponse {

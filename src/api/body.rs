@@ -11,7 +11,7 @@ use axum::body::{Body, Bytes, to_bytes};
 use axum::extract::{FromRequest, FromRequestParts, Query, Request};
 use axum::http::request::Parts;
 use hydrascale_api_types::{ROLES, Route};
-use hydrascale_core::state::UserRole;
+use hydrascale_core::state::{UserRole, profile_text_problem};
 use serde::de::DeserializeOwned;
 use tokio::time::timeout;
 
@@ -143,6 +143,11 @@ impl Params {
             .map(|id| id.filter(|id| *id != 0))
     }
 
+    /// Returns a flag; an absent one is false.
+    pub(super) fn flag(&self, name: &str) -> Result<bool, ApiError> {
+        Ok(self.parsed(name, "true or false")?.unwrap_or_default())
+    }
+
     /// Returns a value of another type; `expected` describes its format.
     pub(super) fn parsed<T: FromStr>(
         &self,
@@ -180,6 +185,15 @@ pub(super) fn parse_id(text: &str, location: &str) -> Result<u64, ApiError> {
         let shown: String = text.chars().take(64).collect();
         ApiError::bad_request(format!("invalid id {shown:?}: must be a whole number")).at(location)
     })
+}
+
+/// Validates an optional text that is stored and shown to people.
+pub(super) fn checked_text(text: Option<String>, location: &str) -> Result<String, ApiError> {
+    let text = text.unwrap_or_default();
+    match profile_text_problem(&text) {
+        Some(problem) => Err(ApiError::bad_request(problem).at(location)),
+        None => Ok(text),
+    }
 }
 
 /// Parses the name of a role.

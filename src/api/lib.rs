@@ -28,6 +28,7 @@ mod error;
 mod expiry;
 pub mod grpc;
 mod health;
+mod inventory;
 mod limits;
 mod logins;
 mod migration;
@@ -121,6 +122,7 @@ fn v1_routes() -> Routes {
         .merge(preauthkeys::routes())
         .merge(apikeys::routes())
         .merge(nodes::routes())
+        .merge(inventory::routes())
         .merge(logins::routes())
         .merge(device_approval::routes())
         .merge(dns::routes())

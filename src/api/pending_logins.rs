@@ -32,6 +32,7 @@ pub(super) async fn list(
                 hostname: shorten(&hostinfo.hostname),
                 os: shorten(&hostinfo.os),
                 requested_tags: tags.map(|tag| shorten(tag)).collect(),
+                source: login.source.map(|ip| ip.to_string()),
                 created_at: login.created_at,
             }
         });

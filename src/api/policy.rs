@@ -27,7 +27,7 @@ use hydrascale_proto::state::v1::{RefusalCode, SetPolicy};
 use sha2::{Digest, Sha256};
 
 use super::blocking::run_blocking;
-use super::body::{JsonBody, parse_id};
+use super::body::{JsonBody, checked_text, parse_id};
 use super::caller::Caller;
 use super::error::{ApiError, ErrorKind};
 use super::routes::Routes;
@@ -114,6 +114,7 @@ async fn history(ReadState(state): ReadState) -> Json<HistoryResponse> {
             updated_at: policy.created_at,
             bytes: policy.text.len(),
             etag: etag(&policy.text),
+            comment: policy.comment.clone(),
         });
     Json(HistoryResponse {
         versions: versions.collect(),
@@ -178,7 +179,9 @@ async fn replace(
     JsonBody(body): JsonBody<PolicyRequest>,
 ) -> Result<PolicyWithEtag, ApiError> {
     let author = author(body.author.as_deref(), &caller);
-    let (policy, warnings) = set_policy(&api, state, &headers, body.policy, author).await?;
+    let comment = checked_text(body.comment, "body.comment")?;
+    let (policy, warnings) =
+        set_policy(&api, state, &headers, body.policy, author, comment).await?;
     Ok(with_etag(&policy, warnings))
 }
 
@@ -192,8 +195,9 @@ async fn roll_back(
 ) -> Result<PolicyWithEtag, ApiError> {
     let old = find_version(&state, body.version.as_str(), "body.version")?;
     let text = old.text.clone();
+    let comment = format!("Return to version {}", old.version);
     let author = author(body.author.as_deref(), &caller);
-    let (policy, warnings) = set_policy(&api, state, &headers, text, author).await?;
+    let (policy, warnings) = set_policy(&api, state, &headers, text, author, comment).await?;
     Ok(with_etag(&policy, warnings))
 }
 
@@ -204,6 +208,7 @@ pub(super) async fn set_policy(
     headers: &HeaderMap,
     text: String,
     author: String,
+    comment: String,
 ) -> Result<(Arc<PolicyVersion>, Vec<String>), ApiError> {
     if *api.policy_mode.get() != PolicyMode::Database {
         let detail = "update is disabled for modes other than 'database': the policy comes from \
@@ -216,6 +221,7 @@ pub(super) async fn set_policy(
     let (text, warnings) = validate(state, text).await?;
     let op = Op::SetPolicy(SetPolicy {
         text,
+        comment,
         author,
         replaces,
     });

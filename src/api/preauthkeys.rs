@@ -13,7 +13,7 @@ use hydrascale_core::types::{Timestamp, UserId};
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{CreatePreAuthKey, DeletePreAuthKey, ExpirePreAuthKey};
 
-use super::body::{JsonBody, Params, parse_id};
+use super::body::{JsonBody, Params, checked_text, parse_id};
 use super::caller::Caller;
 use super::error::{ApiError, ErrorKind};
 use super::expiry::expiry;
@@ -35,11 +35,15 @@ async fn list(
     params: Params,
 ) -> Result<Json<KeysResponse>, ApiError> {
     let user = params.id("user")?;
+    let has_details = params.flag("details")?;
     let pre_auth_keys = state
         .pre_auth_keys()
         .filter(|key| user.is_none_or(|user| key.user_id.is_some_and(|id| id.0 == user)))
         .filter(|key| caller.sees(key.user_id, &key.tags))
-        .map(|key| PreAuthKeyJson::new(&state, key, None))
+        .map(|key| PreAuthKeyJson {
+            creator: has_details.then(|| key.creator.clone()),
+            ..PreAuthKeyJson::new(&state, key, None)
+        })
         .collect();
     Ok(Json(KeysResponse { pre_auth_keys }))
 }
@@ -75,6 +79,8 @@ async fn create(
             .map(Timestamp::unix_ms),
         tags: body.acl_tags.unwrap_or_default(),
         preapproved: body.preapproved.unwrap_or_default(),
+        description: checked_text(body.description, "body.description")?,
+        creator: caller.name.clone(),
         ..Default::default()
     };
     let is_own = caller.sees(user_id.map(UserId), &op.tags);

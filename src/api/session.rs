@@ -3,7 +3,9 @@
 use axum::extract::State as AxumState;
 use axum::{Extension, Json};
 use hydrascale_api_types::session::{self as endpoints, SessionResponse};
-use hydrascale_api_types::{Empty, UserJson, role_name};
+use hydrascale_api_types::{Empty, ROLES, UserJson, role_name};
+use hydrascale_config::PolicyMode;
+use hydrascale_core::rights::{Area, Rights};
 use hydrascale_proto::state::v1::DeleteApiKey;
 use hydrascale_proto::state::v1::command::Op;
 
@@ -18,8 +20,24 @@ pub(super) fn routes() -> Routes {
         .serve(endpoints::DELETE_SESSION, delete)
 }
 
-async fn get(Extension(caller): Extension<Caller>) -> Json<SessionResponse> {
+async fn get(
+    AxumState(api): AxumState<ApiState>,
+    Extension(caller): Extension<Caller>,
+) -> Json<SessionResponse> {
+    let grantable = ROLES.iter().filter(|(name, role)| {
+        caller.rights.covers(Rights::write(Area::Users))
+            && caller
+                .require_authority(Rights::of_role(*role), name)
+                .is_ok()
+    });
     Json(SessionResponse {
+        grantable_roles: grantable.map(|(name, _)| (*name).to_owned()).collect(),
+        limited_to: caller
+            .owners
+            .map(|it| it.names().to_vec())
+            .unwrap_or_default(),
+        policy_is_file: *api.policy_mode.get() != PolicyMode::Database,
+        time: api.clock.now(),
         actor: caller.name,
         user: caller.user.as_deref().map(UserJson::new),
         role: caller.user.map(|user| role_name(user.role).to_owned()),

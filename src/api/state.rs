@@ -7,14 +7,17 @@ use axum::http::Extensions;
 use axum::http::request::Parts;
 use hydrascale_cluster::{AuditEvent, Cluster};
 use hydrascale_config::{OidcConfig, PolicyMode};
+use hydrascale_core::netmap::Basis;
 use hydrascale_core::state::State;
 use hydrascale_identity::federation::Issuers;
 use hydrascale_maps::map_stream::MapStreams;
 use hydrascale_net::client_address::{ClientAddress, report_refusal};
 use hydrascale_net::clock::Clock;
 use hydrascale_net::reloadable::Reloadable;
+use tokio::sync::Mutex;
 
 use super::error::{ApiError, ErrorKind};
+use super::inventory::Chunks;
 use super::limits::ApiLimits;
 use super::node_list::NodeList;
 use crate::webhooks::WebhookOptions;
@@ -52,6 +55,7 @@ pub struct ApiState {
     /// Keys of the issuers of federated identities.
     pub issuers: Arc<Issuers>,
     pub(super) node_list: NodeList,
+    pub(super) inventory: Arc<Mutex<Chunks>>,
 }
 
 impl ApiState {
@@ -74,6 +78,7 @@ impl ApiState {
             limits: Arc::default(),
             issuers: Arc::new(webhooks.issuers()),
             node_list: NodeList::default(),
+            inventory: Arc::default(),
         }
     }
 
@@ -92,6 +97,15 @@ impl ApiState {
             access: Access::LocalTrust,
             ..self.clone()
         }
+    }
+
+    /// Returns the current state with its compiled policy. It is not older than the state that
+    /// authenticated the request.
+    pub(super) async fn basis(&self) -> Result<Arc<Basis>, ApiError> {
+        let (index, _) = self.cluster.changed();
+        let stops = "this replica is stopping; use another";
+        let basis = self.streams.basis_at(index).await;
+        basis.ok_or_else(|| ApiError::new(ErrorKind::Unavailable, stops))
     }
 
     /// Logs a request that was refused before its caller was known. A failed authentication is also

@@ -6,15 +6,16 @@ use hydrascale_api_types::UserJson;
 use hydrascale_api_types::users::{
     self as endpoints, CreateRequest, DestroyResponse, UserResponse, UsersResponse,
 };
+use hydrascale_config::{OidcConfig, ProviderConfig};
 use hydrascale_core::rights::{Area, Rights};
-use hydrascale_core::state::{State, UserRole, profile_text_problem};
+use hydrascale_core::state::{State, User, UserRole};
 use hydrascale_core::types::UserId;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{
     CreateUser, DestroyUser, RenameUser, SetUserRole, SetUserSuspended, SuspendedBy,
 };
 
-use super::body::{JsonBody, Params, parse_id, parse_role};
+use super::body::{JsonBody, Params, checked_text, parse_id, parse_role};
 use super::caller::Caller;
 use super::error::{ApiError, ErrorKind};
 use super::nodes::permissions;
@@ -35,10 +36,17 @@ pub(super) fn routes() -> Routes {
 
 /// Lists users. Of several filters, only the first of name, e-mail and id is used.
 async fn list(
+    AxumState(api): AxumState<ApiState>,
     ReadState(state): ReadState,
+    Extension(caller): Extension<Caller>,
     params: Params,
 ) -> Result<Json<UsersResponse>, ApiError> {
     let id = params.id("id")?;
+    let can_write = |area| caller.rights.covers(Rights::write(area));
+    let policy = match can_write(Area::Users) && !can_write(Area::Policy) {
+        true => permissions(&api, &state).await.ok(),
+        false => None,
+    };
     let users = state.users().filter(|user| {
         if let Some(name) = params.text("name") {
             // A user without a name is listed with the e-mail address as name.
@@ -49,8 +57,14 @@ async fn list(
             id.is_none_or(|id| user.id.0 == id)
         }
     });
+    let oidc = api.oidc.get();
+    let users = users.map(|user| UserJson {
+        name_is_locked: policy.as_ref().is_some_and(|it| it.names_user(&user.name)),
+        role_is_managed: provider_of_role(&oidc, user).is_some(),
+        ..UserJson::with_groups(user)
+    });
     Ok(Json(UsersResponse {
-        users: users.map(|user| UserJson::with_groups(user)).collect(),
+        users: users.collect(),
     }))
 }
 
@@ -60,25 +74,19 @@ async fn create(
     JsonBody(body): JsonBody<CreateRequest>,
 ) -> Result<Json<UserResponse>, ApiError> {
     let missing = || ApiError::bad_request("the user has no name").at("body.name");
-    for (text, field) in [
-        (&body.display_name, "body.displayName"),
-        (&body.email, "body.email"),
-        (&body.picture_url, "body.pictureUrl"),
-    ] {
-        if let Some(problem) = text.as_deref().and_then(profile_text_problem) {
-            return Err(ApiError::bad_request(problem).at(field));
-        }
-    }
-    let names = [&body.name, &body.email].map(|it| it.as_deref().unwrap_or_default());
+    let display_name = checked_text(body.display_name, "body.displayName")?;
+    let email = checked_text(body.email, "body.email")?;
+    let picture_url = checked_text(body.picture_url, "body.pictureUrl")?;
+    let names = [body.name.as_deref().unwrap_or_default(), &email];
     require_policy_right(&api, &caller, names).await?;
     let op = Op::CreateUser(CreateUser {
         name: body
             .name
             .filter(|name| !name.is_empty())
             .ok_or_else(missing)?,
-        display_name: body.display_name.unwrap_or_default(),
-        email: body.email.unwrap_or_default(),
-        picture_url: body.picture_url.unwrap_or_default(),
+        display_name,
+        email,
+        picture_url,
         ..Default::default()
     });
     let done = api.cluster.propose(op).await?;
@@ -142,9 +150,8 @@ pub(super) async fn propose_role(
 ) -> Result<(), ApiError> {
     caller.require_authority(Rights::of_role(role), "granting this role")?;
     let (state, oidc) = (api.cluster.state(), api.oidc.get());
-    let mut managing = oidc.providers.iter().filter(|it| !it.roles.is_empty());
     if let Some(user) = state.user(UserId(user_id))
-        && let Some(provider) = managing.find(|it| it.has_user(user))
+        && let Some(provider) = provider_of_role(&oidc, user)
     {
         let detail = format!(
             "the role of this user follows {}.roles, and the next login or token refresh would \
@@ -158,6 +165,12 @@ pub(super) async fn propose_role(
         .propose(Op::SetUserRole(SetUserRole { user_id, role }))
         .await?;
     Ok(())
+}
+
+/// Returns the identity provider whose groups decide the role of a user.
+fn provider_of_role<'a>(oidc: &'a OidcConfig, user: &User) -> Option<&'a ProviderConfig> {
+    let mut managing = oidc.providers.iter().filter(|it| !it.roles.is_empty());
+    managing.find(|it| it.has_user(user))
 }
 
 /// Sets or lifts the suspension by an administrator; suspensions by other sources stay.

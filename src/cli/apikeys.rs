@@ -29,6 +29,9 @@ pub enum ApikeysCommand {
         /// [default: the rights of the caller, without cluster:secrets]
         #[arg(long = "scope", value_name = "SCOPE", value_delimiter = ',')]
         scopes: Vec<String>,
+        /// Purpose of the key, shown in lists
+        #[arg(long)]
+        description: Option<String>,
     },
     /// List API keys
     #[command(visible_aliases = ["ls", "show"])]
@@ -56,11 +59,16 @@ pub struct KeyArgs {
 /// Runs a command of this group.
 pub async fn run(command: ApikeysCommand, context: &mut Context<'_, '_>) -> anyhow::Result<()> {
     match command {
-        ApikeysCommand::Create { expiration, scopes } => {
+        ApikeysCommand::Create {
+            expiration,
+            scopes,
+            description,
+        } => {
             let body = CreateRequest {
                 expiration: None,
                 lifetime_ms: Some(time::lifetime_ms(expiration)),
                 scopes: Some(scopes.into_iter().collect()),
+                description,
             };
             let created = context.api()?.send(CREATE_API_KEY.call([]), &body).await?;
             context.out.result(&created.api_key, &created.api_key)
@@ -89,7 +97,13 @@ async fn list(context: &mut Context<'_, '_>) -> anyhow::Result<()> {
     let has_more = |key: &ApiKeyJson| {
         !key.scopes.is_empty() || shows_use && (key.user_id.is_some() || key.last_seen.is_some())
     };
-    let columns = if keys.iter().any(has_more) { 7 } else { 4 };
+    let columns = if shows_use && keys.iter().any(|key| !key.description.is_empty()) {
+        8
+    } else if keys.iter().any(has_more) {
+        7
+    } else {
+        4
+    };
     let header = [
         "ID",
         "Prefix",
@@ -98,6 +112,7 @@ async fn list(context: &mut Context<'_, '_>) -> anyhow::Result<()> {
         "Last used",
         "Scopes",
         "User",
+        "Description",
     ];
     let mut table = Table::new(&header[..columns]);
     for key in &keys {
@@ -109,6 +124,7 @@ async fn list(context: &mut Context<'_, '_>) -> anyhow::Result<()> {
             time::shown(key.last_seen).into(),
             key.scopes.join(", ").into(),
             key.user_id.as_deref().unwrap_or_default().into(),
+            key.description.as_str().into(),
         ];
         table.row(cells.into_iter().take(columns));
     }

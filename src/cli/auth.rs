@@ -67,6 +67,8 @@ fn table(logins: &PendingLogins) -> Table {
     let registrations = logins.registrations.iter().map(|login| {
         let mut facts = vec![login.hostname.as_str(), &login.os];
         facts.extend(login.requested_tags.iter().map(String::as_str));
+        let source = login.source.as_ref().map(|ip| format!("from {ip}"));
+        facts.extend(source.as_deref());
         facts.retain(|fact| !fact.is_empty());
         let request = format!("register {}", facts.join(", "));
         (&login.auth_id, login.created_at, request)

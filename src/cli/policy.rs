@@ -47,6 +47,9 @@ pub enum PolicyCommand {
         /// Replace only the policy with this ETag, as shown by `policy history`
         #[arg(long, value_name = "ETAG")]
         if_match: Option<String>,
+        /// Reason for the change, shown by `policy history`; an unchanged policy stores none
+        #[arg(short = 'm', long)]
+        comment: Option<String>,
     },
     /// Validate a policy and run its tests without changing anything
     Check {
@@ -126,6 +129,7 @@ pub async fn run(command: PolicyCommand, context: &mut Context<'_, '_>) -> anyho
         PolicyCommand::Set {
             file,
             if_match,
+            comment,
             direct,
         } => {
             direct.refuse()?;
@@ -133,6 +137,7 @@ pub async fn run(command: PolicyCommand, context: &mut Context<'_, '_>) -> anyho
             let body = PolicyRequest {
                 policy: text,
                 author: context.user_name(),
+                comment,
             };
             let api = context.api()?.waiting_longer(check_time(body.policy.len()));
             let answer = api
@@ -177,7 +182,7 @@ async fn check(file: Option<&str>, context: &mut Context<'_, '_>) -> anyhow::Res
     };
     let body = PolicyRequest {
         policy: text,
-        author: None,
+        ..PolicyRequest::default()
     };
     let api = context.api()?.waiting_longer(check_time(body.policy.len()));
     let answer = api.send(CHECK_POLICY.call([]), &body).await?;
@@ -198,7 +203,7 @@ async fn fetch(context: &mut Context<'_, '_>, version: Option<u64>) -> anyhow::R
 
 async fn history(context: &mut Context<'_, '_>) -> anyhow::Result<()> {
     let versions = versions(context).await?;
-    let mut table = Table::new(&["Version", "Set at", "Author", "Bytes", "ETag"]);
+    let mut table = Table::new(&["Version", "Set at", "Author", "Bytes", "ETag", "Comment"]);
     for version in &versions {
         table.row([
             version.version.to_string().into(),
@@ -206,6 +211,7 @@ async fn history(context: &mut Context<'_, '_>) -> anyhow::Result<()> {
             version.author.as_str().into(),
             version.bytes.to_string().into(),
             version.etag.as_str().into(),
+            version.comment.as_str().into(),
         ]);
     }
     context.out.list(&table, &versions)

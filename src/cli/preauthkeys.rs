@@ -58,6 +58,9 @@ pub struct CreateArgs {
     /// Tags of the nodes, separated by commas; tagged nodes have no user as their owner
     #[arg(long, value_delimiter = ',')]
     tags: Vec<String>,
+    /// Purpose of the key, shown in the console and by `list -o json`
+    #[arg(long)]
+    description: Option<String>,
 }
 
 /// Selection of a pre-auth key.
@@ -134,6 +137,7 @@ async fn create(mut args: CreateArgs, context: &mut Context<'_, '_>) -> anyhow::
         expiration: None,
         lifetime_ms: Some(time::lifetime_ms(args.expiration)),
         acl_tags: Some(args.tags),
+        description: args.description,
     };
     let call = CREATE_PRE_AUTH_KEY.call([]);
     let key = context.api()?.send(call, &body).await?.pre_auth_key;

@@ -66,6 +66,11 @@ fn report(status: Status, state: &State) -> ClusterReport {
         upgrade: upgrade_status(&status),
         warnings: warnings.chain(sealing(&status, state)).collect(),
         notices: Vec::new(),
+        overridden_keys: state
+            .overridden_keys()
+            .into_iter()
+            .map(str::to_owned)
+            .collect(),
         status,
     }
 }

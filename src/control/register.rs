@@ -273,6 +273,7 @@ impl Registration {
             hostinfo_json,
             capver: self.capver(),
             ephemeral: self.request.ephemeral,
+            source: self.session.peer.address.to_string(),
             requested_expiry_ms: self.requested_expiry_ms(),
         });
         match control.cluster().propose(op).await {

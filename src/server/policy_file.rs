@@ -171,6 +171,7 @@ impl PolicyFile {
                 text: self.text.clone(),
                 author: self.author.clone(),
                 replaces: Some(replaces),
+                ..Default::default()
             });
             let Err(error) = cluster.propose(op).await else {
                 tracing::info!(path = %self.path.display(), "policy file applied");

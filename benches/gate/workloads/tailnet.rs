@@ -57,7 +57,7 @@ impl Policy {
         Op::SetPolicy(pb::SetPolicy {
             text: json!({"tagOwners": {"tag:server": []}, "acls": acls}).to_string(),
             author: "gate".to_owned(),
-            replaces: None,
+            ..Default::default()
         })
     }
 }

@@ -62,6 +62,7 @@ impl Draw<'_> {
             preapproved: self.chance(40),
             description: self.text(&["", "builds"]),
             lifetime_ms: self.maybe(30, || self.lifetime_ms()),
+            creator: "local socket".to_owned(),
         })
     }
 
@@ -91,6 +92,8 @@ impl Draw<'_> {
             expires_at_ms: self.maybe(70, || self.expiry_ms()),
             scopes: self.maybe(50, || self.scopes()).unwrap_or_default(),
             user_id,
+            description: "backups".to_owned(),
+            creator: "local socket".to_owned(),
         })
     }
 

@@ -133,6 +133,7 @@ impl Draw<'_> {
             capver: self.capver(),
             ephemeral: self.chance(10),
             requested_expiry_ms: self.maybe(10, || self.expiry_ms()),
+            source: "192.0.2.7".to_owned(),
         })
     }
 

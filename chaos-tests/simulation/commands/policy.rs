@@ -35,6 +35,7 @@ impl Draw<'_> {
             text: self.policy_text(),
             author: self.text(&["socket", "ada"]),
             replaces: self.maybe(50, || self.state.current_policy_version()),
+            comment: "reviewed".to_owned(),
         })
     }
 

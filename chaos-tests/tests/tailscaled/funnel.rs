@@ -19,7 +19,7 @@ use hydrascale_chaos_tests::pebble::{self, Pebble, Settings};
 use hydrascale_chaos_tests::process::Process;
 use hydrascale_chaos_tests::program::{Program, is_tailscale_at_least};
 use hydrascale_chaos_tests::tailnet::Tailnet;
-use hydrascale_chaos_tests::{Context, netns, wait};
+use hydrascale_chaos_tests::{Context, http, netns, wait};
 use serde_json::{Value, json};
 use tokio::net::TcpListener;
 use tokio::process::Command;
@@ -48,6 +48,7 @@ pub(crate) async fn publish_and_withdraw(context: Context) -> Result<()> {
     for ip in INGRESS_IPS {
         site.expect_page(ip, 443).await?;
     }
+    site.expect_listed(1).await?;
 
     context.step("the ingress reaches nothing else");
     for (name, port, reason) in [
@@ -80,6 +81,7 @@ pub(crate) async fn publish_and_withdraw(context: Context) -> Result<()> {
         "end of an open Funnel connection after its withdrawal",
         format!("{time:.2?}"),
     );
+    site.expect_listed(0).await?;
     second.expect_metric("{reason=\"withdrawn\"}").await
 }
 
@@ -235,6 +237,18 @@ impl Site {
         let page = self.internet.curl(&line).await?;
         ensure!(page == format!("hello {CLIENT_IP}"), "the page is {page:?}");
         Ok(page)
+    }
+
+    /// Waits until the API lists this number of public nodes.
+    async fn expect_listed(&self, count: usize) -> Result<()> {
+        let is_listed = async || {
+            let (_, replica) = self.tailnet.cluster.running().next()?;
+            let answer = http::get_local(&replica.socket(), "/api/v1/funnel", LIMIT).await;
+            let funnel: Value = serde_json::from_str(&answer.ok()?.body).ok()?;
+            (funnel["nodeIds"].as_array()?.len() == count).then_some(())
+        };
+        wait::until("the API lists the public nodes", LIMIT, is_listed).await?;
+        Ok(())
     }
 
     async fn expect_page(&self, ips: &str, port: u16) -> Result<()> {

@@ -20,6 +20,9 @@ pub struct ClusterReport {
     pub warnings: Vec<String>,
     /// Configuration keys that have no effect or another name, each with the reason.
     pub notices: Vec<String>,
+    /// Keys of the configuration file whose values were replaced through the API.
+    #[serde(rename = "overriddenKeys", skip_serializing_if = "Vec::is_empty")]
+    pub overridden_keys: Vec<String>,
 }
 
 impl ClusterReport {

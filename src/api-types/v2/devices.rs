@@ -7,9 +7,11 @@ use hydrascale_core::rights::Area::{Devices, Routes};
 use hydrascale_core::types::{MachineKey, NodeKey, Timestamp};
 use ipnet::IpNet;
 use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
 
 use crate::Method::{Delete, Get, Post};
 use crate::Permission::{Read, Write};
+use crate::schema::Time;
 use crate::{Empty, Endpoint, NoBody};
 
 pub const LIST_DEVICES: Endpoint<NoBody, DevicesResponse, 1> = Endpoint::v2(
@@ -104,11 +106,14 @@ pub struct DevicesResponse<List = Vec<DeviceJson>> {
 }
 
 /// Device. Its routes, connectivity, distribution and `sshEnabled` need `?fields=all`.
-#[derive(Clone, Serialize, Deserialize)]
+#[derive(Clone, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
+#[schema(as = Device)]
 pub struct DeviceJson {
+    #[schema(value_type = Vec<String>)]
     pub addresses: Vec<IpAddr>,
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<Vec<String>>)]
     pub advertised_routes: Option<Vec<IpNet>>,
     pub authorized: bool,
     pub blocks_incoming_connections: bool,
@@ -116,6 +121,7 @@ pub struct DeviceJson {
     pub client_connectivity: Option<Connectivity>,
     pub client_version: String,
     pub connected_to_control: bool,
+    #[schema(value_type = Time)]
     pub created: Timestamp,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub distro: Option<Distro>,
@@ -130,12 +136,15 @@ pub struct DeviceJson {
     pub key_expiry_disabled: bool,
     /// Absent while the device is connected.
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<Time>)]
     pub last_seen: Option<Timestamp>,
+    #[schema(value_type = String)]
     pub machine_key: MachineKey,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub multiple_connections: bool,
     pub name: String,
     pub node_id: String,
+    #[schema(value_type = String)]
     pub node_key: NodeKey,
     pub os: String,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -147,12 +156,13 @@ pub struct DeviceJson {
     pub user: String,
 }
 
-#[derive(Clone, Serialize, Deserialize)]
+#[derive(Clone, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Connectivity {
     pub client_supports: ClientSupports,
     /// Name of the home region, or empty.
     pub derp: String,
+    #[schema(value_type = Vec<String>)]
     pub endpoints: Vec<SocketAddr>,
     /// Latencies by the names of their regions.
     pub latency: BTreeMap<String, Latency>,
@@ -161,7 +171,7 @@ pub struct Connectivity {
 }
 
 /// Results of the client's tests of its network; null until it reports one.
-#[derive(Clone, Serialize, Deserialize)]
+#[derive(Clone, Serialize, Deserialize, ToSchema)]
 pub struct ClientSupports {
     pub ipv6: Option<bool>,
     pub pcp: Option<bool>,
@@ -170,14 +180,14 @@ pub struct ClientSupports {
     pub upnp: Option<bool>,
 }
 
-#[derive(Clone, Serialize, Deserialize)]
+#[derive(Clone, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Latency {
     pub latency_ms: f64,
     pub preferred: bool,
 }
 
-#[derive(Clone, Serialize, Deserialize)]
+#[derive(Clone, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Distro {
     pub code_name: String,

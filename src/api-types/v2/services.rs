@@ -148,6 +148,9 @@ pub struct HostJson {
     /// Reason why the host gets no connections, with the remedy; empty for a healthy host. Not part
     /// of Tailscale's API.
     pub problem: String,
+    /// True if an administrator has refused the host. Not part of Tailscale's API.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub refused: bool,
 }
 
 #[derive(Clone, Serialize, Deserialize)]

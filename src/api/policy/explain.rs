@@ -9,7 +9,7 @@ use hydrascale_core::policy::explain::{ExplainContext, ExplainError, Explanation
 
 use super::super::blocking::run_blocking;
 use super::super::body::Params;
-use super::super::error::{ApiError, ErrorKind};
+use super::super::error::ApiError;
 use super::super::state::ApiState;
 
 pub(super) async fn explain(
@@ -18,16 +18,7 @@ pub(super) async fn explain(
 ) -> Result<Json<ExplainResponse>, ApiError> {
     let text = |name| params.text(name).unwrap_or_default();
     let question = Question::parse(text("src"), text("dst"), params.text("proto"))?;
-    // The current state, which is not older than the one that authenticated the request.
-    let (now, _) = api.cluster.changed();
-    let basis = api.streams.basis_at(now).await;
-    let stops = || {
-        ApiError::new(
-            ErrorKind::Unavailable,
-            "this replica is stopping; use another",
-        )
-    };
-    let basis = basis.ok_or_else(stops)?;
+    let basis = api.basis().await?;
     // Evaluating all rules may take longer than other requests should wait.
     let explained = run_blocking(move || evaluate(&basis, &question)).await?;
     Ok(Json(ExplainResponse(explained?)))

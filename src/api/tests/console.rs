@@ -1,5 +1,6 @@
 //! Routes and headers that exist for the console.
 
+use hydrascale_api_types::inventory::NodeChanges;
 use serde_json::json;
 
 use super::permissions::start;
@@ -55,4 +56,110 @@ async fn a_replica_without_a_leader_makes_its_caller_reconnect() {
     let (response, _) = sent.await;
     assert_eq!(response.status(), 503);
     assert_eq!(response.headers()["connection"], "close");
+}
+
+#[tokio::test]
+async fn a_caller_with_the_inventory_gets_only_the_chunk_that_changed() {
+    let mut tailnet = TestTailnet::new().await;
+    for number in 1..=16 {
+        tailnet.node(&format!("user{number}"), "host", &[]).await;
+    }
+    let first = tailnet.ok("POST", "/inventory", json!({})).await;
+    let digests = [0, 1].map(|index| &first["added"][index]["digest"]);
+    let changes = async || {
+        tailnet
+            .ok("POST", "/inventory", json!({ "known": digests }))
+            .await
+    };
+    assert_eq!(changes().await, json!({ "added": [], "removed": [] }));
+
+    tailnet.ok("POST", "/node/16/rename/db", json!({})).await;
+    let renamed: NodeChanges = serde_json::from_value(changes().await).unwrap();
+    assert_eq!(json!(renamed.removed), json!([digests[1]]));
+    let nodes = renamed.added.iter().flat_map(|chunk| &chunk.nodes);
+    let names: Vec<_> = nodes.map(|it| &it.node.given_name).collect();
+    assert_eq!(names, ["db"]);
+
+    tailnet.ok("DELETE", "/node/16", json!({})).await;
+    assert_eq!(
+        changes().await,
+        json!({ "added": [], "removed": [digests[1]] })
+    );
+
+    tailnet.ok("POST", "/user/1/rename/ann", json!({})).await;
+    assert_eq!(
+        changes().await["added"][0]["nodes"][0]["node"]["user"]["name"],
+        "ann"
+    );
+}
+
+#[tokio::test]
+async fn keys_keep_their_description_and_show_their_creator_on_request() {
+    let tailnet = TestTailnet::new().await;
+    for (path, list) in [("/apikey", "apiKeys"), ("/preauthkey", "preAuthKeys")] {
+        let body = |text| json!({ "description": text, "aclTags": ["tag:ci"] });
+        let (status, error) = tailnet.call("POST", path, Some(body("a\nb"))).await;
+        assert_eq!(status, 400);
+        assert_eq!(error["errors"][0]["location"], "body.description");
+        tailnet.ok("POST", path, body("builds")).await;
+        for (query, creator) in [("", json!(null)), ("?details=true", json!("local socket"))] {
+            let (_, listed) = tailnet.call("GET", &format!("{path}{query}"), None).await;
+            let key = listed[list].as_array().unwrap().last().unwrap();
+            assert_eq!(key["description"], "builds");
+            assert_eq!(key["creator"], creator);
+        }
+    }
+}
+
+#[tokio::test]
+async fn the_history_of_the_policy_has_the_reason_for_each_version() {
+    let tailnet = TestTailnet::new().await;
+    let first = json!({ "policy": "{}", "comment": "ticket 12" });
+    tailnet.ok("PUT", "/policy", first).await;
+    tailnet
+        .ok("PUT", "/policy", json!({ "policy": "{ }" }))
+        .await;
+    tailnet
+        .ok("POST", "/policy/rollback", json!({ "version": 1 }))
+        .await;
+    let (_, history) = tailnet.call("GET", "/policy/history", None).await;
+    let comments = [0, 1, 2].map(|index| history["versions"][index]["comment"].as_str());
+    assert_eq!(
+        comments,
+        [Some("Return to version 1"), None, Some("ticket 12")]
+    );
+}
+
+#[tokio::test]
+async fn a_session_tells_its_limit_and_the_roles_that_it_can_give() {
+    let tailnet = start().await;
+    for (scopes, limit, roles) in [
+        (
+            json!(["devices:core", "tag:ci"]),
+            json!(["tag:ci"]),
+            json!([]),
+        ),
+        (json!(["users"]), json!(null), json!(["member"])),
+    ] {
+        let key = format!("Bearer {}", local_key(&tailnet, scopes).await);
+        let headers = [("authorization", key.as_str())];
+        let sent = tailnet.send(Access::ApiKey, "GET", "/session", &headers, None);
+        let (_, session) = sent.await;
+        assert_eq!(session["limitedTo"], limit);
+        assert_eq!(session["grantableRoles"], roles);
+    }
+}
+
+#[tokio::test]
+async fn a_name_in_the_policy_is_locked_for_a_caller_who_cannot_change_the_policy() {
+    let tailnet = start().await;
+    tailnet.ok("POST", "/user", json!({ "name": "zoe" })).await;
+    let policy = json!({ "policy": r#"{"groups": {"group:ops": ["zoe@"]}}"# });
+    tailnet.ok("PUT", "/policy", policy).await;
+    for (scope, is_locked) in [("users", json!(true)), ("all", json!(null))] {
+        let key = format!("Bearer {}", local_key(&tailnet, json!([scope])).await);
+        let headers = [("authorization", key.as_str())];
+        let sent = tailnet.send(Access::ApiKey, "GET", "/user?name=zoe", &headers, None);
+        assert_eq!(sent.await.1["users"][0]["nameIsLocked"], is_locked);
+    }
 }

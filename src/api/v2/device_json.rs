@@ -27,7 +27,7 @@ const FILTERS: &str = "addresses advertisedRoutes authorized blocksIncomingConne
 const PARAMETERS_MAX: usize = 256;
 
 /// Devices and fields that a request selects.
-pub(super) struct DeviceView<'a> {
+pub(crate) struct DeviceView<'a> {
     state: &'a State,
     base_domain: &'a str,
     regions: BTreeMap<RegionId, DerpRegion>,
@@ -36,6 +36,17 @@ pub(super) struct DeviceView<'a> {
 }
 
 impl<'a> DeviceView<'a> {
+    /// Selects all devices with all fields.
+    pub(crate) fn complete(state: &'a State, base_domain: &'a str) -> Self {
+        Self {
+            state,
+            base_domain,
+            regions: state.derp_map().regions.unwrap_or_default(),
+            all_fields: true,
+            filters: BTreeMap::new(),
+        }
+    }
+
     /// Reads the query. An unknown filter is refused: a script may delete all devices in the list.
     pub(super) fn new(
         state: &'a State,
@@ -46,13 +57,8 @@ impl<'a> DeviceView<'a> {
             let detail = format!("at most {PARAMETERS_MAX} parameters are allowed");
             return Err(ApiError::bad_request(detail).at("query"));
         }
-        let mut view = Self {
-            state,
-            base_domain,
-            regions: state.derp_map().regions.unwrap_or_default(),
-            all_fields: false,
-            filters: BTreeMap::new(),
-        };
+        let mut view = Self::complete(state, base_domain);
+        view.all_fields = false;
         for (name, value) in query {
             match (name.as_str(), value.as_str()) {
                 ("consistency", _) | ("fields", "" | "default") => {}
@@ -73,7 +79,7 @@ impl<'a> DeviceView<'a> {
     }
 
     /// Returns the selected fields of a device.
-    pub(super) fn device(&self, node: &Node) -> DeviceJson {
+    pub(crate) fn device(&self, node: &Node) -> DeviceJson {
         let hostinfo = node.full_hostinfo();
         let mut device = self.default_fields(node, &hostinfo);
         if self.all_fields {

@@ -121,6 +121,7 @@ async fn create_auth_key(
         expires_at_ms: None,
         // Terraform replaces a key whose lifetime is not exactly the requested one.
         lifetime_ms: Some(u64::from(seconds.unwrap_or(EXPIRY_SECONDS)) * 1000),
+        creator: caller.name.clone(),
         description: checked_description(body.description)?,
         tags,
     };

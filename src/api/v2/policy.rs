@@ -68,7 +68,8 @@ async fn set(
         headers.remove(IF_MATCH);
     }
     let (text, author) = (into_text(body)?, policy::author(None, &caller));
-    let (stored, _) = policy::set_policy(&api, state, &headers, text, author).await?;
+    let (stored, _) =
+        policy::set_policy(&api, state, &headers, text, author, String::new()).await?;
     run_blocking(move || respond(&stored.text, &headers)).await?
 }
 

@@ -115,6 +115,7 @@ pub(super) fn pre_auth_key(row: v1::PreAuthKeyRow) -> Result<PreAuthKey, RowErro
         revoked: row.revoked,
         revoked_at: timestamp(row.revoked_at_ms),
         description: row.description,
+        creator: row.creator,
         imported_hash: row.imported_hash,
         encrypted_key: row.encrypted_key.into(),
         expires_at: timestamp(row.expires_at_ms),
@@ -134,6 +135,9 @@ pub(super) fn api_key(row: v1::ApiKeyRow) -> Result<ApiKey, RowError> {
         created_at: Timestamp::from_unix_ms(row.created_at_ms),
         last_used_at: timestamp(row.last_used_at_ms),
         scopes: row.scopes,
+        description: row.description,
+        creator: row.creator,
+        is_session: row.is_session,
         imported_hash: row.imported_hash,
         owner_id: row.owner_id.map(UserId),
         user_id: row.user_id.map(UserId),
@@ -153,6 +157,7 @@ pub(super) fn pending_login(row: v1::PendingLoginRow) -> Result<PendingLogin, Ro
         created_at: Timestamp::from_unix_ms(row.created_at_ms),
         approved_node: row.approved_node_id.map(NodeId),
         rejected: row.rejected,
+        source: login.source.parse().ok(),
     })
 }
 
@@ -178,6 +183,7 @@ pub(super) fn policy(row: v1::PolicyRow) -> PolicyVersion {
         version: row.version,
         text: row.text,
         author: row.author,
+        comment: row.comment,
         created_at: Timestamp::from_unix_ms(row.created_at_ms),
     }
 }

@@ -380,6 +380,7 @@ fn policies_and_roles(world: &mut World) {
         text: text.into(),
         author: "alice".into(),
         replaces,
+        ..Default::default()
     };
     world.ok(policy("{}", None));
     world.apply(policy("{ }", Some(0)));

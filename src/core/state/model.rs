@@ -1,7 +1,7 @@
 //! Decoded rows, as [`super::State`] stores them in memory and readers get them.
 
 use std::collections::BTreeSet;
-use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -167,6 +167,8 @@ pub struct PreAuthKey {
     pub created_at: Timestamp,
     /// Tags of the nodes that register with the key.
     pub tags: Vec<String>,
+    /// Caller that created the key; empty if it is unknown.
+    pub creator: String,
 }
 
 /// Key for the REST API.
@@ -194,6 +196,12 @@ pub struct ApiKey {
     pub owner_id: Option<UserId>,
     /// User whose current role limits the key.
     pub user_id: Option<UserId>,
+    /// Purpose of the key; for a session, the address and host that signed in.
+    pub description: String,
+    /// Caller that created the key; empty if it is unknown.
+    pub creator: String,
+    /// True if a sign-in issued the key.
+    pub is_session: bool,
 }
 
 /// Interactive login that is pending approval or was decided recently.
@@ -219,6 +227,8 @@ pub struct PendingLogin {
     pub approved_node: Option<NodeId>,
     /// True if an administrator rejected the login.
     pub rejected: bool,
+    /// Address from which the client started the login.
+    pub source: Option<IpAddr>,
 }
 
 /// SSH login that is pending approval or was decided recently.
@@ -317,6 +327,8 @@ pub struct PolicyVersion {
     pub author: String,
     /// Time at which the version was set.
     pub created_at: Timestamp,
+    /// Reason for the change; may be empty.
+    pub comment: String,
 }
 
 /// DNS records that clients get in addition to the names of the nodes.

@@ -184,6 +184,7 @@ pub(super) fn pre_auth_key(key: &PreAuthKey) -> Row {
         revoked: key.revoked,
         revoked_at_ms: key.revoked_at.map(|at| at.unix_ms()),
         description: key.description.clone(),
+        creator: key.creator.clone(),
         imported_hash: key.imported_hash.clone(),
         encrypted_key: key.encrypted_key.clone().into(),
         expires_at_ms: key.expires_at.map(|at| at.unix_ms()),
@@ -204,6 +205,9 @@ pub(super) fn api_key(key: &ApiKey) -> Row {
         created_at_ms: key.created_at.unix_ms(),
         last_used_at_ms: key.last_used_at.map(|at| at.unix_ms()),
         scopes: key.scopes.clone(),
+        description: key.description.clone(),
+        creator: key.creator.clone(),
+        is_session: key.is_session,
         imported_hash: key.imported_hash.clone(),
         owner_id: key.owner_id.map(|id| id.0),
         user_id: key.user_id.map(|id| id.0),
@@ -256,6 +260,7 @@ pub(super) fn pending_login(login: &PendingLogin) -> Row {
             hostinfo_json: login.hostinfo_json.to_vec().into(),
             capver: u32::from(login.capver),
             ephemeral: login.ephemeral,
+            source: login.source.map(|ip| ip.to_string()).unwrap_or_default(),
             requested_expiry_ms: login.requested_expiry.map(|at| at.unix_ms()),
         }),
         created_at_ms: login.created_at.unix_ms(),
@@ -298,6 +303,7 @@ pub(super) fn policy(policy: &PolicyVersion) -> Row {
         version: policy.version,
         text: policy.text.clone(),
         author: policy.author.clone(),
+        comment: policy.comment.clone(),
         created_at_ms: policy.created_at.unix_ms(),
     };
     row(Table::Policies.id_key(policy.version), &message)

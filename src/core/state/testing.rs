@@ -305,6 +305,7 @@ impl World {
             capver: 130,
             ephemeral: false,
             requested_expiry_ms: None,
+            ..Default::default()
         });
         auth_id
     }

@@ -59,10 +59,10 @@ impl Visit {
         let session = BASE64URL_NOPAD.encode(&self.sso.encrypt(&self.label("session"), &session)?);
         Ok(match task {
             AdminTask::Loopback(to) => {
-                to.redirect(Ok(&self.sso.issue_code(&to.challenge, user_id).await?))
+                to.redirect(Ok(&self.issue_code(&to.challenge, user_id).await?))
             }
             AdminTask::Console(challenge) => {
-                let code = self.sso.issue_code(&challenge, user_id).await?;
+                let code = self.issue_code(&challenge, user_id).await?;
                 redirect_to_console(&self.sso.server_url, &code)
             }
             AdminTask::DeviceCode => self.code_page("Enter the code", &session).into_response(),

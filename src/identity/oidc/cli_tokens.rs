@@ -19,7 +19,6 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 
-use super::context::Sso;
 use super::failure::Failure;
 use super::limits::{CLI_KEY_LIFETIME, CLI_POLL_INTERVAL, SOURCE_DEVICE_CODES_MAX};
 use super::metrics::Limit;
@@ -45,7 +44,7 @@ pub(super) enum TokenRequest {
     Device { device_code: String },
 }
 
-impl Sso {
+impl Visit {
     /// Stores an approved login, and returns its code.
     pub(super) async fn issue_code(
         &self,
@@ -56,10 +55,18 @@ impl Sso {
         let op = Op::StartCliLogin(StartCliLogin {
             id: login_id(&code, challenge),
             user_id: Some(user_id),
+            source: self.source(),
             ..StartCliLogin::default()
         });
-        self.cluster.propose(op).await?;
+        self.sso.cluster.propose(op).await?;
         Ok(code)
+    }
+
+    fn source(&self) -> String {
+        self.event
+            .source
+            .map(|ip| ip.to_string())
+            .unwrap_or_default()
     }
 }
 
@@ -83,11 +90,7 @@ pub(super) async fn device_code(
         id: login_id(&device_code, &[0; 32]),
         user_code: halves.concat(),
         host: host.take(HOST_CHARS_MAX).collect(),
-        source: visit
-            .event
-            .source
-            .map(|ip| ip.to_string())
-            .unwrap_or_default(),
+        source: visit.source(),
         user_id: None,
     });
     sso.cluster

@@ -148,6 +148,7 @@ fn render(state: &State, service: &Service, node: &Node, approval: HostApproval)
         configured: configured.to_owned(),
         name: node.given_name.clone(),
         problem: problem.unwrap_or_default().to_owned(),
+        refused: approval == HostApproval::Refused,
     }
 }
 

@@ -287,7 +287,7 @@ fn set_policy(text: String) -> Op {
     Op::SetPolicy(v1::SetPolicy {
         text,
         author: "test".into(),
-        replaces: None,
+        ..Default::default()
     })
 }
 

@@ -10,8 +10,8 @@ use hydrascale_proto::state::v1::{
 use super::result::{OpResult, done, invalid, refuse};
 use super::txn::Txn;
 use crate::reason;
-use crate::state::CLI_LOGIN_LIFETIME;
 use crate::state::rows::{self, Table};
+use crate::state::{CLI_LOGIN_LIFETIME, storable_text};
 use crate::types::UserId;
 
 /// Maximum number of logins of each user, and of those without a user, which any host can start.
@@ -72,20 +72,21 @@ impl Txn<'_> {
     /// Also deletes the user's expired keys, which daily logins would accumulate.
     pub(super) fn redeem_cli_login(&mut self, op: &RedeemCliLogin) -> OpResult {
         let now = self.now();
-        let login = self.state.cli_login(&op.id, now);
-        let user_id = login
-            .and_then(|login| login.user_id)
-            .ok_or_else(not_found)?;
+        let login = self.state.cli_login(&op.id, now).ok_or_else(not_found)?;
+        let user_id = login.user_id.ok_or_else(not_found)?;
+        let origin = format!("{} {}", login.source, login.host);
         self.delete_cli_login(&op.id);
         self.delete_api_keys(|key| key.user_id == Some(UserId(user_id)) && key.is_expired(now));
         let expires_at = now.saturating_add(Duration::from_millis(op.lifetime_ms));
-        self.create_api_key(&CreateApiKey {
+        let key = CreateApiKey {
             prefix: op.prefix.clone(),
             secret_hash: op.secret_hash.clone(),
             expires_at_ms: Some(expires_at.unix_ms()),
-            scopes: Vec::new(),
             user_id: Some(user_id),
-        })
+            description: storable_text(origin.trim()),
+            ..Default::default()
+        };
+        self.issue_api_key(&key, true)
     }
 
     fn put_cli_login(&mut self, login: CliLoginRow) {

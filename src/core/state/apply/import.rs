@@ -76,7 +76,7 @@ impl Txn<'_> {
             Change::Policy(text) => self.set_policy(&v1::SetPolicy {
                 text,
                 author: "import from headscale".to_owned(),
-                replaces: None,
+                ..Default::default()
             }),
             Change::NoisePrivateKey(key) => self.import_noise_key(key),
         }
@@ -171,7 +171,12 @@ impl Txn<'_> {
     }
 
     fn import_pre_auth_key(&mut self, mut key: PreAuthKey) -> OpResult {
-        check_texts([&key.prefix, &key.imported_hash, &key.description])?;
+        check_texts([
+            &key.prefix,
+            &key.imported_hash,
+            &key.description,
+            &key.creator,
+        ])?;
         check_tags(&key.tags)?;
         let user = key.user_id.map(|id| self.existing_user(id)).transpose()?;
         if user.is_none() && !key.is_tagged() {
@@ -193,7 +198,12 @@ impl Txn<'_> {
     }
 
     fn import_api_key(&mut self, mut key: ApiKey) -> OpResult {
-        check_texts([&key.prefix, &key.imported_hash])?;
+        check_texts([
+            &key.prefix,
+            &key.imported_hash,
+            &key.description,
+            &key.creator,
+        ])?;
         match self.state.api_key_by_prefix(&key.prefix) {
             None => self.claim_id(key.id, |it| &mut it.last_api_key_id)?,
             Some(old) if old.id == key.id => key.expired_on_request |= old.expired_on_request,

@@ -13,7 +13,7 @@ use super::txn::Txn;
 use crate::reason;
 use crate::state::convert::timestamp;
 use crate::state::secret::{PREFIX_DIGITS, is_hex};
-use crate::state::{ApiKey, PreAuthKey, names};
+use crate::state::{ApiKey, PreAuthKey, names, storable_text};
 use crate::types::{Timestamp, UserId};
 
 impl Txn<'_> {
@@ -48,6 +48,7 @@ impl Txn<'_> {
             ephemeral: op.ephemeral,
             preapproved: op.preapproved,
             description: op.description.clone(),
+            creator: storable_text(&op.creator),
             expires_at: match op.lifetime_ms {
                 Some(ms) => Some(self.now().saturating_add(Duration::from_millis(ms))),
                 None => timestamp(op.expires_at_ms),
@@ -86,6 +87,11 @@ impl Txn<'_> {
     }
 
     pub(super) fn create_api_key(&mut self, op: &CreateApiKey) -> OpResult {
+        self.issue_api_key(op, false)
+    }
+
+    pub(super) fn issue_api_key(&mut self, op: &CreateApiKey, is_session: bool) -> OpResult {
+        names::check_text(&op.description)?;
         let user_id = op.user_id.map(UserId);
         if let Some(id) = user_id {
             self.existing_user(id)?;
@@ -105,6 +111,9 @@ impl Txn<'_> {
             expires_at: timestamp(op.expires_at_ms),
             created_at: self.now(),
             scopes: op.scopes.clone(),
+            description: op.description.clone(),
+            creator: storable_text(&op.creator),
+            is_session,
             user_id,
             ..Default::default()
         });

@@ -40,6 +40,7 @@ impl Txn<'_> {
             created_at: self.now(),
             approved_node: None,
             rejected: false,
+            source: op.source.parse().ok(),
         };
         self.check_auth_id_is_free(&login.auth_id)?;
         self.make_room_for(&login);

@@ -6,7 +6,7 @@ use hydrascale_proto::state::v1::{RefusalCode, SetPolicy};
 use super::result::{OpResult, done, invalid, refuse};
 use super::txn::Txn;
 use crate::reason;
-use crate::state::PolicyVersion;
+use crate::state::{PolicyVersion, names};
 
 /// Maximum length of a policy, in bytes. A policy of 1,000 rules has about 100 KB. With its
 /// metadata the longest one fits into 4 MiB: one log entry, and the default limit of gRPC clients.
@@ -29,6 +29,7 @@ impl Txn<'_> {
         if op.author.len() > AUTHOR_BYTES_MAX {
             return Err(invalid(reason::policy_author_too_long()));
         }
+        names::check_text(&op.comment)?;
         let current = self.state.policy().cloned();
         let version = self.state.current_policy_version();
         if op.replaces.is_some_and(|replaces| replaces != version) {
@@ -44,6 +45,7 @@ impl Txn<'_> {
             version: version + 1,
             text: op.text.clone(),
             author: op.author.clone(),
+            comment: op.comment.clone(),
             created_at: self.now(),
         });
         self.delete_old_policies();
@@ -80,6 +82,7 @@ mod tests {
             text: text.to_owned(),
             author: "alice".to_owned(),
             replaces,
+            ..Default::default()
         }
     }
 

@@ -21,6 +21,7 @@ pub(super) fn scenario() -> World {
         expires_at_ms: Some(1),
         scopes: vec!["dns".into()],
         user_id: Some(user_id),
+        ..Default::default()
     }));
     world.ok(Op::Audited(Box::new(v1::Audited {
         limit: None,

@@ -123,6 +123,7 @@ fn login_op() -> impl Strategy<Value = Op> {
             capver: 130,
             ephemeral,
             requested_expiry_ms: None,
+            ..Default::default()
         })
     });
     let approve = (0..5_u8, 1..4_u64, any::<u64>()).prop_map(|(number, user_id, entropy)| {

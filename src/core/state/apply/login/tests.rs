@@ -26,6 +26,7 @@ fn login(number: u64, device: u8, node_key: u8) -> StartLogin {
         capver: 130,
         ephemeral: false,
         requested_expiry_ms: None,
+        ..Default::default()
     }
 }
 

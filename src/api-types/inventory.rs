@@ -1,0 +1,83 @@
+//! Views of the nodes for programs that display them: a list that is loaded in parts, the connection
+//! of a node, and Funnel.
+
+use std::collections::BTreeSet;
+
+use hydrascale_core::rights::Area::Devices;
+use hydrascale_core::types::Timestamp;
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+use crate::Method::{Get, Post};
+use crate::Permission::Read;
+use crate::nodes::NODE_ID;
+use crate::schema::Time;
+use crate::v2::devices::DeviceJson;
+use crate::{Endpoint, NoBody, NodeJson};
+
+/// Maximum size of a request: the digests of about 80,000 chunks.
+const DIGESTS_BYTES_MAX: usize = 2 * 1024 * 1024;
+
+pub const LIST_NODE_CHANGES: Endpoint<ChangesRequest, NodeChanges> =
+    Endpoint::v1(Post, "/inventory", Read(Devices), "node.list")
+        .openapi("listNodeChanges", "List the nodes that have changed")
+        .body_bytes_max(DIGESTS_BYTES_MAX)
+        .expensive();
+
+pub const GET_NODE_CONNECTION: Endpoint<NoBody, ConnectionResponse, 1> =
+    Endpoint::v1(Get, "/node/{id}/connection", Read(Devices), "node.get")
+        .openapi("getNodeConnection", "Show the replica that serves a node")
+        .parameters(&[NODE_ID]);
+
+pub const GET_FUNNEL: Endpoint<NoBody, FunnelResponse> =
+    Endpoint::v1(Get, "/funnel", Read(Devices), "funnel.get")
+        .openapi("getFunnel", "List the nodes that Funnel publishes");
+
+#[derive(Clone, Default, Serialize, Deserialize, ToSchema)]
+pub struct ChangesRequest {
+    /// Digests of the chunks that the caller has, from any replica.
+    pub known: Option<BTreeSet<String>>,
+}
+
+#[derive(Clone, Serialize, Deserialize, ToSchema)]
+pub struct NodeChanges {
+    /// Chunks that the caller lacks.
+    pub added: Vec<NodeChunk>,
+    /// Digests of the caller's chunks that are outdated.
+    pub removed: Vec<String>,
+}
+
+/// Nodes of one range of ids.
+#[derive(Clone, Serialize, Deserialize, ToSchema)]
+pub struct NodeChunk {
+    pub digest: String,
+    pub nodes: Vec<DetailedNode>,
+}
+
+/// Node in the forms of both APIs. `lastSeen` is null while it is connected.
+#[derive(Clone, Serialize, Deserialize, ToSchema)]
+pub struct DetailedNode {
+    pub node: NodeJson,
+    pub device: DeviceJson,
+}
+
+#[derive(Clone, Serialize, Deserialize, ToSchema)]
+pub struct ConnectionResponse {
+    /// Null unless the node has an open map stream on a running replica.
+    pub connection: Option<NodeConnection>,
+}
+
+#[derive(Clone, Serialize, Deserialize, ToSchema)]
+pub struct NodeConnection {
+    /// Name of the replica.
+    pub replica: String,
+    #[schema(value_type = Time)]
+    pub since: Timestamp,
+}
+
+#[derive(Clone, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct FunnelResponse {
+    /// Nodes that have Funnel on, and for which the policy allows it.
+    pub node_ids: Vec<String>,
+}
