@@ -1,22 +1,26 @@
-// Writes the console to dist/: one document with its script and styles, the same with gzip, and its
-// Content-Security-Policy.
+// Writes the console to dist/: one document with its script and styles, the script of the editor, both also with gzip,
+// and their Content-Security-Policy.
 const { createHash } = require('node:crypto');
 const fs = require('node:fs');
 const { gzipSync } = require('node:zlib');
 const { buildSync } = require('esbuild');
 
-/** Limit of the compressed document, which includes the editor. */
+/** Limit of the compressed document. */
 const COMPRESSED_BYTES_MAX = 300_000;
 
 process.chdir(__dirname);
-const options = { bundle: true, minify: true, format: 'esm', target: 'es2023', outdir: 'dist', write: false };
-const { outputFiles } = buildSync({ ...options, entryPoints: ['app/main.tsx'] });
-const [script, style] = ['.js', '.css'].map((end) => outputFiles.find((file) => file.path.endsWith(end)).text);
-
+const options = { bundle: true, minify: true, target: 'es2023', outdir: 'dist', write: false };
+const build = (entry, more) => buildSync({ ...options, entryPoints: [entry], ...more }).outputFiles;
 const hash = (text) => `'sha256-${createHash('sha256').update(text).digest('base64')}'`;
+
+const [{ text: editor }] = build('app/policy/codemirror/views.ts', { globalName: 'editorViews' });
+const files = build('app/main.tsx', { format: 'esm', define: { EDITOR_INTEGRITY: hash(editor) } });
+const [script, style] = ['.js', '.css'].map((end) => files.find((file) => file.path.endsWith(end)).text);
+
 const policy =
-  `default-src 'none'; script-src ${hash(script)}; style-src ${hash(style)}; connect-src 'self'; img-src data:; ` +
-  `base-uri 'none'; form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'`;
+  `default-src 'none'; script-src ${hash(script)} ${hash(editor)}; style-src ${hash(style)}; connect-src 'self'; ` +
+  `img-src data:; base-uri 'none'; form-action 'none'; frame-ancestors 'none'; ` +
+  `require-trusted-types-for 'script'; trusted-types editor`;
 const html = fs
   .readFileSync('console.html', 'utf8')
   .replace(/{{ (script|style) }}/g, (_, it) => ({ script, style })[it]);
@@ -24,8 +28,15 @@ const compressed = gzipSync(html, { level: 9 });
 if (compressed.length > COMPRESSED_BYTES_MAX)
   throw new Error(`the console has ${compressed.length} bytes with gzip; the limit is ${COMPRESSED_BYTES_MAX}`);
 
-for (const [name, content] of Object.entries({ html, 'html.gz': compressed, csp: policy })) {
+const outputs = {
+  'console.html': html,
+  'console.html.gz': compressed,
+  'console.csp': policy,
+  'editor.js': editor,
+  'editor.js.gz': gzipSync(editor, { level: 9 }),
+};
+for (const [name, content] of Object.entries(outputs)) {
   // An unchanged file keeps its time, so that cargo compiles nothing.
-  const [path, bytes] = [`dist/console.${name}`, Buffer.from(content)];
+  const [path, bytes] = [`dist/${name}`, Buffer.from(content)];
   if (!fs.existsSync(path) || !fs.readFileSync(path).equals(bytes)) fs.writeFileSync(path, bytes);
 }

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use axum::extract::{Request, State};
 use axum::http::{HeaderMap, StatusCode, header};
 use axum::middleware::{Next, from_fn_with_state};
-use axum::response::{Html, IntoResponse, Redirect, Response};
+use axum::response::{IntoResponse, Redirect, Response};
 use axum::routing::{get, post};
 use axum::{Json, Router};
 use data_encoding::BASE64URL_NOPAD;
@@ -16,19 +16,27 @@ use hydrascale_net::reloadable::Reloadable;
 use serde_json::json;
 use sha2::{Digest, Sha256};
 
-/// Files that `bundle.js` writes; they are empty in a build without the console.
-struct Bundle {
-    html: &'static [u8],
+/// File that `bundle.js` writes; it is empty in a build without the console.
+struct File {
+    content_type: &'static str,
+    plain: &'static [u8],
     gzip: &'static [u8],
-    /// Allows exactly the script and the styles of the page, and requests to its own origin.
-    content_security_policy: &'static str,
 }
 
-static BUNDLE: Bundle = Bundle {
-    html: include_bytes!(concat!(env!("OUT_DIR"), "/console.html")),
+static DOCUMENT: File = File {
+    content_type: "text/html; charset=utf-8",
+    plain: include_bytes!(concat!(env!("OUT_DIR"), "/console.html")),
     gzip: include_bytes!(concat!(env!("OUT_DIR"), "/console.html.gz")),
-    content_security_policy: include_str!(concat!(env!("OUT_DIR"), "/console.csp")),
 };
+
+static EDITOR: File = File {
+    content_type: "text/javascript; charset=utf-8",
+    plain: include_bytes!(concat!(env!("OUT_DIR"), "/editor.js")),
+    gzip: include_bytes!(concat!(env!("OUT_DIR"), "/editor.js.gz")),
+};
+
+/// Allows exactly the scripts and the styles of the page, and requests to its own origin.
+const CONTENT_SECURITY_POLICY: &str = include_str!(concat!(env!("OUT_DIR"), "/console.csp"));
 
 /// Settings of the console.
 #[derive(Clone)]
@@ -45,7 +53,11 @@ impl Console {
     /// Returns the routes under `/console`.
     pub fn router(self) -> Router {
         Router::new()
-            .route("/console", get(async |headers| document(&BUNDLE, &headers)))
+            .route("/console", get(async |headers| serve(&DOCUMENT, &headers)))
+            .route(
+                "/console/editor.js",
+                get(async |headers| serve(&EDITOR, &headers)),
+            )
             .route("/console/settings", get(settings))
             .route("/console/", get(async || Redirect::permanent("../console")))
             .route("/console/login", post(login))
@@ -64,8 +76,8 @@ async fn require_enabled(State(console): State<Console>, request: Request, next:
         .into_response()
 }
 
-fn document(bundle: &Bundle, request: &HeaderMap) -> Response {
-    if bundle.html.is_empty() {
+fn serve(file: &File, request: &HeaderMap) -> Response {
+    if file.plain.is_empty() {
         return Page::new("This executable has no console")
             .status(StatusCode::NOT_IMPLEMENTED)
             .text("Install a release, or run `make console` in the sources and build it again.")
@@ -73,20 +85,18 @@ fn document(bundle: &Bundle, request: &HeaderMap) -> Response {
     }
     let headers = [
         (header::CACHE_CONTROL, "no-cache"),
-        (
-            header::CONTENT_SECURITY_POLICY,
-            bundle.content_security_policy,
-        ),
+        (header::CONTENT_SECURITY_POLICY, CONTENT_SECURITY_POLICY),
+        (header::CONTENT_TYPE, file.content_type),
         (header::VARY, "accept-encoding"),
     ];
     if accepts_gzip(request) {
         let encoding = [(header::CONTENT_ENCODING, "gzip")];
-        return (headers, encoding, Html(bundle.gzip)).into_response();
+        return (headers, encoding, file.gzip).into_response();
     }
-    (headers, Html(bundle.html)).into_response()
+    (headers, file.plain).into_response()
 }
 
-/// Browsers give gzip no weight. A client that does gets the plain document, which is always allowed.
+/// Browsers give gzip no weight. A client that does gets the plain file, which is always allowed.
 fn accepts_gzip(request: &HeaderMap) -> bool {
     let list = request
         .get(header::ACCEPT_ENCODING)
@@ -117,10 +127,10 @@ mod tests {
 
     use super::*;
 
-    const BUILT: Bundle = Bundle {
-        html: b"plain",
+    const BUILT: File = File {
+        plain: b"plain",
         gzip: b"compressed",
-        content_security_policy: "default-src 'none'",
+        content_type: "text/html",
     };
 
     async fn text(response: Response) -> String {
@@ -136,11 +146,11 @@ mod tests {
             ("", "plain"),
         ] {
             let header = (header::ACCEPT_ENCODING, accepted.parse().unwrap());
-            let response = document(&BUILT, &HeaderMap::from_iter([header]));
+            let response = serve(&BUILT, &HeaderMap::from_iter([header]));
             let headers = response.headers();
             assert_eq!(
                 headers[header::CONTENT_SECURITY_POLICY],
-                "default-src 'none'"
+                CONTENT_SECURITY_POLICY
             );
             assert_eq!(
                 headers.contains_key(header::CONTENT_ENCODING),
@@ -152,7 +162,13 @@ mod tests {
 
     #[tokio::test]
     async fn a_build_without_the_bundle_says_how_to_get_it() {
-        let response = document(&Bundle { html: b"", ..BUILT }, &HeaderMap::new());
+        let response = serve(
+            &File {
+                plain: b"",
+                ..BUILT
+            },
+            &HeaderMap::new(),
+        );
         assert_eq!(response.status(), StatusCode::NOT_IMPLEMENTED);
         assert!(text(response).await.contains("make console"));
     }

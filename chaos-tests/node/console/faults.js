@@ -17,7 +17,9 @@ module.exports = async ({ open }) => {
   await merge(admin, other);
   await other.page.close();
   await settings(admin);
+  await users(admin);
   await signOut(admin);
+  await limitedKey(await open());
   await history(open, key);
   await lostQuorum(await open(), await open(), key);
 };
@@ -122,13 +124,14 @@ async function merge(admin, other) {
   await admin.click('Merge into my draft');
   await admin.click('Review changes');
   await admin.checkAxe('review');
+  await admin.fill('Comment', 'Open both ports');
   await admin.confirm('Save');
   await admin.seeNo('Review changes');
   assert.match(await admin.policyText(), /Engineers[^]*tag:www[^]*"8443"[^]*"80"/);
   await other.see('Engineers');
 
   await admin.openTab('History');
-  await admin.seeRow('4', 'carol', 'In force');
+  await admin.seeRow('4', 'carol', 'Open both ports', 'In force');
   await admin.click('Compare version 2');
   await admin.confirm('Roll back');
   await admin.seeRow('5', 'carol', 'In force');
@@ -172,6 +175,36 @@ async function settings(admin) {
   await admin.page.getByRole('menuitem', { name: 'Make leader' }).click();
   await admin.confirm('Make leader');
   await admin.see(`${name} became the leader`);
+}
+
+async function users(admin) {
+  await admin.goTo('Users');
+  await admin.click('Actions for erin');
+  await admin.page.getByRole('menuitem', { name: 'Suspend' }).waitFor();
+  assert.equal(await admin.page.getByRole('menuitem', { name: 'Set role' }).count(), 0, 'the provider sets the role');
+  await admin.page.keyboard.press('Escape');
+  await admin.click('Actions for alice');
+  await admin.page.getByRole('menuitem', { name: 'Invite' }).click();
+  await admin.click('Create invitation');
+  await admin.see('--auth-key=hskey-auth-');
+  await admin.confirm('Close');
+}
+
+/** No page requests what the server refuses to a key that is limited to a user. */
+async function limitedKey(admin) {
+  const refused = [];
+  admin.page.on('response', (response) => response.status() === 403 && refused.push(response.url()));
+  await admin.signIn(await administer('apikeys create --scope devices:core,auth_keys,user:1'));
+  await admin.page.getByRole('link', { name: 'laptop', exact: true }).first().click();
+  for (const page of ['Routes', 'Logins', 'Keys']) {
+    await admin.settle();
+    await admin.goTo(page);
+  }
+  await admin.click('Create auth key');
+  await admin.click('Create auth key');
+  await admin.see('New auth key');
+  assert.deepEqual(refused, []);
+  await admin.page.close();
 }
 
 async function signOut(admin) {

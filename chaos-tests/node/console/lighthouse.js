@@ -1,4 +1,5 @@
 // Lighthouse's scores of each page, with its default simulation of a slow phone. It requires TLS.
+// CPU_SLOWDOWN replaces the factor 4 of that simulation, which assumes a fast desktop computer.
 const { ask, createKey, startTailnet } = require('./fixture');
 
 const PACKAGES = `${process.env.NODE_PATH}/../../lighthouse/node_modules`;
@@ -19,11 +20,13 @@ module.exports = async ({ serverUrl, port }) => {
     await page.evaluateOnNewDocument((key) => origin !== 'null' && sessionStorage.setItem('hydrascale.key', key), key);
     const flags = {
       onlyCategories: ['performance', 'best-practices', 'accessibility'],
+      throttling: { cpuSlowdownMultiplier: Number(process.env.CPU_SLOWDOWN ?? 4) },
       disableFullPageScreenshot: true,
     };
     const { lhr } = await lighthouse(`${serverUrl}/console#/${name}`, flags, undefined, page);
     if (!(await page.$('nav'))) throw new Error(`Lighthouse did not see the page ${name}`);
     const scores = Object.values(lhr.categories).map(({ title, score }) => `${title} ${Math.round(100 * score)}`);
+    scores.push(`CPU index ${Math.round(lhr.environment.benchmarkIndex)}`);
     const weighted = Object.values(lhr.categories).flatMap((it) => it.auditRefs.filter(({ weight }) => weight > 0));
     const weak = weighted.map(({ id }) => lhr.audits[id]).filter(({ score }) => score !== null && score < 0.9);
     await ask({

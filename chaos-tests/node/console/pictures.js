@@ -110,7 +110,8 @@ function freeze() {
     '.health:not(.good)',
     (it) => (Object.assign(it, { className: 'health good' }).lastChild.textContent = 'Healthy'),
   );
-  const isReported = (term) => /^(Home relay|Latency|Endpoints|Distribution|IPv6|NAT|UDP|node:)/.test(term.textContent);
+  const isReported = (term) =>
+    /^(Replica|Home relay|Latency|Endpoints|Distribution|IPv6|NAT|UDP|node:)/.test(term.textContent);
   each('dt', (it) => isReported(it) && (it.nextSibling.textContent = 'as reported'));
   for (const texts = document.createTreeWalker(copy, NodeFilter.SHOW_TEXT); texts.nextNode(); ) {
     texts.currentNode.data = texts.currentNode.data

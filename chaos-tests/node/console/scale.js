@@ -1,6 +1,6 @@
 // Times of the list of machines, each until the frame after the change has been rendered.
 const zlib = require('node:zlib');
-const { POLICY, ask, createKey, register, setPolicy } = require('./fixture');
+const { POLICY, administer, ask, createKey, register, setPolicy } = require('./fixture');
 
 const LOADS = 9;
 const SCROLL_STEPS = 100;
@@ -47,6 +47,11 @@ module.exports = async ({ open, serverUrl }) => {
   await page.evaluate(() => scrollTo(0, 0));
   await report('filtering 10,000 machines', await page.evaluate(type, QUERY));
   await admin.see('111 of 10,000 machines');
+
+  const hasChange = async (it) => it.url().endsWith('/inventory') && (await it.text()).includes('renamed');
+  const [response] = await Promise.all([page.waitForResponse(hasChange), administer('nodes rename -i 5000 renamed')]);
+  const [sent, received] = [response.request().postData().length, (await response.body()).length];
+  await ask({ measured: ['one change among 10,000 machines', `${sent} bytes sent, ${received} received`] });
 };
 
 function watchFirstView() {

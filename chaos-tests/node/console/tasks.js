@@ -19,13 +19,14 @@ const TASKS = {
     await admin.click('Create auth key');
     await admin.fill('User', `user${round}`);
     await admin.field('Reusable').check();
+    await admin.fill('Description', 'Kiosks');
     await admin.click('Create auth key');
     const key = await admin.page
       .getByRole('dialog')
       .getByText(/^hskey-auth-/)
       .innerText();
     await admin.confirm('Close');
-    await admin.seeRow(`user${round}`, 'Reusable');
+    await admin.seeRow('Kiosks', `user${round}`, 'Reusable', 'by API key');
     await ask({ beginLogin: `kiosk${round}` });
     await clientSees(
       `kiosk${round}`,
@@ -38,7 +39,7 @@ const TASKS = {
   async 'register a pending login'(admin, round) {
     await admin.goTo('Logins');
     const link = await ask({ beginLogin: `phone${round}` });
-    await admin.seeRow(`phone${round}`, link.split('/').pop());
+    await admin.seeRow(`phone${round}`, link.split('/').pop(), /\d+\.\d+\.\d+\.\d+/);
     await admin.click(`Register phone${round}`);
     await admin.fill('User', 'alice');
     await admin.confirm('Register');
@@ -144,9 +145,19 @@ async function aLinkSignsInOnce(open) {
   await first.page.goto(link);
   await first.see('Sign out');
   assert.ok(!first.page.url().includes(key));
+  await aLinkReplacesASession(first);
   await second.page.goto(link);
   await second.see('the link was already used');
   for (const admin of [first, second]) await admin.page.close();
+}
+
+async function aLinkReplacesASession(admin) {
+  const old = await admin.page.evaluate(() => sessionStorage.getItem('hydrascale.key'));
+  await admin.page.goto(`${admin.serverUrl}/console#/sign-in?once=${await createKey()}`);
+  await admin.confirm('Use the link');
+  const headers = { Authorization: `Bearer ${old}` };
+  assert.equal((await admin.page.request.get(`${admin.serverUrl}/api/v1/session`, { headers })).status(), 401);
+  await admin.see('Sign out');
 }
 
 /** From the empty cluster to the clients laptop and db and a policy, without the command line. */
@@ -180,6 +191,7 @@ async function helpDesk(admin) {
   await find('kiosk1');
   await admin.see('This machine cannot connect. Its key expired');
   await find('laptop');
+  await admin.see(/^\w+, connected /);
   await admin.fill('Destination', 'db:22');
   await admin.click('Check');
   await admin.see('No rule allows it.');

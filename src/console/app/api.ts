@@ -26,6 +26,8 @@ export interface Options {
   ifMatch?: string;
   timeoutMs?: number;
   key?: string;
+  /** True if the request changes nothing, although its method is not GET. */
+  isRead?: boolean;
 }
 
 export const storedKey = () => sessionStorage.getItem(KEY);
@@ -46,7 +48,7 @@ export async function send(request: string, options: Options = {}): Promise<Resp
   const signal = AbortSignal.timeout(options.timeoutMs ?? TIMEOUT_MS);
   const init: RequestInit = { method, headers, signal, body: JSON.stringify(options.body), cache: 'no-store' };
   const response = await fetch(`api${path}`, init).catch(() => {
-    const doubt = method === 'GET' ? '' : '; a change may have been made, check before you try again';
+    const doubt = method === 'GET' || options.isRead ? '' : '; a change may have been made, check before you try again';
     throw new ApiError(`the server does not answer${doubt}`);
   });
   if (response.ok) return response;

@@ -47,8 +47,16 @@ const entries = new Map<string, Entry>();
 let generation = 0;
 let probed = { index: '', at: 0 };
 
+/** Requests the current data of a path, given the earlier data. */
+type Loader<T> = (path: string, earlier?: T) => Promise<Resource<T>>;
+
+async function get(path: string) {
+  const response = await send(`GET ${path}`);
+  return { data: await response.json(), etag: response.headers.get('ETag')?.replace(/^W\//, '') };
+}
+
 /** Returns the last response for a path, and loads it if it is outdated. A volatile one changes without the log. */
-export function read<T>(path: string, isVolatile = false): Resource<T> {
+export function read<T>(path: string, isVolatile = false, loader: Loader<T> = get): Resource<T> {
   const entry = entries.get(path) ?? { notBefore: 0, confirmedAt: Infinity, shownAt: 0 };
   entries.set(path, entry);
   entry.shownAt = performance.now();
@@ -56,7 +64,7 @@ export function read<T>(path: string, isVolatile = false): Resource<T> {
   if (isCurrent && !entry.isLoading && entry.data) entry.confirmedAt = Math.max(entry.confirmedAt, probed.at);
   // Each refusal is an audit record.
   const isRefused = entry.error?.status === 403;
-  if (!isCurrent && !isRefused && !entry.isLoading && performance.now() >= entry.notBefore) load(path, entry);
+  if (!isCurrent && !isRefused && !entry.isLoading && performance.now() >= entry.notBefore) load(path, entry, loader);
   live.confirmedAt = Math.min(live.confirmedAt, entry.confirmedAt);
   return entry as Resource<T>;
 }
@@ -80,6 +88,11 @@ export function can(scope: string) {
   return enough.some((one) => live.session?.permissions.includes(one));
 }
 
+/** Returns true if the session's key is limited to users or tags. Most routes refuse such a key. */
+export const isLimited = () => !!live.session?.limitedTo;
+
+export const canEditPolicy = () => can('policy_file') && !live.session?.policyIsFile;
+
 export function startProbes() {
   const repeat = async () => {
     if (storedKey() && !live.refusal && (!document.hidden || !live.session)) await probe();
@@ -90,18 +103,19 @@ export function startProbes() {
 }
 
 export async function probe() {
-  const at = performance.now();
+  const [at, key] = [performance.now(), storedKey()];
   try {
     const response = await send('GET /v1/session', { timeoutMs: PROBE_TIMEOUT_MS });
     const [session, index] = [await response.json(), response.headers.get('X-Raft-Applied-Index') ?? ''];
-    const isFirst = !live.session;
-    if (session.permissions.join() !== live.session?.permissions.join()) entries.clear();
+    if (session.actor !== live.session?.actor || session.permissions.join() !== live.session?.permissions.join())
+      entries.clear();
     if (index !== probed.index) generation += 1;
     probed = { index, at };
     Object.assign(live, { session, outage: undefined, refusal: '' });
-    // The status has the time of the cluster, which is right even if the clock of one replica is not.
-    if (isFirst || !can('cluster:read')) setClock(response.headers.get('Date'));
+    setClock(session.time);
   } catch (thrown) {
+    // A new sign-in has replaced the key meanwhile.
+    if (key !== storedKey()) return;
     const error = asError(thrown);
     if (error.status === 401) Object.assign(live, { session: undefined, outage: undefined, refusal: error.message });
     else live.outage = error;
@@ -109,13 +123,11 @@ export async function probe() {
   redraw();
 }
 
-async function load(path: string, entry: Entry) {
+async function load<T>(path: string, entry: Entry, loader: Loader<T>) {
   const start = performance.now();
   Object.assign(entry, { isLoading: true, generation, notBefore: start });
   try {
-    const response = await send(`GET ${path}`);
-    const etag = response.headers.get('ETag')?.replace(/^W\//, '');
-    Object.assign(entry, { data: await response.json(), etag, error: undefined, confirmedAt: start });
+    Object.assign(entry, await loader(path, entry.data as T), { error: undefined, confirmedAt: start });
   } catch (error) {
     entry.error = asError(error);
     // The same request may succeed without a change.

@@ -51,9 +51,9 @@ function followLocation() {
 
 async function start() {
   const settings = loadSettings();
+  await joinTabs(isSignedIn, probe);
   if (route().page === 'sign-in') await finishSignIn();
   followLocation();
-  await joinTabs(isSignedIn, probe);
   startProbes();
   await settings;
   render(<App />, document.getElementById('app')!);

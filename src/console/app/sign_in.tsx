@@ -54,20 +54,32 @@ async function startSso() {
 /** Completes the sign-in whose secret is in the location. */
 export const finishSignIn = () => (parameter('once') ? finishLink() : finishSso());
 
-/** Replaces the key of a link by a new one, because the browser's history keeps the link. */
 async function finishLink() {
   const key = parameter('once');
   history.replaceState(null, '', '#/');
-  try {
-    const { apiKey } = await call<{ apiKey: string }>('POST /v1/apikey', { key, body: { lifetimeMs: SESSION_MS } });
-    await call('DELETE /v1/session', { key });
-    storeKey(apiKey, true);
-    announceSignIn();
-  } catch (thrown) {
-    const { status, message } = asError(thrown);
-    if (!storedKey())
-      live.refusal = status === 401 ? 'the link was already used or has expired; get a new one' : message;
-  }
+  if (storedKey()) await probe();
+  if (!storedKey() || live.refusal) return redeemLink(key).catch((error) => (live.refusal = asError(error).message));
+  // Anyone can send such a link, and later changes would be made in the name of its key.
+  const content = (
+    <p>You are already signed in. The link signs you in with another key, which can have other rights.</p>
+  );
+  openDialog({ title: 'Replace this session?', content, submit: 'Use the link', action: () => redeemLink(key) });
+}
+
+/** Replaces the key of a link by a new one, because the browser's history keeps the link. */
+async function redeemLink(key: string) {
+  const body = { lifetimeMs: SESSION_MS, description: 'Console, opened with a link' };
+  const { apiKey } = await call<{ apiKey: string }>('POST /v1/apikey', { key, body }).catch((error) => {
+    throw asError(error).status === 401
+      ? new ApiError('the link was already used or has expired; get a new one')
+      : error;
+  });
+  await call('DELETE /v1/session', { key });
+  const replaced = storedKey();
+  if (ownsKey() && !live.refusal) await call('DELETE /v1/session');
+  storeKey(apiKey, true);
+  announceSignIn(replaced);
+  await probe();
 }
 
 /** Exchanges the code with which the browser has returned. */

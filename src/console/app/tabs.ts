@@ -7,16 +7,16 @@ const ANSWER_MS = 150;
 
 type Note =
   | { kind: 'ask' }
-  | { kind: 'signed-in'; key: string; isOwned: boolean }
+  | { kind: 'signed-in'; key: string; isOwned: boolean; replaced?: string | null }
   | { kind: 'signed-out'; key: string | null };
 
 const channel = new BroadcastChannel('hydrascale');
 const tell = (note: Note) => channel.postMessage(note);
 
-/** Gives the key of this tab to the tabs that have none that works. */
-export function announceSignIn() {
+/** Gives the key of this tab to the tabs that have none that works, or the one that it has replaced. */
+export function announceSignIn(replaced?: string | null) {
   const key = storedKey();
-  if (key) tell({ kind: 'signed-in', key, isOwned: sessionStorage.getItem(OWNS_KEY) !== null });
+  if (key) tell({ kind: 'signed-in', key, replaced, isOwned: sessionStorage.getItem(OWNS_KEY) !== null });
 }
 
 export const announceSignOut = () => tell({ kind: 'signed-out', key: storedKey() });
@@ -35,7 +35,7 @@ export function joinTabs(isSignedIn: () => boolean, onSignIn: () => void) {
     channel.onmessage = ({ data }: MessageEvent<Note>) => {
       if (data.kind === 'ask') return isSignedIn() && announceSignIn();
       if (data.kind === 'signed-out') return signOutToo(data.key);
-      if (isSignedIn()) return;
+      if (isSignedIn() && storedKey() !== data.replaced) return;
       storeKey(data.key, data.isOwned);
       onSignIn();
       resolve();

@@ -7,34 +7,16 @@ export type Session = Api.GetSessionResponse;
 export type User = Api.User;
 
 /** The server sends these optional fields of the document in every response. */
-type Node = Api.Node & Required<Pick<Api.Node, 'user' | 'expiry' | 'preAuthKey'>> & { lastSeen: string };
+type Node = Api.Node & Required<Pick<Api.Node, 'user' | 'expiry' | 'preAuthKey' | 'lastSeen'>>;
 
 export interface Machine extends Node {
-  /** Added by the console, once API v2 has answered. */
+  /** Absent if the key of the session is limited to users or tags. */
   device?: Device;
   /** Added by the console: the newest release in the tailnet, if the machine runs an older one. */
   newerRelease?: string;
 }
 
-export interface Device {
-  id: string;
-  name: string;
-  os: string;
-  clientVersion: string;
-  isEphemeral: boolean;
-  sshEnabled: boolean;
-  blocksIncomingConnections: boolean;
-  tailnetLockKey: string;
-  tailnetLockError: string;
-  distro?: { name: string; version: string };
-  clientConnectivity: {
-    endpoints: string[];
-    derp: string;
-    latency: Record<string, { latencyMs: number }>;
-    mappingVariesByDestIP: boolean;
-    clientSupports: Record<'ipv6' | 'pcp' | 'pmp' | 'udp' | 'upnp', boolean | null>;
-  };
-}
+export type Device = Api.Device & { clientConnectivity: Api.Connectivity; sshEnabled: boolean };
 
 export type { AccessEnd, AccessEntry, AccessList, AuditRecord } from './openapi';
 
@@ -50,6 +32,7 @@ export interface ClusterStatus {
   members: Member[];
   upgrade: { phase: string; featureLevel: number | null; safe: boolean; heldBy: string[]; next: string };
   warnings: string[];
+  overriddenKeys?: string[];
 }
 
 export interface Member {

@@ -1,18 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { formatClaims, parseClaims } from '../app/settings/claims';
-import { overriddenKeys } from '../app/settings/overrides';
 
 test('rules for claims are lines of text', () => {
   assert.deepEqual(formatClaims(parseClaims(' owner_id = 12\r\n\nref=a=b\n')), ['owner_id=12', 'ref=a=b']);
   assert.match(parseClaims('owner_id'), /NAME=PATTERN/);
   assert.match(parseClaims('a=1\na=2'), /two rules/);
-});
-
-test('the status names the overridden keys', () => {
-  const warnings = [
-    'no backup',
-    'dns.magic_dns, node.expiry: set through the API; to use the configuration file again',
-  ];
-  assert.deepEqual(overriddenKeys(warnings), ['dns.magic_dns', 'node.expiry']);
 });

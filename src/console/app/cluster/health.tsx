@@ -1,20 +1,13 @@
 // State of the cluster, as the header of every page shows it.
 
 import './cluster.css';
-import { setClock } from '../clock';
 import { type Resource, can, live, read } from '../live';
 import type { ClusterStatus } from '../types';
 import { Icon, TONE_ICONS } from '../ui';
 import { headlineOf } from './problems';
 
-let seen: ClusterStatus | undefined;
-
 export function readStatus(): Resource<ClusterStatus> {
   const { data, error } = read<ClusterStatus>('/v1/cluster/status', true);
-  if (data && data !== seen) {
-    setClock(data.time);
-    seen = data;
-  }
   // A replica without a quorum no longer answers, so its last status can show a healthy cluster.
   return {
     data: data && { ...data, quorum: data.quorum && live.outage?.status !== 503 },

@@ -1,6 +1,5 @@
 // Problems of a cluster, each with its remedy. Pure.
 
-import { overriddenKeys } from '../settings/overrides';
 import { count } from '../text';
 import type { ClusterStatus, Member } from '../types';
 
@@ -39,7 +38,8 @@ export function problemsOf(status: ClusterStatus): Problem[] {
     });
   }
   // The pages of the settings show which of them override the configuration file.
-  const isProblem = (text: string) => !isAboutDeadReplica(status, text) && overriddenKeys([text]).length === 0;
+  const isProblem = (text: string) =>
+    !isAboutDeadReplica(status, text) && !text.startsWith(`${status.overriddenKeys?.join(', ')}:`);
   problems.push(...status.warnings.filter(isProblem).map(plainWarning));
   return problems.sort((a, b) => Number(b.isSevere) - Number(a.isSevere));
 }

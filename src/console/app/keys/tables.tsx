@@ -11,7 +11,7 @@ import type { Machine } from '../types';
 import { Badge, Chip, Time } from '../ui';
 import { readUsers, userLink } from '../users/list';
 import { type ApiKey, type AuthKey, hasExpired } from './list';
-import { creatorOf, prefixOf } from './origin';
+import { prefixOf, shortCaller } from './origin';
 
 type Key = AuthKey | ApiKey;
 
@@ -20,10 +20,10 @@ export const chips = (texts: string[] = []) => texts.map((text) => <Chip key={te
 const DATES = {
   Created: {
     key: (it: Key) => Date.parse(it.createdAt),
-    cell: ({ createdAt, creation }: Key) => (
+    cell: ({ createdAt, creator }: Key) => (
       <>
         <Time at={createdAt} />
-        {creation && <small>by {creatorOf(creation)}</small>}
+        {creator && <small>by {shortCaller(creator)}</small>}
       </>
     ),
   },
@@ -116,8 +116,9 @@ export function ApiKeyTable({ keys, empty }: { keys: ApiKey[]; empty: ComponentC
   const columns = {
     Key: (it: ApiKey) => (
       <>
-        <code>{it.prefix}</code> {it.isCurrent && <Badge tone="good">This session</Badge>}
-        {it.isSession && <small>Sign-in from {it.creation?.source}</small>}
+        {it.description && <div>{it.isSession ? `Sign-in from ${it.description}` : it.description}</div>}
+        <code class={it.description && 'quiet'}>{it.prefix}</code>{' '}
+        {it.isCurrent && <Badge tone="good">This session</Badge>}
       </>
     ),
     Owner: {

@@ -3,9 +3,10 @@
 import { Check, Clock, type LucideIcon, Network, Pencil, Route, Tag, Trash2, UserRound } from 'lucide-preact';
 import { call, path } from '../api';
 import { DialogButton, type DialogProps, type Values, dialogItem } from '../form';
-import { can, change } from '../live';
+import { can, change, isLimited } from '../live';
 import { count, words } from '../text';
 import type { Machine } from '../types';
+import { canTag } from '../users/list';
 import { forEach, listed } from './bulk';
 import { readTagFields, readUserOptions } from './choices';
 import { ownerOf, waitingRoutes } from './filter';
@@ -23,19 +24,22 @@ function actionsFor(machines: Machine[]): Action[] {
   const waiting = machines.filter((machine) => machine.awaitsApproval);
   const [canWrite, only] = [can('devices:core'), machines.length === 1 && machines[0]];
   const hasRoutes = only ? routesOf(only).length > 0 : machines.some((it) => waitingRoutes(it).length > 0);
-  // A key that is limited to users or tags gets no details, and may change neither addresses nor owners.
-  const isUnlimited = canWrite && only && only.device;
+  // A key that is limited to users or tags may only rename and tag, and remove machines that are approved.
+  const isUnlimited = canWrite && !isLimited();
   const action = (label: string, icon: LucideIcon, dialog: Action['dialog']) => ({ label, icon, dialog });
   return [
-    canWrite && waiting.length > 0 && action('Approve', Check, () => approve(waiting)),
+    isUnlimited && waiting.length > 0 && action('Approve', Check, () => approve(waiting)),
     canWrite && only && action('Rename', Pencil, () => rename(only)),
-    canWrite && action('Edit tags', Tag, () => editTags(machines)),
+    canWrite && canTag() && action('Edit tags', Tag, () => editTags(machines)),
     can('devices:routes') && hasRoutes && only && action('Edit routes', Route, () => editRoutes(only)),
     can('devices:routes') && hasRoutes && !only && action('Approve routes', Route, () => approveRoutes(machines)),
-    canWrite && action('Key expiry', Clock, () => editExpiry(machines)),
-    isUnlimited && action('Change address', Network, () => setAddress(only)),
-    isUnlimited && ownerOf(only) && can('users:read') && action('Change owner', UserRound, () => move(only)),
-    canWrite && { ...action('Remove', Trash2, () => remove(machines)), isDestructive: true },
+    isUnlimited && action('Key expiry', Clock, () => editExpiry(machines)),
+    isUnlimited && only && action('Change address', Network, () => setAddress(only)),
+    isUnlimited && only && ownerOf(only) && can('users:read') && action('Change owner', UserRound, () => move(only)),
+    (isUnlimited || (canWrite && waiting.length === 0)) && {
+      ...action('Remove', Trash2, () => remove(machines)),
+      isDestructive: true,
+    },
   ].filter((it) => !!it);
 }
 

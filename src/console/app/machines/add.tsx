@@ -5,13 +5,14 @@ import { LoaderCircle } from 'lucide-preact';
 import { useRef, useState } from 'preact/hooks';
 import { ApiError } from '../api';
 import { type Field, Form, type Values, openDialog } from '../form';
-import { type Resource, can, change, live } from '../live';
+import { type Resource, can, change } from '../live';
 import { waitingCount } from '../pages/logins';
 import { useRedraw } from '../redraw';
 import { server } from '../settings';
 import type { Machine, User } from '../types';
 import { Button, Code, CopyButton, Icon, Loaded, Notice } from '../ui';
-import { readTags, readUserOptions } from './choices';
+import { ownUsers, readTags } from '../users/list';
+import { readUserOptions } from './choices';
 import { isConnected } from './filter';
 import { type Guide, guidesFor } from './guides';
 import { Labels, MachineLink } from './labels';
@@ -115,9 +116,8 @@ function KeyStep({ guide, onKey }: { guide: Guide; onKey: (key: Key) => void }) 
 
 /** Returns the field for the owner of a new device; nothing if the session can name no owner. */
 function readOwnerField(): Resource<Field> | undefined {
-  const own = live.session?.user;
-  const users = can('users:read') ? readUserOptions() : { data: own ? [[own.id, own.name] as [string, string]] : [] };
-  const tags = can('policy_file:read') ? readTags() : { data: [] };
+  const users = can('users:read') ? readUserOptions() : { data: ownUsers() };
+  const tags = readTags();
   if (!users.data || !tags.data) return { error: users.error ?? tags.error };
   if (users.data.length === 0 && can('users')) return { data: { name: 'name', label: 'Name of the first user' } };
   const options = [...users.data, ...tags.data.map((tag): [string, string] => [tag, tag])];

@@ -3,7 +3,7 @@
 import { Circle, CircleCheck } from 'lucide-preact';
 import type { ComponentChildren } from 'preact';
 import { DialogButton, type Values } from '../form';
-import { can, change, read } from '../live';
+import { can, canEditPolicy, change, read } from '../live';
 import { redraw } from '../redraw';
 import { server } from '../settings';
 import { some } from '../text';
@@ -107,7 +107,7 @@ function laterSteps(): (Step | false)[] {
       isDone: server.hasSso,
       action: open('#/settings', 'Open settings'),
     },
-    can('policy_file') && {
+    canEditPolicy() && {
       title: 'Write a policy',
       text: 'Without a policy, every machine can reach every other one.',
       isDone: readHasPolicy().data,

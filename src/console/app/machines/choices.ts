@@ -1,10 +1,10 @@
 // Users and tags that a form offers.
 
-import { parse } from 'jsonc-parser';
 import { ApiError } from '../api';
 import type { Field } from '../form';
 import { type Resource, can, read } from '../live';
 import type { User } from '../types';
+import { hasYamlPolicy, readTags } from '../users/list';
 
 /** Returns the names of the users by their ids, in the order of the names. */
 export function readUserOptions(): Resource<[string, string][]> {
@@ -19,20 +19,9 @@ export function readHasPolicy(): Resource<boolean> {
   return { error, data: data && data.versions.length > 0 };
 }
 
-/** Returns the tags that the policy defines. */
-export function readTags(): Resource<string[]> {
-  const hasPolicy = readHasPolicy();
-  if (!hasPolicy.data) return { error: hasPolicy.error, data: hasPolicy.data === false ? [] : undefined };
-  const { data, error } = read<{ policy: string }>('/v1/policy');
-  if (!data) return { error };
-  // The server ignores the case of a section's name.
-  const section = Object.entries(parse(data.policy) ?? {}).find(([name]) => name.toLowerCase() === 'tagowners');
-  return { data: Object.keys(section?.[1] ?? {}).sort() };
-}
-
-/** Returns a checkbox for each tag, or a text field if the session may not read the policy. */
+/** Returns a checkbox for each tag, or a text field if the console cannot read the policy. */
 export function readTagFields(current: string[]): Resource<Field[]> {
-  if (!can('policy_file:read'))
+  if (!can('policy_file:read') || hasYamlPolicy())
     return { data: [{ name: 'tags', label: 'Tags', value: current.join(', '), hint: 'Such as tag:web, tag:db.' }] };
   const { data, error } = readTags();
   if (!data) return { error };

@@ -1,7 +1,7 @@
 // Export of machines for spreadsheets. Pure.
 
 import type { Machine } from '../types';
-import { isConnected, ownerOf } from './filter';
+import { isConnected, ownerOf, seenAt } from './filter';
 import { systemOf, versionOf } from './versions';
 
 const COLUMNS: Record<string, (machine: Machine) => unknown> = {
@@ -14,7 +14,7 @@ const COLUMNS: Record<string, (machine: Machine) => unknown> = {
   System: systemOf,
   Version: versionOf,
   Connected: isConnected,
-  'Last seen': (it) => it.lastSeen,
+  'Last seen': (it) => new Date(seenAt(it)).toISOString(),
   Created: (it) => it.createdAt,
   'Key expiry': (it) => it.expiry,
   'Approved routes': (it) => it.approvedRoutes.join(' '),

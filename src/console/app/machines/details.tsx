@@ -6,7 +6,7 @@ import { useState } from 'preact/hooks';
 import { asError, call, path } from '../api';
 import { History } from '../audit/history';
 import { DialogButton } from '../form';
-import { type Resource, can } from '../live';
+import { type Resource, can, isLimited } from '../live';
 import { Menu } from '../menu';
 import type { Machine } from '../types';
 import { Button, Empty, Loaded, Message, Notice, Page, Status, type Tone } from '../ui';
@@ -116,7 +116,7 @@ function Diagnosis({ machine }: { machine: Machine }) {
 }
 
 function Remedy({ machine, check }: { machine: Machine; check: Check }) {
-  if (check.name === 'Approval' && can('devices:core'))
+  if (check.name === 'Approval' && can('devices:core') && !isLimited())
     return <DialogButton dialog={() => approve([machine])}>Approve</DialogButton>;
   if (check.name === 'Owner' && can('users:read')) return <a href={`#/users/${machine.user!.id}`}>Open the user</a>;
   return null;

@@ -69,9 +69,10 @@ function lock({ device, nodeKey }: Machine): Result {
 
 function client({ online, lastSeen, multipleConnections, device }: Machine): Result {
   if (!online) {
-    const cause = lastSeen.startsWith('0001')
-      ? 'It has never connected.'
-      : `It is offline, and was last seen ${distance(lastSeen)} ago.`;
+    const cause =
+      !lastSeen || lastSeen.startsWith('0001')
+        ? 'It has never connected.'
+        : `It is offline, and was last seen ${distance(lastSeen)} ago.`;
     return failed('plain', 'Offline', cause, 'Check that the device is on, has a network, and runs Tailscale.');
   }
   if (multipleConnections) {

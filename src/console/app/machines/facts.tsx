@@ -3,6 +3,8 @@
 import { path } from '../api';
 import { DialogButton } from '../form';
 import { can, read } from '../live';
+import type { GetNodeConnectionResponse } from '../openapi';
+import { link } from '../route';
 import { Table, sorted } from '../table';
 import type { Device, Machine } from '../types';
 import { Badge, Copyable, Facts, Loaded, Section, Time } from '../ui';
@@ -29,11 +31,20 @@ const lines = (texts: string[]) =>
 
 export function General({ machine }: Props) {
   const { device } = machine;
+  const connection =
+    device && read<GetNodeConnectionResponse>(path`/v1/node/${machine.id}/connection`).data?.connection;
   const facts = {
     Owner: <Owner machine={machine} />,
     Addresses: lines(machine.ipAddresses),
     'DNS name': device && <Copyable text={device.name} />,
     'Host name': machine.name,
+    Replica: !connection ? (
+      device && 'None'
+    ) : (
+      <>
+        {connection.replica}, connected <Time at={connection.since} />
+      </>
+    ),
     System: device?.os && <System machine={machine} />,
     Distribution: device?.distro?.name && `${device.distro.name} ${device.distro.version}`,
     SSH: device && (device.sshEnabled ? <Copyable text={`tailscale ssh ${machine.givenName}`} /> : 'Off'),
@@ -59,7 +70,7 @@ export function Identity({ machine }: Props) {
     Registered: <Time at={machine.createdAt} />,
     'Registered by': authKey ? (
       can('auth_keys:read') ? (
-        <a href="#/keys">{authKey}</a>
+        <a href={link('keys', { q: preAuthKey.key, all: 'true' })}>{authKey}</a>
       ) : (
         authKey
       )

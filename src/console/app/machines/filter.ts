@@ -85,12 +85,15 @@ function state(name: string): Test {
   throw new Error(`unknown state "${name}": use one of ${Object.keys(STATES).join(', ')}`);
 }
 
+/** Returns the time at which a machine was last connected, in milliseconds. */
+export const seenAt = ({ lastSeen }: Machine) => (lastSeen ? Date.parse(lastSeen) : now());
+
 function lastSeen(value: string): Test {
   if (value === 'connected' || value === 'disconnected') return STATES[value];
   const time = /^[<>]\d{4}-\d\d-\d\d$/.test(value) ? Date.parse(value.slice(1)) : NaN;
   if (isNaN(time))
     throw new Error(`invalid lastseen "${value}": use connected, disconnected, <2026-01-31 or >2026-01-31`);
-  return (it) => Date.parse(it.lastSeen) < time === value.startsWith('<');
+  return (it) => seenAt(it) < time === value.startsWith('<');
 }
 
 /** Returns true if a machine has a tag, or belongs to a user who is named as in a policy. `name` is in lower case. */

@@ -16,7 +16,7 @@ import { link } from '../route';
 import { duration, hasPassed } from '../text';
 import type { Machine } from '../types';
 import { Badge, Chip, Icon, Status, Time } from '../ui';
-import { expiresSoon, isBlocked, isExitRoute, ownerOf, suspensionOf, waitingRoutes } from './filter';
+import { expiresSoon, isBlocked, isExitRoute, ownerOf, suspensionOf, waitingRoutes, seenAt } from './filter';
 import { systemOf, versionOf } from './versions';
 
 const SYSTEM_ICONS = new Map<string, LucideIcon>([
@@ -70,7 +70,7 @@ export function LastSeen({ machine }: { machine: Machine }) {
   if (machine.online) return <Status tone="good">Connected</Status>;
   return (
     <Status tone="plain">
-      <Time at={machine.lastSeen} />
+      <Time at={new Date(seenAt(machine)).toISOString()} />
     </Status>
   );
 }

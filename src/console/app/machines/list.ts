@@ -1,25 +1,38 @@
 // List of all machines, which several pages use.
 
-import { type Resource, can, read } from '../live';
-import type { Device, Machine } from '../types';
+import { send } from '../api';
+import { type Resource, can, isLimited, read } from '../live';
+import type { ListNodeChangesResponse, NodeChunk } from '../openapi';
+import type { Machine } from '../types';
 import { markOutdated } from './versions';
 
-let joined: { nodes?: object; devices?: object; machines?: Machine[] } = {};
+interface Inventory {
+  chunks: NodeChunk[];
+  machines: Machine[];
+}
 
-/** Returns the machines by name. API v2 is slower and adds its details later. */
+/** Returns the machines by name. A key that is limited to users or tags gets them without their details. */
 export function readMachines(): Resource<Machine[]> {
   if (!can('devices:core:read')) return { data: NONE };
-  const { data: nodes, error } = read<{ nodes: Machine[] }>('/v1/node');
-  const details = nodes && read<{ devices: Device[] }>('/v2/tailnet/-/devices?fields=all');
-  const devices = details?.data;
-  if (nodes !== joined.nodes || devices !== joined.devices) {
-    const byId = new Map(devices?.devices.map((device) => [device.id, device]));
-    const machines = nodes?.nodes.map((node) => ({ ...node, device: byId.get(node.id) }));
-    markOutdated(machines ?? []);
-    joined = { nodes, devices, machines: machines?.sort((a, b) => (a.givenName < b.givenName ? -1 : 1)) };
-  }
-  // A key that is limited to users or tags has no access to API v2.
-  return { data: joined.machines, error: error ?? (details?.error?.status === 403 ? undefined : details?.error) };
+  if (isLimited()) return read<Machine[]>('/v1/node', false, loadOwn);
+  const { data, error } = read<Inventory>('/v1/inventory', false, loadChanges);
+  return { data: data?.machines, error };
+}
+
+const byName = (machines: Machine[]) => machines.sort((a, b) => (a.givenName < b.givenName ? -1 : 1));
+
+const loadOwn = async (path: string) => ({ data: byName((await (await send(`GET ${path}`)).json()).nodes) });
+
+/** Loads only the chunks of the list that have changed. */
+async function loadChanges(path: string, earlier: Inventory = { chunks: [], machines: [] }) {
+  const response = await send(`POST ${path}`, { body: { known: earlier.chunks.map((it) => it.digest) }, isRead: true });
+  const { added, removed }: ListNodeChangesResponse = await response.json();
+  if (added.length + removed.length === 0) return { data: earlier };
+  const outdated = new Set(removed);
+  const chunks = [...earlier.chunks.filter((it) => !outdated.has(it.digest)), ...added];
+  const machines = chunks.flatMap((it) => it.nodes).map(({ node, device }) => ({ ...node, device }) as Machine);
+  markOutdated(machines);
+  return { data: { chunks, machines: byName(machines) } };
 }
 
 const NONE: Machine[] = [];

@@ -9,7 +9,7 @@ import { type Order, SortHeading, type SortKey } from '../table';
 import type { Machine } from '../types';
 import { Copyable } from '../ui';
 import { actionItems } from './actions';
-import { isConnected, ownerOf } from './filter';
+import { isConnected, ownerOf, seenAt } from './filter';
 import { Labels, LastSeen, MachineLink, Owner, System, SystemIcon } from './labels';
 import { systemOf, versionOf } from './versions';
 import { useVirtualRows } from './virtual';
@@ -24,7 +24,7 @@ export const SORT_KEYS: Record<string, SortKey<Machine>> = {
   Owner: (it) => ownerOf(it)?.name ?? it.tags.join(),
   Address: (it) => it.ipAddresses[0] ?? '',
   System: (it) => `${systemOf(it)} ${versionOf(it)}`,
-  'Last seen': (it) => (isConnected(it) ? Number.MIN_SAFE_INTEGER : -Date.parse(it.lastSeen)),
+  'Last seen': (it) => (isConnected(it) ? Number.MIN_SAFE_INTEGER : -seenAt(it)),
 };
 
 interface TableProps {

@@ -144,7 +144,10 @@ function Period({ filters: { since, until } }: { filters: Filters }) {
     ...presets,
     { label: 'Choose dates', onSelect: chooseDates },
   ];
-  const short = (time: string) => new Date(time).toLocaleString(undefined, { dateStyle: 'medium', timeStyle: 'short' });
+  const short = (time: string) =>
+    isNaN(Date.parse(time))
+      ? time
+      : new Date(time).toLocaleString(undefined, { dateStyle: 'medium', timeStyle: 'short' });
   const text = since ? `Since ${short(since)}` : until ? `Until ${short(until)}` : 'Period';
   return (
     <Menu label={text} items={items}>

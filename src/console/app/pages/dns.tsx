@@ -1,5 +1,6 @@
 // DNS settings of the tailnet.
 
+import { readStatus } from '../cluster/health';
 import { Pencil, Trash2 } from 'lucide-preact';
 import type { ComponentChildren } from 'preact';
 import * as changes from '../dns/changes';
@@ -8,6 +9,7 @@ import { readDomain } from '../dns/domain';
 import { Records } from '../dns/records';
 import { DialogButton, type DialogProps, dialogItem } from '../form';
 import { can, read } from '../live';
+import { readMachines } from '../machines/list';
 import { Menu, type MenuItem } from '../menu';
 import { readSettings } from '../settings/machines';
 import { OnOff, Origin, ResetButton, Setting, Switch } from '../settings/rows';
@@ -33,10 +35,14 @@ export function Dns() {
       <Records />
     </>
   );
+  const configuration = read<Configuration>(CONFIGURATION);
+  // The first rows also show these responses, and would move the others when they arrive.
+  const others = [readMachines(), can('feature_settings:read') && readSettings(), can('cluster:read') && readStatus()];
+  const isWaiting = others.some((it) => it && !it.data && !it.error);
   const reset = can('dns') && <ResetButton keys={Object.values(KEYS)} path={CONFIGURATION} />;
   return (
     <Page title="DNS" summary="How machines resolve names while they are connected." actions={reset}>
-      <Loaded from={read<Configuration>(CONFIGURATION)} show={show} />
+      <Loaded from={isWaiting ? {} : configuration} show={show} />
     </Page>
   );
 }

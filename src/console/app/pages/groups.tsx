@@ -2,7 +2,7 @@
 
 import { UsersRound } from 'lucide-preact';
 import { chips } from '../keys/tables';
-import { can } from '../live';
+import { can, canEditPolicy } from '../live';
 import { link, parameter, route, setParameters } from '../route';
 import { Table } from '../table';
 import { count, some } from '../text';
@@ -48,7 +48,7 @@ function List() {
     }),
     Source: { key: sourceOf, cell: sourceOf },
   };
-  const edit = can('policy_file') && (
+  const edit = canEditPolicy() && (
     <a class="button" href="#/policy?tab=groups">
       Edit in the policy
     </a>
@@ -124,7 +124,7 @@ function GroupPage({ group }: { group: Group }) {
   const summary = line ? `Defined in line ${line} of the policy.` : `${sourceOf(group)} decides who is a member.`;
   const edit = line && (
     <a class="button" href={lineLink(line)}>
-      {can('policy_file') ? 'Edit in the policy' : 'Show in the policy'}
+      {canEditPolicy() ? 'Edit in the policy' : 'Show in the policy'}
     </a>
   );
   return (

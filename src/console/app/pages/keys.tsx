@@ -16,22 +16,21 @@ const TABS = [
   {
     id: '',
     title: 'Auth keys',
-    scopes: ['auth_keys:read'],
+    scope: 'auth_keys:read',
     none: 'There is no auth key',
     purpose: 'An auth key registers a machine without a login in a browser.',
   },
   {
     id: 'api',
     title: 'API keys',
-    scopes: ['api_access_tokens:read'],
+    scope: 'api_access_tokens:read',
     none: 'There is no API key',
     purpose: 'An API key lets a script or a tool manage the tailnet.',
   },
   {
     id: 'sessions',
     title: 'Sessions',
-    // Only the audit log tells a session from another API key.
-    scopes: ['api_access_tokens:read', 'logs:configuration:read'],
+    scope: 'api_access_tokens:read',
     none: 'There is no session',
     purpose: 'A session begins when an administrator uses single sign-on.',
   },
@@ -40,9 +39,9 @@ const TABS = [
 type Tab = (typeof TABS)[number];
 
 export function Keys() {
-  const tabs = TABS.filter(({ scopes }) => scopes.every(can));
+  const tabs = TABS.filter(({ scope }) => can(scope));
   const tab = tabs.find(({ id }) => id === parameter('tab')) ?? tabs[0];
-  const [users, tags] = [readUsers().data?.users, readTags()];
+  const [users, tags] = [readUsers().data?.users, readTags().data ?? []];
   const actions = [
     can('api_access_tokens') && <DialogButton dialog={createApiKey}>Create API key</DialogButton>,
     can('auth_keys') && users && (
@@ -60,11 +59,11 @@ export function Keys() {
     it.aclTags,
     it.machines.map((one) => one.givenName),
   ];
-  const apiText = (it: ApiKey) => [it.prefix, it.scopes, names.get(it.userId ?? '')];
+  const apiText = (it: ApiKey) => [it.prefix, it.description, it.scopes, names.get(it.userId ?? '')];
   const showApiKeys = (all: ApiKey[]) => (
     <Filtered
       tab={tab}
-      keys={all.filter((it) => it.isSession === (tab.id === 'sessions'))}
+      keys={all.filter((it) => !!it.isSession === (tab.id === 'sessions'))}
       textOf={apiText}
       Table={ApiKeyTable}
     />

@@ -1,12 +1,16 @@
 // Everything that waits for an administrator: logins, machines that need approval, and SSH checks.
 
 import { DialogButton, type Values } from '../form';
-import { mayBeLimited } from '../keys/list';
 import { chips } from '../keys/tables';
-import { can, change, read } from '../live';
+import { can, change, isLimited, read } from '../live';
 import { approve, remove } from '../machines/actions';
 import { MachineLink, Owner } from '../machines/labels';
 import { machineName } from '../machines/list';
+import type {
+  ListPendingLoginsResponse as Pending,
+  PendingRegistration as Registration,
+  PendingSshLogin as SshLogin,
+} from '../openapi';
 import { blame, userField } from '../pickers';
 import { DeviceApproval, readSettings } from '../settings/machines';
 import { Table } from '../table';
@@ -14,53 +18,36 @@ import type { Machine, User } from '../types';
 import { Loaded, Page, Section, Time } from '../ui';
 import { readUsers } from '../users/list';
 
-interface Login {
-  /** Null if the session cannot decide. */
-  authId: string | null;
-  createdAt: string;
-}
-
-interface Registration extends Login {
-  hostname: string;
-  os: string;
-  requestedTags: string[];
-}
-
-interface SshLogin extends Login {
-  srcNodeId: string;
-  dstNodeId: string;
-  localUser: string;
-}
-
-interface Pending {
-  registrations: Registration[];
-  sshLogins: SshLogin[];
-}
+type Login = Registration | SshLogin;
 
 const readPending = () => read<Pending>('/v1/auth');
 const readWaiting = () => read<{ nodes: Machine[] }>('/v1/node?waiting=true');
 
 /** Returns the number of logins and machines about which the session can decide. */
 export function waitingCount() {
-  if (!can('devices:core') || mayBeLimited()) return 0;
+  if (!can('devices:core') || isLimited()) return 0;
   const { registrations = [], sshLogins = [] } = readPending().data ?? {};
   return registrations.length + sshLogins.length + (readWaiting().data?.nodes.length ?? 0);
 }
 
 export function Logins() {
-  const pending = readPending();
+  const pending = !isLimited() && readPending();
   const settings = can('feature_settings:read') && readSettings().data;
   return (
     <Page title="Logins" summary="Requests that wait for an administrator.">
-      <Section title="Pending logins" summary="Machines that have started a login, and have no owner yet.">
-        <Loaded from={pending} show={({ registrations }) => <Registrations logins={registrations} />} />
-      </Section>
+      {pending && (
+        <Section title="Pending logins" summary="Machines that have started a login, and have no owner yet.">
+          <Loaded from={pending} show={({ registrations }) => <Registrations logins={registrations} />} />
+        </Section>
+      )}
       <Section title="Machines that need approval" summary="Machines that have logged in, and have no access yet.">
         <Loaded from={readWaiting()} show={({ nodes }) => <Waiting machines={nodes} />} />
       </Section>
-      <Section title="SSH checks" summary="SSH sessions for which the policy requires a confirmation.">
-        <Loaded from={pending} show={({ sshLogins }) => <SshLogins logins={sshLogins} />} />
-      </Section>
+      {pending && (
+        <Section title="SSH checks" summary="SSH sessions for which the policy requires a confirmation.">
+          <Loaded from={pending} show={({ sshLogins }) => <SshLogins logins={sshLogins} />} />
+        </Section>
+      )}
       {settings && (
         <div class="card">
           <DeviceApproval isOn={settings.devicesApprovalOn} />
@@ -92,6 +79,7 @@ function Registrations({ logins }: { logins: Registration[] }) {
   const columns = {
     'Reported name': (it: Registration) => [it.hostname, ' ', chips(it.requestedTags)],
     System: (it: Registration) => it.os,
+    'Source address': (it: Registration) => it.source,
     ...(can('devices:core') && { Link: (it: Registration) => <code>…/{it.authId}</code> }),
     Started: (it: Registration) => <Time at={it.createdAt} />,
   };
@@ -150,7 +138,7 @@ function Waiting({ machines }: { machines: Machine[] }) {
       rows={machines}
       columns={columns}
       id={(it) => it.id}
-      actions={can('devices:core') ? actions : undefined}
+      actions={can('devices:core') && !isLimited() ? actions : undefined}
       empty="No machine is waiting."
     />
   );

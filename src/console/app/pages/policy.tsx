@@ -2,8 +2,8 @@
 
 import { useLayoutEffect, useMemo, useState } from 'preact/hooks';
 import { asError } from '../api';
-import { DialogButton } from '../form';
-import { can, change } from '../live';
+import { DialogButton, type Values } from '../form';
+import { canEditPolicy, change, live } from '../live';
 import { useCheck } from '../policy/check';
 import { movedLine } from '../policy/diff';
 import { readDirectory } from '../policy/directory';
@@ -42,7 +42,7 @@ function Workspace({ current }: { current: Stored }) {
   const [place, goTo] = usePlace(current.text, text);
   const isBehind = base.etag !== current.etag;
   const setText = (text: string) => setDraft(text === base.text ? null : { text, base });
-  const edit = can('policy_file') ? setText : undefined;
+  const edit = canEditPolicy() ? setText : undefined;
   const directory = readDirectory();
   const forms: FormsProps = { text, outline, directory, edit, showLine: (line) => goTo({ line, column: 0 }) };
   const tabs = isYaml(text) ? ['Text', 'History'] : TABS;
@@ -60,6 +60,12 @@ function Workspace({ current }: { current: Stored }) {
       {current === NO_POLICY && !draft && (
         <Notice tone="plain" actions={edit && <Button onClick={() => edit(TEMPLATE)}>Use a template</Button>}>
           No policy is set, so all machines can reach each other.
+        </Notice>
+      )}
+      {live.session?.policyIsFile && (
+        <Notice tone="plain">
+          The policy comes from a file on the replicas. To edit it here, set <code>policy.mode</code> to{' '}
+          <code>database</code>.
         </Notice>
       )}
       {isBehind && (
@@ -98,16 +104,19 @@ function usePlace(inForce: string, shown: string) {
 }
 
 function DraftActions({ text, base, canSave }: { text: string; base: Stored; canSave: boolean }) {
-  async function save() {
+  async function save({ comment }: Values) {
     try {
-      await change('PUT /v1/policy', { policy: text }, { ifMatch: base.etag });
+      await change('PUT /v1/policy', { policy: text, comment }, { ifMatch: base.etag });
     } catch (error) {
       // After a conflict, the page offers the merge.
       if (asError(error).status !== 412) throw error;
     }
   }
+  const fields = [
+    { name: 'comment', label: 'Comment', hint: 'The history shows it with this version.', isOptional: true },
+  ];
   const review = () =>
-    openReview({ title: 'Review changes', before: base.text, after: text, submit: 'Save', action: save });
+    openReview({ title: 'Review changes', before: base.text, after: text, fields, submit: 'Save', action: save });
   const discard = () => ({ title: 'Discard the draft', isDestructive: true, action: async () => setDraft(null) });
   return (
     <>

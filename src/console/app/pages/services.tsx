@@ -32,7 +32,7 @@ export function Services() {
 }
 
 function List() {
-  const tags = readTags();
+  const tags = readTags().data ?? [];
   const create = can('services') && (
     <DialogButton kind="primary" icon={Plus} dialog={() => createService(tags)}>
       Create service

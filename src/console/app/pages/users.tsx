@@ -1,6 +1,6 @@
 // List of users.
 
-import { Plus, Users as People } from 'lucide-preact';
+import { Mail, Plus, Users as People } from 'lucide-preact';
 import { DialogButton } from '../form';
 import { can } from '../live';
 import { parameter, route, setParameters } from '../route';
@@ -9,6 +9,7 @@ import { count, words } from '../text';
 import { Empty, Loaded, Page, Search } from '../ui';
 import { createUser } from '../users/actions';
 import { UserPage } from '../users/details';
+import { inviteWithSso } from '../users/invite';
 import { type Person, readPeople } from '../users/list';
 import { UserTable, roleOf, sourceOf, stateOf } from '../users/table';
 
@@ -49,6 +50,11 @@ function List() {
       Create user
     </DialogButton>
   );
+  const invite = server.hasSso && (
+    <DialogButton icon={Mail} dialog={inviteWithSso}>
+      Invite
+    </DialogButton>
+  );
   const show = (all: Person[]) =>
     all.length === 0 ? (
       <Empty icon={People} title="There is no user yet">
@@ -69,7 +75,7 @@ function List() {
       </>
     );
   return (
-    <Page title="Users" summary={summary ?? '\u00a0'} actions={create}>
+    <Page title="Users" summary={summary ?? '\u00a0'} actions={[invite, create]}>
       <Loaded from={people} show={show} />
     </Page>
   );

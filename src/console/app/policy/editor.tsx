@@ -1,8 +1,11 @@
-// Editor and differences of a policy. CodeMirror is evaluated when the first of them opens.
+// Editor and differences of a policy.
 
 import { useLayoutEffect, useRef, useState } from 'preact/hooks';
+import { useRedraw } from '../redraw';
+import { Notice } from '../ui';
 import type * as Views from './codemirror/views';
 import type { Finding, Place } from './findings';
+import { hasFailed, loadViews } from './load_views';
 import type { Directory } from './names';
 import './editor.css';
 
@@ -15,7 +18,7 @@ function useView<T extends { destroy(): void }>(
   const [view, setView] = useState<T | undefined>(undefined);
   useLayoutEffect(() => {
     let [isWanted, created] = [true, undefined as T | undefined];
-    import('./codemirror/views').then((views) => {
+    loadViews().then((views) => {
       if (!isWanted) return;
       created = create(views, host.current!.shadowRoot ?? host.current!.attachShadow({ mode: 'open' }));
       setView(created);
@@ -23,6 +26,15 @@ function useView<T extends { destroy(): void }>(
     return () => ((isWanted = false), created?.destroy());
   }, inputs);
   return { host, view };
+}
+
+function LoadFailure() {
+  useRedraw();
+  return hasFailed ? (
+    <Notice tone="warn">
+      The editor could not be loaded. If the server was upgraded, reload this page; your draft stays.
+    </Notice>
+  ) : null;
 }
 
 interface EditorProps {
@@ -55,6 +67,7 @@ export function Editor(props: EditorProps) {
   useLayoutEffect(() => place && view?.goTo(place), [view, place]);
   return (
     <div class="editor">
+      <LoadFailure />
       <div ref={host} />
     </div>
   );
@@ -64,6 +77,7 @@ export function Diff({ label = 'Changes', before, after }: { label?: string; bef
   const { host } = useView((views, root) => views.createDiff(root, label, before, after), [before, after]);
   return (
     <>
+      <LoadFailure />
       {before === after && <p class="quiet">The texts are equal.</p>}
       <div ref={host} class="difference" hidden={before === after} />
     </>

@@ -2,18 +2,13 @@
 
 import { call } from '../api';
 import { openLater } from '../form';
-import { can, change, read } from '../live';
+import { canEditPolicy, change, read } from '../live';
+import type { PolicyVersion as Version } from '../openapi';
 import { Table } from '../table';
 import { Badge, Button, Loaded, Time } from '../ui';
 import { NO_POLICY, type Stored, withLineFeeds } from './draft';
 import { Diff } from './editor';
 import { failure, openReview } from './review';
-
-interface Version {
-  version: number;
-  author: string;
-  updatedAt: string;
-}
 
 export function History({ current }: { current: Stored }) {
   const show = ({ versions }: { versions: Version[] }) => {
@@ -22,6 +17,7 @@ export function History({ current }: { current: Stored }) {
         <strong>Version {it.version} </strong>,
         it === versions[0] && <Badge tone="good">In force</Badge>,
       ],
+      Comment: (it: Version) => it.comment,
       Author: (it: Version) => it.author,
       Saved: (it: Version) => <Time at={it.updatedAt} />,
     };
@@ -72,6 +68,6 @@ async function showChanges(shown: Version, versions: Version[]) {
 async function compare(version: number, current: Stored) {
   const title = `Return to version ${version}`;
   const rollBack = () => change('POST /v1/policy/rollback', { version }, { ifMatch: current.etag });
-  const action = can('policy_file') ? rollBack : undefined;
+  const action = canEditPolicy() ? rollBack : undefined;
   await openReview({ title, before: current.text, after: textOf(version), submit: 'Roll back', action });
 }

@@ -1,7 +1,7 @@
 // Effect of a policy before it is saved: its differences in text and in access.
 
 import { asError, call } from '../api';
-import { openLater } from '../form';
+import { type DialogProps, openLater } from '../form';
 import { machineName, readMachines } from '../machines/list';
 import { useRedraw } from '../redraw';
 import { Table } from '../table';
@@ -19,12 +19,9 @@ interface Preview {
   warnings: string[];
 }
 
-interface ReviewProps {
-  title: string;
+interface ReviewProps extends Pick<DialogProps, 'title' | 'fields' | 'submit' | 'action'> {
   before: string;
   after: string | Promise<string>;
-  submit: string;
-  action?: () => Promise<unknown>;
 }
 
 /** Opens the review of a text. If the server would refuse the text, it shows the reason and offers no action. */

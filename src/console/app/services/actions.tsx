@@ -11,7 +11,7 @@ import { SERVICES, type Service, servicePath } from './list';
 
 export function serviceActions(service: Service) {
   if (!can('services')) return [];
-  const tags = readTags();
+  const tags = readTags().data ?? [];
   return [
     dialogItem('Edit', () => edit(service, tags), { icon: Pencil }),
     dialogItem('Delete', () => remove(service), { icon: Trash2, isDestructive: true }),

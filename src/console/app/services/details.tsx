@@ -94,9 +94,7 @@ const HOST_COLUMNS = {
 };
 
 function Hosts({ service, hosts }: { service: Service; hosts: Host[] }) {
-  function items({ nodeId, name, approvalLevel, problem }: Host) {
-    // The API shows a refusal only as the problem of the host.
-    const isRefused = problem.includes('has refused');
+  function items({ nodeId, name, approvalLevel, refused: isRefused }: Host) {
     const decide = (title: string, effect: string, method: string, body?: object) => () => ({
       title,
       content: <p>{effect}</p>,

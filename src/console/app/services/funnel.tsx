@@ -1,7 +1,9 @@
-// What the policy allows for Funnel. The API does not tell which machines have turned it on.
+// What the policy allows for Funnel, and the machines that are public.
 
 import { chips } from '../keys/tables';
-import { readMachines } from '../machines/list';
+import { can, read } from '../live';
+import { machineName, readMachines } from '../machines/list';
+import type { GetFunnelResponse } from '../openapi';
 import { Setting } from '../settings/rows';
 import { Loaded, Section, Status } from '../ui';
 import { type Entry, inSection, propertyOf } from '../users/groups';
@@ -23,6 +25,7 @@ export function Funnel() {
     const none = <span class="quiet">None</span>;
     return (
       <div class="card">
+        {can('devices:core:read') && <Published />}
         <Setting title="May turn Funnel on" about="Targets of the attribute funnel in nodeAttrs of the policy.">
           {allowed.length > 0 ? chips(allowed) : none}
         </Setting>
@@ -44,5 +47,23 @@ export function Funnel() {
     <Section title="Funnel" summary="A machine publishes one of its ports on the internet, without a public address.">
       <Loaded from={readEntries()} show={show} />
     </Section>
+  );
+}
+
+function Published() {
+  const show = ({ nodeIds }: GetFunnelResponse) =>
+    nodeIds.length === 0 ? (
+      <span class="quiet">None</span>
+    ) : (
+      nodeIds.map((id) => (
+        <a key={id} href={`#/machines/${id}`}>
+          {machineName(id)}
+        </a>
+      ))
+    );
+  return (
+    <Setting title="Funnel is on" about="Machines that anyone on the internet can reach through an ingress.">
+      <Loaded from={read<GetFunnelResponse>('/v1/funnel')} show={show} />
+    </Setting>
   );
 }

@@ -20,6 +20,7 @@ export interface Host {
   configured: 'ready' | 'draining' | 'missing-ports' | 'not-advertised';
   /** Reason why the host gets no connections; empty for a healthy host. */
   problem: string;
+  refused?: boolean;
 }
 
 export const servicePath = (name: string) => SERVICES + path`/${name}`;

@@ -43,7 +43,7 @@ const trust = (it: Credential) => (
 );
 
 export function Clients({ kind }: { kind: Kind }) {
-  const [{ title, noun, scope, summary }, tags] = [KINDS[kind], readTags()];
+  const [{ title, noun, scope, summary }, tags] = [KINDS[kind], readTags().data ?? []];
   const columns = {
     Client: (it: Credential) => [it.description && <div>{it.description}</div>, <Copyable text={it.id} />],
     ...(kind === 'federated' && { Accepts: trust }),

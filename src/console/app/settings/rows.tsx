@@ -5,7 +5,6 @@ import { type DialogProps, DialogButton, openDialog } from '../form';
 import { can, change, read } from '../live';
 import type { ClusterStatus } from '../types';
 import { Badge, Status } from '../ui';
-import { overriddenKeys } from './overrides';
 import './rows.css';
 
 export const Setting = (props: {
@@ -59,7 +58,7 @@ export function Switch({ name, isOn, scope, effect, set }: SwitchProps) {
 /** Returns the keys of the configuration file that the API has overridden, once the session knows them. */
 function readOverrides() {
   const status = can('cluster:read') ? read<ClusterStatus>('/v1/cluster/status').data : undefined;
-  return status && overriddenKeys(status.warnings);
+  return status && (status.overriddenKeys ?? []);
 }
 
 /** Place from which the value for a key of the configuration file comes. */

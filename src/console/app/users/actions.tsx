@@ -1,34 +1,33 @@
 // Changes of users.
 
-import { Ban, Pencil, RotateCcw, ShieldCheck, Trash2 } from 'lucide-preact';
+import { Ban, Mail, Pencil, RotateCcw, ShieldCheck, Trash2 } from 'lucide-preact';
 import { path } from '../api';
 import { type Values, dialogItem, showWarnings } from '../form';
 import { can, change, live } from '../live';
 import { route } from '../route';
 import type { User } from '../types';
+import { invite } from './invite';
 import type { Person } from './list';
 
-const COMMON = 'all:read auth_keys api_access_tokens webhooks';
-/** Roles with their descriptions, and the scopes that a session needs to grant them. */
-const ROLES = [
-  ['member', 'no access to the console', 'users'],
-  ['auditor', 'reads everything', 'all:read'],
-  ['billing-admin', 'reads everything', 'all:read'],
-  [
-    'it-admin',
-    'manages users and machines',
-    `${COMMON} users devices:core devices:posture_attributes feature_settings`,
-  ],
-  ['network-admin', 'manages the policy, DNS and routes', `${COMMON} policy_file dns devices:routes services`],
-  ['admin', 'manages everything', 'all'],
-  ['owner', 'manages everything, and appoints owners', 'all'],
-];
+const ROLES = {
+  member: 'no access to the console',
+  auditor: 'reads everything',
+  'billing-admin': 'reads everything',
+  'it-admin': 'manages users and machines',
+  'network-admin': 'manages the policy, DNS and routes',
+  admin: 'manages everything',
+  owner: 'manages everything, and appoints owners',
+};
+
+const canGrant = (role: string) => live.session?.grantableRoles.includes(role);
 
 export function userActions(user: Person) {
-  if (!can('users')) return [];
+  const invitation = can('auth_keys') && !user.suspendedBy && dialogItem('Invite', () => invite(user), { icon: Mail });
+  if (!canGrant(user.role ?? 'member')) return [invitation];
   return [
-    dialogItem('Rename', () => rename(user), { icon: Pencil }),
-    dialogItem('Set role', () => setRole(user), { icon: ShieldCheck }),
+    invitation,
+    !user.provider && !user.nameIsLocked && dialogItem('Rename', () => rename(user), { icon: Pencil }),
+    !user.roleIsManaged && dialogItem('Set role', () => setRole(user), { icon: ShieldCheck }),
     user.suspendedBy?.includes('admin')
       ? dialogItem('Restore', () => restore(user), { icon: RotateCcw })
       : dialogItem('Suspend', () => suspend(user), { icon: Ban, isDestructive: true }),
@@ -58,10 +57,9 @@ const rename = ({ id, name }: User) => ({
 });
 
 function setRole({ id, name, role = 'member' }: User) {
-  const isOwner = (live.session?.role ?? 'owner') === 'owner';
-  const options = ROLES.filter(
-    ([one, , scopes]) => one === role || (scopes.split(' ').every(can) && (one !== 'owner' || isOwner)),
-  ).map(([one, text]): [string, string] => [one, `${one}: ${text}`]);
+  const options = Object.entries(ROLES)
+    .filter(([one]) => canGrant(one))
+    .map(([one, text]): [string, string] => [one, `${one}: ${text}`]);
   return {
     title: `Role of ${name}`,
     fields: [{ name: 'role', label: 'Role', value: role ?? undefined, options }],

@@ -1,6 +1,7 @@
 // Users with their activity and groups, and what the pages need from the policy.
 
-import { type Resource, can, read } from '../live';
+import { type Resource, can, isLimited, live, read } from '../live';
+import { NO_POLICY, readPolicy } from '../policy/draft';
 import { isYaml } from '../policy/hujson';
 import type { User } from '../types';
 import { type Entry, type Group, entriesOf, groupsOf, inSection } from './groups';
@@ -45,15 +46,38 @@ export const readUsers = (): Resource<{ users: User[] }> => (can('users:read') ?
 /** Returns no entries if there is no policy, or if the session may not read it. */
 export function readEntries(): Resource<Entry[]> {
   if (!can('policy_file:read')) return { data: parsed('') };
-  const { data, error } = read<{ policy: string }>('/v1/policy');
-  return error?.status === 404 ? { data: parsed('') } : { data: data && parsed(data.policy), error };
+  const { data, error } = readPolicy();
+  return { data: data && parsed(data === NO_POLICY ? '' : data.text), error };
 }
 
 /** Returns true if the entries are missing because the policy is in YAML. */
-export const hasYamlPolicy = () =>
-  can('policy_file:read') && isYaml(read<{ policy: string }>('/v1/policy').data?.policy ?? '');
+export const hasYamlPolicy = () => can('policy_file:read') && isYaml(readPolicy().data?.text ?? '');
 
-export const readTags = () => inSection(readEntries().data ?? [], 'tagOwners').map((it) => it.name);
+/** Returns the tags that the policy defines, or those to which the session's key is limited. */
+export function readTags(): Resource<string[]> {
+  if (isLimited()) return { data: limitedTo('tag:') };
+  const { data, error } = readEntries();
+  return {
+    data:
+      data &&
+      inSection(data, 'tagOwners')
+        .map((it) => it.name)
+        .sort(),
+    error,
+  };
+}
+
+/** Returns the ids and names of the users that a session knows without the right to list them. */
+export function ownUsers(): [string, string][] {
+  if (isLimited()) return limitedTo('user:').map((it) => [it.replace('user:', ''), it]);
+  const user = live.session?.user;
+  return user ? [[user.id, user.name]] : [];
+}
+
+/** Returns false if the session's key is limited to users, and so can assign no tag. */
+export const canTag = () => !isLimited() || limitedTo('tag:').length > 0;
+
+const limitedTo = (kind: string) => live.session?.limitedTo?.filter((it) => it.startsWith(kind)) ?? [];
 
 export function readGroups(): Resource<Group[]> {
   const [users, entries] = [readUsers(), readEntries()];
