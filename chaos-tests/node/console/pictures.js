@@ -57,6 +57,7 @@ module.exports = async ({ open, serverUrl }) => {
     await page.goto(`${serverUrl}/console#/${location}`);
     await page.getByRole('main').getByText(text).first().waitFor({ state: 'attached' });
     if (name === 'cluster') await admin.seeRow('10.99.0.11', 'Leader');
+    if (name === 'policy') await admin.field('Policy text').waitFor();
     await admin.settle();
     differences.push(...(await check(admin, name)));
   }
