@@ -62,7 +62,8 @@ export function createEditor(root: ShadowRoot, { text, isReadOnly, directory, on
         selection: { anchor: from, head: to },
         effects: EditorView.scrollIntoView(from, { y: 'center' }),
       });
-      view.focus();
+      // The editor can arrive while the user already types in another field.
+      if (!(document.activeElement instanceof HTMLInputElement)) view.focus();
     },
   };
 }
