@@ -183,7 +183,9 @@ pub(super) fn check_text(text: &str) -> Result<(), FieldError> {
 }
 
 fn is_unsafe(c: char) -> bool {
-    c.is_control() || matches!(c, '"' | '\\')
+    // These controls of Unicode's bidirectional algorithm (UAX #9) reorder the text after them.
+    let reorders = matches!(c, '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}');
+    c.is_control() || reorders || matches!(c, '"' | '\\')
 }
 
 /// Converts a host name to its stored form. Clients choose it freely, so characters that could
@@ -364,6 +366,16 @@ mod tests {
             let error = checked_tags(&tags(&[tag])).unwrap_err();
             assert!(error.to_string().contains(&format!("{tag:?}")), "{error}");
         }
+    }
+
+    #[test]
+    fn a_text_cannot_reverse_the_text_beside_it() {
+        for c in ['\u{202b}', '\u{202e}', '\u{2067}'] {
+            assert!(check_text(&format!("ci{c}")).is_err());
+            assert_eq!(stored_hostname(&format!("c{c}i")), "ci");
+        }
+        // Persian needs the zero-width non-joiner.
+        assert!(check_text("\u{645}\u{6cc}\u{200c}\u{631}").is_ok());
     }
 
     #[test]
