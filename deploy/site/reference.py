@@ -49,18 +49,18 @@ cluster: {{data_dir: data, peer_listen_addr: "127.0.0.1:{peer}", peer_advertise_
 
 def generate(executable):
     """Returns the text of each page by its file name. Links are relative to this folder."""
-    openapi, metrics = observe(executable)
+    (v1, v2), metrics = observe(executable)
     return {
         "configuration.md": configuration((ROOT / "deploy/config-example.yaml").read_text()),
         "commands.md": commands(executable),
-        "rest.md": routes(openapi),
-        "rest-types.md": types(openapi["components"]["schemas"]),
+        "rest.md": routes(v1) + types(v1),
+        "rest-v2.md": routes(v2) + types(v2),
         "metrics.md": metric_tables(exported_metrics(metrics)),
     }
 
 
 def observe(executable):
-    """Starts a replica and an ingress on loopback. Returns the OpenAPI document, and the metrics of both."""
+    """Starts a replica and an ingress on loopback. Returns the OpenAPI documents, and the metrics of both."""
     with ExitStack() as stack:
         listeners = [stack.enter_context(socket.create_server(("127.0.0.1", 0))) for _ in range(6)]
         names = ("client", "metrics", "dns", "stun", "peer", "ingress")
@@ -73,7 +73,7 @@ def observe(executable):
         subprocess.run([*replica, "cluster", "init"], cwd=folder, env={}, check=True, stdout=subprocess.DEVNULL)
         with running([*replica, "serve"], folder) as get:
             get(ports["client"], "/health/ready")
-            openapi = json.loads(get(ports["client"], "/api/v1/openapi.json"))
+            openapi = [json.loads(get(ports["client"], f"/api/{it}/openapi.json")) for it in ("v1", "v2")]
             metrics = get(ports["metrics"], "/metrics")
         with running(ingress, folder) as get:
             return openapi, metrics + get(ports["ingress"], "/metrics")
@@ -159,7 +159,7 @@ def commands(executable):
 def type_name(schema):
     if "$ref" in schema:
         name = schema["$ref"].rpartition("/")[2]
-        return f"[{name}](rest-types.md#{name.lower()})"
+        return f"[{name}](#type-{name.lower()})"
     if "oneOf" in schema:
         return " or ".join(map(type_name, schema["oneOf"]))
     if "enum" in schema:
@@ -179,7 +179,7 @@ def description(item):
 
 def content_types(item):
     bodies = item.get("content", {}).items()
-    return ", ".join(type_name(body["schema"]) if kind.endswith("json") else f"`{kind}`" for kind, body in bodies)
+    return ", ".join(type_name(body["schema"]) if "schema" in body else f"`{kind}`" for kind, body in bodies)
 
 
 def routes(openapi):
@@ -204,18 +204,19 @@ def routes(openapi):
                 if status not in failures:
                     text += f"- Response {status}: {content_types(response) or description(response)}\n"
             groups[operation["tags"][0]] += text + (f"- [Errors](#errors): {', '.join(failures)}\n\n" if failures else "\n")
-    page = f"# REST API v1\n\n{description(openapi['info'])}\n\n"
-    page += "This page is generated from `/api/v1/openapi.json`, which every replica serves. [API.md](../API.md) describes\n"
-    page += "API v2, gRPC and webhooks.\n\n"
+    version = openapi["info"]["version"]
+    page = f"# REST API {version}\n\n{description(openapi['info'])}\n\n"
+    page += f"This page is generated from `/api/{version}/openapi.json`, which every replica serves. [API.md](../API.md) has\n"
+    page += "examples, and describes gRPC and webhooks.\n\n"
     page += "".join(f"## {tag}\n\n{text}" for tag, text in sorted(groups.items()))
     rows = [[status, description(resolved(it)), content_types(resolved(it))] for status, it in sorted(errors.items())]
     return page + "## Errors\n\n" + table(["Status", "Meaning", "Body"], rows)
 
 
-def types(schemas):
-    page = "# Types of REST API v1\n\nThis page is generated from `/api/v1/openapi.json`. It has the bodies of [the routes](rest.md).\n\n"
-    for name, schema in schemas.items():
-        page += f"## {name}\n\n{description(schema)}\n\n"
+def types(openapi):
+    page = "## Types\n\n"
+    for name, schema in openapi["components"]["schemas"].items():
+        page += f"### Type {name}\n\n{description(schema)}\n\n"
         rows = [
             [f"`{field}`", type_name(it), "yes" if field in schema.get("required", []) else "", description(it)]
             for field, it in schema.get("properties", {}).items()

@@ -39,6 +39,8 @@ pub struct Route {
     pub parameters: &'static [Parameter],
     /// Maximum size of the body of a request.
     pub body_bytes_max: usize,
+    /// HTTP status of a successful response.
+    pub status: u16,
     pub openapi: Option<Operation>,
     /// Method of `headscale.v1.HeadscaleService`.
     pub grpc: Option<&'static str>,
@@ -133,6 +135,7 @@ impl<Request, Response, const PLACEHOLDERS: usize> Endpoint<Request, Response, P
             action,
             parameters: &[],
             body_bytes_max: BODY_BYTES_MAX,
+            status: 200,
             openapi: None,
             grpc: None,
             validated_field: None,
@@ -167,6 +170,11 @@ impl<Request, Response, const PLACEHOLDERS: usize> Endpoint<Request, Response, P
             request: BodySchema::of::<Request>,
             response: BodySchema::of::<Response>,
         });
+        self
+    }
+
+    pub(crate) const fn status(mut self, status: u16) -> Self {
+        self.route.status = status;
         self
     }
 

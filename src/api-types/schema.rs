@@ -6,6 +6,7 @@
 use utoipa::openapi::{RefOr, Schema};
 use utoipa::{PartialSchema, ToSchema};
 
+use crate::v2::devices::{DeviceJson, DevicesResponse};
 use crate::{cluster, policy};
 
 /// Gives a response the schema of a type in this file.
@@ -30,6 +31,7 @@ described_by!(cluster::JoinTokens, JoinTokens);
 described_by!(policy::ExplainResponse, Explanation);
 described_by!(policy::AccessResponse, AccessList);
 described_by!(policy::Preview, Preview);
+described_by!(DevicesResponse, Devices);
 
 /// Time in RFC 3339.
 #[derive(ToSchema)]
@@ -86,6 +88,7 @@ struct Member {
     reachable: bool,
     applied_index: Option<u64>,
     announced: Option<Announcement>,
+    certificate: Option<PeerCertificate>,
     round_trip_ms: Option<u64>,
     /// Negative if the clock is behind.
     clock_offset_ms: Option<i64>,
@@ -106,9 +109,21 @@ struct Member {
 struct Announcement {
     version: String,
     config_digest: String,
+    /// DERP region of its relay.
+    region_id: Option<u64>,
     streams: u64,
+    /// Number of online nodes whose home is that region.
+    homes: u64,
     drained: bool,
     dead: bool,
+}
+
+/// Certificate that a replica presents to other replicas.
+#[derive(ToSchema)]
+struct PeerCertificate {
+    expiry: Time,
+    /// True if a new certificate was requested but is not in use yet.
+    renewing: bool,
 }
 
 #[derive(ToSchema)]
@@ -120,9 +135,12 @@ struct Authority {
 #[schema(rename_all = "camelCase")]
 struct Upgrade {
     phase: String,
+    feature_level: Option<u32>,
     /// True if any one replica can be restarted now.
     safe: bool,
     waits_for: Vec<String>,
+    /// Names of the replicas that require a manual raise of the feature level.
+    held_by: Vec<String>,
     /// Next step for the operator.
     next: String,
 }
@@ -152,23 +170,62 @@ struct Explanation {
     port: Option<u16>,
     protocol: Option<String>,
     policy_version: Option<u64>,
-    /// `allowed`, `denied` or `mixed`.
-    verdict: String,
+    verdict: Verdict,
     pairs: u64,
     allowed_pairs: u64,
+    /// Number of pairs beyond the limit, which were not evaluated.
+    unjudged_pairs: u64,
     answers: Vec<ExplainedPairs>,
     more_answers: u64,
 }
 
 #[derive(ToSchema)]
+#[schema(rename_all = "lowercase")]
+enum Verdict {
+    Allowed,
+    Denied,
+    Mixed,
+}
+
+#[derive(ToSchema)]
+#[schema(rename_all = "camelCase")]
 struct ExplainedPairs {
     allowed: bool,
-    pairs: Vec<serde_json::Value>,
+    pairs: Vec<ExplainedPair>,
+    /// Number of pairs that were left out.
+    more_pairs: u64,
     /// Rules that allow the connection.
-    rules: Vec<serde_json::Value>,
+    rules: Vec<CitedRule>,
     /// Rules that fail one condition only.
-    close: Vec<serde_json::Value>,
+    close: Vec<CitedRule>,
+    /// Rules that allow a login by SSH.
+    logins: Vec<CitedRule>,
     notes: Vec<String>,
+}
+
+#[derive(ToSchema)]
+struct ExplainedPair {
+    src: ExplainedEnd,
+    dst: ExplainedEnd,
+}
+
+#[derive(ToSchema)]
+#[schema(rename_all = "camelCase")]
+struct ExplainedEnd {
+    /// Name of the node, or the address.
+    name: String,
+    /// Empty if it has no owner.
+    user: String,
+    ip_addresses: Vec<String>,
+}
+
+#[derive(ToSchema)]
+struct CitedRule {
+    /// Line in the policy, from 1; 0 if the rule is not in the file.
+    line: u32,
+    text: String,
+    /// Reason why the rule allows the connection, or the condition that it fails.
+    reason: String,
 }
 
 /// Effect of a policy, compared with the one in force.
@@ -213,4 +270,9 @@ struct Hosts {
     nodes: Vec<String>,
     /// Addresses behind routers, and `autogroup:internet`.
     networks: Vec<String>,
+}
+
+#[derive(ToSchema)]
+struct Devices {
+    devices: Vec<DeviceJson>,
 }

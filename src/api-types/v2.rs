@@ -10,5 +10,10 @@ pub mod settings;
 pub mod users;
 pub mod webhooks;
 
+use crate::parameter::{Kind, Parameter, path};
+
 /// Value for `{tailnet}` in a path that names the tailnet of the caller.
 pub const OWN_TAILNET: &str = "-";
+
+const TAILNET: Parameter = path("tailnet", Kind::Text, "Use - for the caller's tailnet.");
+const DEVICE: Parameter = path("id", Kind::Id, "Id of the device.");

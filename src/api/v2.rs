@@ -23,7 +23,7 @@ mod tests;
 use axum::{Router, middleware};
 
 pub(super) use self::device_json::DeviceView;
-pub(super) use self::error::render_error;
+pub(super) use self::error::{ErrorBody, render_error};
 use super::routes::Routes;
 use super::state::ApiState;
 

@@ -47,7 +47,8 @@ impl SetArgs {
             ("devicesAutoUpdatesOn", switch(self.auto_updates)),
             ("devicesApprovalOn", switch(self.device_approval)),
         ];
-        UpdateRequest::from_iter(values.map(|(name, value)| (name.to_owned(), value)))
+        let values = values.map(|(name, value)| (name.to_owned(), value));
+        UpdateRequest(values.into_iter().collect())
     }
 }
 

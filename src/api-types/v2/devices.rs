@@ -9,10 +9,18 @@ use ipnet::IpNet;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
+use super::{DEVICE, TAILNET};
 use crate::Method::{Delete, Get, Post};
 use crate::Permission::{Read, Write};
+use crate::parameter::{Kind, Parameter, query};
 use crate::schema::Time;
 use crate::{Empty, Endpoint, NoBody};
+
+const FIELDS: Parameter = query(
+    "fields",
+    Kind::OneOf(&["default", "all"]),
+    "all adds the routes and the connectivity.",
+);
 
 pub const LIST_DEVICES: Endpoint<NoBody, DevicesResponse, 1> = Endpoint::v2(
     Get,
@@ -20,41 +28,61 @@ pub const LIST_DEVICES: Endpoint<NoBody, DevicesResponse, 1> = Endpoint::v2(
     Read(Devices),
     "node.list",
 )
-.expensive();
+.expensive()
+.openapi("listDevices", "List devices; FIELD=VALUE filters them")
+.parameters(&[TAILNET, FIELDS]);
 
 pub const GET_DEVICE: Endpoint<NoBody, DeviceJson, 1> =
-    Endpoint::v2(Get, "/device/{id}", Read(Devices), "node.get");
+    Endpoint::v2(Get, "/device/{id}", Read(Devices), "node.get")
+        .openapi("getDevice", "Show a device")
+        .parameters(&[DEVICE, FIELDS]);
 
 pub const DELETE_DEVICE: Endpoint<NoBody, Empty, 1> =
-    Endpoint::v2(Delete, "/device/{id}", Write(Devices), "node.delete");
+    Endpoint::v2(Delete, "/device/{id}", Write(Devices), "node.delete")
+        .openapi("deleteDevice", "Delete a device")
+        .parameters(&[DEVICE]);
 
 pub const SET_AUTHORIZED: Endpoint<AuthorizedRequest, Empty, 1> = Endpoint::v2(
     Post,
     "/device/{id}/authorized",
     Write(Devices),
     "node.set_approval",
-);
+)
+.openapi("setDeviceAuthorized", "Give or revoke the approval")
+.parameters(&[DEVICE]);
 
 pub const SET_NAME: Endpoint<NameRequest, Empty, 1> =
     Endpoint::v2(Post, "/device/{id}/name", Write(Devices), "node.rename")
-        .validated_field("body.name");
+        .validated_field("body.name")
+        .openapi("setDeviceName", "Rename a device")
+        .parameters(&[DEVICE]);
 
 pub const SET_TAGS: Endpoint<TagsRequest, Empty, 1> =
     Endpoint::v2(Post, "/device/{id}/tags", Write(Devices), "node.set_tags")
-        .validated_field("body.tags");
+        .validated_field("body.tags")
+        .openapi("setDeviceTags", "Replace the tags of a device")
+        .parameters(&[DEVICE]);
 
 pub const SET_KEY: Endpoint<KeyRequest, Empty, 1> =
-    Endpoint::v2(Post, "/device/{id}/key", Write(Devices), "node.expire");
+    Endpoint::v2(Post, "/device/{id}/key", Write(Devices), "node.expire")
+        .openapi("setDeviceKey", "Turn key expiry off or on")
+        .parameters(&[DEVICE]);
 
 pub const EXPIRE_DEVICE: Endpoint<NoBody, Empty, 1> =
-    Endpoint::v2(Post, "/device/{id}/expire", Write(Devices), "node.expire");
+    Endpoint::v2(Post, "/device/{id}/expire", Write(Devices), "node.expire")
+        .openapi("expireDevice", "Expire the key of a device now")
+        .parameters(&[DEVICE]);
 
 pub const SET_IPV4: Endpoint<AddressRequest, Empty, 1> =
     Endpoint::v2(Post, "/device/{id}/ip", Write(Devices), "node.set_address")
-        .validated_field("body.ipv4");
+        .validated_field("body.ipv4")
+        .openapi("setDeviceIpv4", "Change the IPv4 address of a device")
+        .parameters(&[DEVICE]);
 
 pub const GET_ROUTES: Endpoint<NoBody, RoutesResponse, 1> =
-    Endpoint::v2(Get, "/device/{id}/routes", Read(Routes), "node.get_routes");
+    Endpoint::v2(Get, "/device/{id}/routes", Read(Routes), "node.get_routes")
+        .openapi("getDeviceRoutes", "List the routes of a device")
+        .parameters(&[DEVICE]);
 
 pub const SET_ROUTES: Endpoint<RoutesRequest, RoutesResponse, 1> = Endpoint::v2(
     Post,
@@ -62,38 +90,41 @@ pub const SET_ROUTES: Endpoint<RoutesRequest, RoutesResponse, 1> = Endpoint::v2(
     Write(Routes),
     "node.set_routes",
 )
-.validated_field("body.routes");
+.validated_field("body.routes")
+.openapi("setDeviceRoutes", "Replace the approved routes")
+.parameters(&[DEVICE]);
 
-#[derive(Clone, Default, Serialize, Deserialize)]
+#[derive(Clone, Default, Serialize, Deserialize, ToSchema)]
 pub struct AuthorizedRequest {
     pub authorized: bool,
 }
 
-#[derive(Clone, Default, Serialize, Deserialize)]
+#[derive(Clone, Default, Serialize, Deserialize, ToSchema)]
 pub struct NameRequest {
     /// Label or full name; if it is empty, the label follows from the host name.
     pub name: String,
 }
 
-#[derive(Clone, Default, Serialize, Deserialize)]
+#[derive(Clone, Default, Serialize, Deserialize, ToSchema)]
 pub struct TagsRequest {
     /// Required, but Go encodes an empty list as null.
     #[serde(deserialize_with = "Option::deserialize")]
     pub tags: Option<Vec<String>>,
 }
 
-#[derive(Clone, Default, Serialize, Deserialize)]
+#[derive(Clone, Default, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct KeyRequest {
     pub key_expiry_disabled: bool,
 }
 
-#[derive(Clone, Serialize, Deserialize)]
+#[derive(Clone, Serialize, Deserialize, ToSchema)]
 pub struct AddressRequest {
+    #[schema(value_type = String)]
     pub ipv4: Ipv4Addr,
 }
 
-#[derive(Clone, Default, Serialize, Deserialize)]
+#[derive(Clone, Default, Serialize, Deserialize, ToSchema)]
 pub struct RoutesRequest {
     #[serde(deserialize_with = "Option::deserialize")]
     pub routes: Option<Vec<String>>,
@@ -195,9 +226,10 @@ pub struct Distro {
     pub version: String,
 }
 
-#[derive(Clone, Serialize, Deserialize)]
+#[derive(Clone, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct RoutesResponse {
+    #[schema(value_type = Vec<String>)]
     pub advertised_routes: Vec<IpNet>,
     /// Routes as they were written; one exit route stands for both.
     pub enabled_routes: Vec<String>,

@@ -6,43 +6,59 @@ use hydrascale_core::state::PreAuthKey;
 use hydrascale_core::types::Timestamp;
 use hydrascale_proto::state::v1::OauthClientRow;
 use serde::{Deserialize, Deserializer, Serialize};
+use utoipa::ToSchema;
 
+use super::TAILNET;
 use crate::Method::{Delete, Get, Post, Put};
 use crate::Permission::{ReadKeys, WriteClients, WriteKeys};
+use crate::parameter::{Kind, Parameter, path};
+use crate::schema::Time;
 use crate::{Empty, Endpoint, NoBody};
+
+const ID: Parameter = path("id", Kind::Text, "Id of the key.");
 
 /// Key type of federated identities.
 pub const FEDERATED: &str = "federated";
 
 pub const LIST_KEYS: Endpoint<NoBody, KeysResponse, 1> =
-    Endpoint::v2(Get, "/tailnet/{tailnet}/keys", ReadKeys, "key.list");
+    Endpoint::v2(Get, "/tailnet/{tailnet}/keys", ReadKeys, "key.list")
+        .openapi("listKeys", "List keys of all types")
+        .parameters(&[TAILNET]);
 
 pub const CREATE_KEY: Endpoint<KeyRequest, KeyJson, 1> =
-    Endpoint::v2(Post, "/tailnet/{tailnet}/keys", WriteKeys, "key.create");
+    Endpoint::v2(Post, "/tailnet/{tailnet}/keys", WriteKeys, "key.create")
+        .openapi("createKey", "Create a key of any type")
+        .parameters(&[TAILNET]);
 
 pub const GET_KEY: Endpoint<NoBody, KeyJson, 2> =
-    Endpoint::v2(Get, "/tailnet/{tailnet}/keys/{id}", ReadKeys, "key.get");
+    Endpoint::v2(Get, "/tailnet/{tailnet}/keys/{id}", ReadKeys, "key.get")
+        .openapi("getKey", "Show a key")
+        .parameters(&[TAILNET, ID]);
 
 pub const UPDATE_KEY: Endpoint<KeyRequest, KeyJson, 2> = Endpoint::v2(
     Put,
     "/tailnet/{tailnet}/keys/{id}",
     WriteClients,
     "key.update",
-);
+)
+.openapi("updateKey", "Change an OAuth client or federated identity")
+.parameters(&[TAILNET, ID]);
 
 pub const DELETE_KEY: Endpoint<NoBody, Empty, 2> = Endpoint::v2(
     Delete,
     "/tailnet/{tailnet}/keys/{id}",
     WriteKeys,
     "key.delete",
-);
+)
+.openapi("deleteKey", "Revoke a key")
+.parameters(&[TAILNET, ID]);
 
-#[derive(Clone, Serialize, Deserialize)]
+#[derive(Clone, Serialize, Deserialize, ToSchema)]
 pub struct KeysResponse {
     pub keys: Vec<KeyJson>,
 }
 
-#[derive(Clone, Default, Serialize, Deserialize)]
+#[derive(Clone, Default, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct KeyRequest {
     pub key_type: Option<String>,
@@ -57,19 +73,19 @@ pub struct KeyRequest {
     pub custom_claim_rules: Option<BTreeMap<String, String>>,
 }
 
-#[derive(Clone, Default, Serialize, Deserialize)]
+#[derive(Clone, Default, Serialize, Deserialize, ToSchema)]
 #[serde(default)]
 pub struct Capabilities {
     pub devices: DeviceCapabilities,
 }
 
-#[derive(Clone, Default, Serialize, Deserialize)]
+#[derive(Clone, Default, Serialize, Deserialize, ToSchema)]
 #[serde(default)]
 pub struct DeviceCapabilities {
     pub create: NewDevices,
 }
 
-#[derive(Clone, Default, Serialize, Deserialize)]
+#[derive(Clone, Default, Serialize, Deserialize, ToSchema)]
 #[serde(default)]
 pub struct NewDevices {
     pub ephemeral: bool,
@@ -86,14 +102,17 @@ fn null_as_empty<'de, D: Deserializer<'de>>(list: D) -> Result<Vec<String>, D::E
 
 /// Pre-auth key, OAuth client or federated identity, with the fields in the order of headscale's
 /// command line.
-#[derive(Clone, Default, Serialize, Deserialize)]
+#[derive(Clone, Default, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
+#[schema(as = Key)]
 pub struct KeyJson {
     pub capabilities: Capabilities,
+    #[schema(value_type = Time)]
     pub created: Timestamp,
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub description: String,
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<Time>)]
     pub expires: Option<Timestamp>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub expiry_seconds: Option<i64>,
@@ -104,12 +123,14 @@ pub struct KeyJson {
     pub key: Option<String>,
     pub key_type: String,
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<Time>)]
     pub revoked: Option<Timestamp>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub scopes: Vec<String>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub tags: Vec<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<Time>)]
     pub updated: Option<Timestamp>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub user_id: Option<String>,

@@ -3,18 +3,32 @@
 use hydrascale_core::rights::Area::Policy;
 use hydrascale_core::state::POLICY_BYTES_MAX;
 use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
 
+use super::TAILNET;
 use crate::Method::{Get, Post};
 use crate::Permission::{Read, Write};
+use crate::parameter::{Kind, Parameter, header, query};
 use crate::{Endpoint, File, NoBody};
 
+const DETAILS: Parameter = query(
+    "details",
+    Kind::Flag,
+    "Return the policy in base64, with its warnings.",
+);
+const IF_MATCH: Parameter = header("If-Match", Kind::Text, "ETag of the policy to replace.");
+
 pub const GET_POLICY: Endpoint<NoBody, File, 1> =
-    Endpoint::v2(Get, "/tailnet/{tailnet}/acl", Read(Policy), "policy.get");
+    Endpoint::v2(Get, "/tailnet/{tailnet}/acl", Read(Policy), "policy.get")
+        .openapi("getPolicy", "Show the policy, with the header ETag")
+        .parameters(&[TAILNET, DETAILS]);
 
 pub const SET_POLICY: Endpoint<File, File, 1> =
     Endpoint::v2(Post, "/tailnet/{tailnet}/acl", Write(Policy), "policy.set")
         .body_bytes_max(POLICY_BYTES_MAX)
-        .expensive();
+        .expensive()
+        .openapi("setPolicy", "Replace the policy")
+        .parameters(&[TAILNET, IF_MATCH]);
 
 pub const VALIDATE_POLICY: Endpoint<File, ValidationResponse, 1> = Endpoint::v2(
     Post,
@@ -23,7 +37,9 @@ pub const VALIDATE_POLICY: Endpoint<File, ValidationResponse, 1> = Endpoint::v2(
     "policy.check",
 )
 .body_bytes_max(POLICY_BYTES_MAX)
-.expensive();
+.expensive()
+.openapi("validatePolicy", "Validate a policy and run its tests")
+.parameters(&[TAILNET]);
 
 /// Response of [`GET_POLICY`] with `?details=true`.
 #[derive(Clone, Serialize, Deserialize)]
@@ -34,7 +50,7 @@ pub struct DetailsResponse {
     pub warnings: Vec<String>,
 }
 
-#[derive(Clone, Serialize, Deserialize)]
+#[derive(Clone, Serialize, Deserialize, ToSchema)]
 pub struct ValidationResponse {
     /// Errors; absent if the policy is valid and passes its tests.
     #[serde(skip_serializing_if = "Option::is_none")]

@@ -6,17 +6,25 @@ use hydrascale_core::rights::Area::Posture;
 use hydrascale_core::types::Timestamp;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
+use utoipa::ToSchema;
 
+use super::DEVICE;
 use crate::Method::{Delete, Get, Post};
 use crate::Permission::{Read, Write};
+use crate::parameter::{Kind, Parameter, path};
+use crate::schema::Time;
 use crate::{Empty, Endpoint, NoBody};
+
+const ATTRIBUTE: Parameter = path("attribute", Kind::Text, "Name, such as custom:tier.");
 
 pub const LIST_ATTRIBUTES: Endpoint<NoBody, AttributesResponse, 1> = Endpoint::v2(
     Get,
     "/device/{id}/attributes",
     Read(Posture),
     "node.get_posture",
-);
+)
+.openapi("listAttributes", "List posture attributes")
+.parameters(&[DEVICE]);
 
 pub const SET_ATTRIBUTE: Endpoint<SetRequest, AttributesResponse, 2> = Endpoint::v2(
     Post,
@@ -24,7 +32,9 @@ pub const SET_ATTRIBUTE: Endpoint<SetRequest, AttributesResponse, 2> = Endpoint:
     Write(Posture),
     "node.set_posture",
 )
-.validated_field("body.value");
+.validated_field("body.value")
+.openapi("setAttribute", "Set a posture attribute")
+.parameters(&[DEVICE, ATTRIBUTE]);
 
 pub const DELETE_ATTRIBUTE: Endpoint<NoBody, Empty, 2> = Endpoint::v2(
     Delete,
@@ -32,9 +42,11 @@ pub const DELETE_ATTRIBUTE: Endpoint<NoBody, Empty, 2> = Endpoint::v2(
     Write(Posture),
     "node.delete_posture",
 )
-.validated_field("path.attribute");
+.validated_field("path.attribute")
+.openapi("deleteAttribute", "Delete a posture attribute")
+.parameters(&[DEVICE, ATTRIBUTE]);
 
-#[derive(Clone, Default, Serialize, Deserialize)]
+#[derive(Clone, Default, Serialize, Deserialize, ToSchema)]
 pub struct SetRequest {
     pub value: Option<Value>,
     pub expiry: Option<String>,
@@ -42,9 +54,10 @@ pub struct SetRequest {
     pub comment: Option<String>,
 }
 
-#[derive(Clone, Serialize, Deserialize)]
+#[derive(Clone, Serialize, Deserialize, ToSchema)]
 pub struct AttributesResponse {
     /// Each value is a text, a number or a boolean.
     pub attributes: BTreeMap<String, Value>,
+    #[schema(value_type = BTreeMap<String, Time>)]
     pub expiries: BTreeMap<String, Timestamp>,
 }

@@ -4,38 +4,51 @@ use std::collections::BTreeMap;
 
 use hydrascale_core::rights::Area::Services;
 use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
 
+use super::{DEVICE, TAILNET};
 use crate::Method::{Delete, Get, Post, Put};
 use crate::Permission::{Read, Write};
+use crate::parameter::{Kind, Parameter, path};
 use crate::{Empty, Endpoint, NoBody};
+
+const NAME: Parameter = path("name", Kind::Text, "Name of the service, such as svc:web.");
 
 pub const LIST_SERVICES: Endpoint<NoBody, ServicesResponse, 1> = Endpoint::v2(
     Get,
     "/tailnet/{tailnet}/services",
     Read(Services),
     "service.list",
-);
+)
+.openapi("listServices", "List services")
+.parameters(&[TAILNET]);
 
 pub const GET_SERVICE: Endpoint<NoBody, ServiceJson, 2> = Endpoint::v2(
     Get,
     "/tailnet/{tailnet}/services/{name}",
     Read(Services),
     "service.get",
-);
+)
+.openapi("getService", "Show a service")
+.parameters(&[TAILNET, NAME]);
 
 pub const SET_SERVICE: Endpoint<ServiceJson, ServiceJson, 2> = Endpoint::v2(
     Put,
     "/tailnet/{tailnet}/services/{name}",
     Write(Services),
     "service.set",
-);
+)
+.openapi("setService", "Create or replace a service")
+.parameters(&[TAILNET, NAME]);
 
 pub const DELETE_SERVICE: Endpoint<NoBody, Empty, 2> = Endpoint::v2(
     Delete,
     "/tailnet/{tailnet}/services/{name}",
     Write(Services),
     "service.delete",
-);
+)
+.openapi("deleteService", "Delete a service")
+.parameters(&[TAILNET, NAME]);
 
 /// Older path of [`LIST_SERVICES`].
 pub const LIST_VIP_SERVICES: Endpoint<NoBody, ServicesResponse, 1> = Endpoint::v2(
@@ -43,7 +56,9 @@ pub const LIST_VIP_SERVICES: Endpoint<NoBody, ServicesResponse, 1> = Endpoint::v
     "/tailnet/{tailnet}/vip-services",
     Read(Services),
     "service.list",
-);
+)
+.openapi("listVipServices", "Older form of listServices")
+.parameters(&[TAILNET]);
 
 /// Older path of [`GET_SERVICE`].
 pub const GET_VIP_SERVICE: Endpoint<NoBody, ServiceJson, 2> = Endpoint::v2(
@@ -51,7 +66,9 @@ pub const GET_VIP_SERVICE: Endpoint<NoBody, ServiceJson, 2> = Endpoint::v2(
     "/tailnet/{tailnet}/vip-services/{name}",
     Read(Services),
     "service.get",
-);
+)
+.openapi("getVipService", "Older form of getService")
+.parameters(&[TAILNET, NAME]);
 
 /// Older path of [`SET_SERVICE`].
 pub const SET_VIP_SERVICE: Endpoint<ServiceJson, ServiceJson, 2> = Endpoint::v2(
@@ -59,7 +76,9 @@ pub const SET_VIP_SERVICE: Endpoint<ServiceJson, ServiceJson, 2> = Endpoint::v2(
     "/tailnet/{tailnet}/vip-services/{name}",
     Write(Services),
     "service.set",
-);
+)
+.openapi("setVipService", "Older form of setService")
+.parameters(&[TAILNET, NAME]);
 
 /// Older path of [`DELETE_SERVICE`].
 pub const DELETE_VIP_SERVICE: Endpoint<NoBody, Empty, 2> = Endpoint::v2(
@@ -67,7 +86,9 @@ pub const DELETE_VIP_SERVICE: Endpoint<NoBody, Empty, 2> = Endpoint::v2(
     "/tailnet/{tailnet}/vip-services/{name}",
     Write(Services),
     "service.delete",
-);
+)
+.openapi("deleteVipService", "Older form of deleteService")
+.parameters(&[TAILNET, NAME]);
 
 /// Unlike [`SET_SERVICE`], it refuses a name that exists. Not part of Tailscale's API.
 pub const CREATE_SERVICE: Endpoint<ServiceJson, ServiceJson, 1> = Endpoint::v2(
@@ -75,28 +96,36 @@ pub const CREATE_SERVICE: Endpoint<ServiceJson, ServiceJson, 1> = Endpoint::v2(
     "/tailnet/{tailnet}/services",
     Write(Services),
     "service.create",
-);
+)
+.openapi("createService", "Create a service")
+.parameters(&[TAILNET]);
 
 pub const LIST_HOSTS: Endpoint<NoBody, HostsResponse, 2> = Endpoint::v2(
     Get,
     "/tailnet/{tailnet}/services/{name}/devices",
     Read(Services),
     "service.list_hosts",
-);
+)
+.openapi("listHosts", "List the hosts of a service")
+.parameters(&[TAILNET, NAME]);
 
 pub const GET_APPROVAL: Endpoint<NoBody, Approval, 3> = Endpoint::v2(
     Get,
     "/tailnet/{tailnet}/services/{name}/device/{id}/approved",
     Read(Services),
     "service.get_approval",
-);
+)
+.openapi("getHostApproval", "Show if a host is approved")
+.parameters(&[TAILNET, NAME, DEVICE]);
 
 pub const SET_APPROVAL: Endpoint<ApprovalRequest, Approval, 3> = Endpoint::v2(
     Post,
     "/tailnet/{tailnet}/services/{name}/device/{id}/approved",
     Write(Services),
     "service.set_approval",
-);
+)
+.openapi("setHostApproval", "Approve or refuse a host")
+.parameters(&[TAILNET, NAME, DEVICE]);
 
 /// Lets `autoApprovers` decide again. Not part of Tailscale's API.
 pub const RESET_APPROVAL: Endpoint<NoBody, Approval, 3> = Endpoint::v2(
@@ -104,11 +133,14 @@ pub const RESET_APPROVAL: Endpoint<NoBody, Approval, 3> = Endpoint::v2(
     "/tailnet/{tailnet}/services/{name}/device/{id}/approved",
     Write(Services),
     "service.reset_approval",
-);
+)
+.openapi("resetHostApproval", "Let the policy decide about a host")
+.parameters(&[TAILNET, NAME, DEVICE]);
 
 /// Service. In a request every field is optional; a response has all.
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
+#[schema(as = Service)]
 pub struct ServiceJson {
     pub name: Option<String>,
     pub display_name: Option<String>,
@@ -120,20 +152,21 @@ pub struct ServiceJson {
     pub tags: Option<Vec<String>>,
 }
 
-#[derive(Clone, Serialize, Deserialize)]
+#[derive(Clone, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ServicesResponse {
     pub vip_services: Vec<ServiceJson>,
 }
 
-#[derive(Clone, Serialize, Deserialize)]
+#[derive(Clone, Serialize, Deserialize, ToSchema)]
 pub struct HostsResponse {
     pub hosts: Vec<HostJson>,
 }
 
 /// Node that advertises a service, or about which an administrator has decided.
-#[derive(Clone, Serialize, Deserialize)]
+#[derive(Clone, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
+#[schema(as = Host)]
 pub struct HostJson {
     pub node_id: String,
     /// The same ID under the name that Tailscale's API reference gives.
@@ -153,12 +186,12 @@ pub struct HostJson {
     pub refused: bool,
 }
 
-#[derive(Clone, Serialize, Deserialize)]
+#[derive(Clone, Serialize, Deserialize, ToSchema)]
 pub struct ApprovalRequest {
     pub approved: bool,
 }
 
-#[derive(Clone, Serialize, Deserialize)]
+#[derive(Clone, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Approval {
     pub approved: bool,

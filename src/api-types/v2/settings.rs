@@ -3,7 +3,9 @@
 use hydrascale_core::rights::Area::Settings;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
+use utoipa::ToSchema;
 
+use super::TAILNET;
 use crate::Method::{Delete, Get, Patch};
 use crate::Permission::{Read, Write};
 use crate::{Endpoint, NoBody};
@@ -13,26 +15,34 @@ pub const GET_SETTINGS: Endpoint<NoBody, SettingsJson, 1> = Endpoint::v2(
     "/tailnet/{tailnet}/settings",
     Read(Settings),
     "settings.get",
-);
+)
+.openapi("getSettings", "Show the settings")
+.parameters(&[TAILNET]);
 
 pub const UPDATE_SETTINGS: Endpoint<UpdateRequest, SettingsJson, 1> = Endpoint::v2(
     Patch,
     "/tailnet/{tailnet}/settings",
     Write(Settings),
     "settings.update",
-);
+)
+.openapi("updateSettings", "Change some settings")
+.parameters(&[TAILNET]);
 
 pub const RESET_SETTINGS: Endpoint<NoBody, SettingsJson, 1> = Endpoint::v2(
     Delete,
     "/tailnet/{tailnet}/settings",
     Write(Settings),
     "settings.reset",
-);
+)
+.openapi("resetSettings", "Use the configuration file again")
+.parameters(&[TAILNET]);
 
 /// New values by the names of their settings.
-pub type UpdateRequest = Map<String, Value>;
+#[derive(Clone, Serialize, Deserialize, ToSchema)]
+#[schema(value_type = Object)]
+pub struct UpdateRequest(pub Map<String, Value>);
 
-#[derive(Clone, Serialize, Deserialize)]
+#[derive(Clone, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct SettingsJson {
     pub acls_external_link: String,

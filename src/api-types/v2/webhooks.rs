@@ -3,52 +3,76 @@
 use hydrascale_core::rights::Area::Webhooks;
 use hydrascale_core::types::Timestamp;
 use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
 
+use super::TAILNET;
 use crate::Method::{Delete, Get, Patch, Post};
 use crate::Permission::{Read, Write};
+use crate::parameter::{Kind, Parameter, path};
+use crate::schema::Time;
 use crate::{Empty, Endpoint, NoBody};
+
+const ID: Parameter = path("id", Kind::Text, "Id of the webhook.");
 
 pub const LIST_WEBHOOKS: Endpoint<NoBody, WebhooksResponse, 1> = Endpoint::v2(
     Get,
     "/tailnet/{tailnet}/webhooks",
     Read(Webhooks),
     "webhook.list",
-);
+)
+.openapi("listWebhooks", "List webhooks")
+.parameters(&[TAILNET]);
 
 pub const CREATE_WEBHOOK: Endpoint<CreateRequest, WebhookJson, 1> = Endpoint::v2(
     Post,
     "/tailnet/{tailnet}/webhooks",
     Write(Webhooks),
     "webhook.create",
-);
+)
+.openapi("createWebhook", "Create a webhook")
+.parameters(&[TAILNET]);
 
 pub const GET_WEBHOOK: Endpoint<NoBody, WebhookJson, 1> =
-    Endpoint::v2(Get, "/webhooks/{id}", Read(Webhooks), "webhook.get");
+    Endpoint::v2(Get, "/webhooks/{id}", Read(Webhooks), "webhook.get")
+        .openapi("getWebhook", "Show a webhook")
+        .parameters(&[ID]);
 
 pub const UPDATE_WEBHOOK: Endpoint<UpdateRequest, WebhookJson, 1> =
-    Endpoint::v2(Patch, "/webhooks/{id}", Write(Webhooks), "webhook.update");
+    Endpoint::v2(Patch, "/webhooks/{id}", Write(Webhooks), "webhook.update")
+        .openapi("updateWebhook", "Replace the subscriptions")
+        .parameters(&[ID]);
 
 pub const DELETE_WEBHOOK: Endpoint<NoBody, Empty, 1> =
-    Endpoint::v2(Delete, "/webhooks/{id}", Write(Webhooks), "webhook.delete");
+    Endpoint::v2(Delete, "/webhooks/{id}", Write(Webhooks), "webhook.delete")
+        .openapi("deleteWebhook", "Delete a webhook")
+        .parameters(&[ID]);
 
 pub const TEST_WEBHOOK: Endpoint<NoBody, Empty, 1> =
-    Endpoint::v2(Post, "/webhooks/{id}/test", Write(Webhooks), "webhook.test");
+    Endpoint::v2(Post, "/webhooks/{id}/test", Write(Webhooks), "webhook.test")
+        .openapi("testWebhook", "Queue a test event")
+        .parameters(&[ID])
+        .status(202);
 
 pub const ROTATE_SECRET: Endpoint<NoBody, WebhookJson, 1> = Endpoint::v2(
     Post,
     "/webhooks/{id}/rotate",
     Write(Webhooks),
     "webhook.rotate",
-);
+)
+.openapi("rotateWebhookSecret", "Replace the secret of a webhook")
+.parameters(&[ID]);
 
-#[derive(Clone, Serialize, Deserialize)]
+#[derive(Clone, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
+#[schema(as = Webhook)]
 pub struct WebhookJson {
     pub endpoint_id: String,
     pub endpoint_url: String,
     pub provider_type: String,
     pub creator_login_name: String,
+    #[schema(value_type = Time)]
     pub created: Timestamp,
+    #[schema(value_type = Time)]
     pub last_modified: Timestamp,
     pub subscriptions: Vec<String>,
     /// Not part of Tailscale's API.
@@ -57,12 +81,12 @@ pub struct WebhookJson {
     pub secret: Option<String>,
 }
 
-#[derive(Clone, Serialize, Deserialize)]
+#[derive(Clone, Serialize, Deserialize, ToSchema)]
 pub struct WebhooksResponse {
     pub webhooks: Vec<WebhookJson>,
 }
 
-#[derive(Clone, Default, Serialize, Deserialize)]
+#[derive(Clone, Default, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct CreateRequest {
     pub endpoint_url: Option<String>,
@@ -70,7 +94,7 @@ pub struct CreateRequest {
     pub subscriptions: Option<Vec<String>>,
 }
 
-#[derive(Clone, Default, Serialize, Deserialize)]
+#[derive(Clone, Default, Serialize, Deserialize, ToSchema)]
 pub struct UpdateRequest {
     pub subscriptions: Option<Vec<String>>,
 }

@@ -4,13 +4,13 @@ use std::collections::BTreeMap;
 use std::iter::once;
 
 use hydrascale_api_types::parameter::{Kind, Parameter, Place};
-use hydrascale_api_types::{BodySchema, Method, Operation, Route};
+use hydrascale_api_types::{BodySchema, Method, Operation, Permission, Route, V2};
 use serde_json::{Value, json};
 
 /// Status, name and description of the error responses.
 #[rustfmt::skip]
-pub(super) const ERRORS: [(u16, &str, &str); 12] = [
-    (400, "BadRequest", "The value at errors[].location is invalid, or the state forbids the change."),
+pub(super) const ERRORS: [(u16, &str, &str); 13] = [
+    (400, "BadRequest", "A value is invalid, or the state forbids the change."),
     (401, "Unauthorized", "The API key is missing, invalid or expired."),
     (403, "Forbidden", "The caller lacks a permission."),
     (404, "NotFound", "The object does not exist."),
@@ -19,6 +19,7 @@ pub(super) const ERRORS: [(u16, &str, &str); 12] = [
     (413, "TooLarge", "The body is too large."),
     (429, "TooManyRequests", "A limit was reached; nothing has changed."),
     (500, "Internal", "The replica has a fault."),
+    (501, "NotImplemented", "The request needs a feature that this server lacks."),
     (502, "BadGateway", "The client of the node did not execute the request."),
     (503, "Unavailable", "There is no leader, or the replica lags; nothing has changed."),
     (504, "OutcomeUnknown", "The change may have been made; check before you retry."),
@@ -59,24 +60,29 @@ pub(super) fn add(route: &Route, paths: &mut Value, schemas: &mut Schemas) {
         let schema = schemas.add(&format!("{name}{suffix}"), schema);
         json!({"application/json": {"schema": schema}})
     };
-    let request = request().map(|schema| content(schema, "Request"));
+    // The policy is the only body of API v2 that has no schema.
+    let policy =
+        json!({"application/hujson": {}, "application/json": {"schema": {"type": "object"}}});
+    let takes_policy = route.method == Method::Post && tag(route) == Some("acl");
+    let request = match request() {
+        Some(schema) => Some(content(schema, "Request")),
+        None => takes_policy.then(|| policy.clone()),
+    };
     let success = match response() {
         Some(schema) => content(schema, "Response"),
+        None if route.prefix == V2 => policy,
         None => json!({"application/octet-stream": {}}),
     };
-    let mut responses = json!({"200": {"description": "Success.", "content": success}});
+    let mut responses = json!({});
+    responses[route.status.to_string()] = json!({"description": "Success.", "content": success});
     for (status, name, _) in ERRORS {
         if can_fail_with(route, request.is_some(), status) {
             responses[status.to_string()]["$ref"] = format!("#/components/responses/{name}").into();
         }
     }
-    let description = match route.permission.rights().scopes().as_slice() {
-        [] => "Any valid key is enough.".to_owned(),
-        scopes => format!("Needs the permission {}.", scopes.join(", ")),
-    };
     let mut operation = json!({
-        "operationId": id, "summary": summary, "description": description,
-        "tags": [route.path.split('/').nth(1)], "deprecated": route.is_deprecated,
+        "operationId": id, "summary": summary, "description": permission(route),
+        "tags": [tag(route)], "deprecated": route.is_deprecated,
         "parameters": parameters(route), "responses": responses,
     });
     if let Some(content) = request {
@@ -87,10 +93,28 @@ pub(super) fn add(route: &Route, paths: &mut Value, schemas: &mut Schemas) {
     paths[path][route.method.as_str().to_lowercase()] = operation;
 }
 
+/// Returns the group of a route: the first segment of its path after the tailnet.
+fn tag(route: &Route) -> Option<&str> {
+    let path = route.path.trim_start_matches("/tailnet/{tailnet}");
+    path.split('/').nth(1)
+}
+
+fn permission(route: &Route) -> String {
+    use Permission::{ReadKeys, WriteClients, WriteKeys};
+    if matches!(route.permission, ReadKeys | WriteKeys | WriteClients) {
+        return "Needs the permission for the type of the key.".to_owned();
+    }
+    match route.permission.rights().scopes().as_slice() {
+        [] => "Any valid key is enough.".to_owned(),
+        scopes => format!("Needs the permission {}.", scopes.join(", ")),
+    }
+}
+
 fn can_fail_with(route: &Route, has_body: bool, status: u16) -> bool {
     match status {
         412 => route.parameters.iter().any(|it| it.name == "If-Match"),
         413 => has_body,
+        501 => route.prefix == V2,
         502 => route.path.contains("}/debug/"),
         _ => true,
     }

@@ -1,7 +1,6 @@
 use std::collections::BTreeSet;
 
 use axum::body::to_bytes;
-use hydrascale_api_types::V1;
 use hydrascale_api_types::parameter::Place;
 
 use super::super::state::Access;
@@ -9,8 +8,13 @@ use super::super::testing::TestTailnet;
 use super::*;
 
 #[test]
-fn the_document_has_exactly_the_routes_of_v1() {
-    let routes = || SERVED.iter().filter(|route| route.prefix == V1);
+fn each_document_has_exactly_the_routes_of_its_api() {
+    assert_routes(V1, &DOCUMENT_V1.value);
+    assert_routes(V2, &DOCUMENT_V2.value);
+}
+
+fn assert_routes(prefix: &str, document: &Value) {
+    let routes = || SERVED.iter().filter(|route| route.prefix == prefix);
     let mut ids = BTreeSet::new();
     for route in routes() {
         let is_new = route.openapi.is_some_and(|it| ids.insert(it.id));
@@ -19,21 +23,25 @@ fn the_document_has_exactly_the_routes_of_v1() {
         assert_eq!(described, route.path.matches('{').count(), "{}", route.path);
     }
     let paths: BTreeSet<_> = routes().map(|route| route.path).collect();
-    assert_eq!(DOCUMENT["paths"].as_object().unwrap().len(), paths.len());
+    assert_eq!(document["paths"].as_object().unwrap().len(), paths.len());
 }
 
 #[test]
 fn every_reference_has_a_target() {
-    for rest in JSON.split("\"$ref\":\"#").skip(1) {
-        let (pointer, _) = rest.split_once('"').unwrap();
-        assert!(DOCUMENT.pointer(pointer).is_some(), "{pointer}");
+    for document in [&DOCUMENT_V1, &DOCUMENT_V2] {
+        for rest in document.json.split("\"$ref\":\"#").skip(1) {
+            let (pointer, _) = rest.split_once('"').unwrap();
+            assert!(document.value.pointer(pointer).is_some(), "{pointer}");
+        }
     }
 }
 
 #[test]
 fn both_formats_contain_the_same() {
-    let yaml: Value = serde_saphyr::from_str(YAML.as_deref().unwrap()).unwrap();
-    assert_eq!(yaml, *DOCUMENT);
+    for document in [&DOCUMENT_V1, &DOCUMENT_V2] {
+        let yaml: Value = serde_saphyr::from_str(document.yaml.as_deref().unwrap()).unwrap();
+        assert_eq!(yaml, document.value);
+    }
 }
 
 #[tokio::test]
@@ -43,7 +51,7 @@ async fn the_documentation_needs_no_key_and_no_script() {
         let (response, _) = tailnet.send(Access::ApiKey, "GET", path, &[], None).await;
         assert_eq!(response.status(), 200, "{path}");
     }
-    let body = page::page(&DOCUMENT).into_response().into_body();
+    let body = page::page(&DOCUMENT_V1.value).into_response().into_body();
     let html = to_bytes(body, usize::MAX).await.unwrap();
     let html = String::from_utf8_lossy(&html);
     assert!(html.contains("GET /api/v1/node/{nodeId}") && html.contains("nodes: [Node]"));

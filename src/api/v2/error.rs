@@ -3,9 +3,19 @@
 use axum::Json;
 use axum::http::header::{CONTENT_LENGTH, CONTENT_TYPE};
 use axum::response::{IntoResponse, Response};
-use serde_json::json;
+use serde::Serialize;
+use utoipa::ToSchema;
 
 use crate::error::{ApiError, ErrorKind};
+
+/// Body of an error response.
+#[derive(Serialize, ToSchema)]
+pub(crate) struct ErrorBody {
+    /// Starts with the invalid part of the request, such as `body.tags: `, if there is one.
+    message: String,
+    /// HTTP status.
+    status: u16,
+}
 
 /// Replaces the body of an error response. Clients ignore the status of a response whose body is
 /// not JSON.
@@ -19,8 +29,8 @@ pub(crate) async fn render_error(response: Response) -> Response {
     let message = error.map_or_else(|| status.to_string(), ApiError::with_location);
     parts.headers.remove(CONTENT_TYPE);
     parts.headers.remove(CONTENT_LENGTH);
-    let body = json!({"message": message, "status": status.as_u16()});
-    (parts, Json(body)).into_response()
+    let status = status.as_u16();
+    (parts, Json(ErrorBody { message, status })).into_response()
 }
 
 /// Creates the error for a feature of Tailscale's service that this server lacks.

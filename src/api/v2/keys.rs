@@ -128,7 +128,9 @@ async fn create_auth_key(
     AuditEvent::set_target(describe(&op));
     let done = api.cluster.propose(Op::CreatePreAuthKey(op)).await?;
     let state = api.cluster.state();
-    let stored = state.pre_auth_key(done.id).ok_or_else(not_found)?;
+    let stored = state
+        .pre_auth_key(done.id)
+        .ok_or_else(|| not_found(&done.id.to_string()))?;
     let mut key = KeyJson::of_auth_key(stored, api.clock.now());
     key.key = Some(secret.expose().to_string());
     Ok(key)
@@ -280,7 +282,7 @@ async fn store_client(api: &ApiState, id: &str, op: Op) -> Result<KeyJson, ApiEr
     state
         .oauth_client(id)
         .map(KeyJson::of_client)
-        .ok_or_else(not_found)
+        .ok_or_else(|| not_found(id))
 }
 
 /// Refuses to change a client with scopes or tags that the caller lacks.
@@ -365,10 +367,13 @@ fn find<'a>(state: &'a State, caller: &Caller, id: &str) -> Result<Key<'a>, ApiE
     }
     let key = id.parse().ok().and_then(|id| state.pre_auth_key(id));
     Ok(Key::Auth(
-        key.filter(|_| reads(AuthKeys)).ok_or_else(not_found)?,
+        key.filter(|_| reads(AuthKeys))
+            .ok_or_else(|| not_found(id))?,
     ))
 }
 
-fn not_found() -> ApiError {
-    ApiError::not_found("key not found")
+fn not_found(id: &str) -> ApiError {
+    ApiError::not_found(format!(
+        "key not found: no auth key, OAuth client or federated identity has the id \"{id:.24}\""
+    ))
 }

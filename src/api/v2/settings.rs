@@ -56,7 +56,7 @@ fn show(api: &ApiState, state: &State) -> SettingsJson {
 async fn update(
     AxumState(api): AxumState<ApiState>,
     ReadState(state): ReadState,
-    JsonBody(mut body): JsonBody<UpdateRequest>,
+    JsonBody(UpdateRequest(mut body)): JsonBody<UpdateRequest>,
 ) -> Result<Json<SettingsJson>, ApiError> {
     let settings = show(&api, &state);
     let current = json!(settings);
@@ -76,7 +76,11 @@ async fn update(
             "devicesAutoUpdatesOn" => op.auto_update = Some(flag?),
             "devicesKeyDurationDays" => {
                 let days = value.as_u64().filter(|days| *days <= KEY_DAYS_MAX);
-                let range = || invalid(&format!("must be 0 (no expiry) to {KEY_DAYS_MAX}"));
+                let range = || {
+                    invalid(&format!(
+                        "the lifetime of keys must be 0 (no expiry) to {KEY_DAYS_MAX} days"
+                    ))
+                };
                 op.node_expiry_ms = Some(days.ok_or_else(range)? * DAY_SECONDS * 1000);
             }
             _ if current[name].is_null() => return Err(invalid("there is no such setting")),
