@@ -342,13 +342,23 @@ fn problem(status: StatusCode, bytes: &Bytes) -> String {
     let Problem { detail, message } = serde_json::from_slice(bytes).unwrap_or_default();
     let sentence = detail
         .into_iter()
-        .chain(message)
+        .chain(message.map(without_location))
         .find(|text| !text.is_empty());
     sentence.unwrap_or_else(|| {
         let text = String::from_utf8_lossy(bytes);
         let text: String = text.trim().chars().take(200).collect();
         format!("unexpected response status {status}: {text}")
     })
+}
+
+/// Removes the field that API v2 names before a message, because the command has no such flag.
+fn without_location(message: String) -> String {
+    match message.split_once(": ") {
+        Some((field, rest)) if field.starts_with("body.") && !field.contains(' ') => {
+            rest.to_owned()
+        }
+        _ => message,
+    }
 }
 
 /// Returns true if two addresses have the same scheme, host and port.
@@ -394,6 +404,7 @@ mod tests {
         for (body, expected) in [
             (r#"{"detail":"no node 7"}"#, "no node 7"),
             (r#"{"code":5,"message":"no node 8"}"#, "no node 8"),
+            (r#"{"message":"body.tags: no tag a"}"#, "no tag a"),
             (
                 "Unauthorized",
                 "unexpected response status 404 Not Found: Unauthorized",
