@@ -178,13 +178,13 @@ impl Recorder {
         let (quorum, leader) = (status.quorum, self.leader(status));
         let end_ms = self.samples.last().map(|it| it.to_ms);
         let end_ms = end_ms.filter(|end_ms| !self.is_gap(*end_ms, now_ms));
-        let mut unchanged = self.samples.last_mut().filter(|last| {
+        let unchanged = self.samples.last_mut().filter(|last| {
             let states = last.replicas.iter().map(|it| (it.id, it.reachable));
             end_ms.is_some()
                 && (last.quorum, last.leader) == (quorum, leader)
                 && states.eq(members(status, load).map(|it| (it.id.0, it.reachable)))
         });
-        if let Some(last) = unchanged.take_if(|it| now_ms.saturating_sub(it.from_ms) <= SAMPLE_MS) {
+        if let Some(last) = unchanged.filter(|it| now_ms.saturating_sub(it.from_ms) <= SAMPLE_MS) {
             last.to_ms = now_ms;
             return;
         }
@@ -201,12 +201,10 @@ impl Recorder {
         };
         let replicas: Vec<_> = members(status, load).map(replica).collect();
         // Clients move in the first seconds after a change, so the count at the end is more typical.
-        for (before, now) in unchanged
-            .into_iter()
-            .flat_map(|it| &mut it.replicas)
-            .zip(&replicas)
-        {
-            before.streams = now.streams;
+        if let Some(last) = self.samples.last_mut().filter(|_| end_ms.is_some()) {
+            for replica in last.replicas.iter_mut().filter(|it| it.reachable) {
+                replica.streams = load.streams(ReplicaId(replica.id));
+            }
         }
         self.samples.push(Sample {
             from_ms: end_ms.unwrap_or(now_ms),

@@ -10,20 +10,23 @@ const FAILOVER: [&str; 3] = [
     "30 r1 answers again",
 ];
 
-/// Counter of relayed bytes of every replica.
-struct Relayed(u64);
+/// Load that every replica has.
+struct EqualLoad {
+    streams: u64,
+    relayed_bytes: u64,
+}
 
-impl Load for Relayed {
+impl Load for EqualLoad {
     fn has_started(&self, id: ReplicaId) -> bool {
         id.0 <= 3
     }
 
     fn streams(&self, _: ReplicaId) -> u64 {
-        7
+        self.streams
     }
 
     fn relayed_bytes(&self, _: ReplicaId) -> Option<u64> {
-        Some(self.0)
+        Some(self.relayed_bytes)
     }
 }
 
@@ -32,7 +35,7 @@ struct Observer {
     recorder: Recorder,
     /// Time since the start of the test.
     elapsed_ms: i64,
-    relayed: Relayed,
+    load: EqualLoad,
     requests: Vec<(ReplicaId, Envelope)>,
 }
 
@@ -42,7 +45,10 @@ impl Observer {
             id: ReplicaId(id),
             recorder: Recorder::default(),
             elapsed_ms: 0,
-            relayed: Relayed(0),
+            load: EqualLoad {
+                streams: 7,
+                relayed_bytes: 0,
+            },
             requests: Vec::new(),
         }
     }
@@ -76,8 +82,8 @@ impl Observer {
         };
         for _ in 0..2 * seconds {
             self.elapsed_ms += 500;
-            self.relayed.0 += 500;
-            let requests = self.recorder.tick(&status, &self.relayed, 1, self.now_ms());
+            self.load.relayed_bytes += 500;
+            let requests = self.recorder.tick(&status, &self.load, 1, self.now_ms());
             self.requests.extend(requests);
         }
         self
@@ -85,7 +91,7 @@ impl Observer {
 
     fn pauses(&mut self, seconds: i64) -> &mut Self {
         self.elapsed_ms += 1000 * seconds;
-        self.relayed.0 += 1000 * seconds.unsigned_abs();
+        self.load.relayed_bytes += 1000 * seconds.unsigned_abs();
         self
     }
 
@@ -236,7 +242,7 @@ fn requests_end_with_a_reply_or_at_their_limit() {
 #[test]
 fn traffic_is_counted_over_a_restart_but_not_over_an_outage() {
     let mut observer = Observer::new(1);
-    observer.sees("L++", 11).relayed = Relayed(0);
+    observer.sees("L++", 11).load.relayed_bytes = 0;
     observer.sees("L++", 10).sees("L+-", 50).sees("L++", 10);
     assert_eq!([1, 2].map(|it| observer.relayed_by(it)), [80_000, 29_500]);
 }
@@ -250,4 +256,13 @@ fn samples_are_limited_by_age_and_by_number() {
     assert_eq!(observer.report().samples.len(), SAMPLES_MAX);
     assert_eq!(observer.sees("L++", 3600).report().samples.len(), 120);
     assert!(observer.events().is_empty());
+}
+
+#[test]
+fn clients_that_return_between_two_outages_are_counted() {
+    let mut observer = Observer::new(2);
+    observer.sees("L++", 10).load.streams = 0;
+    observer.sees("-L+", 2).load.streams = 7;
+    observer.sees("-L+", 12).sees("-+-", 10);
+    assert_eq!(observer.recorder.samples()[1].replicas[1].streams, 7);
 }
