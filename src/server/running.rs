@@ -308,14 +308,7 @@ fn serve_clients(
         ..ControlOptions::new(config.server_url.as_str(), version())
     };
     let oidc = reloader.select(|config| config.oidc.clone());
-    let sso = Arc::new(Sso::new(
-        cluster.clone(),
-        oidc.clone(),
-        options.server_url.clone(),
-        options.clock.clone(),
-        Arc::clone(&options.noise_key),
-    ));
-    tasks.spawn(Arc::clone(&sso).run());
+    let sso = spawn_sso(reloader, cluster, &options, tasks);
     let (webhooks, webhook_metrics) = webhooks::spawn(reloader, cluster, &options, tasks);
     let control = Control::new(cluster.clone(), streams.clone(), options, metrics.clone());
     tasks.spawn(control.clone().report_overload());
@@ -323,15 +316,13 @@ fn serve_clients(
     let api_state = ApiState::remote(cluster, &streams, policy_mode, &webhooks)
         .with_oidc(oidc, config.server_url.as_str());
     let remote = hydrascale_api::router(api_state.clone());
+    let scim_metrics = ScimMetrics::default();
     let router = sso
         .extend(hydrascale_control::router(control.clone()))
         .merge(remote.clone())
         .merge(relay.routes())
-        .merge(console(reloader, &sso));
-    let scim_metrics = ScimMetrics::default();
-    let providers = reloader.select(|config| scim::Providers::new(&config.oidc));
-    let server_url = config.server_url.as_str();
-    let router = router.merge(scim::router(server_url, providers, cluster, &scim_metrics));
+        .merge(console(reloader, &sso))
+        .merge(scim_routes(reloader, cluster, &scim_metrics));
     spawn_prober(reloader, cluster, &streams, tasks);
     let addr = config.listeners.client;
     let client_port = listeners.port.listen();
@@ -375,6 +366,29 @@ fn serve_clients(
         metrics,
         dns_metrics,
     })
+}
+
+fn spawn_sso(
+    reloader: &mut Reloader,
+    cluster: &Cluster,
+    options: &ControlOptions,
+    tasks: &mut JoinSet<()>,
+) -> Arc<Sso> {
+    let sso = Arc::new(Sso::new(
+        cluster.clone(),
+        reloader.select(|config| config.oidc.clone()),
+        options.server_url.clone(),
+        options.clock.clone(),
+        Arc::clone(&options.noise_key),
+    ));
+    tasks.spawn(Arc::clone(&sso).run());
+    sso
+}
+
+fn scim_routes(reloader: &mut Reloader, cluster: &Cluster, metrics: &ScimMetrics) -> Router {
+    let config = reloader.config().get();
+    let providers = reloader.select(|config| scim::Providers::new(&config.oidc));
+    scim::router(config.server_url.as_str(), providers, cluster, metrics)
 }
 
 fn console(reloader: &mut Reloader, sso: &Arc<Sso>) -> Router {
