@@ -21,7 +21,7 @@
 # make crash-loop      kill replicas for CRASH_ROUNDS rounds and check that no registration is lost
 # make audit-kills     check the audit log over 100 kills of the leader
 # make frozen          measure a frozen replica and a dead host behind each balancer; resumes; needs micromamba
-# make attack          attack every port of a replica from many addresses; resumes and prints the table
+# make attack          attack every port of a replica from many addresses; resumes and writes the report
 # make fuzz            fuzz every parser until it has had TIME seconds of CPU in all; resumes and writes the report
 #
 # Compatibility
@@ -195,11 +195,12 @@ frozen: test-build
 	@$(STAGE) programs .ci/scenario-programs --include-ignored "frozen::clients leave"
 	@$(STAGE) frozen .ci/frozen
 
-# The cache keeps the rows of each commit. PROFILE=dev attacks the build of the tests.
+# The cache keeps the rows of each commit. PROFILE=dev uses the build of the tests, and PROFILE=checked the build of
+# `make simulate`. HYDRASCALE_BIN=file attacks that executable, such as the one of `make dist`.
 attack: setup-build
 	@.ci/packages namespace
 	@$(STAGE) attack-build $(PROFILE_BUILD) --bin hs-attack
-	@ulimit -Sn hard; $(STAGE) attack $(CARGO_TARGET_DIR)/$(PROFILE_FOLDER)/hs-attack \
+	@ulimit -Sn hard; $(STAGE) attack .ci/report $(CARGO_TARGET_DIR)/$(PROFILE_FOLDER)/hs-attack \
 	  $(HYDRASCALE_TEST_CACHE)/attack/$(shell git rev-parse --short HEAD)-$(PROFILE_FOLDER)
 
 audit-kills:
@@ -300,6 +301,9 @@ bench-snapshot: setup-build
 ifeq ($(PROFILE),dev)
 PROFILE_BUILD := $(TEST_BUILD)
 PROFILE_FOLDER := debug
+else ifeq ($(PROFILE),checked)
+PROFILE_BUILD := cargo build --locked --workspace --profile checked --test simulation --bin hydrascale
+PROFILE_FOLDER := checked
 else
 PROFILE_BUILD := $(RELEASE_BUILD)
 PROFILE_FOLDER := release

@@ -4,6 +4,7 @@
 
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "a command")]
 
+use std::ffi::OsStr;
 use std::path::PathBuf;
 use std::process::ExitCode;
 use std::time::Duration;
@@ -13,7 +14,9 @@ use anyhow::Result;
 use futures::FutureExt as _;
 use hydrascale_chaos_tests::attack::{self, ATTACKS, TABLE_HEAD};
 use hydrascale_chaos_tests::cluster::Options;
-use hydrascale_chaos_tests::{Context, runner};
+use hydrascale_chaos_tests::program::Program;
+use hydrascale_chaos_tests::{Context, results, runner};
+use serde_json::json;
 
 /// Duration of each of the two runs of an attack.
 const DURATION: Duration = Duration::from_secs(10);
@@ -31,7 +34,7 @@ fn main() -> ExitCode {
 async fn run_all(context: Context, folder: PathBuf) -> Result<ExitCode> {
     attack::set_up_sources()?;
     fs::create_dir_all(&folder)?;
-    let (mut table, mut code) = (TABLE_HEAD.to_owned(), ExitCode::SUCCESS);
+    let (mut table, mut failures) = (TABLE_HEAD.to_owned(), Vec::new());
     for attack in ATTACKS {
         let name = format!("{}-{}", attack.name.replace([' ', '/'], "-"), attack.port);
         let file = folder.join(&name);
@@ -46,12 +49,19 @@ async fn run_all(context: Context, folder: PathBuf) -> Result<ExitCode> {
                 }
                 Err(error) => {
                     eprintln!("{name} FAILED: {error:#}");
-                    code = ExitCode::FAILURE;
+                    failures.push(format!("{name}: {error:#}"));
                 }
             }
         }
         table += &fs::read_to_string(file).unwrap_or_default();
     }
     print!("{table}");
-    Ok(code)
+    // The folder of the executable has the name of its build, such as `release` or `debug`.
+    let server = Program::Server.path();
+    let build = server.iter().nth_back(1).map(OsStr::to_string_lossy);
+    results::write(
+        "attacks",
+        &json!({"build": build, "table": table, "failures": failures}),
+    )?;
+    Ok(ExitCode::from(u8::from(!failures.is_empty())))
 }

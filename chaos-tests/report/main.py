@@ -30,7 +30,7 @@ GENERATED = ["REPORT.md", "soak.svg", "report/results"]
 MARK = re.compile(r"<!-- result: (.+) \| (\S+) \| (\S+) -->")
 INTRODUCTION = """\
 This report lists what the simulation, the fault tests, the soak, the attacks and the fuzzer found. `make report`
-generates it, except for the sections from *Attacks* on. [DESIGN.md](DESIGN.md) defines the faults (*nemeses*), the
+generates it, except for the sections after *Attacks*. [DESIGN.md](DESIGN.md) defines the faults (*nemeses*), the
 checkers and the verdicts. A run is *green* if no checker found a violation, and *void* if too little happened in it to
 prove anything."""
 

@@ -146,6 +146,33 @@ def soak(results):
         )
 
 
+ATTACK_COLUMNS = """\
+- *Memory* and *files* are the largest growth during the attack.
+- *Anonymous connections* are counted on all ports except 7443.
+- *p99* is the latency of the registered clients' requests during the attack.
+- *p99 beside the sink* is the same latency while the attack is sent to a *sink*, a listener that discards all data.
+  This separates the load on the machine from the effect on the replica. *Ratio* divides the first latency by the
+  second. A single ratio is noisy."""
+
+
+def attacks(results):
+    figures = results["attacks"]
+    yield prose(
+        f"""Results of `make attack` against the build `{figures['build']}`, with production timers. For 10 s, 1,000
+        addresses attack one port of the leader, using at most half a core. Meanwhile 20 registered clients send the
+        leader 200 requests per second and reconnect every 2 s. The ports are 8080 for clients and REST, 50443 for gRPC,
+        8443 for the relay, 7443 for replicas and 3478 for STUN."""
+    )
+    yield ATTACK_COLUMNS
+    verdict = f"RED: {'; '.join(figures['failures'])}" if figures["failures"] else "GREEN"
+    yield prose(
+        f"""An attack has a row if all requests were answered, no election happened, and memory and files stayed within
+        the bounds of [SECURITY.md](../deploy/SECURITY.md#limits). Attacks without a row: {len(figures['failures'])}.
+        {verdict}"""
+    )
+    yield figures["table"].strip()
+
+
 # For each title: the prefixes of the names of its results, and its function.
 ALL = {
     "Simulation": (("simulation",), simulation),
@@ -153,4 +180,5 @@ ALL = {
     "Planted bugs": (("planted",), planted),
     "Long runs": (("long-runs",), long_runs),
     "Soak": (("soak", "year"), soak),
+    "Attacks": (("attacks",), attacks),
 }
