@@ -1,10 +1,13 @@
-// Writes app/openapi.d.ts, the types of API v1, from the schemas of its OpenAPI document. A browser test keeps
-// schemas.json equal to the server's document.
+// Writes the types of both APIs to app/, from the schemas of their OpenAPI documents. A browser test keeps the files
+// in schemas/ equal to the server's documents.
 const fs = require('node:fs');
 const { compile } = require('json-schema-to-typescript');
 
-const schemas = fs.readFileSync(`${__dirname}/schemas.json`, 'utf8').replaceAll('#/components/schemas/', '#/$defs/');
 const options = { unreachableDefinitions: true, additionalProperties: false, format: false };
-compile({ type: 'object', $defs: JSON.parse(schemas) }, 'Api', options).then((text) =>
-  fs.writeFileSync(`${__dirname}/app/openapi.d.ts`, text),
-);
+for (const [version, name] of Object.entries({ v1: 'openapi', v2: 'openapi_v2' })) {
+  const text = fs.readFileSync(`${__dirname}/schemas/${version}.json`, 'utf8');
+  const $defs = JSON.parse(text.replaceAll('#/components/schemas/', '#/$defs/'));
+  compile({ type: 'object', $defs }, 'Api', options).then((types) =>
+    fs.writeFileSync(`${__dirname}/app/${name}.d.ts`, types),
+  );
+}

@@ -14,6 +14,7 @@ module.exports = async ({ open }) => {
   await invalidInput(admin);
   const other = await open();
   await other.signIn(key);
+  await aLateEditorLeavesTheFocus(other);
   await merge(admin, other);
   await other.page.close();
   await settings(admin);
@@ -109,6 +110,19 @@ async function invalidInput(admin) {
   await admin.confirm('Discard');
 }
 
+async function aLateEditorLeavesTheFocus(admin) {
+  let release;
+  const released = new Promise((resolve) => (release = resolve));
+  await admin.page.route('**/editor.js', (route) => released.then(() => route.continue()), { times: 1 });
+  await admin.page.evaluate(() => (location.hash = '#/policy?line=6'));
+  await admin.fill('From', 'ali');
+  release();
+  await admin.field('Policy text').waitFor();
+  await admin.settle();
+  await admin.page.keyboard.type('ce@');
+  assert.equal(await admin.field('From').inputValue(), 'alice@');
+}
+
 async function merge(admin, other) {
   await other.goTo('Policy');
   await admin.editPolicy((text) => text.replace('"443"', '"8443"').replace('Developers', 'Engineers'));
@@ -190,17 +204,18 @@ async function users(admin) {
   await admin.confirm('Close');
 }
 
-/** No page requests what the server refuses to a key that is limited to a user. */
+/** No page requests what the server refuses to a key that is limited to a user and a tag. */
 async function limitedKey(admin) {
   const refused = [];
   admin.page.on('response', (response) => response.status() === 403 && refused.push(response.url()));
-  await admin.signIn(await administer('apikeys create --scope devices:core,auth_keys,user:1'));
+  await admin.signIn(await administer('apikeys create --scope devices:core,auth_keys,user:1,tag:web'));
   await admin.page.getByRole('link', { name: 'laptop', exact: true }).first().click();
   for (const page of ['Routes', 'Logins', 'Keys']) {
     await admin.settle();
     await admin.goTo(page);
   }
   await admin.click('Create auth key');
+  await admin.page.getByLabel('Preapproved').check();
   await admin.click('Create auth key');
   await admin.see('New auth key');
   assert.deepEqual(refused, []);

@@ -2,7 +2,7 @@
 const assert = require('node:assert/strict');
 const fs = require('node:fs');
 
-const FILE = `${__dirname}/../../../src/console/schemas.json`;
+const FOLDER = `${__dirname}/../../../src/console/schemas`;
 
 /** Returns the schemas of an OpenAPI document, one in each line, without their descriptions. */
 function format({ components }) {
@@ -12,12 +12,12 @@ function format({ components }) {
 }
 
 async function checkSchemas({ page, serverUrl }) {
-  const text = format(await (await page.request.get(`${serverUrl}/api/v1/openapi.json`)).json());
-  if (process.env.UPDATE_GOLDENS) fs.writeFileSync(FILE, text);
-  assert.ok(
-    fs.readFileSync(FILE, 'utf8') === text,
-    'src/console/schemas.json is outdated: run this with UPDATE_GOLDENS=1',
-  );
+  for (const version of ['v1', 'v2']) {
+    const file = `${FOLDER}/${version}.json`;
+    const text = format(await (await page.request.get(`${serverUrl}/api/${version}/openapi.json`)).json());
+    if (process.env.UPDATE_GOLDENS) fs.writeFileSync(file, text);
+    assert.ok(fs.readFileSync(file, 'utf8') === text, `${file} is outdated: run this with UPDATE_GOLDENS=1`);
+  }
 }
 
 module.exports = { checkSchemas };

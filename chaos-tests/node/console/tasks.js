@@ -146,6 +146,7 @@ async function aLinkSignsInOnce(open) {
   await first.see('Sign out');
   assert.ok(!first.page.url().includes(key));
   await aLinkReplacesASession(first);
+  await aLinkAsksAlthoughNoOtherTabAnswers(first);
   await second.page.goto(link);
   await second.see('the link was already used');
   for (const admin of [first, second]) await admin.page.close();
@@ -158,6 +159,16 @@ async function aLinkReplacesASession(admin) {
   const headers = { Authorization: `Bearer ${old}` };
   assert.equal((await admin.page.request.get(`${admin.serverUrl}/api/v1/session`, { headers })).status(), 401);
   await admin.see('Sign out');
+}
+
+async function aLinkAsksAlthoughNoOtherTabAnswers({ page, serverUrl }) {
+  const tab = await page.context().newPage();
+  // As if the browser had frozen the other tabs.
+  await tab.addInitScript(() => (BroadcastChannel.prototype.postMessage = () => {}));
+  await tab.goto(`${serverUrl}/console#/sign-in?once=${await createKey()}`);
+  await tab.getByRole('button', { name: 'Use the link' }).click();
+  await tab.getByText('Sign out').waitFor();
+  await tab.close();
 }
 
 /** From the empty cluster to the clients laptop and db and a policy, without the command line. */

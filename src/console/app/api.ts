@@ -8,6 +8,8 @@ const TIMEOUT_MS = 35_000;
 const KEY = 'hydrascale.key';
 /** Set if the key was issued for this sign-in, and can be deleted at the sign-out. */
 export const OWNS_KEY = 'hydrascale.owns-key';
+/** Set for all tabs from a sign-in until the sign-out. */
+export const WAS_SIGNED_IN = 'hydrascale.was-signed-in';
 
 export class ApiError extends Error {
   constructor(
@@ -35,6 +37,7 @@ export const storedKey = () => sessionStorage.getItem(KEY);
 /** Keeps the key for this tab. `isOwned` is true if it was issued for this sign-in. */
 export function storeKey(key: string, isOwned: boolean) {
   sessionStorage.setItem(KEY, key);
+  localStorage.setItem(WAS_SIGNED_IN, 'true');
   if (isOwned) sessionStorage.setItem(OWNS_KEY, 'true');
   else sessionStorage.removeItem(OWNS_KEY);
 }

@@ -50,13 +50,13 @@ let probed = { index: '', at: 0 };
 /** Requests the current data of a path, given the earlier data. */
 type Loader<T> = (path: string, earlier?: T) => Promise<Resource<T>>;
 
-async function get(path: string) {
-  const response = await send(`GET ${path}`);
+async function get(path: string, options?: Options) {
+  const response = await send(`GET ${path}`, options);
   return { data: await response.json(), etag: response.headers.get('ETag')?.replace(/^W\//, '') };
 }
 
 /** Returns the last response for a path, and loads it if it is outdated. A volatile one changes without the log. */
-export function read<T>(path: string, isVolatile = false, loader: Loader<T> = get): Resource<T> {
+export function read<T>(path: string, isVolatile = false, loader?: Loader<T>): Resource<T> {
   const entry = entries.get(path) ?? { notBefore: 0, confirmedAt: Infinity, shownAt: 0 };
   entries.set(path, entry);
   entry.shownAt = performance.now();
@@ -64,7 +64,8 @@ export function read<T>(path: string, isVolatile = false, loader: Loader<T> = ge
   if (isCurrent && !entry.isLoading && entry.data) entry.confirmedAt = Math.max(entry.confirmedAt, probed.at);
   // Each refusal is an audit record.
   const isRefused = entry.error?.status === 403;
-  if (!isCurrent && !isRefused && !entry.isLoading && performance.now() >= entry.notBefore) load(path, entry, loader);
+  if (!isCurrent && !isRefused && !entry.isLoading && performance.now() >= entry.notBefore)
+    load(path, entry, isVolatile, loader);
   live.confirmedAt = Math.min(live.confirmedAt, entry.confirmedAt);
   return entry as Resource<T>;
 }
@@ -123,7 +124,9 @@ export async function probe() {
   redraw();
 }
 
-async function load<T>(path: string, entry: Entry, loader: Loader<T>) {
+async function load<T>(path: string, entry: Entry, isVolatile: boolean, loader?: Loader<T>) {
+  // The state of the cluster matters most when replicas are slow, so it gets a short timeout and no long pause.
+  loader ??= () => get(path, isVolatile ? { timeoutMs: PROBE_TIMEOUT_MS } : {});
   const start = performance.now();
   Object.assign(entry, { isLoading: true, generation, notBefore: start });
   try {
@@ -133,7 +136,7 @@ async function load<T>(path: string, entry: Entry, loader: Loader<T>) {
     // The same request may succeed without a change.
     if (![400, 404].includes(entry.error.status)) entry.generation = undefined;
   }
-  const pause = entry.error ? 0 : Math.min(PAUSE_FACTOR * (performance.now() - start), PAUSE_MAX_MS);
+  const pause = entry.error || isVolatile ? 0 : Math.min(PAUSE_FACTOR * (performance.now() - start), PAUSE_MAX_MS);
   // A change of this page has reset the time meanwhile, and must show at once.
   if (entry.notBefore > 0) entry.notBefore = performance.now() + Math.max(pause, PROBE_INTERVAL_MS / 2);
   entry.isLoading = false;

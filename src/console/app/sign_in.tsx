@@ -1,6 +1,7 @@
 // Sign-in with an API key, with a link that works once, or at an identity provider (authorization code with PKCE, RFC 7636).
 
-import { ApiError, OWNS_KEY, asError, call, storeKey, storedKey } from './api';
+import { ApiError, OWNS_KEY, WAS_SIGNED_IN, asError, call, storeKey, storedKey } from './api';
+import type { CreateApiKeyResponse } from './openapi';
 import { redraw } from './redraw';
 import { Form, openDialog } from './form';
 import { live, probe } from './live';
@@ -13,6 +14,9 @@ const LOGIN = 'hydrascale.login';
 /** Lifetime of a key that replaces the key of a link: as long as after single sign-on. */
 const SESSION_MS = 12 * 3600_000;
 
+/** Key of a link that waits for the user's consent. */
+let offeredKey: string | undefined;
+
 export const SignIn = () => (
   <main class="sign-in">
     <Logo />
@@ -21,6 +25,12 @@ export const SignIn = () => (
       <Notice tone="bad">
         <Message text={live.refusal} />
       </Notice>
+    )}
+    {offeredKey && (
+      <>
+        <p>You have opened a sign-in link. Use it only if you know who has created it.</p>
+        <Form submit="Use the link" action={() => redeemLink(offeredKey!)} />
+      </>
     )}
     {server.hasSso && !mainConsole() && <Form submit="Use single sign-on" action={startSso} />}
     {server.hasSso && mainConsole() && (
@@ -58,8 +68,10 @@ async function finishLink() {
   const key = parameter('once');
   history.replaceState(null, '', '#/');
   if (storedKey()) await probe();
+  // Anyone can send such a link, and later changes would be made in the name of its key. A tab without a key also asks,
+  // because a browser can freeze the tabs that are signed in.
+  if (!storedKey() && localStorage.getItem(WAS_SIGNED_IN)) return void (offeredKey = key);
   if (!storedKey() || live.refusal) return redeemLink(key).catch((error) => (live.refusal = asError(error).message));
-  // Anyone can send such a link, and later changes would be made in the name of its key.
   const content = (
     <p>You are already signed in. The link signs you in with another key, which can have other rights.</p>
   );
@@ -69,12 +81,13 @@ async function finishLink() {
 /** Replaces the key of a link by a new one, because the browser's history keeps the link. */
 async function redeemLink(key: string) {
   const body = { lifetimeMs: SESSION_MS, description: 'Console, opened with a link' };
-  const { apiKey } = await call<{ apiKey: string }>('POST /v1/apikey', { key, body }).catch((error) => {
+  const { apiKey } = await call<CreateApiKeyResponse>('POST /v1/apikey', { key, body }).catch((error) => {
     throw asError(error).status === 401
       ? new ApiError('the link was already used or has expired; get a new one')
       : error;
   });
   await call('DELETE /v1/session', { key });
+  offeredKey = undefined;
   const replaced = storedKey();
   if (ownsKey() && !live.refusal) await call('DELETE /v1/session');
   storeKey(apiKey, true);
@@ -115,6 +128,7 @@ export async function signOut() {
 
 async function forgetKey() {
   announceSignOut();
+  localStorage.removeItem(WAS_SIGNED_IN);
   sessionStorage.clear();
   location.reload();
 }

@@ -1,4 +1,4 @@
-// Responses of the API. `openapi.d.ts` is generated; API v2 and parts of the cluster's status have no schema.
+// Responses of the API that many pages use. `api_types.js` generates `openapi.d.ts`.
 
 import type * as Api from './openapi';
 
@@ -18,35 +18,8 @@ export interface Machine extends Node {
 
 export type Device = Api.Device & { clientConnectivity: Api.Connectivity; sshEnabled: boolean };
 
-export type { AccessEnd, AccessEntry, AccessList, AuditRecord } from './openapi';
+export type { AccessEnd, AccessEntry, AccessList, AuditRecord, Member } from './openapi';
 
-export interface ClusterStatus {
-  replicaId: number;
-  leader: number | null;
-  term: number;
-  committedIndex: number;
-  /** Time of the cluster. */
-  time: string;
-  quorum: boolean;
-  toleratedFailures: number;
-  members: Member[];
-  upgrade: { phase: string; featureLevel: number | null; safe: boolean; heldBy: string[]; next: string };
-  warnings: string[];
-  overriddenKeys?: string[];
-}
-
-export interface Member {
-  id: number;
-  name: string;
-  addr: string;
-  voter: boolean;
-  nonVoting: boolean;
-  leaving: boolean;
-  reachable: boolean;
-  appliedIndex: number | null;
-  diskFreeBytes: number | null;
-  certificate: { expiry: string; renewing: boolean } | null;
-  announced: { version: string; regionId: number | null; streams: number; homes: number; drained: boolean } | null;
-}
+export type ClusterStatus = Api.GetClusterStatusResponse;
 
 export type AuditPage = Api.ListAuditRecordsResponse;

@@ -4,9 +4,10 @@ import './audit.css';
 import { useState } from 'preact/hooks';
 import { can, read } from '../live';
 import { readMachines } from '../machines/list';
+import type { GetPolicyVersionResponse, ListUsersResponse } from '../openapi';
 import { diff } from '../policy/diff';
 import { count } from '../text';
-import type { AuditRecord, User } from '../types';
+import type { AuditRecord } from '../types';
 import { Badge, Button, Loaded, Message } from '../ui';
 import { type Mention, type Part, partsOf, sentenceOf } from './sentence';
 
@@ -32,7 +33,7 @@ function show(part: Part) {
 function lookUp({ kind, id }: Mention): { name?: string; href?: string } {
   if (kind === 'policy') return { name: `version ${id} of the policy` };
   if (kind === 'service') return { name: id, href: can('services:read') ? `#/services/${id}` : undefined };
-  const users = kind === 'user' && can('users:read') ? read<{ users: User[] }>('/v1/user').data?.users : undefined;
+  const users = kind === 'user' && can('users:read') ? read<ListUsersResponse>('/v1/user').data?.users : undefined;
   const machines = kind === 'node' ? readMachines().data : undefined;
   const name = users?.find((it) => it.id === id)?.name ?? machines?.find((it) => it.id === id)?.givenName;
   return name ? { name, href: `#/${kind === 'node' ? 'machines' : 'users'}/${id}` } : {};
@@ -80,7 +81,7 @@ const valueOf = (field: string, value: string) =>
 
 function PolicyDiff(versions: { before: string; after: string }) {
   const [before, after] = [versions.before, versions.after].map((version) =>
-    Number(version) ? read<{ policy: string }>(`/v1/policy/history/${version}`) : { data: { policy: '' } },
+    Number(version) ? read<GetPolicyVersionResponse>(`/v1/policy/history/${version}`) : { data: { policy: '' } },
   );
   const show = (old: string[], text: string) => (
     <pre class="lines-changed">

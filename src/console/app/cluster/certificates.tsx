@@ -3,14 +3,9 @@
 import { dialogItem } from '../form';
 import { can, read } from '../live';
 import { Menu } from '../menu';
+import type { GetCertificateResponse as Certificate } from '../openapi';
 import { Facts, Loaded, Section, Time } from '../ui';
 import { confirm } from './confirm';
-
-interface Certificate {
-  hostname: string | null;
-  notAfter: string | null;
-  renewAt: string | null;
-}
 
 export function Certificates() {
   const certificate = read<Certificate>('/v1/certificate');

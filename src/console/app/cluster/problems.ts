@@ -15,7 +15,7 @@ export interface Problem {
 }
 
 export const lagOf = (status: ClusterStatus, member: Member) =>
-  member.appliedIndex === null ? null : Math.max(0, status.committedIndex - member.appliedIndex);
+  member.appliedIndex == null ? null : Math.max(0, status.committedIndex - member.appliedIndex);
 
 /** Returns the problems, the severe ones first. The server's warnings contain their remedy. */
 export function problemsOf(status: ClusterStatus): Problem[] {

@@ -4,6 +4,7 @@ import { Plus } from 'lucide-preact';
 import { DialogButton, dialogItem, openDialog } from '../form';
 import { can, change } from '../live';
 import { Menu } from '../menu';
+import type { CreateJoinTokenResponse } from '../openapi';
 import { Table } from '../table';
 import { count } from '../text';
 import type { ClusterStatus, Member } from '../types';
@@ -78,7 +79,7 @@ export function AddReplica() {
       </p>
     ),
     submit: 'Create join token',
-    action: async () => showSteps((await change<{ joinToken: string }>('POST /v1/cluster/join-token', {})).joinToken),
+    action: async () => showSteps((await change<CreateJoinTokenResponse>('POST /v1/cluster/join-token', {})).joinToken),
   });
   return (
     <DialogButton icon={Plus} dialog={dialog}>

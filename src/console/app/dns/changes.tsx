@@ -3,6 +3,7 @@
 import { call } from '../api';
 import type { Field, Picker, Values } from '../form';
 import { change } from '../live';
+import type { GetDnsConfigurationResponse as Configuration, Resolver } from '../openapi_v2';
 import { blame } from '../pickers';
 import { words } from '../text';
 import { Button } from '../ui';
@@ -17,17 +18,7 @@ export const PRESETS = {
   Quad9: ['9.9.9.9', '149.112.112.112', '2620:fe::fe', '2620:fe::9'],
 };
 
-export interface Resolver {
-  address: string;
-  useWithExitNode: boolean;
-}
-
-export interface Configuration {
-  nameservers: Resolver[];
-  splitDNS: Record<string, Resolver[]>;
-  searchPaths: string[];
-  preferences: { magicDNS: boolean; overrideLocalDNS: boolean };
-}
+export type { Configuration, Resolver };
 
 const load = () => call<Configuration>(`GET ${CONFIGURATION}`);
 export const addresses = (resolvers: Resolver[]) => resolvers.map((it) => it.address);

@@ -5,17 +5,11 @@ import { path } from '../api';
 import { DialogButton, type Values, dialogItem } from '../form';
 import { can, change, read } from '../live';
 import { Menu } from '../menu';
+import type { DnsRecord, ListDnsRecordsResponse } from '../openapi';
 import { Table } from '../table';
 import { Loaded, Section } from '../ui';
 
 const ORIGINS = { config: 'Configuration file', file: 'File of records', api: 'Console or API' };
-
-interface DnsRecord {
-  name: string;
-  type: string;
-  value: string;
-  source: keyof typeof ORIGINS;
-}
 
 const COLUMNS = {
   Name: { key: (it: DnsRecord) => it.name, cell: (it: DnsRecord) => it.name },
@@ -25,7 +19,7 @@ const COLUMNS = {
 };
 
 export function Records() {
-  const show = ({ records }: { records: DnsRecord[] }) => (
+  const show = ({ records }: ListDnsRecordsResponse) => (
     <Table rows={records} columns={COLUMNS} actions={actions} empty="There is no additional record." />
   );
   return (
@@ -34,7 +28,7 @@ export function Records() {
       summary="Names that all machines resolve, in addition to those of machines and services."
       actions={can('dns') && <DialogButton dialog={add}>Add record</DialogButton>}
     >
-      <Loaded from={read<{ records: DnsRecord[] }>('/v1/dns/record')} show={show} />
+      <Loaded from={read<ListDnsRecordsResponse>('/v1/dns/record')} show={show} />
     </Section>
   );
 }

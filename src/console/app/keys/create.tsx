@@ -2,14 +2,14 @@
 
 import { ApiError, call } from '../api';
 import { type Field, type Values, showSecret } from '../form';
-import { can, change } from '../live';
+import { can, change, isLimited } from '../live';
+import type { CreateApiKeyResponse, CreatePreAuthKeyResponse, CreateUserResponse, ListUsersResponse } from '../openapi';
 import { blame, scopesField, tagsField, userField } from '../pickers';
 import { setParameters } from '../route';
 import { server } from '../settings';
 import { words } from '../text';
 import type { User } from '../types';
 import { canTag, ownUsers } from '../users/list';
-import type { AuthKey } from './list';
 
 const DAYS_MAX = 3650;
 const DAY_MS = 86_400_000;
@@ -41,7 +41,6 @@ export const PREAPPROVED: Field = {
 const OPTIONS: Field[] = [
   { name: 'reusable', label: 'Reusable', type: 'checkbox', hint: 'The key registers any number of machines.' },
   { name: 'ephemeral', label: 'Ephemeral', type: 'checkbox', hint: 'Machines are removed after they go offline.' },
-  PREAPPROVED,
 ];
 
 export function createAuthKey(users: User[] | undefined, tags: string[]) {
@@ -59,8 +58,9 @@ export function createAuthKey(users: User[] | undefined, tags: string[]) {
     canTag() && tagsField(tags, 'For servers, in place of a user. Machines with tags belong to no user.'),
     DESCRIPTION,
     lifetime(1),
+    ...OPTIONS,
     // A limited key may preapprove only machines with tags.
-    ...OPTIONS.filter((it) => it !== PREAPPROVED || canTag()),
+    isLimited() ? canTag() && { ...PREAPPROVED, label: 'Preapproved, if the key has tags' } : PREAPPROVED,
   ].filter((field) => !!field);
   async function action(values: Values) {
     const key = await requestAuthKey(values, isFirst).catch(blame(({ location }) => /tags$/i.test(location) && 'tags'));
@@ -72,24 +72,24 @@ export function createAuthKey(users: User[] | undefined, tags: string[]) {
 
 /** Returns the id of the user with a name. */
 async function findUser(name: string, mayCreate: boolean) {
-  const { users } = await call<{ users: User[] }>('GET /v1/user');
+  const { users } = await call<ListUsersResponse>('GET /v1/user');
   const found = users.find((it) => it.name === name) ?? users.find((it) => it.email === name);
   if (found) return found.id;
   if (!mayCreate) throw invalid('user', `there is no user "${name}"; choose one from the list`);
-  return (await change<{ user: User }>('POST /v1/user', { name }).catch(blame(() => 'user'))).user.id;
+  return (await change<CreateUserResponse>('POST /v1/user', { name }).catch(blame(() => 'user'))).user.id;
 }
 
 async function requestAuthKey(values: Values, mayCreateUser: boolean) {
   const [name, aclTags] = [values.user?.trim(), words(values.tags ?? '')];
   if (!name && aclTags.length === 0 && 'user' in values) throw invalid('user', 'enter a user, or choose tags');
-  const { preAuthKey } = await change<{ preAuthKey: AuthKey }>('POST /v1/preauthkey', {
+  const { preAuthKey } = await change<CreatePreAuthKeyResponse>('POST /v1/preauthkey', {
     lifetimeMs: lifetimeMs(values),
     user: name ? await findUser(name, mayCreateUser) : values.owner,
     aclTags,
     description: values.description.trim(),
     reusable: 'reusable' in values,
     ephemeral: 'ephemeral' in values,
-    preapproved: 'preapproved' in values,
+    preapproved: 'preapproved' in values && (!isLimited() || aclTags.length > 0),
   });
   return preAuthKey.key;
 }
@@ -103,7 +103,7 @@ export const createApiKey = () => ({
       scopes: words(values.scopes),
       lifetimeMs: lifetimeMs(values),
     };
-    const { apiKey } = await change<{ apiKey: string }>('POST /v1/apikey/scoped', body);
+    const { apiKey } = await change<CreateApiKeyResponse>('POST /v1/apikey/scoped', body);
     setParameters({ tab: 'api', q: '' });
     showSecret('New API key', apiKey);
   },

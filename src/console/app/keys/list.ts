@@ -4,6 +4,7 @@ import { now } from '../clock';
 import { type Resource, can, live, read } from '../live';
 import { readMachines } from '../machines/list';
 import type * as Api from '../openapi';
+import type { ListKeysResponse } from '../openapi_v2';
 import { hasPassed } from '../text';
 import type { Machine } from '../types';
 import { prefixOf } from './origin';
@@ -19,28 +20,13 @@ export interface ApiKey extends Api.ApiKey {
   isCurrent: boolean;
 }
 
-/** Auth key, OAuth client or federated identity in API v2. */
-export interface Credential {
-  id: string;
-  keyType: 'auth' | 'client' | 'federated';
-  created: string;
-  description?: string;
-  userId?: string;
-  scopes?: string[];
-  tags?: string[];
-  issuer?: string;
-  audience?: string;
-  subject?: string;
-  customClaimRules?: Record<string, string>;
-  /** Secret, only in the response that creates it. */
-  key?: string;
-}
+export type { Key as Credential } from '../openapi_v2';
 
 export const CREDENTIALS = '/v2/tailnet/-/keys';
 /** The server's clock can be ahead, and a key that was just revoked must not look valid. */
 const CLOCK_AHEAD_MS = 5000;
 
-export const readCredentials = () => read<{ keys: Credential[] }>(CREDENTIALS);
+export const readCredentials = () => read<ListKeysResponse>(CREDENTIALS);
 
 export const hasExpired = ({ expiration = null }: AuthKey | ApiKey) => hasPassed(expiration, now() + CLOCK_AHEAD_MS);
 

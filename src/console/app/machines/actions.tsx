@@ -4,6 +4,7 @@ import { Check, Clock, type LucideIcon, Network, Pencil, Route, Tag, Trash2, Use
 import { call, path } from '../api';
 import { DialogButton, type DialogProps, type Values, dialogItem } from '../form';
 import { can, change, isLimited } from '../live';
+import type { GetNodeResponse } from '../openapi';
 import { count, words } from '../text';
 import type { Machine } from '../types';
 import { canTag } from '../users/list';
@@ -178,7 +179,7 @@ function editExpiry(machines: Machine[]) {
 
 /** Applies the difference between two lists to the current list, which another administrator may have changed. */
 async function edited(id: string, field: 'tags' | 'approvedRoutes', before: string[], after: string[]) {
-  const { node } = await call<{ node: Machine }>(path`GET /v1/node/${id}`);
+  const { node } = await call<GetNodeResponse>(path`GET /v1/node/${id}`);
   const kept = node[field].filter((item) => after.includes(item) || !before.includes(item));
   return [...new Set([...kept, ...after.filter((item) => !before.includes(item))])];
 }

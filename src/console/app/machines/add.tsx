@@ -6,10 +6,11 @@ import { useRef, useState } from 'preact/hooks';
 import { ApiError } from '../api';
 import { type Field, Form, type Values, openDialog } from '../form';
 import { type Resource, can, change } from '../live';
+import type { CreatePreAuthKeyResponse, CreateUserResponse, PreAuthKey as Key } from '../openapi';
 import { waitingCount } from '../pages/logins';
 import { useRedraw } from '../redraw';
 import { server } from '../settings';
-import type { Machine, User } from '../types';
+import type { Machine } from '../types';
 import { Button, Code, CopyButton, Icon, Loaded, Notice } from '../ui';
 import { ownUsers, readTags } from '../users/list';
 import { readUserOptions } from './choices';
@@ -22,13 +23,6 @@ import { QrCode } from './qr';
 const KEY_LIFETIME_MS = 86_400_000;
 /** Number of new machines that the dialog names. */
 const ARRIVALS_MAX = 3;
-
-interface Key {
-  key: string;
-  reusable: boolean;
-  user: User | null;
-  aclTags: string[];
-}
 
 export const openAddDevice = () => openDialog({ title: 'Add device', isWide: true, content: <AddDevice /> });
 
@@ -127,10 +121,10 @@ function readOwnerField(): Resource<Field> | undefined {
 }
 
 async function createKey({ name, user, reusable }: Values) {
-  const owner = name ? (await change<{ user: User }>('POST /v1/user', { name: name.trim() })).user.id : user;
+  const owner = name ? (await change<CreateUserResponse>('POST /v1/user', { name: name.trim() })).user.id : user;
   if (!owner) throw new ApiError('choose the owner of the device', 400, 'body.user');
   const body = { ...(owner.startsWith('tag:') ? { aclTags: [owner] } : { user: owner }), reusable: !!reusable };
-  return (await change<{ preAuthKey: Key }>('POST /v1/preauthkey', { ...body, lifetimeMs: KEY_LIFETIME_MS }))
+  return (await change<CreatePreAuthKeyResponse>('POST /v1/preauthkey', { ...body, lifetimeMs: KEY_LIFETIME_MS }))
     .preAuthKey;
 }
 

@@ -3,19 +3,19 @@
 import { ApiError } from '../api';
 import type { Field } from '../form';
 import { type Resource, can, read } from '../live';
-import type { User } from '../types';
+import type { ListPolicyVersionsResponse, ListUsersResponse } from '../openapi';
 import { hasYamlPolicy, readTags } from '../users/list';
 
 /** Returns the names of the users by their ids, in the order of the names. */
 export function readUserOptions(): Resource<[string, string][]> {
-  const { data, error } = read<{ users: User[] }>('/v1/user');
+  const { data, error } = read<ListUsersResponse>('/v1/user');
   const options = data?.users.map((user): [string, string] => [user.id, user.name]);
   return { error, data: options?.sort((a, b) => (a[1] < b[1] ? -1 : 1)) };
 }
 
 /** Returns true if a policy was ever saved. */
 export function readHasPolicy(): Resource<boolean> {
-  const { data, error } = read<{ versions: unknown[] }>('/v1/policy/history');
+  const { data, error } = read<ListPolicyVersionsResponse>('/v1/policy/history');
   return { error, data: data && data.versions.length > 0 };
 }
 

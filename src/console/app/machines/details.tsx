@@ -8,6 +8,7 @@ import { History } from '../audit/history';
 import { DialogButton } from '../form';
 import { type Resource, can, isLimited } from '../live';
 import { Menu } from '../menu';
+import type { PingNodeResponse } from '../openapi';
 import type { Machine } from '../types';
 import { Button, Empty, Loaded, Message, Notice, Page, Status, type Tone } from '../ui';
 import { actionItems, approve } from './actions';
@@ -36,7 +37,7 @@ function Found({ machine, all }: { machine: Machine; all: Machine[] }) {
   async function ping() {
     setPong(['plain', 'Waiting for the answer…']);
     try {
-      const { latencyMs } = await call<{ latencyMs: number }>(path`POST /v1/node/${machine.id}/debug/ping`);
+      const { latencyMs } = await call<PingNodeResponse>(path`POST /v1/node/${machine.id}/debug/ping`);
       setPong(['good', `The client answered the control server in ${latencyMs} ms.`]);
     } catch (error) {
       setPong(['bad', asError(error).message]);

@@ -3,7 +3,7 @@
 import { path } from '../api';
 import { DialogButton } from '../form';
 import { can, read } from '../live';
-import type { GetNodeConnectionResponse } from '../openapi';
+import type { GetNodeConnectionResponse, GetNodePostureResponse } from '../openapi';
 import { link } from '../route';
 import { Table, sorted } from '../table';
 import type { Device, Machine } from '../types';
@@ -154,8 +154,7 @@ export function OwnRoutes({ machine, all }: Props & { all: Machine[] }) {
 }
 
 export function Posture({ machine }: Props) {
-  type List = { attributes: { name: string; value: unknown }[] };
-  const show = ({ attributes }: List) =>
+  const show = ({ attributes }: GetNodePostureResponse) =>
     attributes.length > 0 ? (
       <Facts facts={Object.fromEntries(attributes.map(({ name, value }) => [name, String(value)]))} />
     ) : (
@@ -163,7 +162,7 @@ export function Posture({ machine }: Props) {
     );
   return (
     <Section title="Posture">
-      <Loaded from={read<List>(path`/v1/node/${machine.id}/posture`)} show={show} />
+      <Loaded from={read<GetNodePostureResponse>(path`/v1/node/${machine.id}/posture`)} show={show} />
     </Section>
   );
 }

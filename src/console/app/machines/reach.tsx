@@ -3,6 +3,7 @@
 import { useMemo, useState } from 'preact/hooks';
 import { call } from '../api';
 import { type Field, Form, type Values } from '../form';
+import type { CitedRule as Rule, ExplainPolicyResponse as Explanation, ExplainedPairs as Answer } from '../openapi';
 import { link } from '../route';
 import { some } from '../text';
 import type { Machine } from '../types';
@@ -10,29 +11,6 @@ import { Message, Notice, Section } from '../ui';
 import { isBlocked } from './filter';
 
 const SUGGESTIONS_MAX = 500;
-
-interface Rule {
-  line: number;
-  text: string;
-  reason: string;
-}
-
-interface Explanation {
-  verdict: keyof typeof VERDICTS;
-  unjudgedPairs: number;
-  moreAnswers: number;
-  answers: Answer[];
-}
-
-interface Answer {
-  allowed: boolean;
-  pairs: { dst: { name: string } }[];
-  morePairs: number;
-  rules: Rule[];
-  close: Rule[];
-  logins: Rule[];
-  notes: string[];
-}
 
 const VERDICTS = { allowed: 'The policy allows it.', denied: 'No rule allows it.', mixed: 'The policy allows some.' };
 

@@ -63,7 +63,7 @@ function General({ preferences: { magicDNS, overrideLocalDNS }, nameservers }: C
       <Setting title="MagicDNS" about="Machines reach each other by name." origin={KEYS.magic}>
         <Switch
           name="MagicDNS"
-          isOn={magicDNS}
+          isOn={!!magicDNS}
           scope="dns"
           effect={`Machines ${magicDNS ? 'no longer ' : ''}resolve the names of other machines and of services.`}
           set={changes.setMagicDns}
@@ -77,7 +77,7 @@ function General({ preferences: { magicDNS, overrideLocalDNS }, nameservers }: C
         {overrideLocalDNS || nameservers.length > 0 ? (
           <Switch
             name="the override of local DNS"
-            isOn={overrideLocalDNS}
+            isOn={!!overrideLocalDNS}
             scope="dns"
             effect={`${override} All settings on this page then override the configuration file.`}
             set={changes.setOverride}

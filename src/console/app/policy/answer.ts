@@ -1,37 +1,9 @@
 // The server's answer to whether a connection is allowed, and the test that keeps that answer. Pure.
 
-export interface Explanation {
-  src: string;
-  /** Without the port. */
-  dst: string;
-  port: number | null;
-  verdict: 'allowed' | 'denied' | 'mixed';
-  unjudgedPairs: number;
-  moreAnswers: number;
-  answers: Answer[];
-}
+import type { ExplainPolicyResponse } from '../openapi';
 
-export interface Answer {
-  allowed: boolean;
-  pairs: { src: End; dst: End }[];
-  morePairs: number;
-  rules: CitedRule[];
-  close: CitedRule[];
-  logins: CitedRule[];
-  notes: string[];
-}
-
-interface End {
-  name: string;
-  user: string;
-  ipAddresses: string[];
-}
-
-export interface CitedRule {
-  line: number;
-  text: string;
-  reason: string;
-}
+export type Explanation = Required<ExplainPolicyResponse>;
+export type { CitedRule, ExplainedPairs as Answer } from '../openapi';
 
 /** Returns an entry for `tests`; nothing if the question has no port or no single verdict. */
 export function testOf(explanation: Explanation, proto: string) {

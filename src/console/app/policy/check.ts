@@ -3,6 +3,7 @@
 import { getLocation } from 'jsonc-parser';
 import { useEffect, useState } from 'preact/hooks';
 import { ApiError, asError, call } from '../api';
+import type { CheckPolicyResponse } from '../openapi';
 import { type Finding, findings, offsetOf } from './findings';
 import type { Path } from './hujson';
 
@@ -19,7 +20,7 @@ export interface Check {
 /** Throws if the server cannot check the text now. */
 async function check(text: string): Promise<Check> {
   try {
-    const { warnings = [] } = await call<{ warnings?: string[] }>('POST /v1/policy/check', { body: { policy: text } });
+    const { warnings = [] } = await call<CheckPolicyResponse>('POST /v1/policy/check', { body: { policy: text } });
     return { text, isValid: true, found: findings(warnings, false) };
   } catch (thrown) {
     const { location, status, message } = asError(thrown);

@@ -1,13 +1,14 @@
 // Users, synchronised groups and services of the tailnet, as the policy names them.
 
 import { can, read } from '../live';
-import type { User } from '../types';
+import type { ListUsersResponse } from '../openapi';
+import { readServices } from '../services/list';
 import type { Directory } from './names';
 
 /** Returns the names that have arrived, as far as the session may read them. */
 export function readDirectory(): Directory {
-  const users = (can('users:read') && read<{ users: User[] }>('/v1/user').data?.users) || [];
-  const services = can('services:read') && read<{ vipServices: { name: string }[] }>('/v2/tailnet/-/services').data;
+  const users = (can('users:read') && read<ListUsersResponse>('/v1/user').data?.users) || [];
+  const services = can('services:read') && readServices().data;
   const groups = new Set(users.flatMap((user) => user.groups ?? []));
   return {
     users: users.map(({ name, email, displayName }) => ({

@@ -1,6 +1,7 @@
 // The policy in force and the draft. A draft remembers the version from which it started, and outlasts a reload.
 
 import { type Resource, read } from '../live';
+import type { GetPolicyResponse, ListPolicyVersionsResponse } from '../openapi';
 import { redraw } from '../redraw';
 
 const DRAFT = 'hydrascale.draft';
@@ -52,8 +53,8 @@ export const withLineFeeds = (text: string) => text.replace(/\r\n?/g, '\n');
 
 /** Returns the policy in force, which is `NO_POLICY` before the first one is saved. */
 export function readPolicy(): Resource<Stored> {
-  const history = read<{ versions: unknown[] }>('/v1/policy/history');
+  const history = read<ListPolicyVersionsResponse>('/v1/policy/history');
   if (!history.data?.versions.length) return { data: history.data && NO_POLICY, error: history.error };
-  const { data, etag, error } = read<{ policy: string }>('/v1/policy');
+  const { data, etag, error } = read<GetPolicyResponse>('/v1/policy');
   return { data: data && { text: withLineFeeds(data.policy), etag: etag! }, error };
 }

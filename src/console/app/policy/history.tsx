@@ -3,7 +3,7 @@
 import { call } from '../api';
 import { openLater } from '../form';
 import { canEditPolicy, change, read } from '../live';
-import type { PolicyVersion as Version } from '../openapi';
+import type { GetPolicyVersionResponse, ListPolicyVersionsResponse, PolicyVersion as Version } from '../openapi';
 import { Table } from '../table';
 import { Badge, Button, Loaded, Time } from '../ui';
 import { NO_POLICY, type Stored, withLineFeeds } from './draft';
@@ -11,7 +11,7 @@ import { Diff } from './editor';
 import { failure, openReview } from './review';
 
 export function History({ current }: { current: Stored }) {
-  const show = ({ versions }: { versions: Version[] }) => {
+  const show = ({ versions }: ListPolicyVersionsResponse) => {
     const columns = {
       Version: (it: Version) => [
         <strong>Version {it.version} </strong>,
@@ -45,11 +45,11 @@ export function History({ current }: { current: Stored }) {
       />
     );
   };
-  return <Loaded from={read<{ versions: Version[] }>('/v1/policy/history')} show={show} />;
+  return <Loaded from={read<ListPolicyVersionsResponse>('/v1/policy/history')} show={show} />;
 }
 
 const textOf = async (version: number) =>
-  withLineFeeds((await call<{ policy: string }>(`GET /v1/policy/history/${version}`)).policy);
+  withLineFeeds((await call<GetPolicyVersionResponse>(`GET /v1/policy/history/${version}`)).policy);
 
 /** Shows the difference of a version from the one before it. */
 async function showChanges(shown: Version, versions: Version[]) {

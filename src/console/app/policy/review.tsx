@@ -3,6 +3,7 @@
 import { asError, call } from '../api';
 import { type DialogProps, openLater } from '../form';
 import { machineName, readMachines } from '../machines/list';
+import type { PreviewPolicyResponse as Preview } from '../openapi';
 import { useRedraw } from '../redraw';
 import { Table } from '../table';
 import { some } from '../text';
@@ -12,12 +13,6 @@ import { ownersNote, serviceName } from './access';
 import { Diff } from './editor';
 
 const NAMES_MAX = 6;
-
-interface Preview {
-  gained: AccessList;
-  lost: AccessList;
-  warnings: string[];
-}
 
 interface ReviewProps extends Pick<DialogProps, 'title' | 'fields' | 'submit' | 'action'> {
   before: string;

@@ -16,7 +16,7 @@ import { readEntries } from '../users/list';
 import { serviceActions } from './actions';
 import { type Host, type Service, readHosts, servicePath } from './list';
 
-const APPROVALS = {
+const APPROVALS: Record<string, string> = {
   'approved:manual': 'By an administrator',
   'approved:auto': 'By the policy',
   'not-approved': 'None',

@@ -2,27 +2,15 @@
 
 import { path } from '../api';
 import { read } from '../live';
+import type { GetServiceResponse, ListHostsResponse } from '../openapi_v2';
 
 export const SERVICES = '/v2/tailnet/-/services';
 
-export interface Service {
-  name: string;
-  addrs: string[];
-  comment: string;
-  ports: string[];
-  tags: string[];
-}
+/** The fields are optional only in requests. */
+export type Service = { [Field in keyof GetServiceResponse]-?: NonNullable<GetServiceResponse[Field]> };
 
-export interface Host {
-  nodeId: string;
-  name: string;
-  approvalLevel: 'approved:manual' | 'approved:auto' | 'not-approved';
-  configured: 'ready' | 'draining' | 'missing-ports' | 'not-advertised';
-  /** Reason why the host gets no connections; empty for a healthy host. */
-  problem: string;
-  refused?: boolean;
-}
+export type { Host } from '../openapi_v2';
 
 export const servicePath = (name: string) => SERVICES + path`/${name}`;
 export const readServices = () => read<{ vipServices: Service[] }>(SERVICES);
-export const readHosts = ({ name }: Service) => read<{ hosts: Host[] }>(`${servicePath(name)}/devices`);
+export const readHosts = ({ name }: Service) => read<ListHostsResponse>(`${servicePath(name)}/devices`);

@@ -2,19 +2,12 @@
 
 import { DialogButton, type Values } from '../form';
 import { can, change, read } from '../live';
+import type { GetSettingsResponse as Settings } from '../openapi_v2';
 import { count } from '../text';
 import { Loaded, Section } from '../ui';
 import { ResetButton, Setting, Switch } from './rows';
 
 const SETTINGS = '/v2/tailnet/-/settings';
-
-interface Settings {
-  devicesApprovalOn: boolean;
-  devicesAutoUpdatesOn: boolean;
-  /** 0 if keys do not expire. */
-  devicesKeyDurationDays: number;
-  httpsEnabled: boolean;
-}
 
 export const readSettings = () => read<Settings>(SETTINGS);
 const update = (values: Partial<Settings>) => change(`PATCH ${SETTINGS}`, values);

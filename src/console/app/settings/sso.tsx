@@ -4,32 +4,23 @@ import { path } from '../api';
 import { DialogButton, openDialog } from '../form';
 import { chips } from '../keys/tables';
 import { can, change, read } from '../live';
+import type {
+  GetGracePeriodResponse,
+  GetOidcTestResponse,
+  OidcTestReport as Report,
+  StartOidcTestResponse,
+} from '../openapi';
 import { useRedraw } from '../redraw';
 import { server } from '../settings';
 import { count, some } from '../text';
-import type { User } from '../types';
 import { Code, Facts, Loaded, Message, Notice, Section } from '../ui';
 import { readUsers } from '../users/list';
 import { OnOff, Setting } from './rows';
 
-interface Report {
-  provider: string;
-  /** Object in JSON. */
-  claims: string;
-  name: string;
-  email: string;
-  groups: string[];
-  role: string;
-  refreshToken: string;
-  warnings: string[];
-  /** Empty if a login would succeed. */
-  refusal: string;
-}
-
 export function SingleSignOn() {
   const users = readUsers().data?.users ?? [];
   const provided = users.filter((it) => it.providerId).length;
-  const inGrace = (can('users:read') && read<{ users: User[] }>('/v1/oidc/grace').data?.users) || [];
+  const inGrace = (can('users:read') && read<GetGracePeriodResponse>('/v1/oidc/grace').data?.users) || [];
   const about = server.hasSso
     ? `Users log in at your identity provider.${provided ? ` It has supplied ${count(provided, 'user')}.` : ''}`
     : 'To let users log in at an identity provider, add the section oidc to the configuration file of each replica.';
@@ -46,7 +37,7 @@ export function SingleSignOn() {
   );
 }
 
-function Grace({ users }: { users: User[] }) {
+function Grace({ users }: GetGracePeriodResponse) {
   const names = some(
     users.map((it) => it.name),
     5,
@@ -89,12 +80,12 @@ const test = () => ({
   submit: 'Create link',
   content: <p>A test shows what the provider sends about an account. It creates no user and no machine.</p>,
   async action() {
-    const link = await change<{ id: string; url: string }>('POST /v1/oidc/test');
+    const link = await change<StartOidcTestResponse>('POST /v1/oidc/test');
     openDialog({ title: 'Test a login', content: <Test {...link} /> });
   },
 });
 
-function Test({ id, url }: { id: string; url: string }) {
+function Test({ id, url }: StartOidcTestResponse) {
   useRedraw();
   const waiting = (
     <>
@@ -108,7 +99,7 @@ function Test({ id, url }: { id: string; url: string }) {
       <Notice tone="plain">Waiting for the login…</Notice>
     </>
   );
-  const result = read<{ report?: Report }>(path`/v1/oidc/test/${id}`);
+  const result = read<GetOidcTestResponse>(path`/v1/oidc/test/${id}`);
   return <Loaded from={result} show={({ report }) => (report ? <Result report={report} /> : waiting)} />;
 }
 

@@ -5,6 +5,7 @@ import { call, path } from '../api';
 import { DialogButton, type Field, type Values, dialogItem, showSecret } from '../form';
 import { can, change, read } from '../live';
 import { Menu } from '../menu';
+import type { ListWebhooksResponse, Webhook } from '../openapi_v2';
 import { pickFrom } from '../pickers';
 import { Table } from '../table';
 import { count, some, words } from '../text';
@@ -30,17 +31,6 @@ const EVENTS = {
   'policy_file:read': 'policyUpdate',
 };
 
-interface Webhook {
-  endpointId: string;
-  endpointUrl: string;
-  providerType: string;
-  creatorLoginName: string;
-  created: string;
-  subscriptions: string[];
-  queuedEvents: number;
-  secret?: string;
-}
-
 const eventsThat = (areAllowed: boolean) =>
   Object.entries(EVENTS).flatMap(([scopes, events]) => (words(scopes).every(can) === areAllowed ? words(events) : []));
 
@@ -56,7 +46,7 @@ const COLUMNS = {
 };
 
 export function Webhooks() {
-  const show = ({ webhooks }: { webhooks: Webhook[] }) => (
+  const show = ({ webhooks }: ListWebhooksResponse) => (
     <Table
       rows={webhooks}
       columns={COLUMNS}
@@ -71,7 +61,7 @@ export function Webhooks() {
       summary="Events for a chat or for your own program. An event stays in the queue until the endpoint accepts it."
       actions={can('webhooks') && <DialogButton dialog={create}>Create webhook</DialogButton>}
     >
-      <Loaded from={read<{ webhooks: Webhook[] }>(WEBHOOKS)} show={show} />
+      <Loaded from={read<ListWebhooksResponse>(WEBHOOKS)} show={show} />
     </Section>
   );
 }

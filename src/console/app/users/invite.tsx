@@ -2,8 +2,8 @@
 
 import { type Values, openDialog } from '../form';
 import { PREAPPROVED } from '../keys/create';
-import type { AuthKey } from '../keys/list';
 import { change } from '../live';
+import type { CreatePreAuthKeyResponse } from '../openapi';
 import { server } from '../settings';
 import type { User } from '../types';
 import { Code } from '../ui';
@@ -33,7 +33,7 @@ const inviteWithKey = (user: User) => ({
       preapproved: !!preapproved,
       lifetimeMs: VALID_DAYS * 86_400_000,
     };
-    const { preAuthKey } = await change<{ preAuthKey: AuthKey }>('POST /v1/preauthkey', body);
+    const { preAuthKey } = await change<CreatePreAuthKeyResponse>('POST /v1/preauthkey', body);
     openDialog(message(` --auth-key=${preAuthKey.key}`, `The key works once, within ${VALID_DAYS} days.`, user));
   },
 });

@@ -1,18 +1,11 @@
 // Users with their activity and groups, and what the pages need from the policy.
 
 import { type Resource, can, isLimited, live, read } from '../live';
+import type { ListUsersResponse as Activities, User as Activity } from '../openapi_v2';
 import { NO_POLICY, readPolicy } from '../policy/draft';
 import { isYaml } from '../policy/hujson';
 import type { User } from '../types';
 import { type Entry, type Group, entriesOf, groupsOf, inSection } from './groups';
-
-/** User in API v2. */
-interface Activity {
-  id: string;
-  deviceCount: number;
-  currentlyConnected: boolean;
-  lastSeen: string;
-}
 
 export interface Person extends User {
   /** Absent until API v2 has answered. */
@@ -89,7 +82,7 @@ export function readGroups(): Resource<Group[]> {
 
 export function readPeople(): Resource<Person[]> {
   const [{ data, error }, groups] = [readUsers(), readGroups()];
-  const activities = read<{ users: Activity[] }>('/v2/tailnet/-/users');
+  const activities = read<Activities>('/v2/tailnet/-/users');
   return { data: data && joined(data.users, activities.data?.users, groups.data ?? []), error: error ?? groups.error };
 }
 
