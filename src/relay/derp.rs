@@ -58,6 +58,7 @@ pub use self::health::RelayHealth;
 pub(crate) use self::http::PROBE_HEADER;
 pub use self::key::{RelayKeyError, RelayPrivateKey};
 pub use self::listener::RelayListener;
+pub use self::mesh::Hub;
 pub use self::mesh_receiver::MeshReceiver;
 pub(crate) use self::metrics::CounterSet;
 pub use self::metrics::{RelayMetrics, Traffic};

@@ -3,13 +3,14 @@
 //! The balancer spreads the connections of clients over the relays, so most packets pass from one
 //! relay to another. A replica that is cut off cannot forward them, and the balancer leaves its
 //! connections open because the replica still answers.
+//! Replicas that have a leader but cannot reach each other send their packets through its relay.
 
 use std::time::Duration;
 
 use hydrascale_cluster::Cluster;
 use hydrascale_config::{Config, PublicAddress, RelayPortKind};
 use hydrascale_raft::timers::next_tick;
-use hydrascale_relay::derp::RelayHandle;
+use hydrascale_relay::derp::{Hub, RelayHandle};
 use tokio::task::JoinSet;
 
 /// Time without a leader after which the connections are closed: longer than an election, and than
@@ -17,10 +18,10 @@ use tokio::task::JoinSet;
 const HAND_OFF_AFTER: Duration = Duration::from_secs(10);
 /// Duration over which they are closed one after another.
 const CLOSE_DURATION: Duration = Duration::from_secs(5);
-/// Interval at which the time without a leader is checked.
+/// Interval at which the leader is checked.
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
 
-/// Starts the task, unless the relay has an address of its own, to which its clients would return.
+/// Starts the tasks, unless the relay has an address of its own, to which its clients would return.
 pub(super) fn spawn(
     config: &Config,
     cluster: Cluster,
@@ -28,6 +29,7 @@ pub(super) fn spawn(
     tasks: &mut JoinSet<()>,
 ) {
     if has_shared_address(config) {
+        tasks.spawn(use_leader_as_hub(cluster.clone(), relay.clone()));
         tasks.spawn(hand_off(move || cluster.lacks_leader(), relay));
     }
 }
@@ -42,6 +44,18 @@ fn has_shared_address(config: &Config) -> bool {
         && derp.public_host == host
         && !is_own(derp.public_ipv4)
         && !is_own(derp.public_ipv6)
+}
+
+async fn use_leader_as_hub(cluster: Cluster, relay: RelayHandle) {
+    loop {
+        let has_leader = cluster.lacks_leader().is_none();
+        relay.set_hub(match cluster.status().leader.filter(|_| has_leader) {
+            Some(leader) if leader == cluster.replica_id() => Hub::This,
+            Some(leader) => Hub::Other(leader),
+            None => Hub::None,
+        });
+        next_tick(CHECK_INTERVAL).await;
+    }
 }
 
 /// Closes the connections once per loss of the leader. A client that returns found no better relay.

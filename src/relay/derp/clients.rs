@@ -20,7 +20,7 @@ use super::client::Client;
 use super::close_reason::CloseReason;
 use super::frame::{PacketKind, PeerGone, PeerGoneReason};
 use super::limits::{CONNECTIONS_PER_KEY_MAX, REGISTRY_SHARDS};
-use super::mesh::{Mesh, OutgoingPacket};
+use super::mesh::{Link, Mesh, OutgoingPacket};
 use super::metrics::RelayMetrics;
 use super::watchers::Watchers;
 
@@ -183,12 +183,8 @@ impl Clients {
             .map(Arc::clone)
     }
 
-    /// Sends a packet of `src` to the relay that `dst` is connected to. Returns false if there is
-    /// none.
-    pub(crate) fn forward(&self, src: &NodeKey, dst: &NodeKey, packet: &[u8]) -> bool {
-        let Some(link) = self.mesh.link_to(dst) else {
-            return false;
-        };
+    /// Queues a packet for another relay.
+    pub(crate) fn forward(&self, link: &Link, src: &NodeKey, dst: &NodeKey, packet: &[u8]) {
         let packet = OutgoingPacket {
             src: *src,
             dst: *dst,
@@ -200,7 +196,6 @@ impl Clients {
             .forwarded_out
             .add(packet.kind, 1, packet.packet.len());
         link.push_packet(packet, metrics);
-        true
     }
 
     /// Closes all connections of the keys that `is_selected` selects, and returns their number.

@@ -15,6 +15,7 @@ use tokio::sync::{Notify, watch};
 
 use super::close_reason::CloseReason;
 use super::health::RelayHealth;
+use super::mesh::Hub;
 use super::mesh_receiver::MeshReceiver;
 use super::metrics::RelayMetrics;
 use super::relay::Relay;
@@ -102,6 +103,11 @@ impl RelayHandle {
     /// Its contents are trusted: the caller must have authenticated `from`.
     pub fn mesh_receiver(&self, from: ReplicaId) -> MeshReceiver {
         MeshReceiver::new(Arc::clone(&self.0.clients), from)
+    }
+
+    /// Sets the relay that gets the packets for which this one knows no destination.
+    pub fn set_hub(&self, hub: Hub) {
+        self.0.clients.mesh.set_hub(hub);
     }
 
     /// Returns the relay's health, which controls the STUN responses.

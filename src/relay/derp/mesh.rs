@@ -8,8 +8,7 @@
 //!
 //! Each relay sends a stream to every other relay, with the clients connected to it and packets for
 //! clients connected there. The caller transports the streams between authenticated replicas. A
-//! relay delivers received packets to its own connections and never forwards them again, so packets
-//! cannot loop.
+//! relay delivers received packets to its own connections. Only the [`Hub`] forwards them again.
 
 mod link;
 mod remote_clients;
@@ -23,11 +22,25 @@ use parking_lot::RwLock;
 pub(crate) use self::link::{Link, OutgoingPacket};
 pub(crate) use self::remote_clients::{Recorded, RemoteClients, StreamId};
 
+/// Relay that all others can reach. It passes on the packets between relays that cannot reach each
+/// other.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Hub {
+    /// There is none.
+    #[default]
+    None,
+    /// This relay.
+    This,
+    /// The relay of another replica.
+    Other(ReplicaId),
+}
+
 /// Clients of the other relays, and the queues for these relays.
 #[derive(Debug, Default)]
 pub(crate) struct Mesh {
     pub(crate) remote_clients: RemoteClients,
     links: RwLock<BTreeMap<ReplicaId, Arc<Link>>>,
+    hub: RwLock<Hub>,
 }
 
 impl Mesh {
@@ -42,6 +55,28 @@ impl Mesh {
     /// or no stream to it.
     pub(crate) fn link_to(&self, key: &NodeKey) -> Option<Arc<Link>> {
         let replica = self.remote_clients.find(key)?;
+        self.links.read().get(&replica).map(Arc::clone)
+    }
+
+    pub(crate) fn set_hub(&self, hub: Hub) {
+        *self.hub.write() = hub;
+    }
+
+    /// Returns the queue for the hub, if that is another relay.
+    pub(crate) fn link_to_hub(&self) -> Option<Arc<Link>> {
+        let Hub::Other(replica) = *self.hub.read() else {
+            return None;
+        };
+        self.links.read().get(&replica).map(Arc::clone)
+    }
+
+    /// Returns the queue for a packet that the relay of replica `from` has sent here, if this relay
+    /// is the hub. It is never the queue back, because two relays can briefly act as the hub.
+    pub(crate) fn link_onward(&self, from: ReplicaId, key: &NodeKey) -> Option<Arc<Link>> {
+        if *self.hub.read() != Hub::This {
+            return None;
+        }
+        let replica = self.remote_clients.find(key).filter(|it| *it != from)?;
         self.links.read().get(&replica).map(Arc::clone)
     }
 

@@ -56,6 +56,7 @@ impl MeshReceiver {
     }
 
     /// Delivers a packet of `src`, a client of another relay, to the connection of `dst` here.
+    /// The hub also passes it on to a third relay.
     fn deliver(&self, src: &NodeKey, dst: &NodeKey, packet: &[u8]) {
         let metrics = &self.clients.metrics;
         let Some(frame) = RecvPacket::new(src, packet) else {
@@ -65,7 +66,10 @@ impl MeshReceiver {
         let (kind, len) = (frame.kind, packet.len());
         metrics.forwarded_in.add(kind, 1, len);
         let Some(client) = self.clients.active(dst) else {
-            return metrics.drop_packet(DropReason::UnknownDestOnForward, kind, len);
+            return match self.clients.mesh.link_onward(self.stream.from, dst) {
+                Some(link) => self.clients.forward(&link, src, dst, packet),
+                None => metrics.drop_packet(DropReason::UnknownDestOnForward, kind, len),
+            };
         };
         self.clients.mesh.remote_clients.add_watcher(src, &client);
         let packet = Packet { frame, slab: None };

@@ -166,16 +166,24 @@ impl<'a, R: AsyncRead + Unpin> Reader<'a, R> {
 
     /// Forwards a packet whose destination is not connected here to another relay, if possible.
     fn forward(&mut self, dst: &NodeKey, kind: PacketKind, packet: &[u8]) {
-        if !self.clients.forward(&self.client.key, dst, packet) {
-            self.drop_for_unknown(*dst, kind, packet.len());
+        let src = &self.client.key;
+        if let Some(link) = self.clients.mesh.link_to(dst) {
+            return self.clients.forward(&link, src, dst, packet);
         }
+        match self.clients.mesh.link_to_hub() {
+            Some(link) => self.clients.forward(&link, src, dst, packet),
+            None => self
+                .metrics()
+                .drop_packet(DropReason::UnknownDest, kind, packet.len()),
+        }
+        // The hub reports nothing. If it has reached the peer, the client only falls back to the
+        // peer's home region.
+        self.report_unknown(*dst, kind);
     }
 
-    /// Drops a packet for an unconnected `dst`. Sends a rate-limited `PeerGone` if it was a disco
-    /// packet: senders of data detect the loss themselves.
-    fn drop_for_unknown(&mut self, dst: NodeKey, kind: PacketKind, bytes: usize) {
-        self.metrics()
-            .drop_packet(DropReason::UnknownDest, kind, bytes);
+    /// Sends a rate-limited `PeerGone` for a disco packet to an unconnected `dst`. Senders of data
+    /// detect the loss themselves.
+    fn report_unknown(&mut self, dst: NodeKey, kind: PacketKind) {
         if kind != PacketKind::Disco {
             return;
         }

@@ -41,7 +41,7 @@ struct Location {
 /// Identity of a stream from another relay. The presences that it announced end with it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct StreamId {
-    from: ReplicaId,
+    pub(crate) from: ReplicaId,
     number: u64,
 }
 

@@ -5,6 +5,7 @@ use hydrascale_core::types::ReplicaId;
 use tokio::task::JoinHandle;
 
 use super::*;
+use crate::derp::Hub;
 
 const ONE: ReplicaId = ReplicaId(1);
 const TWO: ReplicaId = ReplicaId(2);
@@ -159,6 +160,42 @@ async fn a_packet_goes_one_relay_far() {
     let dropped = |two: &RelayHandle| two.metrics().dropped_unknown_on_forward.data.get() == 1;
     two.wait_for("the packet is dropped", dropped).await;
     assert_eq!(two.handle.metrics().forwarded_out.data.get(), 0);
+}
+
+#[tokio::test]
+async fn packets_arrive_although_two_relays_cannot_reach_each_other() {
+    let (one, hub, three) = (relay(), relay(), relay());
+    let _links = (
+        join((&one, ONE), (&hub, TWO)),
+        join((&three, THREE), (&hub, TWO)),
+    );
+    one.handle.set_hub(Hub::Other(TWO));
+    hub.handle.set_hub(Hub::This);
+    three.handle.set_hub(Hub::Other(TWO));
+    let (mut a, mut c) = (one.client(1).await, three.client(3).await);
+    remote_clients(&hub, 2).await;
+    a.send(c.key, b"there").await;
+    assert_eq!(c.packet_from(a.key).await, b"there");
+    c.send(a.key, b"back").await;
+    assert_eq!(a.packet_from(c.key).await, b"back");
+}
+
+#[tokio::test]
+async fn a_packet_does_not_loop_between_two_hubs() {
+    let (one, two) = (relay(), relay());
+    let _links = join((&one, ONE), (&two, TWO));
+    let absent = NodeKey::from_bytes([9; 32]);
+    // Each has recorded the client at the other one.
+    let _outdated = [(&one, TWO), (&two, ONE)].map(|(relay, other)| {
+        relay.handle.set_hub(Hub::This);
+        let mut receiver = relay.handle.mesh_receiver(other);
+        receiver.receive(three_as_two(absent));
+        receiver
+    });
+    let mut a = one.client(1).await;
+    a.send(absent, b"lost").await;
+    let dropped = |two: &RelayHandle| two.metrics().dropped_unknown_on_forward.data.get() == 1;
+    two.wait_for("the packet is dropped", dropped).await;
 }
 
 /// Returns a message that announces `key` as connected.
