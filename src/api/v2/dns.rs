@@ -292,5 +292,6 @@ fn parse_domain(text: &str, location: &str) -> Result<String, ApiError> {
 }
 
 fn invalid(text: &str, problem: impl std::fmt::Display, location: &str) -> ApiError {
-    ApiError::bad_request(format!("\"{text:.64}\" {problem}")).at(location)
+    let shown: String = text.chars().take(64).collect();
+    ApiError::bad_request(format!("{shown:?} {problem}")).at(location)
 }

@@ -73,7 +73,7 @@ async fn create(
 ) -> Result<Json<WebhookJson>, ApiError> {
     let url = body.endpoint_url.unwrap_or_default();
     if let Err(error) = api.webhooks.destinations.parse(&url) {
-        let detail = format!("invalid endpointUrl: {error}");
+        let detail = format!("invalid URL: {error}");
         return Err(ApiError::bad_request(detail).at("body.endpointUrl"));
     }
     AuditEvent::set_target(format!("webhook for {}", redacted(&url)));
