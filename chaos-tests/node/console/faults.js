@@ -106,6 +106,8 @@ async function invalidInput(admin) {
   await admin.confirm('Add to draft');
   await admin.see('its tests pass');
   await admin.openTab('Text');
+  await admin.editPolicy((text) => text.replace('Developers', '\u202eDevelopers'));
+  await admin.page.getByTitle('right-to-left override').waitFor();
   await admin.click('Discard');
   await admin.confirm('Discard');
 }

@@ -30,6 +30,10 @@ test('each problem is listed once, with a command or a request that solves it', 
   assert.deepEqual(others, []);
 });
 
+test('without a quorum, no replacement is advised', () => {
+  for (const { text } of problemsOf({ ...DEGRADED, quorum: false })) assert.doesNotMatch(text, /cluster replace/);
+});
+
 test('the headline says what the cluster tolerates', () => {
   const texts = [HEALTHY, { ...HEALTHY, warnings: ['a disk'] }, DEGRADED, { ...DEGRADED, quorum: false }].map(
     (it) => headlineOf(it).text,

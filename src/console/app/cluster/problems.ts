@@ -74,7 +74,8 @@ export function headlineOf(status: ClusterStatus): { tone: 'good' | 'warn' | 'ba
 function problemsOfMember(status: ClusterStatus, member: Member): Problem[] {
   const [{ id, name }, lag] = [member, lagOf(status, member) ?? 0];
   if (!member.reachable) {
-    const text = `${name} does not answer. Start it, or replace it with \`hydrascale cluster replace ${id}\`.`;
+    const orReplace = status.quorum ? `, or replace it with \`hydrascale cluster replace ${id}\`` : '';
+    const text = `${name} does not answer. Start it${orReplace}.`;
     return [{ isSevere: true, text }];
   }
   if (member.announced?.drained) {

@@ -8,7 +8,14 @@ import { type Diagnostic, lintGutter, setDiagnostics } from '@codemirror/lint';
 import { MergeView, unifiedMergeView } from '@codemirror/merge';
 import { search, searchKeymap } from '@codemirror/search';
 import { EditorState, Transaction } from '@codemirror/state';
-import { EditorView, highlightActiveLine, highlightActiveLineGutter, keymap, lineNumbers } from '@codemirror/view';
+import {
+  EditorView,
+  highlightActiveLine,
+  highlightActiveLineGutter,
+  highlightSpecialChars,
+  keymap,
+  lineNumbers,
+} from '@codemirror/view';
 import { diff } from '../diff';
 import { type Finding, type Place, rangeAt } from '../findings';
 import type { Directory } from '../names';
@@ -17,6 +24,9 @@ import { diffTheme, editorTheme } from './theme';
 
 /** Limits of the comparison of two texts; beyond them, it marks more than has changed. */
 const DIFF_LIMITS = { scanLimit: 10_000, timeout: 500 };
+
+/** Shows characters that are invisible or reorder the text, with which a comment could disguise a rule. */
+const specialCharacters = highlightSpecialChars({ addSpecialChars: /[\u202a-\u202e\u2066-\u2069]/ });
 
 export interface EditorOptions {
   text: string;
@@ -28,7 +38,7 @@ export interface EditorOptions {
 export function createEditor(root: ShadowRoot, { text, isReadOnly, directory, onChange }: EditorOptions) {
   const extensions = [
     [hujson, editorTheme, lineNumbers(), lintGutter(), highlightActiveLine(), highlightActiveLineGutter()],
-    [history(), search({ top: true }), bracketMatching(), closeBrackets(), indentOnInput()],
+    [history(), search({ top: true }), bracketMatching(), closeBrackets(), indentOnInput(), specialCharacters],
     autocompletion({ icons: false, override: [(context) => complete(context, directory())] }),
     // Tab does not indent, so that it leaves the editor unless a completion is open.
     keymap.of([{ key: 'Tab', run: acceptCompletion }]),
@@ -83,7 +93,7 @@ function setText(view: EditorView, text: string) {
 }
 
 const readOnly = (label: string) => [
-  [diffTheme, EditorView.lineWrapping, EditorState.tabSize.of(2)],
+  [diffTheme, specialCharacters, EditorView.lineWrapping, EditorState.tabSize.of(2)],
   [EditorState.readOnly.of(true), EditorView.editable.of(false)],
   EditorView.contentAttributes.of({ 'aria-label': label }),
 ];
