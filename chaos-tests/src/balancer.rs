@@ -161,6 +161,17 @@ impl Balancer {
         Ok(())
     }
 
+    /// Opens or closes port 80, through which an authority fetches HTTP-01 challenges.
+    ///
+    /// # Errors
+    /// Returns an error if HAProxy refuses the command.
+    pub async fn set_redirect_open(&self, is_open: bool) -> Result<()> {
+        let verb = if is_open { "enable" } else { "disable" };
+        let error = self.admin(&format!("{verb} frontend redirect")).await?;
+        ensure!(error.trim().is_empty(), "haproxy: {}", error.trim());
+        Ok(())
+    }
+
     /// Sends a command to the administration socket and returns the response.
     async fn admin(&self, command: &str) -> Result<String> {
         let mut admin = UnixStream::connect(&self.socket).await?;

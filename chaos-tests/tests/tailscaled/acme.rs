@@ -216,10 +216,10 @@ async fn by_dns(context: Context, server: &str, dns_lines: &'static str) -> Resu
 pub(crate) async fn failing_authority(context: Context) -> Result<()> {
     let keys = keys!(14000, "tls_letsencrypt_listen: $ADDRESS:80");
     let mut world = World::start(context, Settings::default(), keys, "").await?;
-    world.tailnet.balancer.route_to(|_| false).await?;
+    world.tailnet.balancer.set_redirect_open(false).await?;
     world.pebble.signal(Signal::Continue).await?;
     world.wait_warning("has refused the order").await?;
-    world.tailnet.balancer.route_to(|_| true).await?;
+    world.tailnet.balancer.set_redirect_open(true).await?;
     world.tailnet.administer("certificate renew").await?;
     let first = world.next_certificate("").await?;
 
