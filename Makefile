@@ -197,11 +197,12 @@ frozen: test-build
 
 # The cache keeps the rows of each commit. PROFILE=dev uses the build of the tests, and PROFILE=checked the build of
 # `make simulate`. HYDRASCALE_BIN=file attacks that executable, such as the one of `make dist`.
+ATTACKED = $(if $(HYDRASCALE_BIN),-$(shell sha256sum "$(HYDRASCALE_BIN)" | cut -c1-16))
 attack: setup-build
 	@.ci/packages namespace
 	@$(STAGE) attack-build $(PROFILE_BUILD) --bin hs-attack
 	@ulimit -Sn hard; $(STAGE) attack .ci/report $(CARGO_TARGET_DIR)/$(PROFILE_FOLDER)/hs-attack \
-	  $(HYDRASCALE_TEST_CACHE)/attack/$(shell git rev-parse --short HEAD)-$(PROFILE_FOLDER)
+	  $(HYDRASCALE_TEST_CACHE)/attack/$(shell git rev-parse --short HEAD)-$(PROFILE_FOLDER)$(ATTACKED)
 
 audit-kills:
 	@HYDRASCALE_AUDIT_KILLS=100 $(MAKE) --no-print-directory test TEST=security FILTER="leader kills"
