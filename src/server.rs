@@ -10,6 +10,8 @@ mod boot;
 mod bootstrap_dns;
 mod capacity;
 mod client_port;
+mod client_services;
+mod cluster_tasks;
 mod collector;
 mod derp_sources;
 mod dns_challenges;

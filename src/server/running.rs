@@ -3,55 +3,31 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use axum::Router;
-use futures::FutureExt;
-use futures::future::OptionFuture;
-use hydrascale_acme::dns_challenge::DnsMetrics;
-use hydrascale_api::audit_log::retention;
-use hydrascale_api::audit_log::syslog::Exporter;
-use hydrascale_api::grpc::GrpcMetrics;
-use hydrascale_api::webhooks::WebhookMetrics;
-use hydrascale_api::{ApiState, debug};
-use hydrascale_cluster::{
-    Announcement, AnnouncementRefused, Cluster, JoinSettings, Machine, spawn_announcer,
-    spawn_membership_task, spawn_presence, spawn_route_approval,
-};
+use hydrascale_api::debug;
+use hydrascale_cluster::{AnnouncementRefused, Cluster, Machine};
 use hydrascale_config::Config;
 use hydrascale_config::telemetry::set_log_level;
-use hydrascale_console::Console;
-use hydrascale_control::{Control, ControlMetrics, ControlOptions};
-use hydrascale_core::types::RegionId;
-use hydrascale_identity::oidc::Sso;
-use hydrascale_identity::scim;
-use hydrascale_identity::scim::ScimMetrics;
-use hydrascale_maps::c2n::{Prober, ServiceReporter};
-use hydrascale_maps::map_stream::MapStreams;
-use hydrascale_net::clock::Clock;
 use hydrascale_net::tasks::Tasks;
-use hydrascale_proto::state::v1 as pb;
-use hydrascale_raft::{FEATURE_LEVELS, Keyring, Replica, SealingKeys, UnsealError};
-use hydrascale_relay::derp::{BootstrapDns, RelayHandle, RelayServer, ResolvedNames};
+use hydrascale_raft::{Keyring, Replica, UnsealError};
+use hydrascale_relay::derp::RelayServer;
 use hydrascale_relay::stun::StunServer;
 use tokio::sync::{Notify, oneshot};
 use tokio::task::JoinSet;
-use tokio_rustls::TlsAcceptor;
 use tokio_util::sync::CancellationToken;
 
 use super::acceptors::Acceptors;
 use super::acme::Acme;
 use super::boot::BootError;
+use super::client_services::{ClientServices, serve_clients};
+use super::cluster_tasks::spawn_cluster_tasks;
 use super::error::ServeError;
-use super::http_metrics::HttpMetrics;
-use super::listeners::{ClientListeners, Listeners, cannot_listen};
-use super::local_socket::PeerUserListener;
+use super::listeners::Listeners;
 use super::metrics::{MetricsSources, metrics_router};
 use super::policy_file::{self, PolicyFile, PolicyFileError};
 use super::reload::Reloader;
 use super::tls::{self, ClientTls};
-use super::version::version;
 use super::{
-    backups, boot, bootstrap_dns, capacity, derp_sources, dns_challenges, extra_records, grpc,
-    http, mesh, noise_key, relay, reserved_labels, sealing, webhooks,
+    backups, bootstrap_dns, capacity, derp_sources, extra_records, http, mesh, relay, sealing,
 };
 
 /// Time that nodes get at the start of a shutdown to choose another home relay: they measure all
@@ -260,169 +236,6 @@ async fn announcement_error(
     ServeError::Ended(replica.fatal().await)
 }
 
-/// Parts that serve clients and administrators.
-struct ClientServices {
-    control: Control,
-    sso: Arc<Sso>,
-    streams: MapStreams,
-    scim_metrics: ScimMetrics,
-    webhook_metrics: WebhookMetrics,
-    api_limits: Arc<hydrascale_api::ApiLimits>,
-    issuers: Arc<hydrascale_identity::federation::Issuers>,
-    grpc_metrics: GrpcMetrics,
-    http_metrics: HttpMetrics,
-    metrics: ControlMetrics,
-    dns_metrics: Option<DnsMetrics>,
-}
-
-fn serve_clients(
-    reloader: &mut Reloader,
-    (listeners, acceptors): (ClientListeners, &Acceptors),
-    (tls, acme, relay): (Option<TlsAcceptor>, &Acme, RelayHandle),
-    cluster: &Cluster,
-    (names, keyring): (Arc<ResolvedNames>, Keyring),
-    tasks: &mut JoinSet<()>,
-) -> Result<ClientServices, ServeError> {
-    let config = &*reloader.config().get();
-    let streams = MapStreams::new(
-        cluster.clone(),
-        reloader.select(Config::netmap),
-        cluster.clock(),
-    );
-    let metrics = ControlMetrics::default();
-    let challenges = dns_challenges::spawn(
-        config,
-        listeners.name_server,
-        cluster,
-        streams.clone(),
-        tasks,
-    );
-    let dns_metrics = challenges.as_ref().map(|it| it.metrics().clone());
-    let options = ControlOptions {
-        base_domain: reloader.select(|config| config.dns.base_domain.clone()),
-        noise_key: sealing::noise_key_source(keyring),
-        bootstrap_names: Arc::new(move || names.addresses()),
-        challenges,
-        clock: Clock::new(cluster.clock()),
-        trusted_proxies: acceptors.client.trusted_proxies.clone(),
-        ..ControlOptions::new(config.server_url.as_str(), version())
-    };
-    let oidc = reloader.select(|config| config.oidc.clone());
-    let sso = spawn_sso(reloader, cluster, &options, tasks);
-    let (webhooks, webhook_metrics) = webhooks::spawn(reloader, cluster, &options, tasks);
-    let control = Control::new(cluster.clone(), streams.clone(), options, metrics.clone());
-    tasks.spawn(control.clone().report_overload());
-    let policy_mode = reloader.select(|config| config.policy.mode);
-    let api_state = ApiState::remote(cluster, &streams, policy_mode, &webhooks)
-        .with_oidc(oidc, config.server_url.as_str());
-    let remote = hydrascale_api::router(api_state.clone());
-    let scim_metrics = ScimMetrics::default();
-    let router = sso
-        .extend(hydrascale_control::router(control.clone()))
-        .merge(remote.clone())
-        .merge(relay.routes())
-        .merge(console(reloader, &sso))
-        .merge(scim_routes(reloader, cluster, &scim_metrics));
-    spawn_prober(reloader, cluster, &streams, tasks);
-    let addr = config.listeners.client;
-    let client_port = listeners.port.listen();
-    let client_port = client_port.map_err(|source| cannot_listen("clients", addr, source))?;
-    let router = hydrascale_control::with_security_headers(router.merge(acme.routes()));
-    let http_metrics = HttpMetrics::new();
-    let router = http_metrics.observe(router);
-    acme.spawn_listener(config, (&control, &acceptors.challenges), tasks);
-    let transport = acme.transport(config, tls, &router);
-    let grpc_metrics = GrpcMetrics::default();
-    let with_grpc =
-        |rest: Router| hydrascale_api::grpc::router(rest.clone(), &grpc_metrics).merge(rest);
-    if let Some(addr) = config.listeners.grpc {
-        tasks.spawn(grpc::listen(
-            (addr, acceptors.grpc.clone()),
-            control.clone(),
-            transport.clone(),
-            with_grpc(remote),
-        ));
-    }
-    tasks.spawn(hydrascale_control::serve(
-        control.clone(),
-        (client_port, acceptors.client.clone()),
-        relay::share_port(config, relay, transport),
-        router,
-    ));
-    let local = hydrascale_control::router(control.clone())
-        .merge(with_grpc(hydrascale_api::router(api_state.local())))
-        .merge(hydrascale_api::grpc::reflection());
-    tasks.spawn(http::serve(PeerUserListener(listeners.local_socket), local));
-    Ok(ClientServices {
-        control,
-        sso,
-        streams,
-        scim_metrics,
-        webhook_metrics,
-        api_limits: api_state.limits,
-        issuers: api_state.issuers,
-        grpc_metrics,
-        http_metrics,
-        metrics,
-        dns_metrics,
-    })
-}
-
-fn spawn_sso(
-    reloader: &mut Reloader,
-    cluster: &Cluster,
-    options: &ControlOptions,
-    tasks: &mut JoinSet<()>,
-) -> Arc<Sso> {
-    let sso = Arc::new(Sso::new(
-        cluster.clone(),
-        reloader.select(|config| config.oidc.clone()),
-        options.server_url.clone(),
-        options.clock.clone(),
-        Arc::clone(&options.noise_key),
-    ));
-    tasks.spawn(Arc::clone(&sso).run());
-    sso
-}
-
-fn scim_routes(reloader: &mut Reloader, cluster: &Cluster, metrics: &ScimMetrics) -> Router {
-    let config = reloader.config().get();
-    let providers = reloader.select(|config| scim::Providers::new(&config.oidc));
-    scim::router(config.server_url.as_str(), providers, cluster, metrics)
-}
-
-fn console(reloader: &mut Reloader, sso: &Arc<Sso>) -> Router {
-    let sso = Arc::clone(sso);
-    let console = Console {
-        is_enabled: reloader.select(|config| config.has_console),
-        server_url: reloader.config().get().server_url.as_str().to_owned(),
-        has_sso: Arc::new(move || sso.is_on()),
-    };
-    console.router()
-}
-
-fn spawn_prober(
-    reloader: &mut Reloader,
-    cluster: &Cluster,
-    streams: &MapStreams,
-    tasks: &mut JoinSet<()>,
-) {
-    let (cluster, c2n) = (cluster.clone(), Arc::clone(streams.c2n()));
-    let reporter = ServiceReporter {
-        cluster: cluster.clone(),
-        c2n: Arc::clone(&c2n),
-    };
-    tasks.spawn(reporter.run());
-    tasks.spawn(reloader.select(|config| config.probes).run(move |config| {
-        let prober = Prober {
-            cluster: cluster.clone(),
-            c2n: Arc::clone(&c2n),
-            config: *config,
-        };
-        prober.run()
-    }));
-}
-
 /// Waits until a task ends that should run as long as the replica, and returns the reason. A
 /// replica that has lost one must not appear healthy.
 async fn first_ended_task(tasks: &Tasks, cluster: &Cluster, clients: &ClientServices) -> String {
@@ -466,80 +279,4 @@ fn spawn_reload_tasks(
     extra_records::spawn(&mut reloader, cluster, tasks);
     tasks.spawn(reloader.run(reload.requested, reload_keys));
     (unseal_failed, policy_refused)
-}
-
-/// Starts the tasks that keep the cluster's records of this replica and its nodes up to date.
-fn spawn_cluster_tasks(
-    reloader: &mut Reloader,
-    cluster: &Cluster,
-    relay: &RelayHandle,
-    keys: &Arc<SealingKeys>,
-    tasks: &mut JoinSet<()>,
-) -> Result<oneshot::Receiver<AnnouncementRefused>, ServeError> {
-    let config = &*reloader.config().get();
-    cluster.set_join_settings(JoinSettings {
-        non_voting: config.cluster.non_voting,
-        region_id: config.derp.region_id.map(RegionId),
-    });
-    let up = pb::ReplicaUp {
-        replica_id: cluster.replica_id().0,
-        incarnation: cluster.incarnation(),
-        name: config.cluster.replica_name.clone(),
-        version: env!("CARGO_PKG_VERSION").to_owned(),
-        level_min: FEATURE_LEVELS.min,
-        level_max: config.cluster.feature_level_max,
-        relay: Some(relay::announcement(config, relay)),
-        ..pb::ReplicaUp::default()
-    };
-    let (noise_key, init_check) = noise_key::initial(config.noise_key_import.as_deref());
-    if let Some(path) = config.noise_key_import.clone() {
-        noise_key::spawn_comparison(path, cluster.clone(), Arc::clone(keys), tasks);
-    }
-    let init = boot::init_tailnet(config, &noise_key, keys)?;
-    let announcement = reloader.select(move |config| Announcement {
-        init: pb::InitTailnet {
-            settings: Some(pb::Settings::from(&config.tailnet.settings())),
-            ..init.clone()
-        },
-        init_check: init_check.clone(),
-        up: pb::ReplicaUp {
-            config_digest: config.shared_digest(),
-            config: Some(config.summary()),
-            ..up.clone()
-        },
-    });
-    let cert_name = relay::cert_name(config, relay);
-    let announcement_refused = spawn_announcer(cluster.clone(), announcement, cert_name, tasks);
-    spawn_presence(cluster.clone(), config.cluster.timing_multiplier, tasks);
-    spawn_route_approval(cluster.clone(), tasks);
-    let retention = reloader.select(|config| config.tailnet.clone());
-    super::key_retention::spawn(retention, cluster.clone(), tasks);
-    spawn_audit_tasks(reloader, cluster, tasks);
-    let dns = reloader.select(|config| config.dns.clone());
-    reserved_labels::spawn(dns, cluster.clone(), tasks);
-    spawn_membership_task(cluster.clone(), tasks);
-    relay::spawn_check(config, cluster.clone(), tasks);
-    relay::spawn_drainer(cluster.clone(), relay.clone(), tasks);
-    super::relay_hand_off::spawn(config, cluster.clone(), relay.clone(), tasks);
-    // A relay that admits every client has no connections to close.
-    if config.derp.verify_clients {
-        relay::spawn_evictor(cluster.clone(), relay.clone(), tasks);
-    }
-    Ok(announcement_refused)
-}
-
-fn spawn_audit_tasks(reloader: &mut Reloader, cluster: &Cluster, tasks: &mut JoinSet<()>) {
-    let limits = reloader.select(|config| config.audit.retention);
-    tasks.spawn(retention::run(limits, cluster.clone()));
-    let config = reloader.config().get();
-    let exporter = Exporter {
-        cluster: cluster.clone(),
-        host_name: config.cluster.replica_name.clone(),
-        position_file: config.cluster.data_dir.join("audit_syslog_position"),
-    };
-    let address = reloader.select(|config| config.audit.syslog.clone());
-    tasks.spawn(address.run(move |address| {
-        let export = Option::clone(&address).map(|address| exporter.clone().run(address));
-        OptionFuture::from(export).map(drop)
-    }));
 }

@@ -1,0 +1,98 @@
+//! Start of the background tasks that read and change the cluster's state.
+
+use std::sync::Arc;
+
+use futures::FutureExt;
+use futures::future::OptionFuture;
+use hydrascale_api::audit_log::retention;
+use hydrascale_api::audit_log::syslog::Exporter;
+use hydrascale_cluster::{
+    Announcement, AnnouncementRefused, Cluster, JoinSettings, spawn_announcer,
+    spawn_membership_task, spawn_presence, spawn_route_approval,
+};
+use hydrascale_core::types::RegionId;
+use hydrascale_proto::state::v1 as pb;
+use hydrascale_raft::{FEATURE_LEVELS, SealingKeys};
+use hydrascale_relay::derp::RelayHandle;
+use tokio::sync::oneshot;
+use tokio::task::JoinSet;
+
+use super::error::ServeError;
+use super::reload::Reloader;
+use super::{boot, noise_key, relay, reserved_labels};
+
+/// Starts the tasks that keep the cluster's records of this replica and its nodes up to date.
+pub(super) fn spawn_cluster_tasks(
+    reloader: &mut Reloader,
+    cluster: &Cluster,
+    relay: &RelayHandle,
+    keys: &Arc<SealingKeys>,
+    tasks: &mut JoinSet<()>,
+) -> Result<oneshot::Receiver<AnnouncementRefused>, ServeError> {
+    let config = &*reloader.config().get();
+    cluster.set_join_settings(JoinSettings {
+        non_voting: config.cluster.non_voting,
+        region_id: config.derp.region_id.map(RegionId),
+    });
+    let up = pb::ReplicaUp {
+        replica_id: cluster.replica_id().0,
+        incarnation: cluster.incarnation(),
+        name: config.cluster.replica_name.clone(),
+        version: env!("CARGO_PKG_VERSION").to_owned(),
+        level_min: FEATURE_LEVELS.min,
+        level_max: config.cluster.feature_level_max,
+        relay: Some(relay::announcement(config, relay)),
+        ..pb::ReplicaUp::default()
+    };
+    let (noise_key, init_check) = noise_key::initial(config.noise_key_import.as_deref());
+    if let Some(path) = config.noise_key_import.clone() {
+        noise_key::spawn_comparison(path, cluster.clone(), Arc::clone(keys), tasks);
+    }
+    let init = boot::init_tailnet(config, &noise_key, keys)?;
+    let announcement = reloader.select(move |config| Announcement {
+        init: pb::InitTailnet {
+            settings: Some(pb::Settings::from(&config.tailnet.settings())),
+            ..init.clone()
+        },
+        init_check: init_check.clone(),
+        up: pb::ReplicaUp {
+            config_digest: config.shared_digest(),
+            config: Some(config.summary()),
+            ..up.clone()
+        },
+    });
+    let cert_name = relay::cert_name(config, relay);
+    let announcement_refused = spawn_announcer(cluster.clone(), announcement, cert_name, tasks);
+    spawn_presence(cluster.clone(), config.cluster.timing_multiplier, tasks);
+    spawn_route_approval(cluster.clone(), tasks);
+    let retention = reloader.select(|config| config.tailnet.clone());
+    super::key_retention::spawn(retention, cluster.clone(), tasks);
+    spawn_audit_tasks(reloader, cluster, tasks);
+    let dns = reloader.select(|config| config.dns.clone());
+    reserved_labels::spawn(dns, cluster.clone(), tasks);
+    spawn_membership_task(cluster.clone(), tasks);
+    relay::spawn_check(config, cluster.clone(), tasks);
+    relay::spawn_drainer(cluster.clone(), relay.clone(), tasks);
+    super::relay_hand_off::spawn(config, cluster.clone(), relay.clone(), tasks);
+    // A relay that admits every client has no connections to close.
+    if config.derp.verify_clients {
+        relay::spawn_evictor(cluster.clone(), relay.clone(), tasks);
+    }
+    Ok(announcement_refused)
+}
+
+fn spawn_audit_tasks(reloader: &mut Reloader, cluster: &Cluster, tasks: &mut JoinSet<()>) {
+    let limits = reloader.select(|config| config.audit.retention);
+    tasks.spawn(retention::run(limits, cluster.clone()));
+    let config = reloader.config().get();
+    let exporter = Exporter {
+        cluster: cluster.clone(),
+        host_name: config.cluster.replica_name.clone(),
+        position_file: config.cluster.data_dir.join("audit_syslog_position"),
+    };
+    let address = reloader.select(|config| config.audit.syslog.clone());
+    tasks.spawn(address.run(move |address| {
+        let export = Option::clone(&address).map(|address| exporter.clone().run(address));
+        OptionFuture::from(export).map(drop)
+    }));
+}
