@@ -177,9 +177,15 @@ def description(item):
     return prose(" ".join(it.get("description", "") for it in [item, *item.get("oneOf", [])]))
 
 
+def content_type(kind, schema):
+    if not schema:
+        return f"`{kind}`"
+    return type_name(schema) + ("" if kind == "application/json" else f" as `{kind}`")
+
+
 def content_types(item):
     bodies = item.get("content", {}).items()
-    return ", ".join(type_name(body["schema"]) if "schema" in body else f"`{kind}`" for kind, body in bodies)
+    return ", ".join(content_type(kind, body.get("schema")) for kind, body in bodies)
 
 
 def routes(openapi):

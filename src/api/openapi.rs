@@ -6,6 +6,7 @@ mod operation;
 mod page;
 #[cfg(test)]
 mod tests;
+mod tokens;
 
 use std::sync::LazyLock;
 
@@ -103,6 +104,9 @@ fn document(api: &Api) -> Value {
     let mut paths = json!({});
     for route in SERVED.iter().filter(|route| route.prefix == api.prefix) {
         operation::add(route, &mut paths, &mut schemas);
+    }
+    if api.prefix == V2 {
+        tokens::add(&mut paths, &mut schemas);
     }
     let mut responses = json!({});
     for (status, name, description) in ERRORS {

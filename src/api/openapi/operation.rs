@@ -60,9 +60,11 @@ pub(super) fn add(route: &Route, paths: &mut Value, schemas: &mut Schemas) {
         let schema = schemas.add(&format!("{name}{suffix}"), schema);
         json!({"application/json": {"schema": schema}})
     };
-    // The policy is the only body of API v2 that has no schema.
-    let policy =
-        json!({"application/hujson": {}, "application/json": {"schema": {"type": "object"}}});
+    // The policy is the only body of API v2 that has no type of its own.
+    let policy = json!({
+        "application/hujson": {"schema": {"type": "string"}},
+        "application/json": {"schema": {"type": "object"}},
+    });
     let takes_policy = route.method == Method::Post && tag(route) == Some("acl");
     let request = match request() {
         Some(schema) => Some(content(schema, "Request")),

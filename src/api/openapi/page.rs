@@ -52,7 +52,10 @@ fn describe(
         ("Request", &operation["requestBody"]),
         ("Response", &operation["responses"]["200"]),
     ] {
-        let name = type_name(&body["content"]["application/json"]["schema"]);
+        let Some((_, content)) = members(&body["content"]).next() else {
+            continue;
+        };
+        let name = type_name(&content["schema"]);
         if let Some(schema) = document["components"]["schemas"].get(&name) {
             page = page.command(format!("{label} {}", fields(schema)));
             shown.insert(name);

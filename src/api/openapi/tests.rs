@@ -9,11 +9,11 @@ use super::*;
 
 #[test]
 fn each_document_has_exactly_the_routes_of_its_api() {
-    assert_routes(V1, &DOCUMENT_V1.value);
-    assert_routes(V2, &DOCUMENT_V2.value);
+    assert_routes(V1, &DOCUMENT_V1.value, 0);
+    assert_routes(V2, &DOCUMENT_V2.value, tokens::ROUTES.len());
 }
 
-fn assert_routes(prefix: &str, document: &Value) {
+fn assert_routes(prefix: &str, document: &Value, token_routes: usize) {
     let routes = || SERVED.iter().filter(|route| route.prefix == prefix);
     let mut ids = BTreeSet::new();
     for route in routes() {
@@ -23,7 +23,10 @@ fn assert_routes(prefix: &str, document: &Value) {
         assert_eq!(described, route.path.matches('{').count(), "{}", route.path);
     }
     let paths: BTreeSet<_> = routes().map(|route| route.path).collect();
-    assert_eq!(document["paths"].as_object().unwrap().len(), paths.len());
+    assert_eq!(
+        document["paths"].as_object().unwrap().len(),
+        paths.len() + token_routes
+    );
 }
 
 #[test]

@@ -373,7 +373,9 @@ fn find<'a>(state: &'a State, caller: &Caller, id: &str) -> Result<Key<'a>, ApiE
 }
 
 fn not_found(id: &str) -> ApiError {
+    let id = format!("{id:.24}");
     ApiError::not_found(format!(
-        "key not found: no auth key, OAuth client or federated identity has the id \"{id:.24}\""
+        "key not found: no auth key, OAuth client or federated identity that you may read has \
+         the id {id:?}"
     ))
 }

@@ -18,14 +18,17 @@ use hydrascale_core::state::OAUTH_TOKEN_LIFETIME;
 use hydrascale_core::state::secret::{SecretKind, SecretText};
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{CreateOauthToken, IdTokenProof, OauthClientRow};
-use serde::Deserialize;
-use serde_json::json;
+use serde::{Deserialize, Serialize};
 use tokio::time::timeout;
+use utoipa::ToSchema;
 
 use super::token_exchange::exchange;
 use crate::credential::{new_secret, read_basic};
 use crate::error::{ApiError, ErrorKind};
 use crate::state::ApiState;
+
+pub(crate) const TOKEN_PATH: &str = "/api/v2/oauth/token";
+pub(crate) const EXCHANGE_PATH: &str = "/api/v2/oauth/token-exchange";
 
 /// Maximum size of the form: a secret or an ID token, scopes and tags.
 const FORM_BYTES_MAX: usize = 16 * 1024;
@@ -41,23 +44,48 @@ pub(super) type Limiter = Arc<DefaultKeyedRateLimiter<String>>;
 pub(crate) fn routes() -> Router<ApiState> {
     let limiter: Limiter = Arc::new(RateLimiter::keyed(Quota::per_minute(TOKENS_PER_MINUTE_MAX)));
     Router::new()
-        .route("/api/v2/oauth/token", routing::post(issue))
-        .route("/api/v2/oauth/token-exchange", routing::post(exchange))
+        .route(TOKEN_PATH, routing::post(issue))
+        .route(EXCHANGE_PATH, routing::post(exchange))
         .route_layer(Extension(limiter))
         .route_layer(DefaultBodyLimit::max(FORM_BYTES_MAX))
 }
 
-/// Form of both routes.
-#[derive(Default, Deserialize)]
+/// URL-encoded form that requests an access token.
+#[derive(Default, Deserialize, ToSchema)]
 #[serde(default)]
-pub(super) struct TokenRequest {
+pub(crate) struct TokenRequest {
     /// Ignored with a secret: the secret contains it, and `tailscale up` sends a placeholder.
     pub(super) client_id: String,
+    /// ID token of a workload.
     pub(super) jwt: String,
+    /// With a secret, `client_credentials` or empty.
     grant_type: String,
+    /// Secret of an OAuth client.
     client_secret: String,
+    /// Scopes, separated by spaces; by default all of the client's.
     scope: String,
+    /// Tags, separated by spaces; by default all of the client's.
     tags: String,
+}
+
+/// Access token (RFC 6749, section 5.1).
+#[derive(Serialize, ToSchema)]
+pub(crate) struct TokenResponse {
+    access_token: String,
+    /// Always `Bearer`.
+    token_type: &'static str,
+    /// Lifetime in seconds.
+    expires_in: u64,
+    /// Scopes, separated by spaces.
+    scope: String,
+}
+
+/// Refusal of an access token (RFC 6749, section 5.2).
+#[derive(Serialize, ToSchema)]
+pub(crate) struct TokenProblem {
+    /// Error code, such as `invalid_client`.
+    error: &'static str,
+    error_description: String,
 }
 
 async fn issue(
@@ -101,12 +129,12 @@ pub(super) async fn grant(
         return Err(ApiError::new(ErrorKind::TooManyRequests, detail).into());
     }
     let (token, secret_hash) = new_secret(SecretKind::OauthToken, &api.cluster.state())?;
-    let body = json!({
-        "access_token": token.expose().as_str(),
-        "token_type": "Bearer",
-        "expires_in": OAUTH_TOKEN_LIFETIME.as_secs(),
-        "scope": scopes.join(" "),
-    });
+    let body = TokenResponse {
+        access_token: token.expose().as_str().to_owned(),
+        token_type: "Bearer",
+        expires_in: OAUTH_TOKEN_LIFETIME.as_secs(),
+        scope: scopes.join(" "),
+    };
     let op = Op::CreateOauthToken(CreateOauthToken {
         prefix: token.prefix().to_owned(),
         secret_hash,
@@ -220,11 +248,11 @@ impl IntoResponse for TokenError {
         };
         tracing::debug!(reason = code, "oauth token refused");
         parts.headers.remove(CONTENT_TYPE);
-        (
-            parts,
-            Json(json!({"error": code, "error_description": description})),
-        )
-            .into_response()
+        let body = TokenProblem {
+            error: code,
+            error_description: description,
+        };
+        (parts, Json(body)).into_response()
     }
 }
 
