@@ -39,8 +39,8 @@ fn main() -> ExitCode {
     let (mut stdout, mut stderr) = (io::stdout(), io::stderr());
     // Not locked: the `backup` commands read standard input on another thread.
     let mut stdin = BufReader::new(io::stdin());
-    let (color, show_progress) = (stdout.is_terminal(), stderr.is_terminal());
-    let mut out = Output::new(&mut stdout, &mut stderr, &mut stdin, color);
+    let (is_terminal, show_progress) = (stdout.is_terminal(), stderr.is_terminal());
+    let mut out = Output::new(&mut stdout, &mut stderr, &mut stdin, is_terminal);
     out.set_show_progress(show_progress);
     ExitCode::from(commands::run(&argv, &environment, &hooks, &mut out))
 }

@@ -20,7 +20,7 @@ pub struct Output<'a> {
     out: Results<'a>,
     err: &'a mut dyn Write,
     input: &'a mut dyn BufRead,
-    color: bool,
+    is_terminal: bool,
     show_progress: bool,
     format: Format,
     form: OutputForm,
@@ -49,13 +49,13 @@ impl Write for Results<'_> {
 }
 
 impl<'a> Output<'a> {
-    /// Creates an output: results go to `out`, errors and questions to `err`; `color` allows
-    /// coloured tables.
+    /// Creates an output: results go to `out`, errors and questions to `err`; `is_terminal`
+    /// tells if `out` is a terminal.
     pub fn new(
         out: &'a mut dyn Write,
         err: &'a mut dyn Write,
         input: &'a mut dyn BufRead,
-        color: bool,
+        is_terminal: bool,
     ) -> Self {
         Self {
             out: Results {
@@ -64,7 +64,7 @@ impl<'a> Output<'a> {
             },
             err,
             input,
-            color,
+            is_terminal,
             show_progress: false,
             format: Format::Human,
             form: OutputForm::RestApi,
@@ -93,7 +93,7 @@ impl<'a> Output<'a> {
 
     /// Returns true if tables may be coloured.
     pub(super) const fn has_color(&self) -> bool {
-        self.color
+        self.is_terminal
     }
 
     /// Returns true if a result could not be written because its reader has closed the pipe.
@@ -104,6 +104,25 @@ impl<'a> Output<'a> {
     /// Prints text unchanged.
     pub fn text(&mut self, text: impl Display) -> anyhow::Result<()> {
         write!(self.out, "{text}").context("cannot write to standard output")
+    }
+
+    /// Prepares a file that someone else has written for printing. On a terminal, characters that
+    /// could hide or reorder parts of it are replaced by their code. A pipe gets the exact text.
+    pub(super) fn displayable(&self, text: String) -> String {
+        if !self.is_terminal {
+            return text;
+        }
+        let mut shown = String::new();
+        for c in text.replace("\r\n", "\n").chars() {
+            // Controls of Unicode's bidirectional algorithm (UAX #9).
+            let reorders = matches!(c, '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}');
+            if reorders || (c.is_control() && !matches!(c, '\n' | '\t')) {
+                shown.extend(c.escape_unicode());
+            } else {
+                shown.push(c);
+            }
+        }
+        shown
     }
 
     /// Returns the result stream, for results that are not buffered, and the progress display.
@@ -147,7 +166,7 @@ impl<'a> Output<'a> {
     pub(super) fn list(&mut self, table: &Table, items: &[impl Serialize]) -> anyhow::Result<()> {
         match self.format {
             Format::Human => {
-                let text = table.render(self.color);
+                let text = table.render(self.is_terminal);
                 self.text(format_args!("{text}\n"))
             }
             Format::Json | Format::JsonLine
@@ -201,7 +220,14 @@ impl<'a> Output<'a> {
         let lines = rendered.lines().take_while(|line| !line.trim().is_empty());
         let sentence = lines.map(str::trim).collect::<Vec<_>>().join(" ");
         let sentence = sentence.strip_prefix("error: ").unwrap_or(&sentence);
-        self.error(&format!("{sentence}; see --help"));
+        let sentence = sentence.replace("invalid digit found in string", "is not a whole number");
+        let usage = rendered
+            .lines()
+            .find_map(|line| line.strip_prefix("Usage: "))
+            .filter(|_| sentence.starts_with("unexpected argument"))
+            .map(|usage| format!("; usage: {usage}"))
+            .unwrap_or_default();
+        self.error(&format!("{sentence}{usage}; see --help"));
     }
 
     /// Reads standard input to its end.
@@ -312,6 +338,17 @@ mod tests {
             let mut output = Output::new(stream, &mut err, &mut input, false);
             assert!(output.text("a").is_err());
             assert_eq!(output.is_closed(), is_closed);
+        }
+    }
+
+    #[test]
+    fn a_comment_cannot_hide_a_rule_on_a_terminal() {
+        let text = "\t// Zoë \u{202e}\u{1b}\r.\r\n";
+        for (is_terminal, expected) in [(true, "\t// Zoë \\u{202e}\\u{1b}\\u{d}.\n"), (false, text)]
+        {
+            let (mut out, mut err, mut input) = (io::sink(), io::sink(), io::empty());
+            let output = Output::new(&mut out, &mut err, &mut input, is_terminal);
+            assert_eq!(output.displayable(text.to_owned()), expected);
         }
     }
 
