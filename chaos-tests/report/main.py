@@ -25,8 +25,8 @@ FOLDER = Path(__file__).resolve().parent
 REPORT = FOLDER.parent / "REPORT.md"
 COMMITTED = FOLDER / "results"
 CACHE = Path(os.environ.get("HYDRASCALE_TEST_CACHE", Path.home() / ".cache/hydrascale")) / "results"
-# Files that this program writes, which do not change what is tested.
-GENERATED = ["REPORT.md", "soak.svg", "report/results"]
+# Reports, which do not change what is tested.
+GENERATED = ["REPORT.md", "SCENARIOS.md", "soak.svg", "report/results"]
 MARK = re.compile(r"<!-- result: (.+) \| (\S+) \| (\S+) -->")
 INTRODUCTION = """\
 This report lists what the simulation, the fault tests, the soak, the attacks and the fuzzer found. `make report`
