@@ -6,7 +6,8 @@ use std::sync::Arc;
 
 use axum::Json;
 use axum::extract::{Path, State as AxumState};
-use axum::http::header::CONTENT_TYPE;
+use axum::http::HeaderMap;
+use axum::http::header::{ACCEPT_ENCODING, CONTENT_ENCODING, CONTENT_TYPE};
 use axum::response::{IntoResponse, Response};
 use hydrascale_api_types::inventory::{
     self as endpoints, ChangesRequest, ConnectionResponse, FunnelResponse, NodeConnection,
@@ -20,6 +21,9 @@ use super::nodes::find;
 use super::routes::Routes;
 use super::state::{ApiState, ReadState};
 
+/// The fastest regular level, which already reduces a list to less than a tenth.
+const ZSTD_LEVEL: i32 = 1;
+
 pub(super) fn routes() -> Routes {
     Routes::default()
         .serve(endpoints::LIST_NODE_CHANGES, changes)
@@ -29,20 +33,29 @@ pub(super) fn routes() -> Routes {
 
 async fn changes(
     AxumState(api): AxumState<ApiState>,
+    headers: HeaderMap,
     JsonBody(body): JsonBody<ChangesRequest>,
 ) -> Result<Response, ApiError> {
+    let accepted = headers.get(ACCEPT_ENCODING).and_then(|it| it.to_str().ok());
+    let compress = accepted.is_some_and(|list| list.split(',').any(|it| it.trim() == "zstd"));
     let mut chunks = Arc::clone(&api.inventory).lock_owned().await;
     let encode = move || {
         chunks.update(api.cluster.state(), &api.streams.config().dns.base_domain)?;
-        chunks.changes(body.known.unwrap_or_default())
+        let json = chunks.changes(body.known.unwrap_or_default())?;
+        if compress {
+            zstd::bulk::compress(&json, ZSTD_LEVEL)
+        } else {
+            Ok(json)
+        }
     };
-    let json = run_blocking(encode).await?.map_err(|error| {
+    let body = run_blocking(encode).await?.map_err(|error| {
         ApiError::new(
             ErrorKind::Internal,
             format!("cannot encode a node: {error}"),
         )
     })?;
-    Ok(([(CONTENT_TYPE, "application/json")], json).into_response())
+    let encoding = compress.then_some([(CONTENT_ENCODING, "zstd")]);
+    Ok(([(CONTENT_TYPE, "application/json")], encoding, body).into_response())
 }
 
 async fn connection(

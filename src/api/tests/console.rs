@@ -163,3 +163,30 @@ async fn a_name_in_the_policy_is_locked_for_a_caller_who_cannot_change_the_polic
         assert_eq!(sent.await.1["users"][0]["nameIsLocked"], is_locked);
     }
 }
+
+#[tokio::test]
+async fn the_inventory_is_compressed_only_for_a_caller_that_accepts_it() {
+    let tailnet = TestTailnet::new().await;
+    for (accepted, is_compressed) in [
+        ("gzip, br, zstd", true),
+        ("gzip", false),
+        ("zstd;q=0", false),
+    ] {
+        let headers = [("accept-encoding", accepted)];
+        let (response, json) = tailnet
+            .send(
+                Access::LocalTrust,
+                "POST",
+                "/inventory",
+                &headers,
+                Some(json!({})),
+            )
+            .await;
+        assert_eq!(
+            response.headers().contains_key("content-encoding"),
+            is_compressed,
+            "{accepted}"
+        );
+        assert_eq!(json["added"].is_array(), !is_compressed, "{accepted}");
+    }
+}
