@@ -146,6 +146,7 @@ async function aLinkSignsInOnce(open) {
   await first.see('Sign out');
   assert.ok(!first.page.url().includes(key));
   await aLinkReplacesASession(first);
+  await aLateAnswerOfAnotherTabKeepsTheLink(first);
   await aLinkAsksAlthoughNoOtherTabAnswers(first);
   await second.page.goto(link);
   await second.see('the link was already used');
@@ -159,6 +160,16 @@ async function aLinkReplacesASession(admin) {
   const headers = { Authorization: `Bearer ${old}` };
   assert.equal((await admin.page.request.get(`${admin.serverUrl}/api/v1/session`, { headers })).status(), 401);
   await admin.see('Sign out');
+}
+
+async function aLateAnswerOfAnotherTabKeepsTheLink({ page, serverUrl }) {
+  const tab = await page.context().newPage();
+  await tab.addInitScript(() => (BroadcastChannel.prototype.postMessage = () => {}));
+  await tab.goto(`${serverUrl}/console#/sign-in?once=${await createKey()}`);
+  await tab.getByText('You have opened a sign-in link').waitFor();
+  await page.evaluate(() => new BroadcastChannel('hydrascale').postMessage({ kind: 'ask' }));
+  await tab.getByText('Replace this session?').waitFor();
+  await tab.close();
 }
 
 async function aLinkAsksAlthoughNoOtherTabAnswers({ page, serverUrl }) {

@@ -9,11 +9,11 @@ import { useLayoutEffect } from 'preact/hooks';
 import { storedKey } from './api';
 import { OpenDialog, closeDialog } from './form';
 import { Frame, Outage } from './frame';
-import { live, probe, startProbes } from './live';
+import { live, startProbes } from './live';
 import { redraw, useRedraw } from './redraw';
 import { route } from './route';
 import { loadSettings } from './settings';
-import { SignIn, finishSignIn } from './sign_in';
+import { SignIn, adoptSignIn, finishSignIn } from './sign_in';
 import { joinTabs } from './tabs';
 
 const isSignedIn = () => storedKey() !== null && !live.refusal;
@@ -51,7 +51,7 @@ function followLocation() {
 
 async function start() {
   const settings = loadSettings();
-  await joinTabs(isSignedIn, probe);
+  await joinTabs(isSignedIn, adoptSignIn);
   if (route().page === 'sign-in') await finishSignIn();
   followLocation();
   startProbes();

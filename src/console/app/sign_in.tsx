@@ -72,6 +72,18 @@ async function finishLink() {
   // because a browser can freeze the tabs that are signed in.
   if (!storedKey() && localStorage.getItem(WAS_SIGNED_IN)) return void (offeredKey = key);
   if (!storedKey() || live.refusal) return redeemLink(key).catch((error) => (live.refusal = asError(error).message));
+  offerReplacement(key);
+}
+
+/** Continues with the key that another tab has sent. It can arrive while a link waits for consent. */
+export async function adoptSignIn() {
+  await probe();
+  if (!offeredKey || live.refusal) return;
+  offerReplacement(offeredKey);
+  offeredKey = undefined;
+}
+
+function offerReplacement(key: string) {
   const content = (
     <p>You are already signed in. The link signs you in with another key, which can have other rights.</p>
   );
