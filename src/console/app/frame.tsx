@@ -68,10 +68,11 @@ function Finder() {
 function Navigation({ onNavigate }: { onNavigate: () => void }) {
   const parts = Object.entries(PAGES).map(([heading, pages]) => [heading, pages.filter(isReadable)] as const);
   const { user, role, actor } = live.session!;
+  const { page } = route();
   const entry = ({ path, title, icon }: PageEntry) => {
     const waiting = path === 'logins' ? waitingCount() : 0;
     return (
-      <a key={path} href={`#/${path}`} aria-current={path === route().page ? 'page' : undefined} onClick={onNavigate}>
+      <a key={path} href={`#/${path}`} aria-current={path === page ? 'page' : undefined} onClick={onNavigate}>
         <Icon of={icon} />
         {title}
         {waiting > 0 && (

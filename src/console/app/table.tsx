@@ -3,7 +3,7 @@
 import { ArrowDown, ArrowUp } from 'lucide-preact';
 import type { ComponentChildren } from 'preact';
 import { useState } from 'preact/hooks';
-import { count } from './text';
+import { compareNames, count } from './text';
 import { Button, Icon } from './ui';
 
 /** Number of rows by which a long table grows. */
@@ -19,12 +19,10 @@ export interface Order {
   isDescending?: boolean;
 }
 
-const collator = new Intl.Collator('en', { numeric: true });
-
 export function sorted<T>(rows: T[], key: SortKey<T>, isDescending = false) {
   const keyed = rows.map((row) => ({ row, key: key(row) }));
   const compare = (a: string | number, b: string | number) =>
-    typeof a === 'number' ? a - Number(b) : collator.compare(a, String(b));
+    typeof a === 'number' ? a - Number(b) : compareNames(a, String(b));
   return keyed.sort((a, b) => (isDescending ? compare(b.key, a.key) : compare(a.key, b.key))).map((it) => it.row);
 }
 

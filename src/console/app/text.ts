@@ -10,8 +10,13 @@ const UNITS: [string, number][] = [
   ['second', 1000],
 ];
 
-export const count = (number: number, noun: string) =>
-  `${String(number).replace(/\B(?=(\d{3})+$)/g, ',')} ${noun}${number === 1 ? '' : 's'}`;
+/** Separates thousands. The first call of `toLocaleString` would take as long as rendering a page. */
+export const grouped = (number: number) => String(number).replace(/\B(?=(\d{3})+$)/g, ',');
+
+/** Orders names so that `web-2` is before `web-10`. */
+export const compareNames = new Intl.Collator('en', { numeric: true }).compare;
+
+export const count = (number: number, noun: string) => `${grouped(number)} ${noun}${number === 1 ? '' : 's'}`;
 
 export function duration(ms: number) {
   const [unit, size] = UNITS.find(([, size]) => ms >= size) ?? UNITS[UNITS.length - 1];

@@ -12,7 +12,7 @@ import {
   TriangleAlert,
 } from 'lucide-preact';
 import type { ComponentChildren } from 'preact';
-import { useEffect, useState } from 'preact/hooks';
+import { useEffect, useMemo, useState } from 'preact/hooks';
 import { now } from './clock';
 import { type Resource, live } from './live';
 import { duration } from './text';
@@ -22,7 +22,9 @@ const COPIED_MS = 1500;
 
 export type Tone = 'good' | 'warn' | 'bad' | 'plain';
 
-export const Icon = ({ of: Shape }: { of: LucideIcon }) => <Shape class="icon" size={16} aria-hidden="true" />;
+/** Icons are most of the elements of a page, so each is rendered only once. */
+export const Icon = ({ of: Shape }: { of: LucideIcon }) =>
+  useMemo(() => <Shape class="icon" size={16} aria-hidden="true" />, [Shape]);
 
 /** Three connected replicas. */
 export const Logo = () => (

@@ -1,5 +1,6 @@
 // Choices of the filter menus, and their words in a query. Pure.
 
+import { compareNames } from '../text';
 import type { Machine } from '../types';
 import { ownerOf, parseFilter } from './filter';
 import { systemOf, versionOf } from './versions';
@@ -56,11 +57,10 @@ export function facetsOf(machines: Machine[]): Facet[] {
 function counted(labels: string[], key: string) {
   const counts = new Map<string, number>();
   for (const label of labels) counts.set(label, (counts.get(label) ?? 0) + 1);
-  const { compare } = new Intl.Collator('en', { numeric: true });
   // A query cannot express a value with a space or a comma.
   return [...counts]
     .filter(([label]) => /^[^\s,]+$/.test(label))
-    .sort(([a], [b]) => compare(a, b))
+    .sort(([a], [b]) => compareNames(a, b))
     .map(([label, count]) => ({ label, count, value: label.toLowerCase().replace(`${key}:`, '') }));
 }
 

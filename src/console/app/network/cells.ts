@@ -2,6 +2,7 @@
 
 import { entriesOf, hasPort } from '../policy/access';
 import type { Rule } from '../policy/outline';
+import { compareNames } from '../text';
 import type { AccessEntry, AccessList, Machine } from '../types';
 
 /** Access that one rule gives from one selector to another. */
@@ -23,7 +24,6 @@ export interface Cell {
 
 /** Kinds of selectors, in the order of the rows and columns. Users, hosts and addresses are last. */
 const ORDER = ['*', 'autogroup:', 'group:', 'tag:', 'svc:', 'ipset:', ''];
-const collator = new Intl.Collator('en', { numeric: true });
 
 /** Returns the server's entries, and the pairs of the rules that it leaves out because they have no machines. */
 export function linksOf(list: AccessList, rules: Pick<Rule, 'line' | 'src' | 'targets'>[]): Link[] {
@@ -68,7 +68,7 @@ export function arrange(links: Link[]) {
   }
   const rank = (selector: string) => ORDER.findIndex((prefix) => selector.startsWith(prefix));
   const axis = (side: 'src' | 'dst') =>
-    [...new Set(links.map((link) => link[side]))].sort((a, b) => rank(a) - rank(b) || collator.compare(a, b));
+    [...new Set(links.map((link) => link[side]))].sort((a, b) => rank(a) - rank(b) || compareNames(a, b));
   return { sources: axis('src'), destinations: axis('dst'), cells };
 }
 

@@ -17,7 +17,7 @@ import { MachineTable, SORT_KEYS } from '../machines/table';
 import { Menu } from '../menu';
 import { parameter, route, setParameters } from '../route';
 import { type Order, sorted } from '../table';
-import { count } from '../text';
+import { count, grouped } from '../text';
 import type { Machine } from '../types';
 import { Button, Empty, Loaded, Page, Search } from '../ui';
 
@@ -106,7 +106,7 @@ function search(all: Machine[], query: string): { machines: Machine[]; error?: s
 }
 
 function summary(all: Machine[], shown: Machine[], chosen: Machine[]) {
-  const number = ({ length }: Machine[]) => length.toLocaleString('en');
+  const number = ({ length }: Machine[]) => grouped(length);
   const part = chosen.length > 0 ? `${number(chosen)} selected` : `${number(shown.filter(isConnected))} connected`;
   return `${shown.length < all.length ? `${number(shown)} of ` : ''}${count(all.length, 'machine')}, ${part}`;
 }

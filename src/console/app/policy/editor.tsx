@@ -1,6 +1,6 @@
 // Editor and differences of a policy.
 
-import { useLayoutEffect, useRef, useState } from 'preact/hooks';
+import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks';
 import { useRedraw } from '../redraw';
 import { Notice } from '../ui';
 import type * as Views from './codemirror/views';
@@ -16,7 +16,7 @@ function useView<T extends { destroy(): void }>(
 ) {
   const host = useRef<HTMLDivElement>(null);
   const [view, setView] = useState<T | undefined>(undefined);
-  useLayoutEffect(() => {
+  useEffect(() => {
     let [isWanted, created] = [true, undefined as T | undefined];
     loadViews().then((views) => {
       if (!isWanted) return;
@@ -48,6 +48,7 @@ interface EditorProps {
   onChange: (text: string) => void;
 }
 
+/** Shows the plain text until CodeMirror has arrived. */
 export function Editor(props: EditorProps) {
   const { text, found, place, isReadOnly } = props;
   const latest = useRef(props);
@@ -68,6 +69,7 @@ export function Editor(props: EditorProps) {
   return (
     <div class="editor">
       <LoadFailure />
+      {!view && <pre>{text}</pre>}
       <div ref={host} />
     </div>
   );

@@ -28,7 +28,8 @@ function attempt(resolve: (views: typeof Views) => void) {
     script.remove();
     hasFailed = type === 'error';
     if (hasFailed) setTimeout(attempt, RETRY_MS, resolve);
-    else resolve(editorViews);
+    // The browser can handle input between the script and its first view.
+    else setTimeout(resolve, 0, editorViews);
     redraw();
   };
   Object.assign(script, {
