@@ -1,6 +1,7 @@
 // Lighthouse's scores of each page, with its default simulation of a slow phone. It requires TLS.
 // CPU_SLOWDOWN replaces the factor 4 of that simulation, which assumes a fast desktop computer.
 const { ask, createKey, startTailnet } = require('./fixture');
+const { summarise } = require('./profile');
 
 const PACKAGES = `${process.env.NODE_PATH}/../../lighthouse/node_modules`;
 const PAGES = ['machines', 'network', 'policy', 'users', 'services', 'keys', 'dns', 'cluster', 'audit', 'settings'];
@@ -23,7 +24,7 @@ module.exports = async ({ serverUrl, port }) => {
       throttling: { cpuSlowdownMultiplier: Number(process.env.CPU_SLOWDOWN ?? 4) },
       disableFullPageScreenshot: true,
     };
-    const { lhr } = await lighthouse(`${serverUrl}/console#/${name}`, flags, undefined, page);
+    const { lhr, artifacts } = await lighthouse(`${serverUrl}/console#/${name}`, flags, undefined, page);
     if (!(await page.$('nav'))) throw new Error(`Lighthouse did not see the page ${name}`);
     const scores = Object.values(lhr.categories).map(({ title, score }) => `${title} ${Math.round(100 * score)}`);
     scores.push(`CPU index ${Math.round(lhr.environment.benchmarkIndex)}`);
@@ -32,6 +33,7 @@ module.exports = async ({ serverUrl, port }) => {
     await ask({
       measured: [name, [...scores, ...weak.map((it) => `${it.id} ${it.displayValue ?? 'fails'}`)].join(', ')],
     });
+    await ask({ measured: [`profile of ${name}`, summarise(artifacts.Trace.traceEvents)] });
     await page.close();
   }
 };

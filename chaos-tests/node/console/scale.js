@@ -1,6 +1,7 @@
 // Times of the list of machines, each until the frame after the change has been rendered.
 const zlib = require('node:zlib');
 const { POLICY, administer, ask, createKey, register, setPolicy } = require('./fixture');
+const { summarise, trace } = require('./profile');
 
 const LOADS = 9;
 const SCROLL_STEPS = 100;
@@ -18,6 +19,10 @@ function report(what, times) {
   });
 }
 
+/** Tracing slows the page down, so it has a run of its own. */
+const profile = async (what, page, action, steps) =>
+  ask({ measured: [`profile of ${what}`, summarise(await trace(page, action), steps)] });
+
 module.exports = async ({ open, serverUrl }) => {
   await setPolicy(POLICY.replace(/ +"tests".*\n/, ''));
   await register(hosts(0, 1000));
@@ -33,6 +38,7 @@ module.exports = async ({ open, serverUrl }) => {
     loads.push(await page.evaluate(() => window.firstView));
   }
   await report('first view of 1,000 machines', loads);
+  await profile('the first view', page, () => page.reload().then(() => page.evaluate(() => window.firstView)));
   await admin.goTo('Network');
   await admin.click('autogroup:member to autogroup:self: all');
   await admin.see('and 994 more');
@@ -43,10 +49,12 @@ module.exports = async ({ open, serverUrl }) => {
   await admin.see('10,000 machines');
   await page.waitForLoadState('networkidle');
   await report('scrolling 10,000 machines', await page.evaluate(scroll, SCROLL_STEPS));
+  await profile('a step of scrolling', page, () => page.evaluate(scroll, SCROLL_STEPS), SCROLL_STEPS);
   await admin.seeRow('host-9999');
   await page.evaluate(() => scrollTo(0, 0));
   await report('filtering 10,000 machines', await page.evaluate(type, QUERY));
   await admin.see('111 of 10,000 machines');
+  await profile('a step of filtering', page, () => page.evaluate(type, QUERY), QUERY.length);
 
   const hasChange = async (it) => it.url().endsWith('/inventory') && (await it.text()).includes('renamed');
   const [response] = await Promise.all([page.waitForResponse(hasChange), administer('nodes rename -i 5000 renamed')]);
@@ -75,6 +83,7 @@ async function scroll(steps) {
 
 async function type(query) {
   const [field, times] = [document.querySelector('main input[type=search]'), []];
+  field.value = '';
   for (const letter of query) {
     const start = performance.now();
     field.value += letter;
