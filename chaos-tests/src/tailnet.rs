@@ -102,9 +102,14 @@ impl Tailnet {
         self.balancer.route_to(|index| index == replica).await
     }
 
+    /// Returns the links between the replicas.
+    pub fn links(&self) -> Result<&Links> {
+        self.links.as_ref().context("set `Options::proxied`")
+    }
+
     /// Cuts a replica off from the others, but not from clients. `None` restores all links.
     pub fn cut_off(&self, replica: Option<usize>) -> Result<()> {
-        let links = self.links.as_ref().context("set `Options::proxied`")?;
+        let links = self.links()?;
         let pairs = |one| (0..3).flat_map(move |other| [(one, other), (other, one)]);
         links.block(&replica.into_iter().flat_map(pairs).collect());
         Ok(())

@@ -2,6 +2,7 @@
 //! disappears, the quorum is lost or a backup is restored. All clusters have production timing.
 
 mod connections;
+mod followers;
 mod minority;
 mod observe;
 mod restore;
@@ -58,6 +59,7 @@ fn short_scenarios() -> Vec<Scenario> {
 fn ignored_scenarios() -> Vec<Scenario> {
     let mut all = scenarios! {
         LONG_LIMIT, NEEDS;
+        "relayed traffic passes the leader when two followers lose their link" => followers::broken_link,
         "a replica that was frozen gives no access back without a quorum" => minority::thawed,
         "clients move to the last relay after 15 minutes without a quorum" => minority::last_relay_late,
     };
