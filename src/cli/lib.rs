@@ -34,6 +34,7 @@ pub mod services;
 pub mod settings;
 mod stored_login;
 mod table;
+mod terminal;
 mod time;
 pub mod users;
 mod value;

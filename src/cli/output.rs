@@ -13,6 +13,7 @@ use crate::format::Format;
 use crate::progress::Progress;
 use crate::protobuf;
 use crate::table::Table;
+use crate::terminal::escape;
 use crate::value::Value;
 
 /// Streams that commands print to and read from.
@@ -101,28 +102,14 @@ impl<'a> Output<'a> {
         self.out.is_closed
     }
 
-    /// Prints text unchanged.
+    /// Prints text: unchanged into a file or a pipe, and without control characters on a terminal.
     pub fn text(&mut self, text: impl Display) -> anyhow::Result<()> {
-        write!(self.out, "{text}").context("cannot write to standard output")
-    }
-
-    /// Prepares a file that someone else has written for printing. On a terminal, characters that
-    /// could hide or reorder parts of it are replaced by their code. A pipe gets the exact text.
-    pub(super) fn displayable(&self, text: String) -> String {
-        if !self.is_terminal {
-            return text;
-        }
-        let mut shown = String::new();
-        for c in text.replace("\r\n", "\n").chars() {
-            // Controls of Unicode's bidirectional algorithm (UAX #9).
-            let reorders = matches!(c, '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}');
-            if reorders || (c.is_control() && !matches!(c, '\n' | '\t')) {
-                shown.extend(c.escape_unicode());
-            } else {
-                shown.push(c);
-            }
-        }
-        shown
+        let written = if self.is_terminal {
+            write!(self.out, "{}", escape(&text.to_string()))
+        } else {
+            write!(self.out, "{text}")
+        };
+        written.context("cannot write to standard output")
     }
 
     /// Returns the result stream, for results that are not buffered, and the progress display.
@@ -189,7 +176,7 @@ impl<'a> Output<'a> {
     /// Prints a message to the error stream, in addition to the result.
     pub fn note(&mut self, text: &str) {
         // A failure cannot be reported if this stream is closed too.
-        let _ = writeln!(self.err, "{text}");
+        let _ = writeln!(self.err, "{}", escape(text));
     }
 
     /// Like [`Self::note`], for a fact that the machine-readable formats have in their result.
@@ -203,7 +190,7 @@ impl<'a> Output<'a> {
     /// Prints the error of a command.
     pub fn error(&mut self, message: &str) {
         let text = match self.format {
-            Format::Human => format!("Error: {message}\n"),
+            Format::Human => format!("Error: {}\n", escape(message)),
             Format::Json | Format::JsonLine | Format::Yaml => {
                 let value = Value::Map(vec![(
                     "error".to_owned(),
@@ -248,7 +235,7 @@ impl<'a> Output<'a> {
 
     /// Asks a question. Returns true for `y`, `yes` and `sure` in any case, else false.
     pub fn confirm(&mut self, question: &str) -> anyhow::Result<bool> {
-        write!(self.err, "{question} [y/n] ")?;
+        write!(self.err, "{} [y/n] ", escape(question))?;
         self.err.flush()?;
         let mut answer = String::new();
         let read = self.input.read_line(&mut answer);
@@ -346,9 +333,10 @@ mod tests {
         let text = "\t// Zoë \u{202e}\u{1b}\r.\r\n";
         for (is_terminal, expected) in [(true, "\t// Zoë \\u{202e}\\u{1b}\\u{d}.\n"), (false, text)]
         {
-            let (mut out, mut err, mut input) = (io::sink(), io::sink(), io::empty());
-            let output = Output::new(&mut out, &mut err, &mut input, is_terminal);
-            assert_eq!(output.displayable(text.to_owned()), expected);
+            let (mut out, mut err, mut input) = (Vec::new(), io::sink(), io::empty());
+            let mut output = Output::new(&mut out, &mut err, &mut input, is_terminal);
+            output.text(text).unwrap();
+            assert_eq!(String::from_utf8(out).unwrap(), expected);
         }
     }
 

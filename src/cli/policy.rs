@@ -124,7 +124,7 @@ pub async fn run(command: PolicyCommand, context: &mut Context<'_, '_>) -> anyho
         PolicyCommand::Get { version, direct } => {
             direct.refuse()?;
             let text = fetch(context, version).await?;
-            context.out.text(context.out.displayable(text))
+            context.out.text(text)
         }
         PolicyCommand::Set {
             file,
@@ -256,7 +256,6 @@ fn show(context: &mut Context<'_, '_>, old: (&str, &str), new: (&str, &str)) -> 
         .diff_lines(old.1, new.1);
     let text = diff.unified_diff().header(old.0, new.0).to_string();
     let value = Value::object(&[("from", old.0), ("to", new.0), ("diff", &text)]);
-    let text = context.out.displayable(text);
     context.out.text_or(&text, &value)
 }
 
