@@ -36,7 +36,9 @@ pub(super) fn add(paths: &mut Value, schemas: &mut Schemas) {
         paths[path]["post"] = json!({
             "operationId": id, "summary": summary, "description": description,
             "tags": ["oauth"], "security": [],
-            "requestBody": {"content": {"application/x-www-form-urlencoded": request}},
+            "requestBody": {
+                "required": true, "content": {"application/x-www-form-urlencoded": request},
+            },
             "responses": {
                 "200": {"description": "Success.", "content": {"application/json": response}},
                 "default": {"description": "Refusal.", "content": {"application/json": problem}},

@@ -158,8 +158,10 @@ pub(super) async fn read_form(request: Request) -> Result<TokenRequest, TokenErr
         Form::<TokenRequest>::from_request(request, &()),
     );
     let Ok(Ok(Form(form))) = form.await else {
-        let detail =
-            format!("the body must be a URL-encoded form of at most {FORM_BYTES_MAX} bytes");
+        let detail = format!(
+            "the body must be a URL-encoded form of at most {FORM_BYTES_MAX} bytes, in which no \
+             field is repeated"
+        );
         return Err(ApiError::bad_request(detail).into());
     };
     Ok(form)
