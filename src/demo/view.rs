@@ -48,7 +48,8 @@ Kill the leader, and start it again:
     {kill}
     {restart}
 
-Connections between devices continue. Changes, such as new devices, need {majority} of the {count} replicas.
+Direct connections between devices continue, and relayed ones move to another relay.
+Changes, such as new devices, need {majority} of the {count} replicas.
 While these run, a killed leader is replaced in less than a second, and its clients connect to
 another replica within seconds.
 
