@@ -67,7 +67,6 @@ function List({
   useLayoutEffect(() => {
     const element = list.current!;
     element.showPopover();
-    place(element, anchor);
     element.querySelector('button')?.focus({ preventScroll: true });
     const listening = new AbortController();
     const isInside = (event: Event) => [element, anchor].some((it) => it.contains(event.target as Node));
@@ -75,6 +74,8 @@ function List({
     addEventListener('scroll', () => place(element, anchor), { signal: listening.signal });
     return () => listening.abort();
   }, []);
+  // The button moves when the rows above it change.
+  useLayoutEffect(() => place(list.current!, anchor));
   function onKeyDown(event: KeyboardEvent) {
     const buttons = [...list.current!.querySelectorAll('button')];
     const at = buttons.indexOf(event.target as HTMLButtonElement);

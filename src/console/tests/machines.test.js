@@ -8,7 +8,6 @@ import { facetsOf, toggled } from '../app/machines/facets';
 import { parseFilter } from '../app/machines/filter';
 import { guidesFor } from '../app/machines/guides';
 import { offersOf } from '../app/machines/routes';
-import { assignSlots } from '../app/machines/slots';
 import { markOutdated } from '../app/machines/versions';
 import { inDays } from '../app/text';
 
@@ -86,9 +85,4 @@ test('each guide names the server, and shares no key', () => {
     assert.equal(code.includes('SECRET'), key !== 'none', system);
     assert.ok(!share?.[0].includes('SECRET'), system);
   }
-});
-
-test('a machine keeps its row, and a new one gets a row that has become free', () => {
-  const after = assignSlots(assignSlots(new Map(), ['a', 'b', 'c']), ['d', 'a', 'c', 'e']);
-  assert.deepEqual(Object.fromEntries(after), { d: 1, a: 0, c: 2, e: 3 });
 });

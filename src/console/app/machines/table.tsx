@@ -1,7 +1,6 @@
 // Table of machines. Only the rows near the screen exist, so that its size does not matter.
 
 import { Waypoints } from 'lucide-preact';
-import { useRef } from 'preact/hooks';
 import { can } from '../live';
 import { Menu } from '../menu';
 import { redraw } from '../redraw';
@@ -12,7 +11,6 @@ import { Copyable } from '../ui';
 import { actionItems } from './actions';
 import { isConnected, ownerOf, seenAt } from './filter';
 import { Labels, LastSeen, MachineLink, Owner, System, SystemIcon } from './labels';
-import { assignSlots } from './slots';
 import { systemOf, versionOf } from './versions';
 import { useVirtualRows } from './virtual';
 
@@ -41,12 +39,6 @@ export function MachineTable({ machines, order, onSort, selected, select }: Tabl
   const rem = parseFloat(getComputedStyle(document.documentElement).fontSize);
   const height = Math.round(rem * (NARROW.matches ? ROW_REM.narrow : ROW_REM.wide));
   const { body, first, end } = useVirtualRows(machines.length, height);
-  const shown = machines.slice(first, end);
-  const slots = useRef(new Map<string, number>());
-  slots.current = assignSlots(
-    slots.current,
-    shown.map((it) => it.id),
-  );
   const areAll = machines.every((it) => selected.has(it.id));
   const spacer = (rows: number) => rows > 0 && <tr aria-hidden style={{ height: `${rows * height}px` }} />;
   return (
@@ -69,9 +61,9 @@ export function MachineTable({ machines, order, onSort, selected, select }: Tabl
       </thead>
       <tbody ref={body}>
         {spacer(first)}
-        {shown.map((machine, offset) => (
+        {machines.slice(first, end).map((machine, offset) => (
           <tr
-            key={slots.current.get(machine.id)}
+            key={machine.id}
             class={selected.has(machine.id) ? 'selected' : undefined}
             aria-rowindex={first + offset + 2}
             style={{ height: `${height}px` }}
@@ -85,7 +77,6 @@ export function MachineTable({ machines, order, onSort, selected, select }: Tabl
   );
 }
 
-/** The controls have keys, so that the focus or an open menu never passes to the next machine of the row. */
 function Cells({
   machine,
   isSelected,
@@ -99,13 +90,7 @@ function Cells({
   return (
     <>
       <td>
-        <input
-          key={machine.id}
-          type="checkbox"
-          aria-label={`Select ${machine.givenName}`}
-          checked={isSelected}
-          onChange={toggle}
-        />
+        <input type="checkbox" aria-label={`Select ${machine.givenName}`} checked={isSelected} onChange={toggle} />
       </td>
       <td class="name">
         <SystemIcon machine={machine} />
@@ -123,11 +108,7 @@ function Cells({
         <LastSeen machine={machine} />
       </td>
       <td class="more">
-        <Menu
-          key={machine.id}
-          label={`Actions for ${machine.givenName}`}
-          items={[...linkItems(machine), ...actionItems([machine])]}
-        />
+        <Menu label={`Actions for ${machine.givenName}`} items={[...linkItems(machine), ...actionItems([machine])]} />
       </td>
     </>
   );
