@@ -93,12 +93,17 @@ function offerReplacement(key: string) {
 /** Replaces the key of a link by a new one, because the browser's history keeps the link. */
 async function redeemLink(key: string) {
   const body = { lifetimeMs: SESSION_MS, description: 'Console, opened with a link' };
-  const { apiKey } = await call<CreateApiKeyResponse>('POST /v1/apikey', { key, body }).catch((error) => {
-    throw asError(error).status === 401
+  const explain = (error: unknown) => {
+    throw [401, 404].includes(asError(error).status)
       ? new ApiError('the link was already used or has expired; get a new one')
       : error;
+  };
+  const { apiKey } = await call<CreateApiKeyResponse>('POST /v1/apikey', { key, body }).catch(explain);
+  // Of two browsers that open the link at once, only one deletes its key.
+  await call('DELETE /v1/session', { key }).catch(async (error) => {
+    await call('DELETE /v1/session', { key: apiKey });
+    explain(error);
   });
-  await call('DELETE /v1/session', { key });
   offeredKey = undefined;
   const replaced = storedKey();
   if (ownsKey() && !live.refusal) await call('DELETE /v1/session');
