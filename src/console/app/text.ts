@@ -37,3 +37,6 @@ export const inDays = (days: string) => new Date(now() + Number(days) * 86_400_0
 /** Returns a text as one word of a POSIX shell. */
 export const shellWord = (text: string) =>
   /^[\w@%+=:,./-]+$/.test(text) ? text : `'${text.replaceAll("'", `'\\''`)}'`;
+
+/** Marks the characters that reorder text or break a line, with which a comment could disguise a rule. */
+export const withoutControls = (text: string) => text.replace(/[\p{Bidi_Control}\u2028\u2029]/gu, '\ufffd');

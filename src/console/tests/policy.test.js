@@ -6,7 +6,17 @@ import { ownersNote } from '../app/policy/access';
 import { testOf } from '../app/policy/answer';
 import { movedLine } from '../app/policy/diff';
 import { offsetOf } from '../app/policy/findings';
-import { addEntry, find, format, isYaml, parse, remove, setStrings, strings } from '../app/policy/hujson';
+import {
+  addEntry,
+  find,
+  format,
+  isYaml,
+  parse,
+  remove,
+  setStrings,
+  strings,
+  withLineFeeds,
+} from '../app/policy/hujson';
 import { namesAt } from '../app/policy/names';
 import { outline } from '../app/policy/outline';
 import { correction } from '../app/policy/spelling';
@@ -129,4 +139,11 @@ test('machines of the same user are excepted only if there are any', () => {
 test('the comment of a removed grant does not pass to the next one', () => {
   const text = '{"grants": [\n  // Until March.\n  {"src": ["a@"]},\n  {"src": ["b@"]},\n]}';
   assert.equal(remove(text, ['grants', 0]), '{"grants": [\n  {"src": ["b@"]},\n]}');
+});
+
+test('a carriage return in a comment neither activates nor hides a rule', () => {
+  const rule = '{"src": ["*"], "dst": ["*"], "ip": ["*"]},';
+  const rulesIn = (grants) => outline(withLineFeeds(`{"grants": [\r\n${grants}\r\n]}`)).rules.length;
+  assert.equal(rulesIn(`// old:\r${rule}`), 0);
+  assert.equal(rulesIn(`// note\r/*\n${rule}\n// */`), 1);
 });

@@ -6,7 +6,7 @@ import { can, read } from '../live';
 import { readMachines } from '../machines/list';
 import type { GetPolicyVersionResponse, ListUsersResponse } from '../openapi';
 import { diff } from '../policy/diff';
-import { count } from '../text';
+import { count, withoutControls } from '../text';
 import type { AuditRecord } from '../types';
 import { Badge, Button, Loaded, Message } from '../ui';
 import { type Mention, type Part, partsOf, sentenceOf } from './sentence';
@@ -95,7 +95,12 @@ function PolicyDiff(versions: { before: string; after: string }) {
   return (
     <Loaded
       from={before}
-      show={(old) => <Loaded from={after} show={({ policy }) => show(old.policy.split('\n'), policy)} />}
+      show={(old) => (
+        <Loaded
+          from={after}
+          show={({ policy }) => show(withoutControls(old.policy).split('\n'), withoutControls(policy))}
+        />
+      )}
     />
   );
 }

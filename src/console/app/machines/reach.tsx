@@ -5,7 +5,7 @@ import { call } from '../api';
 import { type Field, Form, type Values } from '../form';
 import type { CitedRule as Rule, ExplainPolicyResponse as Explanation, ExplainedPairs as Answer } from '../openapi';
 import { link } from '../route';
-import { some } from '../text';
+import { some, withoutControls } from '../text';
 import type { Machine } from '../types';
 import { Message, Notice, Section } from '../ui';
 import { isBlocked } from './filter';
@@ -64,7 +64,7 @@ function Rules({ answer }: { answer: Answer }) {
         </>
       )}
       : {reason}
-      <pre>{text}</pre>
+      <pre>{withoutControls(text)}</pre>
     </div>
   );
   return (

@@ -5,6 +5,7 @@ import { ownersNote, serviceName } from '../policy/access';
 import type { Rule } from '../policy/outline';
 import { hostNames } from '../policy/review';
 import { useRedraw } from '../redraw';
+import { withoutControls } from '../text';
 import type { AccessList } from '../types';
 import { Facts } from '../ui';
 import type { Cell, Link } from './cells';
@@ -23,7 +24,9 @@ export function CellRules({ cell, list, rules }: { cell: Cell; list: AccessList;
     return (
       <div class="cell-rule">
         {line > 0 ? <a href={`#/policy?line=${line}`}>Line {line} of the policy</a> : 'Default: all access is allowed'}
-        {rule && others.length === 0 && <pre>{`${rule.comment && `// ${rule.comment}\n`}${rule.text}`}</pre>}
+        {rule && others.length === 0 && (
+          <pre>{withoutControls(`${rule.comment && `// ${rule.comment}\n`}${rule.text}`)}</pre>
+        )}
         <Facts facts={facts} />
       </div>
     );

@@ -3,6 +3,7 @@
 import { type Resource, read } from '../live';
 import type { GetPolicyResponse, ListPolicyVersionsResponse } from '../openapi';
 import { redraw } from '../redraw';
+import { withLineFeeds } from './hujson';
 
 const DRAFT = 'hydrascale.draft';
 
@@ -47,9 +48,6 @@ export function setDraft(next: typeof draft) {
   sessionStorage.setItem(DRAFT, JSON.stringify(next));
   redraw();
 }
-
-/** The editor has only line feeds. */
-export const withLineFeeds = (text: string) => text.replace(/\r\n?/g, '\n');
 
 /** Returns the policy in force, which is `NO_POLICY` before the first one is saved. */
 export function readPolicy(): Resource<Stored> {

@@ -2,6 +2,7 @@
 
 import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks';
 import { useRedraw } from '../redraw';
+import { withoutControls } from '../text';
 import { Notice } from '../ui';
 import type * as Views from './codemirror/views';
 import type { Finding, Place } from './findings';
@@ -69,7 +70,7 @@ export function Editor(props: EditorProps) {
   return (
     <div class="editor">
       <LoadFailure />
-      {!view && <pre>{text}</pre>}
+      {!view && <pre>{withoutControls(text)}</pre>}
       <div ref={host} />
     </div>
   );

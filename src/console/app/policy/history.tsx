@@ -6,8 +6,9 @@ import { canEditPolicy, change, read } from '../live';
 import type { GetPolicyVersionResponse, ListPolicyVersionsResponse, PolicyVersion as Version } from '../openapi';
 import { Table } from '../table';
 import { Badge, Button, Loaded, Time } from '../ui';
-import { NO_POLICY, type Stored, withLineFeeds } from './draft';
+import { NO_POLICY, type Stored } from './draft';
 import { Diff } from './editor';
+import { withLineFeeds } from './hujson';
 import { failure, openReview } from './review';
 
 export function History({ current }: { current: Stored }) {

@@ -10,6 +10,13 @@ const INDENT = '  ';
 /** Returns true if the server reads the text as YAML. */
 export const isYaml = (text: string) => /^(\s*#.*\n)*\s*(---|\w+\s*:)/.test(text);
 
+/**
+ * Returns the same policy without carriage returns, which the editor and the parser take for line breaks. In HuJSON, one
+ * without a line feed does not end a comment.
+ */
+export const withLineFeeds = (text: string) =>
+  text.replaceAll('\r\n', '\n').replaceAll('\r', isYaml(text) ? '\n' : ' ');
+
 /** Returns the top object, as far as the text can be read, and whether the text is free of syntax errors. */
 export function parse(text: string) {
   const errors: ParseError[] = [];

@@ -4,7 +4,7 @@ import { useEffect, useState } from 'preact/hooks';
 import { call } from '../api';
 import { DialogButton, type Field, Form, type Values } from '../form';
 import { parameter } from '../route';
-import { some } from '../text';
+import { some, withoutControls } from '../text';
 import { Message, Status } from '../ui';
 import { type Answer, type CitedRule, type Explanation, testOf } from './answer';
 import { checkEntry } from './check';
@@ -75,7 +75,7 @@ function explain(answer: Answer) {
   const rule = ({ line, text, reason }: CitedRule) => (
     <li>
       {line > 0 && <a href={`#/policy?line=${line}`}>Line {line}:</a>} {reason}
-      <pre>{text}</pre>
+      <pre>{withoutControls(text)}</pre>
     </li>
   );
   return (

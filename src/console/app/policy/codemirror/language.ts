@@ -13,12 +13,12 @@ interface State {
 
 function token(stream: StringStream, state: State) {
   if (state.isInComment || stream.match('/*')) {
-    state.isInComment = !stream.match(/^.*?\*\//);
+    state.isInComment = !stream.match(/^.*?\*\//s);
     if (state.isInComment) stream.skipToEnd();
     return 'comment';
   }
   // The second form is a comment of YAML.
-  if (stream.match(/^(\/\/|#).*/)) return 'comment';
+  if (stream.match(/^(\/\/|#).*/s)) return 'comment';
   if (stream.match(/^"([^"\\]|\\.)*"(?=\s*:)/)) return 'propertyName';
   if (stream.match(/^"([^"\\]|\\.)*"?/)) return 'string';
   if (stream.match(/^(true|false|null|\d+)\b/)) return 'atom';
