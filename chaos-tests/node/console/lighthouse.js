@@ -8,7 +8,7 @@ const PAGES = ['machines', 'network', 'policy', 'users', 'services', 'keys', 'dn
 
 // Lighthouse can leave a poll running after it has closed its session, as seen on the page of the cluster.
 process.on('unhandledRejection', (error) => {
-  if (!/(Session|Target) closed/.test(error.protocolError)) throw error;
+  if (!/(Session|Target|navigated or) closed/.test(error.protocolError)) throw error;
 });
 
 module.exports = async ({ serverUrl, port }) => {

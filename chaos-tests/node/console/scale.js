@@ -23,7 +23,7 @@ function report(what, times) {
 const profile = async (what, page, action, steps) =>
   ask({ measured: [`profile of ${what}`, summarise(await trace(page, action), steps)] });
 
-module.exports = async ({ open, serverUrl }) => {
+async function measureFirstView({ open, serverUrl }) {
   await setPolicy(POLICY.replace(/ +"tests".*\n/, ''));
   await register(hosts(0, 1000));
   const [admin, loads] = [await open(), []];
@@ -39,6 +39,14 @@ module.exports = async ({ open, serverUrl }) => {
   }
   await report('first view of 1,000 machines', loads);
   await profile('the first view', page, () => page.reload().then(() => page.evaluate(() => window.firstView)));
+  return admin;
+}
+
+module.exports = async (session) => {
+  const admin = await measureFirstView(session);
+  // The console of the baseline, commit 4218534, has none of the later steps.
+  if (process.env.FIRST_VIEW_ONLY) return;
+  const { page } = admin;
   await admin.goTo('Network');
   await admin.click('autogroup:member to autogroup:self: all');
   await admin.see('and 994 more');
