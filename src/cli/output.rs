@@ -331,7 +331,7 @@ mod tests {
     #[test]
     fn a_comment_cannot_hide_a_rule_on_a_terminal() {
         let text = "\t// Zoë \u{202e}\u{1b}\r.\r\n";
-        for (is_terminal, expected) in [(true, "\t// Zoë \\u{202e}\\u{1b}\\u{d}.\n"), (false, text)]
+        for (is_terminal, expected) in [(true, "\t// Zoë \\u202e\\u001b\\u000d.\n"), (false, text)]
         {
             let (mut out, mut err, mut input) = (Vec::new(), io::sink(), io::empty());
             let mut output = Output::new(&mut out, &mut err, &mut input, is_terminal);

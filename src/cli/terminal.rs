@@ -4,13 +4,14 @@
 /// Escape sequences of our tables: red, green, cyan and the default colour. None can hide text.
 const COLORS: [&str; 4] = ["\x1b[38;5;9m", "\x1b[38;5;10m", "\x1b[38;5;14m", "\x1b[39m"];
 
-/// Replaces each character that could hide or reorder text by its code, such as `\u{202e}`.
+/// Replaces each character that could hide or reorder text by its code, such as `\u202e`. JSON
+/// keeps its meaning, for scripts that read it through `docker exec -t`.
 pub(super) fn escape(text: &str) -> String {
     let text = text.replace("\r\n", "\n");
     let mut shown = String::new();
     for (index, c) in text.char_indices() {
         if is_control(c) && !COLORS.iter().any(|it| text[index..].starts_with(it)) {
-            shown.extend(c.escape_unicode());
+            shown.push_str(&format!("\\u{:04x}", u32::from(c)));
         } else {
             shown.push(c);
         }
@@ -39,6 +40,6 @@ mod tests {
         let mut table = Table::new(&["A", "B"]);
         table.row([Cell::status("\x1b[30m", true), Cell::status("no", false)]);
         let text = table.render(true);
-        assert_eq!(escape(&text), text.replace("\x1b[30m", "\\u{1b}[30m"));
+        assert_eq!(escape(&text), text.replace("\x1b[30m", "\\u001b[30m"));
     }
 }
