@@ -146,4 +146,5 @@ test('a carriage return in a comment neither activates nor hides a rule', () => 
   const rulesIn = (grants) => outline(withLineFeeds(`{"grants": [\r\n${grants}\r\n]}`)).rules.length;
   assert.equal(rulesIn(`// old:\r${rule}`), 0);
   assert.equal(rulesIn(`// note\r/*\n${rule}\n// */`), 1);
+  assert.equal(withLineFeeds('# YAML\racls: []\nssh: []'), '# YAML\nacls: []\nssh: []');
 });

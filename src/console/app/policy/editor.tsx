@@ -20,8 +20,8 @@ function useView<T extends { destroy(): void }>(
   useEffect(() => {
     let [isWanted, created] = [true, undefined as T | undefined];
     loadViews().then((views) => {
-      if (!isWanted) return;
-      created = create(views, host.current!.shadowRoot ?? host.current!.attachShadow({ mode: 'open' }));
+      if (!isWanted || !host.current) return;
+      created = create(views, host.current.shadowRoot ?? host.current.attachShadow({ mode: 'open' }));
       setView(created);
     });
     return () => ((isWanted = false), created?.destroy());

@@ -15,7 +15,7 @@ export const isYaml = (text: string) => /^(\s*#.*\n)*\s*(---|\w+\s*:)/.test(text
  * without a line feed does not end a comment.
  */
 export const withLineFeeds = (text: string) =>
-  text.replaceAll('\r\n', '\n').replaceAll('\r', isYaml(text) ? '\n' : ' ');
+  text.replaceAll('\r\n', '\n').replaceAll('\r', /^\s*[{/]/.test(text) ? ' ' : '\n');
 
 /** Returns the top object, as far as the text can be read, and whether the text is free of syntax errors. */
 export function parse(text: string) {
