@@ -41,10 +41,11 @@ pub(super) async fn connect(
     timeout: Duration,
     tls: &Connector,
 ) -> Result<Stream, ConnectError> {
-    let connected = match address {
+    match address {
+        // An attempt on a Unix socket does not block, so only the retries need a limit.
         Address::Socket(path) => {
             let retry_for = if is_only { timeout } else { Duration::ZERO };
-            tokio::time::timeout(timeout, connect_socket(path, retry_for)).await
+            connect_socket(path, retry_for).await
         }
         Address::Host {
             tls: wanted,
@@ -52,11 +53,11 @@ pub(super) async fn connect(
             port,
         } => {
             let tls = wanted.then_some(tls);
-            tokio::time::timeout(timeout, connect_host(host, *port, tls)).await
+            let connected = tokio::time::timeout(timeout, connect_host(host, *port, tls)).await;
+            let late = || ConnectError::Unreachable(format!("no connection within {timeout:?}"));
+            connected.unwrap_or_else(|_| Err(late()))
         }
-    };
-    let late = || ConnectError::Unreachable(format!("no connection within {timeout:?}"));
-    connected.unwrap_or_else(|_| Err(late()))
+    }
 }
 
 /// Retries until `timeout` would be exceeded, then returns the last error.
@@ -107,4 +108,21 @@ async fn connect_host(
         ConnectError::Unreachable(format!("TLS handshake failed: {error}; {advice}"))
     })?;
     Ok(Box::new(stream))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_busy_host_does_not_hide_why_the_socket_cannot_be_opened() {
+        let address = Address::Socket("/nonexistent/replica.sock".into());
+        let (timeout, tls) = (Duration::from_secs(1), Connector::new(false));
+        let (result, ()) = tokio::join!(
+            connect(&address, true, timeout, &tls),
+            tokio::time::advance(2 * timeout)
+        );
+        let error = format!("{:?}", result.err());
+        assert!(error.contains("check that a replica is running"), "{error}");
+    }
 }
