@@ -9,7 +9,7 @@ use hydrascale_cluster::{Cluster, LocalControl};
 use hydrascale_config::{OidcConfig, PolicyMode};
 use hydrascale_core::netmap::NetmapConfig;
 use hydrascale_core::state::secret::{SecretKind, SecretText};
-use hydrascale_core::types::Timestamp;
+use hydrascale_core::types::{ReplicaId, Timestamp};
 use hydrascale_maps::map_stream::MapStreams;
 use hydrascale_net::clock::Clock;
 use hydrascale_proto::state::v1::command::Op;
@@ -58,7 +58,10 @@ impl TestTailnet {
         let start = Timestamp::from_unix_ms(START_MS);
         let (cluster, control) = Cluster::local(init, start).await.unwrap();
         let clock = || Timestamp::from_unix_ms(START_MS);
-        let streams = MapStreams::new(cluster.clone(), NetmapConfig::default().into(), clock);
+        // Tests record map streams without a client. `MapStreams` closes such records of its own
+        // replica in the background, so it gets a replica that no test uses.
+        let unused = control.handle(ReplicaId(u64::MAX));
+        let streams = MapStreams::new(unused, NetmapConfig::default().into(), clock);
         Self {
             cluster,
             streams,
