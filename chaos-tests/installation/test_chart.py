@@ -62,10 +62,14 @@ class Chart(Test):
         names = ["hs-0", "hs-1", "hs-2"]
 
         def delete(*objects):
-            before = set(kubelet.pods)
-            run("kubectl", "delete", *objects)
+            # A new pod has the name of the deleted one, so only the UID shows that it was replaced.
+            uids = lambda *objects: set(run("kubectl", "get", *objects, "-o", "jsonpath={..metadata.uid}").split())
+            deleted = uids(*objects)
+            self.assertTrue(deleted)
+            run("kubectl", "delete", "--wait=false", *objects)
+            until("the objects are deleted", lambda: deleted.isdisjoint(uids("pod,pvc")))
             runs = lambda: [uid for uid, pod in kubelet.pods.items() if pod.container and pod.container.run("true", check=False) == ""]
-            until("new pods run", lambda: len(runs()) == 3 and set(runs()) != before)
+            until("new pods run", lambda: len(set(runs()) - deleted) == 3)
 
         def rebuild(pod, lost, line, **options):
             """Follows KUBERNETES.md."""
