@@ -11,12 +11,12 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
 use futures::future::try_join_all;
-use hydrascale_benches::fleet::{Fleet, Plan, Policy, Start};
-use hydrascale_benches::load::{millis, quantile};
-use hydrascale_chaos_tests::cluster::{Cluster, Options};
-use hydrascale_chaos_tests::program::Program;
-use hydrascale_chaos_tests::rest::Rest;
-use hydrascale_chaos_tests::{Context, Group, runner, scenarios};
+use hydrascale_kit::cluster::{Cluster, Options};
+use hydrascale_kit::fleet::{Fleet, Plan, Policy, Start};
+use hydrascale_kit::load::{millis, quantile};
+use hydrascale_kit::program::Program;
+use hydrascale_kit::rest::Rest;
+use hydrascale_kit::{Context, Group, runner, scenarios};
 use serde_json::{Value, json};
 use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _};
 use tokio::time::sleep;

@@ -12,14 +12,14 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
 use futures::FutureExt as _;
-use hydrascale_benches::load::{millis, quantile};
-use hydrascale_chaos_tests::cluster::{Cluster, Options};
-use hydrascale_chaos_tests::etcd::{self, Etcd};
-use hydrascale_chaos_tests::http::Endpoint;
-use hydrascale_chaos_tests::process::Signal;
-use hydrascale_chaos_tests::program::Program;
-use hydrascale_chaos_tests::writes::{Api, Writer};
-use hydrascale_chaos_tests::{Context, Group, Scenario, runner, wait};
+use hydrascale_kit::cluster::{Cluster, Options};
+use hydrascale_kit::etcd::{self, Etcd};
+use hydrascale_kit::http::Endpoint;
+use hydrascale_kit::load::{millis, quantile};
+use hydrascale_kit::process::Signal;
+use hydrascale_kit::program::Program;
+use hydrascale_kit::writes::{Api, Writer};
+use hydrascale_kit::{Context, Group, Scenario, runner, wait};
 use tokio::time::sleep;
 
 const LIMIT: Duration = Duration::from_secs(1800);

@@ -14,11 +14,11 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
 use futures::FutureExt as _;
-use hydrascale_benches::load::Registrations;
-use hydrascale_chaos_tests::cluster::{Cluster, Options};
-use hydrascale_chaos_tests::log::Mark;
-use hydrascale_chaos_tests::program::Program;
-use hydrascale_chaos_tests::{Context, Group, Scenario, netns, runner};
+use hydrascale_kit::cluster::{Cluster, Options};
+use hydrascale_kit::load::Registrations;
+use hydrascale_kit::log::Mark;
+use hydrascale_kit::program::Program;
+use hydrascale_kit::{Context, Group, Scenario, netns, runner};
 
 const LIMIT: Duration = Duration::from_secs(3600);
 /// Environment variable for the number of nodes in the tailnet; default [`NODES`].

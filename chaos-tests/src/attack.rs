@@ -12,17 +12,17 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
-use hydrascale_benches::client::{Server, fetch_server_key};
-use hydrascale_benches::load::quantile;
+use hydrascale_kit::cluster::{Cluster, Options, Replica, Tls, sum_of};
+use hydrascale_kit::load::quantile;
+use hydrascale_kit::log::Mark;
+use hydrascale_kit::noise::{Server, fetch_server_key};
+use hydrascale_kit::{Context, netns};
 use tokio::time::{Instant, sleep};
 
 use self::clients::Clients;
 use self::generator::{Generator, Sink};
 use self::kinds::Victim;
 pub use self::kinds::{ATTACKS, Attack};
-use crate::cluster::{Cluster, Options, Replica, Tls, sum_of};
-use crate::log::Mark;
-use crate::{Context, netns};
 
 /// Public addresses of attackers and clients (RFC 2544).
 const SOURCES: &str = "198.18.0.0/15";

@@ -22,15 +22,13 @@ pub mod watch;
 use std::{collections::BTreeMap, time::Duration};
 
 use hydrascale_invariants::revocation::Kind;
+use hydrascale_kit::cluster::TIME_TOLERANCE;
 
 pub use time::SHOWN;
 pub(crate) use time::nanos;
 pub use verdict::Verdict;
 
-use crate::{
-    cluster::TIME_TOLERANCE,
-    history::{History, Leadership, TimeReading},
-};
+use crate::history::{History, Leadership, TimeReading};
 
 /// Name of a checker in summaries, and its function.
 type Checker = (&'static str, fn(&History) -> Verdict);

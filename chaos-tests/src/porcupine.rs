@@ -3,9 +3,10 @@
 use std::{env, path::Path, process::Command};
 
 use anyhow::{Context as _, Result, ensure};
+use hydrascale_kit::program::Program;
 use serde::Deserialize;
 
-use crate::{checker::Verdict, history, program::Program, summary::Summary};
+use crate::{checker::Verdict, history, summary::Summary};
 
 /// Name of this checker in summaries.
 pub(crate) const NAME: &str = "porcupine";

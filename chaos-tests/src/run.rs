@@ -9,17 +9,19 @@ mod times;
 use std::{env, fs, ops::Range, path::Path, time::Duration};
 
 use anyhow::{Context as _, Result, ensure};
+use hydrascale_kit::{
+    cluster::{Cluster, Options, Replica},
+    links::{Links, client_link_address},
+    log::Mark,
+    runner::Context,
+};
 use rand::{Rng as _, SeedableRng as _, rngs::StdRng, seq::SliceRandom as _};
 use tokio::time::{Instant, sleep, sleep_until};
 
 use crate::{
     checker::progress::GAP_MAX,
-    cluster::{Cluster, Options, Replica},
     history::{Recorder, Run},
-    links::{Links, client_link_address},
-    log::Mark,
     nemesis::{Executor, Nemesis},
-    runner::Context,
     workload::{Clients, Services, Target, Workload},
 };
 use counters::Counters;

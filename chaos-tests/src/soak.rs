@@ -8,19 +8,18 @@ mod verdict;
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
-use serde_json::json;
-use tokio::time::{Instant, MissedTickBehavior, interval};
-
-use crate::{
+use hydrascale_kit::{
     address::{CONTROL_NAME, replica_ip},
     cluster::{Cluster, Options, Tls, sum_of},
     netns,
     pebble::{self, Pebble, Settings},
     program::Program,
-    results,
     runner::Context,
-    summary::Conclusion,
 };
+use serde_json::json;
+use tokio::time::{Instant, MissedTickBehavior, interval};
+
+use crate::{results, summary::Conclusion};
 use churn::Churn;
 use samples::Sampler;
 use verdict::{Counts, Observed};
@@ -42,7 +41,7 @@ const OPTIONS: Options = Options {
     tls: Tls::Acme,
     snapshot_every: Some(1000),
     log_level: "info",
-    timing_multiplier: crate::cluster::TIMING_MULTIPLIER,
+    timing_multiplier: hydrascale_kit::cluster::TIMING_MULTIPLIER,
     blocks: "\
 tls_letsencrypt_hostname: control.test
 tls_letsencrypt_listen: $ADDRESS:80

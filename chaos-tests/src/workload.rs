@@ -28,10 +28,11 @@ use std::{
 use anyhow::{Context as _, Result};
 use clap::ValueEnum as _;
 use hydrascale_invariants::revocation::Kind;
+use hydrascale_kit::runner::Context;
 use rand::{Rng as _, SeedableRng as _, rngs::StdRng};
 use tokio::task::JoinSet;
 
-use crate::{history::Recorder, runner::Context};
+use crate::history::Recorder;
 use api::Api;
 use client::Client;
 pub use connections::Connections;

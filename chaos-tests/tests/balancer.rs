@@ -6,11 +6,11 @@ use std::time::Duration;
 
 use anyhow::Result;
 use futures::FutureExt as _;
-use hydrascale_chaos_tests::balancer::Balancer;
-use hydrascale_chaos_tests::clients::{Caddy, ClientOptions};
-use hydrascale_chaos_tests::cluster::{Cluster, Options, Tls};
-use hydrascale_chaos_tests::program::Program;
-use hydrascale_chaos_tests::{Context, Group, Scenario, wait};
+use hydrascale_kit::balancer::Balancer;
+use hydrascale_kit::clients::{Caddy, ClientOptions};
+use hydrascale_kit::cluster::{Cluster, Options, Tls};
+use hydrascale_kit::program::Program;
+use hydrascale_kit::{Context, Group, Scenario, wait};
 
 const LIMIT: Duration = Duration::from_secs(120);
 const FAST_LIMIT: Duration = Duration::from_secs(30);

@@ -11,12 +11,12 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
 use futures::FutureExt as _;
-use hydrascale_chaos_tests::address::CLIENT_PORT;
-use hydrascale_chaos_tests::log::Mark;
-use hydrascale_chaos_tests::observer::Observer;
-use hydrascale_chaos_tests::process::Process;
-use hydrascale_chaos_tests::program::Program;
-use hydrascale_chaos_tests::{Context, Group, Scenario, http, wait};
+use hydrascale_kit::address::CLIENT_PORT;
+use hydrascale_kit::log::Mark;
+use hydrascale_kit::observer::Observer;
+use hydrascale_kit::process::Process;
+use hydrascale_kit::program::Program;
+use hydrascale_kit::{Context, Group, Scenario, http, wait};
 use serde_json::Value;
 use tokio::process::Command;
 

@@ -3,11 +3,11 @@
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
-use hydrascale_chaos_tests::cluster::{Cluster, Options, Tls};
-use hydrascale_chaos_tests::costs::{Event, SmallTailnet};
-use hydrascale_chaos_tests::program::Program;
-use hydrascale_chaos_tests::tailnet::Tailnet;
-use hydrascale_chaos_tests::{Context, Group, scenarios};
+use hydrascale_kit::cluster::{Cluster, Options, Tls};
+use hydrascale_kit::costs::{Event, SmallTailnet};
+use hydrascale_kit::program::Program;
+use hydrascale_kit::tailnet::Tailnet;
+use hydrascale_kit::{Context, Group, scenarios};
 use tokio::time::sleep;
 
 /// The registration, the map stream with the disco key, and the first report.

@@ -10,10 +10,10 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail, ensure};
 use futures::FutureExt as _;
-use hydrascale_benches::client::{CAPVER, Connection, Identity, Registration, fetch_server_key};
-use hydrascale_chaos_tests::cluster::{self, Cluster, Node};
-use hydrascale_chaos_tests::program::Program;
-use hydrascale_chaos_tests::{Context, Group, Scenario};
+use hydrascale_kit::cluster::{self, Cluster, Node};
+use hydrascale_kit::noise::{CAPVER, Connection, Identity, Registration, fetch_server_key};
+use hydrascale_kit::program::Program;
+use hydrascale_kit::{Context, Group, Scenario};
 use rand::rngs::StdRng;
 use rand::seq::SliceRandom as _;
 use rand::{Rng as _, SeedableRng as _};

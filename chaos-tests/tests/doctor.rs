@@ -5,13 +5,13 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
 use futures::FutureExt as _;
-use hydrascale_chaos_tests::balancer::Balancer;
-use hydrascale_chaos_tests::cluster::{Cluster, Options, Replica, Skew};
-use hydrascale_chaos_tests::links::Links;
-use hydrascale_chaos_tests::process::Signal;
-use hydrascale_chaos_tests::program::Program;
-use hydrascale_chaos_tests::proxy::{Flow, Modes};
-use hydrascale_chaos_tests::{Context, Group, Scenario};
+use hydrascale_kit::balancer::Balancer;
+use hydrascale_kit::cluster::{Cluster, Options, Replica, Skew};
+use hydrascale_kit::links::Links;
+use hydrascale_kit::process::Signal;
+use hydrascale_kit::program::Program;
+use hydrascale_kit::proxy::{Flow, Modes};
+use hydrascale_kit::{Context, Group, Scenario};
 use serde_json::Value;
 use tokio::process::Command;
 

@@ -7,18 +7,18 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, bail, ensure};
 use futures::{FutureExt as _, StreamExt as _, TryStreamExt as _, stream};
-use hydrascale_benches::client::{CAPVER, Connection, Identity, Registration, fetch_server_key};
-use hydrascale_benches::fleet::{Fleet, Plan, Policy, Start};
-use hydrascale_benches::load::Streams;
-use hydrascale_chaos_tests::balancer::Balancer;
-use hydrascale_chaos_tests::clients::{self, Ark, Caddy, ClientOptions, Forwarder};
-use hydrascale_chaos_tests::cluster::{Cluster, Options, Tls};
-use hydrascale_chaos_tests::flood::Flood;
-use hydrascale_chaos_tests::log::{Log, Mark};
-use hydrascale_chaos_tests::observer::{Observer, PeerChangeKind};
-use hydrascale_chaos_tests::program::Program;
-use hydrascale_chaos_tests::requests::{RequestLoop, Samples};
-use hydrascale_chaos_tests::{Context, Group, Scenario, fleet, homes, wait};
+use hydrascale_kit::balancer::Balancer;
+use hydrascale_kit::clients::{self, Ark, Caddy, ClientOptions, Forwarder};
+use hydrascale_kit::cluster::{Cluster, Options, Tls};
+use hydrascale_kit::fleet::{Fleet, Plan, Policy, Start};
+use hydrascale_kit::flood::Flood;
+use hydrascale_kit::load::Streams;
+use hydrascale_kit::log::{Log, Mark};
+use hydrascale_kit::noise::{CAPVER, Connection, Identity, Registration, fetch_server_key};
+use hydrascale_kit::observer::{Observer, PeerChangeKind};
+use hydrascale_kit::program::Program;
+use hydrascale_kit::requests::{RequestLoop, Samples};
+use hydrascale_kit::{Context, Group, Scenario, fleet, homes, wait};
 
 const LIMIT: Duration = Duration::from_secs(420);
 const EVERYTHING: &[Program] = &[

@@ -14,8 +14,8 @@ mod poison;
 
 use std::time::Duration;
 
-use hydrascale_chaos_tests::program::Program;
-use hydrascale_chaos_tests::{Group, Scenario, scenarios};
+use hydrascale_kit::program::Program;
+use hydrascale_kit::{Group, Scenario, scenarios};
 
 const LIMIT: Duration = Duration::from_secs(240);
 const LONG_LIMIT: Duration = Duration::from_secs(900);

@@ -10,9 +10,9 @@ mod silent;
 
 use std::time::Duration;
 
-use hydrascale_chaos_tests::program::Program;
-use hydrascale_chaos_tests::reverse_proxy::ReverseProxy::{Caddy, Nginx, Traefik};
-use hydrascale_chaos_tests::{Group, Scenario, scenarios};
+use hydrascale_kit::program::Program;
+use hydrascale_kit::reverse_proxy::ReverseProxy::{Caddy, Nginx, Traefik};
+use hydrascale_kit::{Group, Scenario, scenarios};
 
 use self::silent::Fault::{DeadHost, Frozen};
 use self::silent::Front::{Direct, Haproxy, Proxy};

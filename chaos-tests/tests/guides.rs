@@ -9,11 +9,11 @@ use std::fs;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
-use hydrascale_chaos_tests::pebble::{self, Settings};
-use hydrascale_chaos_tests::program::Program::{
+use hydrascale_kit::pebble::{self, Settings};
+use hydrascale_kit::program::Program::{
     Curl, Haproxy, Pebble, Postgres, Python, Server, Tailscale,
 };
-use hydrascale_chaos_tests::{Context, Group, certificate, scenarios, wait};
+use hydrascale_kit::{Context, Group, certificate, scenarios, wait};
 use serde_json::Value;
 
 use self::hosts::{GATEWAY, Hosts, STEP_LIMIT};

@@ -6,9 +6,9 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail, ensure};
 use futures::FutureExt as _;
-use hydrascale_chaos_tests::clients::{Ark, Caddy, ClientOptions, Forwarder};
-use hydrascale_chaos_tests::program::Program;
-use hydrascale_chaos_tests::{Context, Group, Scenario, address, homes};
+use hydrascale_kit::clients::{Ark, Caddy, ClientOptions, Forwarder};
+use hydrascale_kit::program::Program;
+use hydrascale_kit::{Context, Group, Scenario, address, homes};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::process::Command;

@@ -15,7 +15,7 @@ mod schemathesis;
 mod walkthrough;
 mod webhooks;
 
-use hydrascale_chaos_tests::Group;
+use hydrascale_kit::Group;
 
 pub(crate) fn group() -> Group {
     Group::new("headscale")

@@ -6,10 +6,10 @@ mod site;
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
-use hydrascale_chaos_tests::balancer::Balancer;
-use hydrascale_chaos_tests::clients::Tailscaled;
-use hydrascale_chaos_tests::program::Program;
-use hydrascale_chaos_tests::{Context, Group, scenarios};
+use hydrascale_kit::balancer::Balancer;
+use hydrascale_kit::clients::Tailscaled;
+use hydrascale_kit::program::Program;
+use hydrascale_kit::{Context, Group, scenarios};
 
 use self::site::Site;
 

@@ -31,7 +31,7 @@ mod upgrade;
 
 use std::process::ExitCode;
 
-use hydrascale_chaos_tests::runner;
+use hydrascale_kit::runner;
 
 fn main() -> ExitCode {
     runner::main([

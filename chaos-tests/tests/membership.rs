@@ -8,12 +8,12 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
 use futures::FutureExt as _;
-use hydrascale_chaos_tests::cluster::{Cluster, check_addresses};
-use hydrascale_chaos_tests::load::{Load, check_kept};
-use hydrascale_chaos_tests::log::Mark;
-use hydrascale_chaos_tests::observer::{Observer, PeerChangeKind};
-use hydrascale_chaos_tests::program::Program;
-use hydrascale_chaos_tests::{Context, Group, Scenario, http, wait};
+use hydrascale_kit::cluster::{Cluster, check_addresses};
+use hydrascale_kit::joins::{Load, check_kept};
+use hydrascale_kit::log::Mark;
+use hydrascale_kit::observer::{Observer, PeerChangeKind};
+use hydrascale_kit::program::Program;
+use hydrascale_kit::{Context, Group, Scenario, http, wait};
 use serde_json::Value;
 
 const LIMIT: Duration = Duration::from_secs(420);

@@ -6,11 +6,11 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
 use futures::FutureExt as _;
-use hydrascale_chaos_tests::balancer::Balancer;
-use hydrascale_chaos_tests::clients::{Caddy, ClientOptions, SINGLE_PORT};
-use hydrascale_chaos_tests::cluster::Cluster;
-use hydrascale_chaos_tests::program::Program;
-use hydrascale_chaos_tests::{Context, Group, Scenario, homes, http};
+use hydrascale_kit::balancer::Balancer;
+use hydrascale_kit::clients::{Caddy, ClientOptions, SINGLE_PORT};
+use hydrascale_kit::cluster::Cluster;
+use hydrascale_kit::program::Program;
+use hydrascale_kit::{Context, Group, Scenario, homes, http};
 use tokio::time::timeout;
 
 const LIMIT: Duration = Duration::from_secs(180);

@@ -16,12 +16,12 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
 use futures::FutureExt as _;
-use hydrascale_chaos_tests::cluster::{Cluster, Node, Options, Replica, check_addresses, nodes_of};
-use hydrascale_chaos_tests::http::Endpoint;
-use hydrascale_chaos_tests::load::{Load, check_kept};
-use hydrascale_chaos_tests::observer::Observer;
-use hydrascale_chaos_tests::program::Program;
-use hydrascale_chaos_tests::{Context, Group, Scenario, http, wait};
+use hydrascale_kit::cluster::{Cluster, Node, Options, Replica, check_addresses, nodes_of};
+use hydrascale_kit::http::Endpoint;
+use hydrascale_kit::joins::{Load, check_kept};
+use hydrascale_kit::observer::Observer;
+use hydrascale_kit::program::Program;
+use hydrascale_kit::{Context, Group, Scenario, http, wait};
 use serde_json::{Value, json};
 use tokio::task::JoinHandle;
 use tokio::time::sleep;

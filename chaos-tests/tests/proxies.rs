@@ -4,12 +4,12 @@
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
-use hydrascale_chaos_tests::address::CLIENT_PORT;
-use hydrascale_chaos_tests::clients::{ClientOptions, Tailscaled};
-use hydrascale_chaos_tests::cluster::{Cluster, Options, Tls};
-use hydrascale_chaos_tests::program::Program;
-use hydrascale_chaos_tests::reverse_proxy::ReverseProxy;
-use hydrascale_chaos_tests::{Context, Group, homes, scenarios, wait};
+use hydrascale_kit::address::CLIENT_PORT;
+use hydrascale_kit::clients::{ClientOptions, Tailscaled};
+use hydrascale_kit::cluster::{Cluster, Options, Tls};
+use hydrascale_kit::program::Program;
+use hydrascale_kit::reverse_proxy::ReverseProxy;
+use hydrascale_kit::{Context, Group, homes, scenarios, wait};
 use tokio::process::Command;
 
 const LIMIT: Duration = Duration::from_secs(180);

@@ -6,13 +6,13 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
 use futures::FutureExt as _;
-use hydrascale_chaos_tests::balancer::Balancer;
-use hydrascale_chaos_tests::clients::{self, Caddy, ClientOptions};
-use hydrascale_chaos_tests::cluster::Cluster;
-use hydrascale_chaos_tests::observer::{Observer, Peer};
-use hydrascale_chaos_tests::program::Program;
-use hydrascale_chaos_tests::requests::{RequestLoop, Samples};
-use hydrascale_chaos_tests::{Context, Group, Scenario, homes, wait};
+use hydrascale_kit::balancer::Balancer;
+use hydrascale_kit::clients::{self, Caddy, ClientOptions};
+use hydrascale_kit::cluster::Cluster;
+use hydrascale_kit::observer::{Observer, Peer};
+use hydrascale_kit::program::Program;
+use hydrascale_kit::requests::{RequestLoop, Samples};
+use hydrascale_kit::{Context, Group, Scenario, homes, wait};
 
 const LIMIT: Duration = Duration::from_secs(240);
 const NEEDED: &[Program] = &[Program::Server, Program::Haproxy, Program::Caddy];

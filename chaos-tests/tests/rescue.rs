@@ -6,10 +6,10 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
 use futures::FutureExt as _;
-use hydrascale_benches::client::{CAPVER, Connection, Identity, Registration, fetch_server_key};
-use hydrascale_chaos_tests::cluster::{Cluster, Options, check_addresses};
-use hydrascale_chaos_tests::program::Program;
-use hydrascale_chaos_tests::{Context, Group, Scenario, wait};
+use hydrascale_kit::cluster::{Cluster, Options, check_addresses};
+use hydrascale_kit::noise::{CAPVER, Connection, Identity, Registration, fetch_server_key};
+use hydrascale_kit::program::Program;
+use hydrascale_kit::{Context, Group, Scenario, wait};
 
 const LIMIT: Duration = Duration::from_secs(300);
 const SETTLE_LIMIT: Duration = Duration::from_secs(60);

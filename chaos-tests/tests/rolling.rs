@@ -8,14 +8,14 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
 use futures::FutureExt as _;
-use hydrascale_chaos_tests::balancer::Balancer;
-use hydrascale_chaos_tests::clients::{self, Caddy, ClientOptions};
-use hydrascale_chaos_tests::cluster::{Cluster, Options};
-use hydrascale_chaos_tests::log::{Log, Mark};
-use hydrascale_chaos_tests::observer::{Observer, PeerChangeKind};
-use hydrascale_chaos_tests::program::Program;
-use hydrascale_chaos_tests::requests::{RequestLoop, Samples};
-use hydrascale_chaos_tests::{Context, Group, Scenario, homes, wait};
+use hydrascale_kit::balancer::Balancer;
+use hydrascale_kit::clients::{self, Caddy, ClientOptions};
+use hydrascale_kit::cluster::{Cluster, Options};
+use hydrascale_kit::log::{Log, Mark};
+use hydrascale_kit::observer::{Observer, PeerChangeKind};
+use hydrascale_kit::program::Program;
+use hydrascale_kit::requests::{RequestLoop, Samples};
+use hydrascale_kit::{Context, Group, Scenario, homes, wait};
 use serde_json::Value;
 
 const LIMIT: Duration = Duration::from_secs(300);

@@ -8,10 +8,10 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
 use futures::FutureExt as _;
-use hydrascale_chaos_tests::cluster::{Cluster, Options, Replica};
-use hydrascale_chaos_tests::process::Signal;
-use hydrascale_chaos_tests::program::Program;
-use hydrascale_chaos_tests::{Context, Group, Scenario, wait};
+use hydrascale_kit::cluster::{Cluster, Options, Replica};
+use hydrascale_kit::process::Signal;
+use hydrascale_kit::program::Program;
+use hydrascale_kit::{Context, Group, Scenario, wait};
 use serde_json::Value;
 
 const LIMIT: Duration = Duration::from_secs(180);

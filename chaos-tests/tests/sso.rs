@@ -14,8 +14,8 @@ mod ssh;
 
 use std::time::Duration;
 
-use hydrascale_chaos_tests::program::Program;
-use hydrascale_chaos_tests::{Group, Scenario, scenarios};
+use hydrascale_kit::program::Program;
+use hydrascale_kit::{Group, Scenario, scenarios};
 
 const LIMIT: Duration = Duration::from_secs(300);
 const NEEDS: &[Program] = &[

@@ -27,8 +27,8 @@ mod tls_probe;
 
 use std::time::Duration;
 
-use hydrascale_chaos_tests::program::Program;
-use hydrascale_chaos_tests::{Group, Scenario, scenarios, tailnet};
+use hydrascale_kit::program::Program;
+use hydrascale_kit::{Group, Scenario, scenarios, tailnet};
 
 const LIMIT: Duration = Duration::from_secs(240);
 const NEEDS: &[Program] = &[

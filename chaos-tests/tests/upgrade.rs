@@ -6,10 +6,10 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
 use futures::FutureExt as _;
-use hydrascale_chaos_tests::cluster::{Cluster, Options, check_addresses};
-use hydrascale_chaos_tests::load::{Load, check_kept};
-use hydrascale_chaos_tests::program::Program;
-use hydrascale_chaos_tests::{Context, Group, Scenario, wait};
+use hydrascale_kit::cluster::{Cluster, Options, check_addresses};
+use hydrascale_kit::joins::{Load, check_kept};
+use hydrascale_kit::program::Program;
+use hydrascale_kit::{Context, Group, Scenario, wait};
 
 const LIMIT: Duration = Duration::from_secs(240);
 /// Time limit for an expected cluster status.

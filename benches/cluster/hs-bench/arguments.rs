@@ -6,7 +6,7 @@ use std::path::{self, PathBuf};
 
 use anyhow::{Context as _, Result, bail, ensure};
 use clap::{Parser, Subcommand};
-use hydrascale_chaos_tests::program::Program;
+use hydrascale_kit::program::Program;
 
 use crate::bench::Side;
 

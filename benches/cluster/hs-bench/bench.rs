@@ -7,9 +7,9 @@ use std::{fmt, fs};
 
 use anyhow::{Context as _, Result};
 use clap::ValueEnum;
-use hydrascale_benches::load::Figure;
-use hydrascale_chaos_tests::cluster::{Cluster, Options};
-use hydrascale_chaos_tests::{Context, runner};
+use hydrascale_kit::cluster::{Cluster, Options};
+use hydrascale_kit::load::Figure;
+use hydrascale_kit::{Context, runner};
 use serde::{Deserialize, Serialize};
 
 use crate::arguments::Arguments;

@@ -4,9 +4,9 @@ mod io;
 mod probes;
 
 use anyhow::{Result, ensure};
-use hydrascale_benches::load::Figure;
-use hydrascale_chaos_tests::cluster::Cluster;
-use hydrascale_chaos_tests::costs::{Event, SmallTailnet};
+use hydrascale_kit::cluster::Cluster;
+use hydrascale_kit::costs::{Event, SmallTailnet};
+use hydrascale_kit::load::Figure;
 
 use self::probes::Probes;
 use crate::bench::{Bench, Side, VERSIONS};

@@ -3,10 +3,10 @@
 use std::time::Duration;
 
 use anyhow::Result;
-use hydrascale_benches::fleet::Policy;
-use hydrascale_benches::load::{Figure, Streams};
-use hydrascale_chaos_tests::cluster::Cluster;
-use hydrascale_chaos_tests::{fleet, wait};
+use hydrascale_kit::cluster::Cluster;
+use hydrascale_kit::fleet::Policy;
+use hydrascale_kit::load::{Figure, Streams};
+use hydrascale_kit::{fleet, wait};
 
 use crate::bench::{Bench, Side};
 use crate::storm::OPTIONS;

@@ -4,12 +4,12 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
 use futures::FutureExt as _;
-use hydrascale_benches::fleet::{Fleet, Plan, Policy, Start};
-use hydrascale_benches::load::{Activity, Figure};
-use hydrascale_chaos_tests::clients::{ClientOptions, Tailscaled};
-use hydrascale_chaos_tests::cluster::{Cluster, Options};
-use hydrascale_chaos_tests::fleet;
-use hydrascale_chaos_tests::program::Program;
+use hydrascale_kit::clients::{ClientOptions, Tailscaled};
+use hydrascale_kit::cluster::{Cluster, Options};
+use hydrascale_kit::fleet;
+use hydrascale_kit::fleet::{Fleet, Plan, Policy, Start};
+use hydrascale_kit::load::{Activity, Figure};
+use hydrascale_kit::program::Program;
 use tokio::time::sleep;
 
 use crate::arguments::installed;

@@ -10,9 +10,9 @@ use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
-use hydrascale_benches::fleet::{Fleet, Policy, Start};
-use hydrascale_benches::load::{Figure, cpu_time, floor};
-use hydrascale_chaos_tests::{fleet, runner};
+use hydrascale_kit::fleet::{Fleet, Policy, Start};
+use hydrascale_kit::load::{Figure, cpu_time, floor};
+use hydrascale_kit::{fleet, runner};
 
 use self::memory::Memory;
 use crate::bench::{Bench, Sample, Side};

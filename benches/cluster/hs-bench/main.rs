@@ -30,8 +30,8 @@ use anyhow::{Result, bail};
 use clap::Parser as _;
 use futures::FutureExt as _;
 use futures::future::LocalBoxFuture;
-use hydrascale_benches::load::raise_open_files_limit;
-use hydrascale_chaos_tests::{Context, netns, runner};
+use hydrascale_kit::load::raise_open_files_limit;
+use hydrascale_kit::{Context, netns, runner};
 
 use self::arguments::{Arguments, Command};
 use self::bench::Bench;

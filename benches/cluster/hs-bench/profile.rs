@@ -4,8 +4,8 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
-use hydrascale_chaos_tests::Context;
-use hydrascale_chaos_tests::process::Process;
+use hydrascale_kit::Context;
+use hydrascale_kit::process::Process;
 use tokio::process::Command;
 
 /// Wait time until `perf` has attached to all threads.

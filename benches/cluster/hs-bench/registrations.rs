@@ -7,8 +7,8 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
-use hydrascale_benches::load::{Rate, Registrations, cpu_time};
-use hydrascale_chaos_tests::cluster::{Cluster, Options, nodes_of};
+use hydrascale_kit::cluster::{Cluster, Options, nodes_of};
+use hydrascale_kit::load::{Rate, Registrations, cpu_time};
 
 use crate::bench::{Bench, Sample, Side};
 

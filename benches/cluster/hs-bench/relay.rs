@@ -5,11 +5,11 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail, ensure};
-use hydrascale_benches::load::Figure;
-use hydrascale_chaos_tests::address::{RELAY_PORT, replica_ip};
-use hydrascale_chaos_tests::cluster::Options;
-use hydrascale_chaos_tests::process::Process;
-use hydrascale_chaos_tests::{runner, wait};
+use hydrascale_kit::address::{RELAY_PORT, replica_ip};
+use hydrascale_kit::cluster::Options;
+use hydrascale_kit::load::Figure;
+use hydrascale_kit::process::Process;
+use hydrascale_kit::{runner, wait};
 use serde::Deserialize;
 use tokio::net::TcpStream;
 use tokio::process::Command;

@@ -8,9 +8,9 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
 use futures::FutureExt as _;
-use hydrascale_benches::fleet::{Fleet, Plan, Policy, Start};
-use hydrascale_benches::load::{Activity, Figure, cpu_time};
-use hydrascale_chaos_tests::fleet;
+use hydrascale_kit::fleet;
+use hydrascale_kit::fleet::{Fleet, Plan, Policy, Start};
+use hydrascale_kit::load::{Activity, Figure, cpu_time};
 use tokio::time::sleep;
 
 use self::parts::Parts;

@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use anyhow::Result;
-use hydrascale_benches::load::{Activity, Figure};
-use hydrascale_chaos_tests::cluster::{Cluster, Replica};
-use hydrascale_chaos_tests::costs::{Event, SmallTailnet};
+use hydrascale_kit::cluster::{Cluster, Replica};
+use hydrascale_kit::costs::{Event, SmallTailnet};
+use hydrascale_kit::load::{Activity, Figure};
 
 use crate::bench::{Bench, Side, VERSIONS};
 use crate::storm::OPTIONS;

@@ -9,11 +9,11 @@ use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
-use hydrascale_benches::fleet::{Fleet, Plan, Policy};
-use hydrascale_benches::load::resident_bytes;
-use hydrascale_chaos_tests::cluster::{Cluster, Options};
-use hydrascale_chaos_tests::process::Signal;
-use hydrascale_chaos_tests::{Context, http, runner};
+use hydrascale_kit::cluster::{Cluster, Options};
+use hydrascale_kit::fleet::{Fleet, Plan, Policy};
+use hydrascale_kit::load::resident_bytes;
+use hydrascale_kit::process::Signal;
+use hydrascale_kit::{Context, http, runner};
 use tokio::task::block_in_place;
 
 use crate::bench::{Bench, Sample, Side};

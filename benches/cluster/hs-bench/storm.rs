@@ -3,10 +3,10 @@
 use std::time::Instant;
 
 use anyhow::Result;
-use hydrascale_benches::fleet::{Fleet, Policy, Start, Traffic};
-use hydrascale_benches::load::{Figure, cpu_time, floor};
-use hydrascale_chaos_tests::cluster::{Options, Tls};
-use hydrascale_chaos_tests::{fleet, runner};
+use hydrascale_kit::cluster::{Options, Tls};
+use hydrascale_kit::fleet::{Fleet, Policy, Start, Traffic};
+use hydrascale_kit::load::{Figure, cpu_time, floor};
+use hydrascale_kit::{fleet, runner};
 
 use crate::bench::{Bench, Sample, Side};
 

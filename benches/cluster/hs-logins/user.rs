@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use anyhow::{Context as _, Result, ensure};
-use hydrascale_chaos_tests::balancer::Balancer;
-use hydrascale_chaos_tests::sso::Provider;
+use hydrascale_kit::balancer::Balancer;
+use hydrascale_kit::sso::Provider;
 use reqwest::header::{CONTENT_TYPE, COOKIE, LOCATION, SET_COOKIE};
 use reqwest::{Client, Url};
 

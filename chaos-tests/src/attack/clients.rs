@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use anyhow::{Result, ensure};
 use futures::future::try_join_all;
-use hydrascale_benches::client::{CAPVER, Connection, Identity, Registration, Server};
+use hydrascale_kit::noise::{CAPVER, Connection, Identity, Registration, Server};
 use tokio::time::{Instant, sleep_until, timeout};
 
 const CLIENTS: u8 = 20;

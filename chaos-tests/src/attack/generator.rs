@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Result, anyhow};
 use futures::future::{join, join_all};
-use hydrascale_benches::load::thread_cpu_time;
+use hydrascale_kit::load::thread_cpu_time;
 use tokio::io::{copy, sink};
 use tokio::net::{TcpSocket, UdpSocket};
 use tokio::sync::oneshot;

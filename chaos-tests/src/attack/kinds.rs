@@ -9,12 +9,11 @@ use futures::FutureExt as _;
 use futures::future::LocalBoxFuture;
 use h2::client::SendRequest;
 use http::Request;
-use hydrascale_benches::client::{CAPVER, Connection, Identity, Registration, Server};
+use hydrascale_kit::address::{CLIENT_PORT, GRPC_PORT, PEER_PORT, RELAY_PORT, STUN_PORT};
+use hydrascale_kit::noise::{CAPVER, Connection, Identity, Registration, Server};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, UdpSocket};
 use tokio::task::{JoinSet, yield_now};
-
-use crate::address::{CLIENT_PORT, GRPC_PORT, PEER_PORT, RELAY_PORT, STUN_PORT};
 
 type Held = Box<dyn Any>;
 

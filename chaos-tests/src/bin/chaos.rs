@@ -19,10 +19,11 @@ use hydrascale_chaos_tests::{
     nemesis::Nemesis,
     porcupine,
     run::{self, Plan, series::Series},
-    runner, soak,
+    soak,
     summary::Conclusion,
     workload::Workload,
 };
+use hydrascale_kit::runner;
 
 /// Run fault injection tests on a cluster of real replicas in a private network namespace. Exit
 /// codes: 0 if the run is green, 1 if it is red, 2 if it is void, 3 if a checker gave up, 4 if

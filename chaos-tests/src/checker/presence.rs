@@ -7,10 +7,8 @@ use std::{
 };
 
 use super::{listing::lists, time::nanos, verdict::Verdict};
-use crate::{
-    cluster::TIME_TOLERANCE,
-    history::{History, Op, Operation},
-};
+use crate::history::{History, Op, Operation};
+use hydrascale_kit::cluster::TIME_TOLERANCE;
 
 /// Time after the last fault within which every node's status must be correct: 25 s for streams on
 /// a dead replica, 10 s for closed streams, and a reserve for a slow test machine.

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::cluster::TIMING_MULTIPLIER;
+use hydrascale_kit::cluster::TIMING_MULTIPLIER;
 
 /// Time limit for an open map stream to show a change, counted from the later of the change and the
 /// end of the last fault: 5 s with unstretched timers.

@@ -8,12 +8,12 @@ mod rollback;
 use std::{collections::BTreeMap, path::PathBuf, time::Duration};
 
 use anyhow::{Context as _, Result, bail};
+use hydrascale_kit::{
+    address::replica_ip, blocked::Blocked, cluster::Cluster, links::Links, process::Signal, wait,
+};
 use tokio::time::{Instant, sleep, sleep_until};
 
 use super::fault::Fault;
-use crate::{
-    address::replica_ip, blocked::Blocked, cluster::Cluster, links::Links, process::Signal, wait,
-};
 
 /// Interval between two leadership transfers, and between two attempts of a membership change.
 const TRANSFER_EVERY: Duration = Duration::from_millis(500);

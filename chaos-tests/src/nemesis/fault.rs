@@ -3,14 +3,14 @@
 
 use std::{array, fmt, slice, time::Duration};
 
-use rand::{Rng as _, rngs::StdRng, seq::SliceRandom as _};
-
-use super::{kind::Nemesis, topology};
-use crate::{
+use hydrascale_kit::{
     cluster::{CopyOf, Skew},
     links::BlockedPairs,
     proxy::{Flow, Latency, Modes},
 };
+use rand::{Rng as _, rngs::StdRng, seq::SliceRandom as _};
+
+use super::{kind::Nemesis, topology};
 
 /// A fault. Replicas are given by index.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -2,13 +2,13 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
-use tokio::{task::JoinSet, time::sleep};
-
-use crate::{
+use hydrascale_kit::{
     cluster::{Cluster, Replica, sum_of},
-    history::{CommandCount, Recorder},
     http,
 };
+use tokio::{task::JoinSet, time::sleep};
+
+use crate::history::{CommandCount, Recorder};
 
 const INSTALLED: &str = "hydrascale_raft_snapshots_installed_total";
 /// Interval between two queries of a replica. Short, because a killed replica loses its counters.

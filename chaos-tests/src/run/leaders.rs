@@ -7,9 +7,10 @@ use std::{
 };
 
 use futures::future::join_all;
+use hydrascale_kit::http;
 use tokio::{task::JoinSet, time::sleep};
 
-use crate::{history::Recorder, http, workload::Target};
+use crate::{history::Recorder, workload::Target};
 
 /// Interval between two queries of a replica.
 const ASK_EVERY: Duration = Duration::from_millis(200);

@@ -13,17 +13,15 @@ use std::{
 };
 
 use anyhow::{Context as _, Result};
+use hydrascale_kit::{
+    netns::killed_with_parent,
+    program::{Program, SERVER},
+};
 use parking_lot::Mutex;
 use rand::{SeedableRng as _, rngs::StdRng, seq::SliceRandom as _};
 use serde_json::json;
 
-use crate::{
-    nemesis::Nemesis,
-    netns::killed_with_parent,
-    porcupine,
-    program::{Program, SERVER},
-    results,
-};
+use crate::{nemesis::Nemesis, porcupine, results};
 use result::{RunParameters, RunResult};
 
 /// Duration of fault injection per run in seconds, unless one turn of each nemesis takes longer.

@@ -2,16 +2,15 @@
 
 use std::time::Duration;
 
+use hydrascale_kit::{
+    cluster::{ms_ahead, time_of},
+    http,
+};
 use serde_json::Value;
 use time::OffsetDateTime;
 use tokio::{task::JoinSet, time::sleep};
 
-use crate::{
-    cluster::{ms_ahead, time_of},
-    history::Recorder,
-    http,
-    workload::Target,
-};
+use crate::{history::Recorder, workload::Target};
 
 /// Interval between two queries of a replica.
 const ASK_EVERY: Duration = Duration::from_millis(500);

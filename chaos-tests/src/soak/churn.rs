@@ -4,20 +4,17 @@ use std::{collections::VecDeque, time::Duration};
 
 use anyhow::{Context as _, Result, ensure};
 use data_encoding::HEXLOWER;
-use hydrascale_benches::client::{
-    CAPVER, Connection, Identity, Registration, Server, fetch_server_key,
+use hydrascale_kit::noise::{CAPVER, Connection, Identity, Registration, Server, fetch_server_key};
+use hydrascale_kit::{
+    cluster::{Cluster, Tls},
+    rest::Rest,
+    wait,
 };
 use rand::{Rng as _, RngCore as _, SeedableRng as _, rngs::StdRng};
 use serde_json::{Value, json};
 use tokio::{
     task::JoinSet,
     time::{Instant, sleep, timeout},
-};
-
-use crate::{
-    cluster::{Cluster, Tls},
-    rest::Rest,
-    wait,
 };
 
 const USER: &str = "people";

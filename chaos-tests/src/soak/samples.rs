@@ -4,15 +4,15 @@ use std::{fs, path::Path, time::Duration};
 
 use anyhow::Result;
 use futures::future::try_join_all;
+use hydrascale_kit::{
+    cluster::{Cluster, Replica, sum_of},
+    wait,
+};
 use tokio::time::Instant;
 
 use super::{
     churn::Latencies,
     verdict::{Rule, Series, percentile},
-};
-use crate::{
-    cluster::{Cluster, Replica, sum_of},
-    wait,
 };
 
 const MIB: f64 = 1024.0 * 1024.0;

@@ -14,6 +14,16 @@ use axum::{
     http::{StatusCode, Uri},
 };
 use data_encoding::{BASE64_MIME, HEXLOWER};
+use hydrascale_kit::{
+    Context,
+    address::{CLIENT_PORT, CONTROL_NAME, REDIRECT_PORT, REPLICAS_MAX, replica_ip},
+    certificate,
+    cluster::Cluster,
+    http, netns,
+    pebble::{self, Pebble, Settings},
+    program::Program,
+    wait,
+};
 use rand::{Rng as _, seq::SliceRandom as _};
 use reqwest::{Certificate, tls::TlsInfo};
 use serde_json::{Value, json};
@@ -21,17 +31,7 @@ use sha2::{Digest as _, Sha256};
 use tokio::{net::TcpListener, task::JoinSet, time::sleep};
 
 use super::{api::ApiRequest, client::Client, services::request};
-use crate::{
-    Context,
-    address::{CLIENT_PORT, CONTROL_NAME, REDIRECT_PORT, REPLICAS_MAX, replica_ip},
-    certificate,
-    cluster::Cluster,
-    history::{Answer, Fact, Op},
-    http, netns,
-    pebble::{self, Pebble, Settings},
-    program::Program,
-    wait,
-};
+use crate::history::{Answer, Fact, Op};
 
 /// Configuration of the replicas. Port 14001 is Pebble.
 pub(super) const CONFIGURATION: &str = "tls_letsencrypt_hostname: control.test

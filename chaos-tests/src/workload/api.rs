@@ -3,6 +3,7 @@
 use std::{net::SocketAddr, path::Path, time::Duration};
 
 use anyhow::Result;
+use hydrascale_kit::http::{self, Endpoint};
 use reqwest::{
     RequestBuilder,
     header::{CONTENT_TYPE, IF_MATCH},
@@ -12,7 +13,6 @@ use serde_json::Value;
 use super::{scim, services::address_of};
 use crate::{
     history::{Answer, OpId},
-    http::{self, Endpoint},
     outcome::{Request, RequestResult},
 };
 

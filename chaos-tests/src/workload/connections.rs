@@ -12,22 +12,22 @@ mod pings;
 use std::{sync::Arc, time::Duration};
 
 use anyhow::{Context as _, Result, bail};
-use serde_json::json;
-use tokio::{process::Command, task::JoinSet, time::Instant};
-
-use super::{api::ApiRequest, client::Client, nodes, policy::Policy};
-use crate::{
+use hydrascale_kit::{
     address::{BALANCER_IP, STUN_PORT},
     balancer::Balancer,
     clients::{ClientOptions, Tailscaled},
     cluster::Cluster,
-    history::Connection,
     homes, http,
     process::Process,
     program::Program,
     runner::Context,
     wait,
 };
+use serde_json::json;
+use tokio::{process::Command, task::JoinSet, time::Instant};
+
+use super::{api::ApiRequest, client::Client, nodes, policy::Policy};
+use crate::history::Connection;
 use access::Guest;
 use pings::Pings;
 

@@ -14,8 +14,8 @@ use std::{
 };
 
 use anyhow::Result;
-use hydrascale_benches::client::fetch_server_key;
 use hydrascale_invariants::revocation::Kind;
+use hydrascale_kit::noise::fetch_server_key;
 use rand::{Rng as _, seq::IteratorRandom as _};
 use tokio::{
     task::JoinSet,

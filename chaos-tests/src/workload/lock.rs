@@ -2,8 +2,8 @@
 
 use anyhow::{Context as _, Result, bail, ensure};
 use data_encoding::BASE64;
-use hydrascale_benches::client::Identity;
 use hydrascale_core::lock::{Update, testing as signing};
+use hydrascale_kit::noise::Identity;
 use serde_json::{Map, Value, json};
 
 use super::{

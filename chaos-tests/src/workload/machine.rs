@@ -3,7 +3,7 @@
 use std::{net::SocketAddr, time::Duration};
 
 use anyhow::Result;
-use hydrascale_benches::client::{CAPVER, Connection, Identity};
+use hydrascale_kit::noise::{CAPVER, Connection, Identity};
 use serde_json::{Value, json};
 use tokio::time::timeout;
 

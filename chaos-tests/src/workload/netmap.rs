@@ -13,7 +13,7 @@ use std::{
 };
 
 use anyhow::{Context as _, Result, ensure};
-use hydrascale_benches::client::{CAPVER, Connection, Identity, MapStream, fetch_server_key};
+use hydrascale_kit::noise::{CAPVER, Connection, Identity, MapStream, fetch_server_key};
 use rand::Rng as _;
 use serde_json::Value;
 use tokio::{

@@ -9,7 +9,7 @@ use std::{
 };
 
 use anyhow::{Context as _, Result};
-use hydrascale_benches::client::{CAPVER, Connection, Identity, Registration, fetch_server_key};
+use hydrascale_kit::noise::{CAPVER, Connection, Identity, Registration, fetch_server_key};
 use rand::Rng as _;
 use serde_json::{Value, json};
 use tokio::{task::JoinSet, time::timeout};

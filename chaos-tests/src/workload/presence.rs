@@ -12,7 +12,7 @@ use std::{
 };
 
 use anyhow::{Context as _, Result, ensure};
-use hydrascale_benches::client::{CAPVER, Connection, Identity, fetch_server_key};
+use hydrascale_kit::noise::{CAPVER, Connection, Identity, fetch_server_key};
 use rand::Rng as _;
 use serde_json::json;
 use tokio::{

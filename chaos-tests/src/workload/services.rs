@@ -7,6 +7,11 @@ mod webhook;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result};
+use hydrascale_kit::{
+    Context,
+    cluster::{Cluster, Options, Tls},
+    wait,
+};
 use serde_json::Value;
 use tokio::task::JoinSet;
 
@@ -18,12 +23,7 @@ use super::{
     api::{Api, ApiRequest},
     scim,
 };
-use crate::{
-    Context,
-    cluster::{Cluster, Options, Tls},
-    history::Recorder,
-    wait,
-};
+use crate::history::Recorder;
 use webhook::Webhook;
 
 /// Time limit for a request to a cluster without faults, with all its attempts.

@@ -3,11 +3,11 @@
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
-use hydrascale_chaos_tests::cluster::{Cluster, Options, TIME_TOLERANCE, ms_ahead, time_of};
-use hydrascale_chaos_tests::http::Endpoint;
-use hydrascale_chaos_tests::links::Links;
-use hydrascale_chaos_tests::writes::{Api, Writer};
-use hydrascale_chaos_tests::{Context, wait};
+use hydrascale_kit::cluster::{Cluster, Options, TIME_TOLERANCE, ms_ahead, time_of};
+use hydrascale_kit::http::Endpoint;
+use hydrascale_kit::links::Links;
+use hydrascale_kit::writes::{Api, Writer};
+use hydrascale_kit::{Context, wait};
 use serde_json::Value;
 use time::OffsetDateTime;
 

@@ -5,8 +5,8 @@ use std::io::{self, Read as _};
 use std::path::Path;
 
 use anyhow::{Context as _, Result, bail, ensure};
-use hydrascale_chaos_tests::Context;
-use hydrascale_chaos_tests::cluster::{Cluster, Exit, Options};
+use hydrascale_kit::Context;
+use hydrascale_kit::cluster::{Cluster, Exit, Options};
 use tokio::process::Command;
 
 use crate::faults::checks::{

@@ -6,9 +6,9 @@
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
-use hydrascale_chaos_tests::Context;
-use hydrascale_chaos_tests::cluster::{Cluster, CopyOf, Exit, Options};
-use hydrascale_chaos_tests::observer::Observer;
+use hydrascale_kit::Context;
+use hydrascale_kit::cluster::{Cluster, CopyOf, Exit, Options};
+use hydrascale_kit::observer::Observer;
 
 use crate::faults::checks::{
     ApiKey, EFFECT_LIMIT, eventually, member, replace, run, text, wait_metric, wait_not_ready,

@@ -3,12 +3,12 @@
 use std::time::Instant;
 
 use anyhow::{Context as _, Result, ensure};
-use hydrascale_chaos_tests::Context;
-use hydrascale_chaos_tests::clients::Tailscaled;
-use hydrascale_chaos_tests::cluster::{CLOCK_DELAY, Cluster, Skew, ms_ahead, time_of};
-use hydrascale_chaos_tests::observer::Observer;
-use hydrascale_chaos_tests::program::Program;
-use hydrascale_chaos_tests::tailnet::Tailnet;
+use hydrascale_kit::Context;
+use hydrascale_kit::clients::Tailscaled;
+use hydrascale_kit::cluster::{CLOCK_DELAY, Cluster, Skew, ms_ahead, time_of};
+use hydrascale_kit::observer::Observer;
+use hydrascale_kit::program::Program;
+use hydrascale_kit::tailnet::Tailnet;
 use time::OffsetDateTime;
 use tokio::time::sleep;
 

@@ -4,12 +4,12 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
 use futures::future::try_join_all;
-use hydrascale_chaos_tests::Context;
-use hydrascale_chaos_tests::cluster::{Cluster, Options, Replica};
-use hydrascale_chaos_tests::links::Links;
-use hydrascale_chaos_tests::process::Signal;
-use hydrascale_chaos_tests::proxy::{Flow, Latency, Modes};
-use hydrascale_chaos_tests::writes::{Writer, Writes};
+use hydrascale_kit::Context;
+use hydrascale_kit::cluster::{Cluster, Options, Replica};
+use hydrascale_kit::links::Links;
+use hydrascale_kit::process::Signal;
+use hydrascale_kit::proxy::{Flow, Latency, Modes};
+use hydrascale_kit::writes::{Writer, Writes};
 use tokio::time::sleep;
 
 use crate::faults::checks::{

@@ -3,11 +3,11 @@
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
-use hydrascale_chaos_tests::Context;
-use hydrascale_chaos_tests::cluster::{CLOCK_DELAY, Cluster, Skew, time_of};
-use hydrascale_chaos_tests::log::Mark;
-use hydrascale_chaos_tests::observer::{Observer, PeerChangeKind};
-use hydrascale_chaos_tests::writes::Writes;
+use hydrascale_kit::Context;
+use hydrascale_kit::cluster::{CLOCK_DELAY, Cluster, Skew, time_of};
+use hydrascale_kit::log::Mark;
+use hydrascale_kit::observer::{Observer, PeerChangeKind};
+use hydrascale_kit::writes::Writes;
 use serde_json::Value;
 use tokio::time::sleep;
 

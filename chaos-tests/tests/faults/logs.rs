@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
-use hydrascale_chaos_tests::Context;
-use hydrascale_chaos_tests::cluster::{Cluster, Options};
-use hydrascale_chaos_tests::log::{Log, Mark};
+use hydrascale_kit::Context;
+use hydrascale_kit::cluster::{Cluster, Options};
+use hydrascale_kit::log::{Log, Mark};
 use tokio::time::sleep;
 
 use crate::faults::checks::{EFFECT_LIMIT, follower};

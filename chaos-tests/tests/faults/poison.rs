@@ -2,9 +2,9 @@
 //! scenarios with a build in which the creation of the user `poison` panics.
 
 use anyhow::{Context as _, Result, ensure};
-use hydrascale_chaos_tests::Context;
-use hydrascale_chaos_tests::cluster::{Cluster, Exit, Options};
-use hydrascale_chaos_tests::log::Mark;
+use hydrascale_kit::Context;
+use hydrascale_kit::cluster::{Cluster, Exit, Options};
+use hydrascale_kit::log::Mark;
 
 use crate::faults::checks::{ApiKey, EFFECT_LIMIT, items, run};
 

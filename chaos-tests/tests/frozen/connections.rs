@@ -3,11 +3,11 @@
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
-use hydrascale_chaos_tests::address::balancer_address;
-use hydrascale_chaos_tests::cluster::Options;
-use hydrascale_chaos_tests::process::Signal;
-use hydrascale_chaos_tests::tailnet::Tailnet;
-use hydrascale_chaos_tests::{Context, http};
+use hydrascale_kit::address::balancer_address;
+use hydrascale_kit::cluster::Options;
+use hydrascale_kit::process::Signal;
+use hydrascale_kit::tailnet::Tailnet;
+use hydrascale_kit::{Context, http};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 use tokio::time::timeout;

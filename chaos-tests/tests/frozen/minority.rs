@@ -4,14 +4,14 @@ use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
-use hydrascale_chaos_tests::address::{RELAY_PORT, STUN_PORT};
-use hydrascale_chaos_tests::blocked::Blocked;
-use hydrascale_chaos_tests::clients::Tailscaled;
-use hydrascale_chaos_tests::cluster::Options;
-use hydrascale_chaos_tests::process::Signal;
-use hydrascale_chaos_tests::program::Program;
-use hydrascale_chaos_tests::tailnet::Tailnet;
-use hydrascale_chaos_tests::{Context, homes};
+use hydrascale_kit::address::{RELAY_PORT, STUN_PORT};
+use hydrascale_kit::blocked::Blocked;
+use hydrascale_kit::clients::Tailscaled;
+use hydrascale_kit::cluster::Options;
+use hydrascale_kit::process::Signal;
+use hydrascale_kit::program::Program;
+use hydrascale_kit::tailnet::Tailnet;
+use hydrascale_kit::{Context, homes};
 use serde_json::{Value, json};
 use tokio::time::sleep;
 

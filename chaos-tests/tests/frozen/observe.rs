@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result};
-use hydrascale_chaos_tests::clients::Tailscaled;
+use hydrascale_kit::clients::Tailscaled;
 use serde_json::Value;
 use tokio::time::{sleep, timeout_at};
 

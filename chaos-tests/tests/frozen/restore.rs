@@ -3,10 +3,10 @@
 use std::time::Instant;
 
 use anyhow::{Context as _, Result, ensure};
-use hydrascale_chaos_tests::Context;
-use hydrascale_chaos_tests::clients::Tailscaled;
-use hydrascale_chaos_tests::cluster::Options;
-use hydrascale_chaos_tests::tailnet::Tailnet;
+use hydrascale_kit::Context;
+use hydrascale_kit::clients::Tailscaled;
+use hydrascale_kit::cluster::Options;
+use hydrascale_kit::tailnet::Tailnet;
 use serde_json::Value;
 
 use crate::frozen::observe::{reach_each_other, until};

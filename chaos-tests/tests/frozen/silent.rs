@@ -4,17 +4,17 @@
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
-use hydrascale_chaos_tests::address::CLIENT_PORT;
-use hydrascale_chaos_tests::balancer::Balancer;
-use hydrascale_chaos_tests::blocked::Blocked;
-use hydrascale_chaos_tests::certificate::HOSTED_NAME;
-use hydrascale_chaos_tests::clients::{ClientOptions, Tailscaled};
-use hydrascale_chaos_tests::cluster::{Cluster, Options, Replica, Tls};
-use hydrascale_chaos_tests::log::Log;
-use hydrascale_chaos_tests::process::Signal;
-use hydrascale_chaos_tests::program::Program;
-use hydrascale_chaos_tests::reverse_proxy::ReverseProxy;
-use hydrascale_chaos_tests::{Context, homes, netns};
+use hydrascale_kit::address::CLIENT_PORT;
+use hydrascale_kit::balancer::Balancer;
+use hydrascale_kit::blocked::Blocked;
+use hydrascale_kit::certificate::HOSTED_NAME;
+use hydrascale_kit::clients::{ClientOptions, Tailscaled};
+use hydrascale_kit::cluster::{Cluster, Options, Replica, Tls};
+use hydrascale_kit::log::Log;
+use hydrascale_kit::process::Signal;
+use hydrascale_kit::program::Program;
+use hydrascale_kit::reverse_proxy::ReverseProxy;
+use hydrascale_kit::{Context, homes, netns};
 use tokio::time::{sleep, timeout};
 
 use crate::frozen::observe::{lacks_peer, peer, reach_each_other, time_until, until, wait_home};

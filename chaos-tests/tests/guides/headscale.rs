@@ -3,7 +3,7 @@
 use std::fs;
 
 use anyhow::Result;
-use hydrascale_chaos_tests::program::Program;
+use hydrascale_kit::program::Program;
 
 use super::hosts::{self, Hosts};
 

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, bail, ensure};
-use hydrascale_chaos_tests::Context;
+use hydrascale_kit::Context;
 use serde_json::Value;
 use tokio::process::Child;
 use tokio::time::{sleep, timeout};

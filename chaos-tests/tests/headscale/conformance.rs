@@ -8,11 +8,11 @@ mod cases;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result};
-use hydrascale_chaos_tests::cluster::Cluster;
-use hydrascale_chaos_tests::http::{self, Endpoint};
-use hydrascale_chaos_tests::program::Program;
-use hydrascale_chaos_tests::rest::Rest;
-use hydrascale_chaos_tests::{Context, Scenario};
+use hydrascale_kit::cluster::Cluster;
+use hydrascale_kit::http::{self, Endpoint};
+use hydrascale_kit::program::Program;
+use hydrascale_kit::rest::Rest;
+use hydrascale_kit::{Context, Scenario};
 use serde_json::{Value, json};
 
 use self::cases::{AUTH, Case, POLICY, Seed};

@@ -3,13 +3,13 @@
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
-use hydrascale_chaos_tests::clients::Tailscaled;
-use hydrascale_chaos_tests::cluster::Options;
-use hydrascale_chaos_tests::log::Mark;
-use hydrascale_chaos_tests::program::{Program, is_tailscale_at_least};
-use hydrascale_chaos_tests::sso::Provider;
-use hydrascale_chaos_tests::tailnet::Tailnet;
-use hydrascale_chaos_tests::{Context, Scenario, scenarios, wait};
+use hydrascale_kit::clients::Tailscaled;
+use hydrascale_kit::cluster::Options;
+use hydrascale_kit::log::Mark;
+use hydrascale_kit::program::{Program, is_tailscale_at_least};
+use hydrascale_kit::sso::Provider;
+use hydrascale_kit::tailnet::Tailnet;
+use hydrascale_kit::{Context, Scenario, scenarios, wait};
 use serde_json::{Value, json};
 use time::OffsetDateTime;
 

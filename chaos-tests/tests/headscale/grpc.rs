@@ -3,11 +3,11 @@
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
-use hydrascale_chaos_tests::address::GRPC_PORT;
-use hydrascale_chaos_tests::certificate::{self, HOSTED_NAME};
-use hydrascale_chaos_tests::cluster::{Cluster, Options, Tls};
-use hydrascale_chaos_tests::program::Program;
-use hydrascale_chaos_tests::{Context, Scenario, http, scenarios};
+use hydrascale_kit::address::GRPC_PORT;
+use hydrascale_kit::certificate::{self, HOSTED_NAME};
+use hydrascale_kit::cluster::{Cluster, Options, Tls};
+use hydrascale_kit::program::Program;
+use hydrascale_kit::{Context, Scenario, http, scenarios};
 use tokio::process::Command;
 
 const LIMIT: Duration = Duration::from_secs(120);

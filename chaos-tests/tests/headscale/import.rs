@@ -9,12 +9,12 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
 use futures::FutureExt as _;
-use hydrascale_chaos_tests::clients::{ClientOptions, Tailscaled};
-use hydrascale_chaos_tests::cluster::Cluster;
-use hydrascale_chaos_tests::log::Mark;
-use hydrascale_chaos_tests::program::Program;
-use hydrascale_chaos_tests::tailnet::Tailnet;
-use hydrascale_chaos_tests::{Context, Scenario, certificate, http};
+use hydrascale_kit::clients::{ClientOptions, Tailscaled};
+use hydrascale_kit::cluster::Cluster;
+use hydrascale_kit::log::Mark;
+use hydrascale_kit::program::Program;
+use hydrascale_kit::tailnet::Tailnet;
+use hydrascale_kit::{Context, Scenario, certificate, http};
 use serde_json::Value;
 
 use self::postgres::Postgres;

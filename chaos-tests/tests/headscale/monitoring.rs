@@ -7,10 +7,10 @@ use std::process::Stdio;
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
-use hydrascale_chaos_tests::cluster::Replica;
-use hydrascale_chaos_tests::program::Program;
-use hydrascale_chaos_tests::tailnet::Tailnet;
-use hydrascale_chaos_tests::{Context, Scenario, http, scenarios, wait};
+use hydrascale_kit::cluster::Replica;
+use hydrascale_kit::program::Program;
+use hydrascale_kit::tailnet::Tailnet;
+use hydrascale_kit::{Context, Scenario, http, scenarios, wait};
 use serde_json::{Value, json};
 use tokio::process::Command;
 

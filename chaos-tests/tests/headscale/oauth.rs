@@ -3,10 +3,10 @@
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
-use hydrascale_chaos_tests::balancer::Balancer;
-use hydrascale_chaos_tests::program::Program;
-use hydrascale_chaos_tests::tailnet::Tailnet;
-use hydrascale_chaos_tests::{Context, Scenario, scenarios};
+use hydrascale_kit::balancer::Balancer;
+use hydrascale_kit::program::Program;
+use hydrascale_kit::tailnet::Tailnet;
+use hydrascale_kit::{Context, Scenario, scenarios};
 use reqwest::Client;
 use serde_json::{Value, json};
 

@@ -3,11 +3,11 @@
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
-use hydrascale_chaos_tests::balancer::Balancer;
-use hydrascale_chaos_tests::cluster::{Cluster, Options};
-use hydrascale_chaos_tests::program::Program;
-use hydrascale_chaos_tests::rest::Rest;
-use hydrascale_chaos_tests::{Context, Scenario, scenarios};
+use hydrascale_kit::balancer::Balancer;
+use hydrascale_kit::cluster::{Cluster, Options};
+use hydrascale_kit::program::Program;
+use hydrascale_kit::rest::Rest;
+use hydrascale_kit::{Context, Scenario, scenarios};
 use serde_json::json;
 use tokio::process::Command;
 

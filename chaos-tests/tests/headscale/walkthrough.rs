@@ -10,10 +10,10 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
-use hydrascale_chaos_tests::clients::{ClientOptions, Tailscaled};
-use hydrascale_chaos_tests::process::{Process, Signal};
-use hydrascale_chaos_tests::program::Program;
-use hydrascale_chaos_tests::{Context, Scenario, wait};
+use hydrascale_kit::clients::{ClientOptions, Tailscaled};
+use hydrascale_kit::process::{Process, Signal};
+use hydrascale_kit::program::Program;
+use hydrascale_kit::{Context, Scenario, wait};
 use tokio::io::AsyncWriteExt as _;
 use tokio::net::TcpListener;
 

@@ -3,12 +3,12 @@
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
-use hydrascale_chaos_tests::cluster::Options;
-use hydrascale_chaos_tests::log::Mark;
-use hydrascale_chaos_tests::process::Process;
-use hydrascale_chaos_tests::program::Program;
-use hydrascale_chaos_tests::tailnet::Tailnet;
-use hydrascale_chaos_tests::{Context, Scenario, scenarios, wait};
+use hydrascale_kit::cluster::Options;
+use hydrascale_kit::log::Mark;
+use hydrascale_kit::process::Process;
+use hydrascale_kit::program::Program;
+use hydrascale_kit::tailnet::Tailnet;
+use hydrascale_kit::{Context, Scenario, scenarios, wait};
 use serde_json::{Value, json};
 use tokio::process::Command;
 use tokio::time::{Instant, sleep_until};

@@ -3,11 +3,11 @@
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
-use hydrascale_chaos_tests::Context;
-use hydrascale_chaos_tests::balancer::Balancer;
-use hydrascale_chaos_tests::log::Mark;
-use hydrascale_chaos_tests::process::Process;
-use hydrascale_chaos_tests::program::Program;
+use hydrascale_kit::Context;
+use hydrascale_kit::balancer::Balancer;
+use hydrascale_kit::log::Mark;
+use hydrascale_kit::process::Process;
+use hydrascale_kit::program::Program;
 use reqwest::Method;
 use serde_json::{Value, json};
 use tokio::process::Command;
@@ -73,8 +73,7 @@ impl Realm {
         let groups = json!([{"name": "ops"}, {"name": "sales", "subGroups": [{"name": "ops"}]}]);
         let new = json!({"realm": "example", "enabled": true, "groups": groups});
         let create = async || realm.call(Method::POST, "", &new).await.ok();
-        hydrascale_chaos_tests::wait::until("Keycloak creates the realm", START_LIMIT, create)
-            .await?;
+        hydrascale_kit::wait::until("Keycloak creates the realm", START_LIMIT, create).await?;
         for (name, groups) in [
             ("ann", &["/ops"][..]),
             ("bob", &["/sales/ops"]),

@@ -4,15 +4,15 @@ use std::fs;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
-use hydrascale_chaos_tests::Context;
-use hydrascale_chaos_tests::clients::Tailscaled;
-use hydrascale_chaos_tests::cluster::Options;
-use hydrascale_chaos_tests::log::Mark;
-use hydrascale_chaos_tests::process::{Process, Signal};
-use hydrascale_chaos_tests::program::Program;
-use hydrascale_chaos_tests::sso::{Browser, View};
-use hydrascale_chaos_tests::tailnet::Tailnet;
-use hydrascale_chaos_tests::wait::until;
+use hydrascale_kit::Context;
+use hydrascale_kit::clients::Tailscaled;
+use hydrascale_kit::cluster::Options;
+use hydrascale_kit::log::Mark;
+use hydrascale_kit::process::{Process, Signal};
+use hydrascale_kit::program::Program;
+use hydrascale_kit::sso::{Browser, View};
+use hydrascale_kit::tailnet::Tailnet;
+use hydrascale_kit::wait::until;
 use tokio::process::Command;
 
 use crate::keycloak::realm::{PASSWORD, Realm, from_guide};

@@ -3,13 +3,13 @@
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
-use hydrascale_chaos_tests::Context;
-use hydrascale_chaos_tests::balancer::Balancer;
-use hydrascale_chaos_tests::log::Mark;
-use hydrascale_chaos_tests::process::Process;
-use hydrascale_chaos_tests::program::Program;
-use hydrascale_chaos_tests::sso::Sso;
-use hydrascale_chaos_tests::wait::until;
+use hydrascale_kit::Context;
+use hydrascale_kit::balancer::Balancer;
+use hydrascale_kit::log::Mark;
+use hydrascale_kit::process::Process;
+use hydrascale_kit::program::Program;
+use hydrascale_kit::sso::Sso;
+use hydrascale_kit::wait::until;
 use tokio::process::Command;
 
 const ROLES: &str = "\n  roles: {admin: [ops], auditor: [audit]}";

@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
-use hydrascale_chaos_tests::clients::Tailscaled;
-use hydrascale_chaos_tests::tailnet::Tailnet;
-use hydrascale_chaos_tests::wait;
+use hydrascale_kit::clients::Tailscaled;
+use hydrascale_kit::tailnet::Tailnet;
+use hydrascale_kit::wait;
 use serde_json::Value;
 use time::OffsetDateTime;
 use time::format_description::well_known::Rfc3339;

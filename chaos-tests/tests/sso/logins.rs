@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
-use hydrascale_chaos_tests::cluster::{Options, Tls};
-use hydrascale_chaos_tests::sso::{Provider, Sso};
-use hydrascale_chaos_tests::{Context, wait};
+use hydrascale_kit::cluster::{Options, Tls};
+use hydrascale_kit::sso::{Provider, Sso};
+use hydrascale_kit::{Context, wait};
 use serde_json::json;
 use time::OffsetDateTime;
 

@@ -1,12 +1,12 @@
 //! Pages that no login at a provider shows. The browser audits each page that it opens.
 
 use anyhow::Result;
-use hydrascale_chaos_tests::Context;
-use hydrascale_chaos_tests::balancer::Balancer;
-use hydrascale_chaos_tests::clients::Tailscaled;
-use hydrascale_chaos_tests::program::Program;
-use hydrascale_chaos_tests::sso::Browser;
-use hydrascale_chaos_tests::tailnet::Tailnet;
+use hydrascale_kit::Context;
+use hydrascale_kit::balancer::Balancer;
+use hydrascale_kit::clients::Tailscaled;
+use hydrascale_kit::program::Program;
+use hydrascale_kit::sso::Browser;
+use hydrascale_kit::tailnet::Tailnet;
 
 pub(crate) async fn without_provider(context: Context) -> Result<()> {
     let mut browser = Browser::start(&context, "browser")?;

@@ -3,11 +3,11 @@
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
-use hydrascale_chaos_tests::balancer::Balancer;
-use hydrascale_chaos_tests::process::Process;
-use hydrascale_chaos_tests::program::Program;
-use hydrascale_chaos_tests::sso::Sso;
-use hydrascale_chaos_tests::{Context, wait};
+use hydrascale_kit::balancer::Balancer;
+use hydrascale_kit::process::Process;
+use hydrascale_kit::program::Program;
+use hydrascale_kit::sso::Sso;
+use hydrascale_kit::{Context, wait};
 use tokio::net::TcpStream;
 use tokio::process::Command;
 

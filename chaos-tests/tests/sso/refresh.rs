@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
-use hydrascale_chaos_tests::Context;
-use hydrascale_chaos_tests::sso::Sso;
-use hydrascale_chaos_tests::wait::until;
+use hydrascale_kit::Context;
+use hydrascale_kit::sso::Sso;
+use hydrascale_kit::wait::until;
 
 const LIMIT: Duration = Duration::from_secs(30);
 

@@ -3,12 +3,12 @@
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
-use hydrascale_chaos_tests::Context;
-use hydrascale_chaos_tests::balancer::Balancer;
-use hydrascale_chaos_tests::clients::Tailscaled;
-use hydrascale_chaos_tests::cluster::Options;
-use hydrascale_chaos_tests::sso::Sso;
-use hydrascale_chaos_tests::wait;
+use hydrascale_kit::Context;
+use hydrascale_kit::balancer::Balancer;
+use hydrascale_kit::clients::Tailscaled;
+use hydrascale_kit::cluster::Options;
+use hydrascale_kit::sso::Sso;
+use hydrascale_kit::wait;
 use tokio::time::sleep;
 
 use crate::sso::checks::{EXPIRY, LIFETIME, audited, online, users_and_nodes};

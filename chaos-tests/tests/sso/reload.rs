@@ -4,10 +4,10 @@ use std::fs;
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
-use hydrascale_chaos_tests::cluster::Cluster;
-use hydrascale_chaos_tests::process::Signal;
-use hydrascale_chaos_tests::sso::Sso;
-use hydrascale_chaos_tests::{Context, wait};
+use hydrascale_kit::cluster::Cluster;
+use hydrascale_kit::process::Signal;
+use hydrascale_kit::sso::Sso;
+use hydrascale_kit::{Context, wait};
 
 const LIMIT: Duration = Duration::from_secs(20);
 const CHANGES: [(&str, &str); 4] = [

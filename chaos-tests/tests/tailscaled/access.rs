@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
-use hydrascale_chaos_tests::Context;
-use hydrascale_chaos_tests::program::{Program, is_tailscale_at_least};
-use hydrascale_chaos_tests::wait::until;
+use hydrascale_kit::Context;
+use hydrascale_kit::program::{Program, is_tailscale_at_least};
+use hydrascale_kit::wait::until;
 use serde_json::json;
 
 use crate::tailscaled::routes::{GREETING, Host, approve, join};

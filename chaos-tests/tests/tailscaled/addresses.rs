@@ -4,11 +4,11 @@ use std::fs;
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
-use hydrascale_chaos_tests::clients::Tailscaled;
-use hydrascale_chaos_tests::cluster::Options;
-use hydrascale_chaos_tests::process::Signal;
-use hydrascale_chaos_tests::program::Program;
-use hydrascale_chaos_tests::{Context, wait};
+use hydrascale_kit::clients::Tailscaled;
+use hydrascale_kit::cluster::Options;
+use hydrascale_kit::process::Signal;
+use hydrascale_kit::program::Program;
+use hydrascale_kit::{Context, wait};
 use serde_json::json;
 
 use crate::tailscaled::tailnet::Tailnet;

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
-use hydrascale_chaos_tests::clients::Tailscaled;
-use hydrascale_chaos_tests::{Context, wait};
+use hydrascale_kit::clients::Tailscaled;
+use hydrascale_kit::{Context, wait};
 use serde_json::json;
 use tokio::time::sleep;
 

@@ -1,9 +1,9 @@
 //! Device approval, and the suspension of a user.
 
 use anyhow::{Context as _, Result, ensure};
-use hydrascale_chaos_tests::Context;
-use hydrascale_chaos_tests::clients::Tailscaled;
-use hydrascale_chaos_tests::program::Program;
+use hydrascale_kit::Context;
+use hydrascale_kit::clients::Tailscaled;
+use hydrascale_kit::program::Program;
 
 use crate::tailscaled::tailnet::Tailnet;
 

@@ -1,10 +1,10 @@
 //! Capability versions newer than any official client under test, with our protocol client.
 
 use anyhow::{Context as _, Result, ensure};
-use hydrascale_benches::client::{
+use hydrascale_kit::Context;
+use hydrascale_kit::noise::{
     CAPVER, Connection, Identity, MapStream, Registration, fetch_server_key,
 };
-use hydrascale_chaos_tests::Context;
 use serde_json::Value;
 
 use crate::tailscaled::tailnet::Tailnet;

@@ -3,10 +3,10 @@
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
-use hydrascale_chaos_tests::Context;
-use hydrascale_chaos_tests::clients::Tailscaled;
-use hydrascale_chaos_tests::cluster::{Cluster, Options};
-use hydrascale_chaos_tests::log::Mark;
+use hydrascale_kit::Context;
+use hydrascale_kit::clients::Tailscaled;
+use hydrascale_kit::cluster::{Cluster, Options};
+use hydrascale_kit::log::Mark;
 use tokio::time::sleep;
 
 use crate::tailscaled::tailnet::Tailnet;

@@ -4,12 +4,12 @@ use std::fs;
 
 use anyhow::{Context as _, Result, ensure};
 use data_encoding::BASE64;
-use hydrascale_chaos_tests::Context;
-use hydrascale_chaos_tests::address::replica_ip;
-use hydrascale_chaos_tests::clients::Tailscaled;
-use hydrascale_chaos_tests::cluster::Options;
-use hydrascale_chaos_tests::pebble::{self, Settings};
-use hydrascale_chaos_tests::program::is_tailscale_at_least;
+use hydrascale_kit::Context;
+use hydrascale_kit::address::replica_ip;
+use hydrascale_kit::clients::Tailscaled;
+use hydrascale_kit::cluster::Options;
+use hydrascale_kit::pebble::{self, Settings};
+use hydrascale_kit::program::is_tailscale_at_least;
 use serde_json::json;
 
 use crate::tailscaled::knot;

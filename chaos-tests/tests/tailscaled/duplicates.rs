@@ -3,12 +3,12 @@
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
-use hydrascale_chaos_tests::Context;
-use hydrascale_chaos_tests::clients::Tailscaled;
-use hydrascale_chaos_tests::log::Mark;
-use hydrascale_chaos_tests::process::Signal;
-use hydrascale_chaos_tests::program::Program;
-use hydrascale_chaos_tests::wait::until;
+use hydrascale_kit::Context;
+use hydrascale_kit::clients::Tailscaled;
+use hydrascale_kit::log::Mark;
+use hydrascale_kit::process::Signal;
+use hydrascale_kit::program::Program;
+use hydrascale_kit::wait::until;
 use tokio::process::Command;
 use tokio::time::sleep;
 

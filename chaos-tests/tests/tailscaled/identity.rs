@@ -4,11 +4,11 @@ use std::pin::pin;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
-use hydrascale_chaos_tests::clients::Tailscaled;
-use hydrascale_chaos_tests::cluster::{Options, Tls};
-use hydrascale_chaos_tests::program::Program;
-use hydrascale_chaos_tests::proxy::Proxy;
-use hydrascale_chaos_tests::{Context, certificate, netns, wait};
+use hydrascale_kit::clients::Tailscaled;
+use hydrascale_kit::cluster::{Options, Tls};
+use hydrascale_kit::program::Program;
+use hydrascale_kit::proxy::Proxy;
+use hydrascale_kit::{Context, certificate, netns, wait};
 use serde_json::Value;
 use tokio::process::Command;
 use tokio::time::timeout;

@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use anyhow::Result;
 use data_encoding::BASE64;
-use hydrascale_chaos_tests::process::Process;
-use hydrascale_chaos_tests::program::Program;
-use hydrascale_chaos_tests::{Context, wait};
+use hydrascale_kit::process::Process;
+use hydrascale_kit::program::Program;
+use hydrascale_kit::{Context, wait};
 use tokio::process::Command;
 
 /// Address of the primary server. It is also the resolver of the namespace.

@@ -3,10 +3,10 @@
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
-use hydrascale_chaos_tests::clients::Tailscaled;
-use hydrascale_chaos_tests::cluster::Options;
-use hydrascale_chaos_tests::program::Program;
-use hydrascale_chaos_tests::{Context, wait};
+use hydrascale_kit::clients::Tailscaled;
+use hydrascale_kit::cluster::Options;
+use hydrascale_kit::program::Program;
+use hydrascale_kit::{Context, wait};
 
 use crate::tailscaled::tailnet::Tailnet;
 

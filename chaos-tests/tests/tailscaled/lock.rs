@@ -1,9 +1,9 @@
 //! Tailnet Lock: signed nodes, new node keys, lost signing keys, and the end of a lock.
 
 use anyhow::{Context as _, Result, ensure};
-use hydrascale_chaos_tests::Context;
-use hydrascale_chaos_tests::clients::Tailscaled;
-use hydrascale_chaos_tests::program::Program;
+use hydrascale_kit::Context;
+use hydrascale_kit::clients::Tailscaled;
+use hydrascale_kit::program::Program;
 
 use crate::tailscaled::tailnet::Tailnet;
 

@@ -1,10 +1,10 @@
 //! Ways into the tailnet, and changes of a client that is in it.
 
 use anyhow::{Context as _, Result, ensure};
-use hydrascale_chaos_tests::Context;
-use hydrascale_chaos_tests::clients::Tailscaled;
-use hydrascale_chaos_tests::cluster::Options;
-use hydrascale_chaos_tests::program::Program;
+use hydrascale_kit::Context;
+use hydrascale_kit::clients::Tailscaled;
+use hydrascale_kit::cluster::Options;
+use hydrascale_kit::program::Program;
 use serde_json::json;
 
 use crate::tailscaled::tailnet::Tailnet;

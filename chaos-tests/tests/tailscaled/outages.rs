@@ -3,13 +3,13 @@
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
-use hydrascale_chaos_tests::address::BALANCER_IP;
-use hydrascale_chaos_tests::clients::Tailscaled;
-use hydrascale_chaos_tests::cluster::{Options, Tls};
-use hydrascale_chaos_tests::log::Mark;
-use hydrascale_chaos_tests::process::Signal;
-use hydrascale_chaos_tests::program::{Program, is_tailscale_at_least};
-use hydrascale_chaos_tests::{Context, certificate, homes};
+use hydrascale_kit::address::BALANCER_IP;
+use hydrascale_kit::clients::Tailscaled;
+use hydrascale_kit::cluster::{Options, Tls};
+use hydrascale_kit::log::Mark;
+use hydrascale_kit::process::Signal;
+use hydrascale_kit::program::{Program, is_tailscale_at_least};
+use hydrascale_kit::{Context, certificate, homes};
 
 use crate::tailscaled::tailnet::Tailnet;
 

@@ -5,14 +5,14 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
 use futures::future::try_join_all;
-use hydrascale_chaos_tests::address::replica_ip;
-use hydrascale_chaos_tests::clients::Tailscaled;
-use hydrascale_chaos_tests::cluster::Options;
-use hydrascale_chaos_tests::pebble::{self, Settings};
-use hydrascale_chaos_tests::process::Signal;
-use hydrascale_chaos_tests::program::{Program, is_tailscale_at_least};
-use hydrascale_chaos_tests::tailnet::Tailnet;
-use hydrascale_chaos_tests::{Context, wait};
+use hydrascale_kit::address::replica_ip;
+use hydrascale_kit::clients::Tailscaled;
+use hydrascale_kit::cluster::Options;
+use hydrascale_kit::pebble::{self, Settings};
+use hydrascale_kit::process::Signal;
+use hydrascale_kit::program::{Program, is_tailscale_at_least};
+use hydrascale_kit::tailnet::Tailnet;
+use hydrascale_kit::{Context, wait};
 use serde_json::json;
 use tokio::time::sleep;
 

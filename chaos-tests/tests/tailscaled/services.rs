@@ -3,8 +3,8 @@
 use std::fs;
 
 use anyhow::{Result, ensure};
-use hydrascale_chaos_tests::Context;
-use hydrascale_chaos_tests::cluster::Options;
+use hydrascale_kit::Context;
+use hydrascale_kit::cluster::Options;
 use serde_json::json;
 
 use crate::tailscaled::tailnet::Tailnet;

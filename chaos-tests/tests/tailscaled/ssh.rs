@@ -1,9 +1,9 @@
 //! Tailscale SSH, with OpenSSH as the client.
 
 use anyhow::{Context as _, Result, ensure};
-use hydrascale_chaos_tests::program::Program;
-use hydrascale_chaos_tests::ssh::{OUTPUT, has_run, line_with, log_in};
-use hydrascale_chaos_tests::{Context, netns};
+use hydrascale_kit::program::Program;
+use hydrascale_kit::ssh::{OUTPUT, has_run, line_with, log_in};
+use hydrascale_kit::{Context, netns};
 use serde_json::json;
 use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader};
 use tokio::net::TcpListener;

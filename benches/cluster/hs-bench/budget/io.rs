@@ -3,8 +3,8 @@
 use std::fs;
 
 use anyhow::{Context as _, Result, ensure};
-use hydrascale_benches::load::Figure;
-use hydrascale_chaos_tests::address::{CLIENT_PORT, PEER_PORT};
+use hydrascale_kit::address::{CLIENT_PORT, PEER_PORT};
+use hydrascale_kit::load::Figure;
 use tokio::process::Command;
 
 /// Returns the output of each process since its start, without connections that are closed.

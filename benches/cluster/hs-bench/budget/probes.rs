@@ -6,8 +6,8 @@ use std::time::Instant;
 
 use anyhow::{Context as _, Result, ensure};
 use futures::future::try_join_all;
-use hydrascale_benches::load::Figure;
-use hydrascale_chaos_tests::Context;
+use hydrascale_kit::Context;
+use hydrascale_kit::load::Figure;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::process::{Child, Command};
 

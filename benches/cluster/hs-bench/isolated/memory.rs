@@ -1,7 +1,7 @@
 //! Row `memory`: resident memory of all replicas without nodes, with nodes, and with their streams.
 
 use anyhow::Result;
-use hydrascale_benches::load::{
+use hydrascale_kit::load::{
     Figure, peak_resident_bytes, reset_peak_resident_bytes, resident_bytes,
 };
 

@@ -4,10 +4,10 @@ use std::ops::Range;
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, bail};
-use hydrascale_benches::fleet::{Fleet, Start};
-use hydrascale_benches::load::{Figure, cpu_time};
-use hydrascale_chaos_tests::cluster::Cluster;
-use hydrascale_chaos_tests::log::Mark;
+use hydrascale_kit::cluster::Cluster;
+use hydrascale_kit::fleet::{Fleet, Start};
+use hydrascale_kit::load::{Figure, cpu_time};
+use hydrascale_kit::log::Mark;
 
 use super::prober::Prober;
 use super::revoker::Revoker;

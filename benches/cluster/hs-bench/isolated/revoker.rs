@@ -5,13 +5,13 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
 use futures::future::try_join_all;
-use hydrascale_benches::client::{
+use hydrascale_kit::cluster::Cluster;
+use hydrascale_kit::fleet;
+use hydrascale_kit::load::{Figure, quantile};
+use hydrascale_kit::noise::{
     CAPVER, Connection, Identity, MapStream, Registration, Server, fetch_server_key,
 };
-use hydrascale_benches::load::{Figure, quantile};
-use hydrascale_chaos_tests::cluster::Cluster;
-use hydrascale_chaos_tests::fleet;
-use hydrascale_chaos_tests::rest::Rest;
+use hydrascale_kit::rest::Rest;
 use serde_json::Value;
 use tokio::runtime;
 use tokio::sync::{oneshot, watch};

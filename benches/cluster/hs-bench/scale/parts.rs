@@ -10,9 +10,9 @@ use std::process::Stdio;
 
 use anyhow::{Context as _, Result};
 use futures::future::try_join_all;
-use hydrascale_benches::fleet::{Fleet, Nodes, Plan, Policy, Start, Traffic};
-use hydrascale_chaos_tests::cluster::Cluster;
-use hydrascale_chaos_tests::fleet;
+use hydrascale_kit::cluster::Cluster;
+use hydrascale_kit::fleet;
+use hydrascale_kit::fleet::{Fleet, Nodes, Plan, Policy, Start, Traffic};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::{from_str, to_string};

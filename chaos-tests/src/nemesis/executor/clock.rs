@@ -3,13 +3,13 @@
 use std::time::Duration;
 
 use anyhow::Result;
-use tokio::time::sleep;
-
-use super::Executor;
-use crate::{
+use hydrascale_kit::{
     cluster::{CLOCK_DELAY, Skew, TIME_TOLERANCE},
     wait,
 };
+use tokio::time::sleep;
+
+use super::Executor;
 
 const CLOCK_OFFSET: &str = "hydrascale_clock_offset_seconds";
 /// Time limit until a replica has compared its changed clock with the others.

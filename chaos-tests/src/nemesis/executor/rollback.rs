@@ -4,10 +4,11 @@
 use std::time::Duration;
 
 use anyhow::{Context as _, Result};
+use hydrascale_kit::cluster::Exit;
 use tokio::time::sleep;
 
 use super::Executor;
-use crate::{cluster::Exit, nemesis::fault::Rollback};
+use crate::nemesis::fault::Rollback;
 
 /// Time limit from the start of a replica to its refusal.
 const REFUSAL_LIMIT: Duration = Duration::from_secs(30);

@@ -3,15 +3,13 @@
 use std::{sync::Arc, time::Duration};
 
 use anyhow::Result;
+use hydrascale_kit::clients::Tailscaled;
 use rand::seq::SliceRandom as _;
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 
 use super::{PREFIX, pings::Pings};
-use crate::{
-    clients::Tailscaled,
-    workload::{api::ApiRequest, client::Client, policy::Policy},
-};
+use crate::workload::{api::ApiRequest, client::Client, policy::Policy};
 
 /// Pause between two reads of a permission.
 const PAUSE: Duration = Duration::from_millis(250);

@@ -6,6 +6,7 @@ use std::{
 };
 
 use anyhow::{Context as _, Result};
+use hydrascale_kit::{clients::Tailscaled, wait};
 use tokio::{
     task::JoinSet,
     time::{Instant, sleep},
@@ -13,9 +14,7 @@ use tokio::{
 
 use crate::{
     checker::{connections::PING_EVERY, nanos},
-    clients::Tailscaled,
     history::{Connection, ConnectionStep, Recorder},
-    wait,
     workload::client::Client,
 };
 

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use hydrascale_benches::client::Identity;
 use hydrascale_invariants::revocation::Kind;
+use hydrascale_kit::noise::Identity;
 use serde_json::Value;
 use tokio::time::sleep;
 

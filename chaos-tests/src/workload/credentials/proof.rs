@@ -2,8 +2,8 @@
 
 use std::net::SocketAddr;
 
-use hydrascale_benches::client::Identity;
 use hydrascale_invariants::revocation::Kind;
+use hydrascale_kit::noise::Identity;
 use rand::seq::IndexedRandom as _;
 use serde_json::{Value, json};
 use tokio::time::timeout;

@@ -4,10 +4,10 @@
 use std::net::Ipv6Addr;
 
 use anyhow::Result;
+use hydrascale_kit::cluster::Cluster;
 
 use super::request;
 use crate::{
-    cluster::Cluster,
     history::{Fact, OpId},
     workload::api::ApiRequest,
 };

@@ -6,16 +6,16 @@ use anyhow::{Result, anyhow, bail};
 use data_encoding::HEXLOWER;
 use hydrascale_core::state::State;
 use hydrascale_invariants::check_stored;
+use hydrascale_kit::{
+    cluster::Replica,
+    http::{self, Endpoint},
+};
 use hydrascale_raft::read_backup;
 use reqwest::Method;
 use serde_json::Value;
 use tokio::time::sleep;
 
-use crate::{
-    cluster::Replica,
-    history::Fact,
-    http::{self, Endpoint},
-};
+use crate::history::Fact;
 
 const ANSWER_LIMIT: Duration = Duration::from_secs(30);
 /// Attempts to get a backup and the digest with no change between them: nodes still go offline at

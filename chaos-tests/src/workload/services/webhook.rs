@@ -10,14 +10,13 @@ use std::{
 
 use anyhow::{Context as _, Result};
 use axum::{Json, Router, extract::State, http::StatusCode, routing::post};
+use hydrascale_kit::{cluster::Cluster, wait};
 use serde_json::{Value, json};
 use tokio::{net::TcpListener, task::JoinSet};
 
 use super::request;
 use crate::{
-    cluster::Cluster,
     history::{Fact, Recorder},
-    wait,
     workload::api::ApiRequest,
 };
 

@@ -5,15 +5,15 @@ use std::fs;
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
-use hydrascale_chaos_tests::address::{
+use hydrascale_kit::address::{
     BALANCER_IP, CLIENT_PORT, CONTROL_NAME, PEER_PORT, STUN_PORT, replica_ip,
 };
-use hydrascale_chaos_tests::balancer::Balancer;
-use hydrascale_chaos_tests::clients::{ClientOptions, Tailscaled};
-use hydrascale_chaos_tests::cluster::{Cluster, Options, TIMING_MULTIPLIER, Tls};
-use hydrascale_chaos_tests::process::Process;
-use hydrascale_chaos_tests::program::Program;
-use hydrascale_chaos_tests::{Context, Scenario, certificate, homes, netns, scenarios, wait};
+use hydrascale_kit::balancer::Balancer;
+use hydrascale_kit::clients::{ClientOptions, Tailscaled};
+use hydrascale_kit::cluster::{Cluster, Options, TIMING_MULTIPLIER, Tls};
+use hydrascale_kit::process::Process;
+use hydrascale_kit::program::Program;
+use hydrascale_kit::{Context, Scenario, certificate, homes, netns, scenarios, wait};
 use serde_json::{Value, json};
 use tokio::process::Command;
 

@@ -5,10 +5,10 @@ use std::os::unix::fs::{PermissionsExt as _, chown};
 use std::path::PathBuf;
 
 use anyhow::{Result, ensure};
-use hydrascale_chaos_tests::log::Mark;
-use hydrascale_chaos_tests::process::Process;
-use hydrascale_chaos_tests::program::Program;
-use hydrascale_chaos_tests::{Context, certificate};
+use hydrascale_kit::log::Mark;
+use hydrascale_kit::process::Process;
+use hydrascale_kit::program::Program;
+use hydrascale_kit::{Context, certificate};
 use tokio::process::Command;
 
 use super::server::STEP_LIMIT;

@@ -4,10 +4,10 @@ use std::fs;
 
 use anyhow::{Context as _, Result, ensure};
 use data_encoding::BASE64;
-use hydrascale_chaos_tests::clients::Tailscaled;
-use hydrascale_chaos_tests::program::Program;
-use hydrascale_chaos_tests::tailnet::Tailnet;
-use hydrascale_chaos_tests::{Context, wait};
+use hydrascale_kit::clients::Tailscaled;
+use hydrascale_kit::program::Program;
+use hydrascale_kit::tailnet::Tailnet;
+use hydrascale_kit::{Context, wait};
 use serde_json::{Value, json};
 
 use super::{STEP_LIMIT, auth_key, kubectl, start_kubernetes, start_operator};

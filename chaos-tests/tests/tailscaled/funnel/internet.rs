@@ -5,9 +5,9 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
-use hydrascale_chaos_tests::process::Process;
-use hydrascale_chaos_tests::program::Program;
-use hydrascale_chaos_tests::{Context, certificate, netns, wait};
+use hydrascale_kit::process::Process;
+use hydrascale_kit::program::Program;
+use hydrascale_kit::{Context, certificate, netns, wait};
 use tokio::process::Command;
 
 pub(super) const CLIENT_IP: &str = "198.51.100.2";

@@ -6,7 +6,7 @@
 use std::path::PathBuf;
 
 use anyhow::{Result, ensure};
-use hydrascale_chaos_tests::{Context, wait};
+use hydrascale_kit::{Context, wait};
 use serde_json::json;
 use tokio::io::copy_bidirectional_with_sizes;
 use tokio::net::TcpListener;

@@ -10,6 +10,7 @@ mod message;
 mod model;
 mod netmap;
 mod policy;
+mod prepare;
 #[cfg(test)]
 mod tests;
 
@@ -28,12 +29,13 @@ use tokio::time::sleep;
 
 pub use fan_out::FanOut;
 pub use policy::Policy;
+pub use prepare::{LIMIT, prepare, servers};
 
 use self::client::{Client, Status};
 use self::model::Model;
-use crate::client::{Identity, Server, StandardNode, fetch_server_key};
 use crate::limit::{DIAL_LIMIT, within};
 use crate::load::Figure;
+use crate::noise::{Identity, Server, StandardNode, fetch_server_key};
 
 /// Number of clients that connect at a time, unless all do at once.
 const AT_A_TIME: usize = 128;

@@ -13,8 +13,8 @@ use super::backoff::Backoff;
 use super::message::{Digest, Message};
 use super::netmap::Netmap;
 use super::{Plan, Traffic};
-use crate::client::{CAPVER, Connection, MapStream, Overload, Server, StandardNode};
 use crate::limit::{DIAL_LIMIT, SILENCE_LIMIT, within};
+use crate::noise::{CAPVER, Connection, MapStream, Overload, Server, StandardNode};
 
 /// Compressed size from which decoding a message takes longer than a handshake, in bytes.
 const LARGE_MESSAGE_BYTES: usize = 8 * 1024;

@@ -12,7 +12,7 @@ use ipnet::IpNet;
 use serde::de::{Error as _, IgnoredAny};
 use serde::{Deserialize, Deserializer};
 
-use crate::client::with_json;
+use crate::noise::with_json;
 
 /// Number of decoded deltas that a thread keeps. Clients read a shared delta at similar times.
 const DELTAS_KEPT: usize = 1024;

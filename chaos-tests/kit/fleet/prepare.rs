@@ -4,10 +4,10 @@ use std::net::SocketAddr;
 use std::path::Path;
 use std::time::Duration;
 
+use crate::fleet::{Plan, Policy};
+use crate::noise::Server;
 use anyhow::{Context as _, Result};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
-use hydrascale_benches::client::Server;
-use hydrascale_benches::fleet::{Plan, Policy};
 use serde_json::json;
 
 use crate::cluster::{Cluster, Tls};

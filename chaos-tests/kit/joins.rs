@@ -6,8 +6,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use crate::noise::{CAPVER, Connection, Identity, Registration, fetch_server_key};
 use anyhow::{Context as _, Result, ensure};
-use hydrascale_benches::client::{CAPVER, Connection, Identity, Registration, fetch_server_key};
 use tokio::task::JoinHandle;
 
 use crate::cluster::Node;

@@ -12,8 +12,8 @@ use rand::SeedableRng as _;
 use rand::rngs::StdRng;
 
 use super::closed_loop::{Rate, closed_loop};
-use crate::client::{CAPVER, Connection, Identity, Registration, fetch_server_key};
 use crate::limit::{DIAL_LIMIT, SILENCE_LIMIT, within};
+use crate::noise::{CAPVER, Connection, Identity, Registration, fetch_server_key};
 
 /// Number of concurrent handshakes of [`Registrations::connect`].
 const HANDSHAKES: usize = 64;

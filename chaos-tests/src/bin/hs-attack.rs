@@ -13,9 +13,10 @@ use std::{env, fs};
 use anyhow::Result;
 use futures::FutureExt as _;
 use hydrascale_chaos_tests::attack::{self, ATTACKS, TABLE_HEAD};
-use hydrascale_chaos_tests::cluster::Options;
-use hydrascale_chaos_tests::program::Program;
-use hydrascale_chaos_tests::{Context, results, runner};
+use hydrascale_chaos_tests::results;
+use hydrascale_kit::cluster::Options;
+use hydrascale_kit::program::Program;
+use hydrascale_kit::{Context, runner};
 use serde_json::json;
 
 /// Duration of each of the two runs of an attack.

@@ -5,7 +5,7 @@ use std::time::Duration;
 use anyhow::{Error, Result};
 use tokio::time::{Instant, sleep};
 
-use crate::client::Overload;
+use crate::noise::Overload;
 
 /// Delay after the first failure, and longest delay, as in the official client.
 const DELAY_MIN: Duration = Duration::from_millis(10);

@@ -4,8 +4,8 @@ use std::cell::Cell;
 use std::fs;
 use std::net::SocketAddr;
 
+use crate::noise::{CAPVER, Connection, Identity, Registration, fetch_server_key};
 use anyhow::{Context as _, Result, ensure};
-use hydrascale_benches::client::{CAPVER, Connection, Identity, Registration, fetch_server_key};
 use serde_json::{Value, json};
 
 use crate::cluster::Cluster;

@@ -7,10 +7,8 @@ use std::{
     time::{Duration, Instant},
 };
 
+use crate::noise::{CAPVER, Connection, Identity, MapStream, Registration, fetch_server_key};
 use anyhow::{Context as _, Result, ensure};
-use hydrascale_benches::client::{
-    CAPVER, Connection, Identity, MapStream, Registration, fetch_server_key,
-};
 use serde_json::Value;
 use tokio::task::JoinHandle;
 

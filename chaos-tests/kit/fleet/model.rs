@@ -11,7 +11,7 @@ use ipnet::IpNet;
 use super::message::{Digest, Peer};
 use super::netmap::Netmap;
 use super::policy::Policy;
-use crate::client::StandardNode;
+use crate::noise::StandardNode;
 
 /// Expected data of all nodes while all are online. Nodes outside the fleet are ignored.
 pub(super) struct Model {
@@ -159,7 +159,7 @@ mod tests {
     use serde_json::{Value, json};
 
     use super::*;
-    use crate::client::Identity;
+    use crate::noise::Identity;
 
     /// Twenty servers, five nodes of one user, and two of another.
     const SIZE: u32 = 27;

@@ -5,8 +5,8 @@ use std::net::SocketAddr;
 use anyhow::{Result, ensure};
 use crypto_box::{SalsaBox, SecretKey};
 
-use crate::client::{CAPVER, Connection, Identity, Registration, fetch_server_key};
 use crate::limit::{DIAL_LIMIT, SILENCE_LIMIT, within};
+use crate::noise::{CAPVER, Connection, Identity, Registration, fetch_server_key};
 
 /// Node with a private node key, which a relay requires.
 #[derive(Clone, Debug)]

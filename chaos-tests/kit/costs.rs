@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
+use crate::fleet::{Fleet, Policy, Start};
+use crate::load::Activity;
 use anyhow::{Context as _, Result, ensure};
 use futures::future::try_join_all;
-use hydrascale_benches::fleet::{Fleet, Policy, Start};
-use hydrascale_benches::load::Activity;
 
 use crate::cluster::Cluster;
 use crate::fleet;
