@@ -5,8 +5,8 @@
 //! `chaos-tests/fuzz`, and on random changes of these.
 
 use hydrascale_config::{Config, Environment};
-use hydrascale_core::policy::{Document, PolicyUsers, to_json};
 use hydrascale_net::proxy_protocol;
+use hydrascale_policy::{Document, PolicyUsers, to_json};
 use hydrascale_relay::{derp, stun};
 
 /// Function that passes an input to a parser.

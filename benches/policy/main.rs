@@ -18,8 +18,8 @@ use std::sync::Arc;
 
 use anyhow::{Context, bail};
 use criterion::{BenchmarkId, Criterion};
-use hydrascale_core::policy::{Difference, Document, Engine, PolicyUsers};
-use hydrascale_core::state::{Change, State};
+use hydrascale_policy::{Difference, Document, Engine, PolicyUsers};
+use hydrascale_state::{Change, State};
 
 use self::team::Team;
 

@@ -9,8 +9,8 @@
 use std::fmt::Write as _;
 
 use anyhow::{Context, bail};
-use hydrascale_core::state::{ApplyContext, Change, State};
-use hydrascale_core::types::Timestamp;
+use hydrascale_state::{ApplyContext, Change, State};
+use hydrascale_types::Timestamp;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{self, Command, outcome};
 

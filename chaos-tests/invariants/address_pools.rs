@@ -1,8 +1,8 @@
 //! A node that gets an IPv4 address gets it from the pools that its command names.
 
-use hydrascale_core::types::NodeId;
 use hydrascale_proto::state::v1::AddressPools;
 use hydrascale_proto::state::v1::command::Op;
+use hydrascale_types::NodeId;
 use ipnet::Ipv4Net;
 
 use crate::Invariant::Pools;

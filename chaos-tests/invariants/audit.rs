@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use hydrascale_core::state::{AUDIT_TRIM_ACTION, AuditChain, State, audit_hash, table_name};
 use hydrascale_machine::RowWrite;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{AuditEntry, TrimAudit};
+use hydrascale_state::{AUDIT_TRIM_ACTION, AuditChain, State, audit_hash, table_name};
 use prost::Message;
 
 use crate::Invariant::Audit;

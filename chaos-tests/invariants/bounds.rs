@@ -3,10 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use hydrascale_core::state::{State, table_name};
-use hydrascale_core::types::Timestamp;
 use hydrascale_machine::Row;
 use hydrascale_proto::state::v1::RefusedClientsRow;
+use hydrascale_state::{State, table_name};
+use hydrascale_types::Timestamp;
 use prost::Message;
 
 use crate::Invariant::Bounded;

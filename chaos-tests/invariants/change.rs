@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use hydrascale_core::state::{Node, NodeChange, State};
-use hydrascale_core::types::Timestamp;
+use hydrascale_state::{Node, NodeChange, State};
+use hydrascale_types::Timestamp;
 
 use crate::Invariant::Change;
 use crate::bounds::has_backlog;

@@ -6,8 +6,8 @@ mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use hydrascale_core::state::{State, SuspendedBy};
-use hydrascale_core::types::{NodeId, NodeKey, Timestamp, UserId};
+use hydrascale_state::{State, SuspendedBy};
+use hydrascale_types::{NodeId, NodeKey, Timestamp, UserId};
 
 use crate::operation::Operation;
 use crate::violation::require;

@@ -4,11 +4,11 @@
 
 use std::time::Duration;
 
-use hydrascale_core::state::{Node, State, event_name};
-use hydrascale_core::types::Timestamp;
 use hydrascale_proto::state::v1::EventKind::{self, *};
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{EventRow, WebhookRow};
+use hydrascale_state::{Node, State, event_name};
+use hydrascale_types::Timestamp;
 
 use crate::Invariant::Events;
 use crate::Violation;

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use hydrascale_core::state::State;
-use hydrascale_core::types::ReplicaId;
+use hydrascale_state::State;
+use hydrascale_types::ReplicaId;
 
 use crate::Invariant::Unique;
 use crate::Violation;

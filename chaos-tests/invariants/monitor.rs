@@ -1,8 +1,8 @@
 //! Invariants of a log of commands.
 
-use hydrascale_core::state::{Applied, ApplyContext, State};
-use hydrascale_core::types::Timestamp;
 use hydrascale_proto::state::v1::{Command, outcome};
+use hydrascale_state::{Applied, ApplyContext, State};
+use hydrascale_types::Timestamp;
 
 use crate::Invariant::Atomic;
 use crate::credentials::Credentials;

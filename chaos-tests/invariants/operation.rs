@@ -1,9 +1,9 @@
 //! Division of a command into its operations, each with the states before and after it.
 
-use hydrascale_core::state::{Applied, State};
-use hydrascale_core::types::Timestamp;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{AuditEntry, Audited, Batch, Command, Outcome, Tick, outcome};
+use hydrascale_state::{Applied, State};
+use hydrascale_types::Timestamp;
 
 use crate::Step;
 

@@ -1,8 +1,8 @@
 //! Invariants of the stored rows.
 
-use hydrascale_core::state::{State, table_name};
-use hydrascale_core::types::NodeId;
 use hydrascale_machine::Row;
+use hydrascale_state::{State, table_name};
+use hydrascale_types::NodeId;
 
 use crate::Invariant::{References, Reload};
 use crate::violation::require;

@@ -3,9 +3,9 @@
 use std::fmt::Debug;
 use std::net::IpAddr;
 
-use hydrascale_core::rights::Rights;
-use hydrascale_core::state::{Node, State};
-use hydrascale_core::types::NodeId;
+use hydrascale_state::rights::Rights;
+use hydrascale_state::{Node, State};
+use hydrascale_types::NodeId;
 
 use crate::Invariant::{References, Reload, Revocation, Unique};
 use crate::Violation;

@@ -1,10 +1,10 @@
 //! A small tailnet under a monitor, and ways to show the monitor what a correct apply never does.
 
-use hydrascale_core::state::{Applied, ApplyContext, State, table_name};
-use hydrascale_core::types::Timestamp;
 use hydrascale_machine::{Bug, FEATURE_LEVELS, Row, plant};
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{self, Command};
+use hydrascale_state::{Applied, ApplyContext, State, table_name};
+use hydrascale_types::Timestamp;
 use prost::Message;
 
 use crate::{Invariant, Monitor, Step, Violation};

@@ -9,10 +9,10 @@ mod shrink;
 #[cfg(test)]
 mod tests;
 
-use hydrascale_core::state::{ApplyContext, State};
-use hydrascale_core::types::Timestamp;
 use hydrascale_machine::FEATURE_LEVELS;
 use hydrascale_proto::state::v1::command::Op;
+use hydrascale_state::{ApplyContext, State};
+use hydrascale_types::Timestamp;
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 

@@ -15,7 +15,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use hydrascale_core::types::NodeId;
+use hydrascale_types::NodeId;
 use parking_lot::Mutex;
 use tokio::task::JoinSet;
 use tokio::time::sleep;

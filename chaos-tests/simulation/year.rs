@@ -8,10 +8,10 @@ mod churn;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use hydrascale_core::types::{ReplicaId, Timestamp};
 use hydrascale_invariants::{TableSize, table_sizes};
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{DeletePreAuthKey, Tick};
+use hydrascale_types::{ReplicaId, Timestamp};
 use serde_json::json;
 
 use self::churn::{Done, Tailnet};

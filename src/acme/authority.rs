@@ -3,11 +3,11 @@
 
 use std::time::Duration;
 
-use hydrascale_core::types::Timestamp;
 use hydrascale_proto::state::v1::{
     AcmeAccount, AcmeCertificate, AcmeChallenge, AcmeChallengeType, AcmeOrder, AcmeProgress,
     AcmeSettings, AcmeWindow,
 };
+use hydrascale_types::Timestamp;
 use instant_acme::{
     Account, AuthorizationStatus, CertificateIdentifier, ChallengeStatus, ChallengeType, Error,
     Identifier, NewAccount, NewOrder, Order, OrderStatus,

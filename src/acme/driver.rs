@@ -3,12 +3,12 @@
 use std::time::Duration;
 
 use hydrascale_cluster::{AppliedChange, Cluster, ProposeError};
-use hydrascale_core::state::State;
-use hydrascale_core::types::Timestamp;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{AcmeProgress, SetAcmeProgress};
 use hydrascale_raft::Role;
 use hydrascale_raft::timers::next_tick;
+use hydrascale_state::State;
+use hydrascale_types::Timestamp;
 use tokio::time::{sleep, timeout_at};
 
 use super::authority::{Authority, txt_record};

@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use hydrascale_core::types::Timestamp;
 use hydrascale_proto::state::v1::{
     AcmeCertificate, AcmeFailure, AcmeProgress, AcmeSettings, AcmeWindow,
 };
+use hydrascale_types::Timestamp;
 
 use super::failure::{Failure, Invalidated};
 use super::transport::RETRY_AFTER_MAX;

@@ -4,10 +4,10 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use hydrascale_core::state::State;
-use hydrascale_core::types::Timestamp;
 use hydrascale_net::certificate::{CurrentCertificate, IssuedCertificate, server_config};
 use hydrascale_proto::state::v1::{AcmeCertificate, AcmeChallengeType, AcmeMode};
+use hydrascale_state::State;
+use hydrascale_types::Timestamp;
 use parking_lot::Mutex;
 use rcgen::{CertificateParams, CustomExtension, KeyPair};
 use rustls::ServerConfig;

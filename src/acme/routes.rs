@@ -12,9 +12,9 @@ use axum::middleware::{Next, from_fn};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use hydrascale_config::ServerUrl;
-use hydrascale_core::state::State;
 use hydrascale_net::retry_after::retry_after;
 use hydrascale_proto::state::v1::AcmeMode;
+use hydrascale_state::State;
 
 use super::responder::Responder;
 

@@ -5,10 +5,10 @@ use axum::body::{Body, to_bytes};
 use axum::http::Request;
 use hydrascale_cluster::{Cluster, plain_tailnet};
 use hydrascale_config::ServerUrl;
-use hydrascale_core::types::{ReplicaId, Timestamp};
 use hydrascale_proto::state::v1 as pb;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_raft::{Keyring, SealingKeys};
+use hydrascale_types::{ReplicaId, Timestamp};
 use rcgen::{CertificateParams, KeyPair, date_time_ymd};
 use tower::ServiceExt;
 

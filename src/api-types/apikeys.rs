@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use hydrascale_core::rights::Area::ApiKeys;
-use hydrascale_core::types::Timestamp;
+use hydrascale_state::rights::Area::ApiKeys;
+use hydrascale_types::Timestamp;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 

@@ -1,6 +1,6 @@
 //! Posture attributes and capabilities of a node.
 
-use hydrascale_core::rights::Area::{Policy, Posture};
+use hydrascale_state::rights::Area::{Policy, Posture};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 use utoipa::ToSchema;

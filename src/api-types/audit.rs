@@ -3,7 +3,7 @@
 mod record;
 mod verify;
 
-use hydrascale_core::rights::Area::Audit;
+use hydrascale_state::rights::Area::Audit;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 

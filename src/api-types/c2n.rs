@@ -1,6 +1,6 @@
 //! Requests to the client of a node.
 
-use hydrascale_core::rights::Area::Devices;
+use hydrascale_state::rights::Area::Devices;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 

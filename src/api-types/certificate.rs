@@ -1,7 +1,7 @@
 //! The cluster's certificate from an ACME authority.
 
-use hydrascale_core::rights::Area::Cluster;
-use hydrascale_core::types::Timestamp;
+use hydrascale_state::rights::Area::Cluster;
+use hydrascale_types::Timestamp;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 

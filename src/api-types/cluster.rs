@@ -3,9 +3,9 @@
 mod history;
 mod status;
 
-use hydrascale_core::rights::Area::{Cluster, Secrets};
-use hydrascale_core::types::{ReplicaId, Timestamp};
 use hydrascale_raft::{JoinTokenStatus, KeyId};
+use hydrascale_state::rights::Area::{Cluster, Secrets};
+use hydrascale_types::{ReplicaId, Timestamp};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 

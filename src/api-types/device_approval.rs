@@ -1,6 +1,6 @@
 //! Approval of new nodes.
 
-use hydrascale_core::rights::Area::Settings;
+use hydrascale_state::rights::Area::Settings;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 

@@ -1,7 +1,7 @@
 //! Additional DNS records.
 
-use hydrascale_core::rights::Area::Dns;
-use hydrascale_core::tailcfg::DnsRecord;
+use hydrascale_state::rights::Area::Dns;
+use hydrascale_types::tailcfg::DnsRecord;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 

@@ -3,8 +3,8 @@
 
 use std::collections::BTreeSet;
 
-use hydrascale_core::rights::Area::Devices;
-use hydrascale_core::types::Timestamp;
+use hydrascale_state::rights::Area::Devices;
+use hydrascale_types::Timestamp;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 

@@ -1,7 +1,7 @@
 //! Node registrations and SSH logins that wait for a decision.
 
-use hydrascale_core::rights::Area::Devices;
-use hydrascale_core::types::Timestamp;
+use hydrascale_state::rights::Area::Devices;
+use hydrascale_types::Timestamp;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use utoipa::ToSchema;

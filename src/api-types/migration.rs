@@ -3,7 +3,7 @@
 pub mod document;
 pub mod report;
 
-use hydrascale_core::rights::Area::Secrets;
+use hydrascale_state::rights::Area::Secrets;
 
 use self::document::Document;
 use self::report::Report;

@@ -1,7 +1,7 @@
 //! Nodes.
 
-use hydrascale_core::rights::Area::{Devices, Routes};
-use hydrascale_core::types::Timestamp;
+use hydrascale_state::rights::Area::{Devices, Routes};
+use hydrascale_types::Timestamp;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 

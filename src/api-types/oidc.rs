@@ -1,6 +1,6 @@
 //! Single sign-on: the grace period, and test sign-ins.
 
-use hydrascale_core::rights::Area::Users;
+use hydrascale_state::rights::Area::Users;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 

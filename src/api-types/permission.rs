@@ -1,7 +1,7 @@
 //! Permission of a route.
 
-use hydrascale_core::rights::Area::{AuthKeys, FederatedKeys, OauthKeys};
-use hydrascale_core::rights::{Area, Rights};
+use hydrascale_state::rights::Area::{AuthKeys, FederatedKeys, OauthKeys};
+use hydrascale_state::rights::{Area, Rights};
 
 use self::Permission::{Any, Operate, Read, Write};
 

@@ -1,9 +1,9 @@
 //! The policy, its earlier versions and its effects.
 
-use hydrascale_core::policy::explain::{AccessList, Explanation};
-use hydrascale_core::rights::Area::Policy;
-use hydrascale_core::state::POLICY_BYTES_MAX;
-use hydrascale_core::types::Timestamp;
+use hydrascale_policy::explain::{AccessList, Explanation};
+use hydrascale_state::POLICY_BYTES_MAX;
+use hydrascale_state::rights::Area::Policy;
+use hydrascale_types::Timestamp;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 

@@ -1,7 +1,7 @@
 //! Pre-auth keys.
 
-use hydrascale_core::rights::Area::AuthKeys;
-use hydrascale_core::types::Timestamp;
+use hydrascale_state::rights::Area::AuthKeys;
+use hydrascale_types::Timestamp;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 

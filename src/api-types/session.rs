@@ -1,6 +1,6 @@
 //! The caller's own key.
 
-use hydrascale_core::types::Timestamp;
+use hydrascale_types::Timestamp;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 

@@ -1,6 +1,6 @@
 //! Users.
 
-use hydrascale_core::rights::Area::Users;
+use hydrascale_state::rights::Area::Users;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 

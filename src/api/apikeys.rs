@@ -9,12 +9,12 @@ use hydrascale_api_types::apikeys::{
 };
 use hydrascale_api_types::{ApiKeyJson, Empty};
 use hydrascale_cluster::AuditEvent;
-use hydrascale_core::rights::{OwnerLimit, Rights};
-use hydrascale_core::state::State;
-use hydrascale_core::state::secret::{PREFIX_DIGITS, SecretKind, SecretText};
-use hydrascale_core::types::{Timestamp, UserId};
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{CreateApiKey, DeleteApiKey, ExpireApiKey};
+use hydrascale_state::State;
+use hydrascale_state::rights::{OwnerLimit, Rights};
+use hydrascale_state::secret::{PREFIX_DIGITS, SecretKind, SecretText};
+use hydrascale_types::{Timestamp, UserId};
 
 use super::body::{JsonBody, Params, checked_text, parse_id};
 use super::caller::Caller;

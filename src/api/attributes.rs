@@ -5,10 +5,10 @@ use axum::Json;
 use axum::extract::{Path, State as AxumState};
 use hydrascale_api_types::Empty;
 use hydrascale_api_types::attributes::{self as endpoints, ListResponse, SetRequest};
-use hydrascale_core::policy::{attribute_updates, built_in_attributes};
-use hydrascale_core::state::AttributeKind::{self, Assigned, Capability, Reported};
+use hydrascale_policy::{attribute_updates, built_in_attributes};
 use hydrascale_proto::state::v1::SetNodeAttributes;
 use hydrascale_proto::state::v1::command::Op;
+use hydrascale_state::AttributeKind::{self, Assigned, Capability, Reported};
 
 use super::body::{JsonBody, parse_id};
 use super::error::{ApiError, ErrorKind};

@@ -2,9 +2,9 @@
 
 use axum::Json;
 use hydrascale_api_types::audit::{self as endpoints, AuditRecord, AuditResult, RecordsResponse};
-use hydrascale_core::state::State;
-use hydrascale_core::types::Timestamp;
 use hydrascale_proto::state::v1::AuditRow;
+use hydrascale_state::State;
+use hydrascale_types::Timestamp;
 
 use super::blocking::run_blocking;
 use super::body::Params;

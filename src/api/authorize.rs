@@ -10,11 +10,11 @@ use hydrascale_api_types::Permission::{
 };
 use hydrascale_api_types::Route;
 use hydrascale_cluster::{AuditEvent, Cluster, audit_name, with_limit};
-use hydrascale_core::rights::Rights;
-use hydrascale_core::state::State;
-use hydrascale_core::state::secret::PREFIX_DIGITS;
-use hydrascale_core::types::{NodeId, UserId};
 use hydrascale_net::client_address::ClientAddress;
+use hydrascale_state::State;
+use hydrascale_state::rights::Rights;
+use hydrascale_state::secret::PREFIX_DIGITS;
+use hydrascale_types::{NodeId, UserId};
 
 use super::caller::Caller;
 use super::error::ApiError;

@@ -11,7 +11,7 @@ use axum::body::{Body, Bytes, to_bytes};
 use axum::extract::{FromRequest, FromRequestParts, Query, Request};
 use axum::http::request::Parts;
 use hydrascale_api_types::{ROLES, Route};
-use hydrascale_core::state::{UserRole, profile_text_problem};
+use hydrascale_state::{UserRole, profile_text_problem};
 use serde::de::DeserializeOwned;
 use tokio::time::timeout;
 

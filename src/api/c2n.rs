@@ -5,8 +5,8 @@ use std::time::Duration;
 use axum::Json;
 use axum::extract::{Path, State as AxumState};
 use hydrascale_api_types::c2n::{self as endpoints, ClientAnswer, LogRequest};
-use hydrascale_core::state::{Node, State};
 use hydrascale_maps::c2n::{AskError, ECHO, split_answer};
+use hydrascale_state::{Node, State};
 use serde_json::Value;
 use tokio::time::Instant;
 

@@ -5,11 +5,11 @@ use std::sync::Arc;
 use axum::extract::ConnectInfo;
 use hydrascale_api_types::role_name;
 use hydrascale_cluster::{Cluster, audit_name};
-use hydrascale_core::policy::Owner;
-use hydrascale_core::rights::{OwnerLimit, Rights};
-use hydrascale_core::state::{ApiKey, State, User};
-use hydrascale_core::types::UserId;
+use hydrascale_policy::Owner;
 use hydrascale_proto::state::v1::{OauthClientRow, OauthTokenRow};
+use hydrascale_state::rights::{OwnerLimit, Rights};
+use hydrascale_state::{ApiKey, State, User};
+use hydrascale_types::UserId;
 
 use super::error::{ApiError, ErrorKind};
 

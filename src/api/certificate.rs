@@ -3,10 +3,10 @@
 use axum::Json;
 use axum::extract::State as AxumState;
 use hydrascale_api_types::certificate::{self as endpoints, EnableRequest, StatusJson};
-use hydrascale_core::state::State;
-use hydrascale_core::types::Timestamp;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{AcmeChallengeType, AcmeMode, RenewAcmeCertificate, SetAcmeMode};
+use hydrascale_state::State;
+use hydrascale_types::Timestamp;
 
 use super::body::JsonBody;
 use super::error::ApiError;

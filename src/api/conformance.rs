@@ -2,7 +2,7 @@
 
 mod cases;
 
-use hydrascale_core::types::Timestamp;
+use hydrascale_types::Timestamp;
 use serde_json::json;
 
 use self::cases::Seed::{self, ApiKeys, Login, Nodes, Nothing, Policy, TwoKeys, Users, ZeroApiKey};

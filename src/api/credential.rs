@@ -4,9 +4,9 @@ use axum::http::header::AUTHORIZATION;
 use axum::http::{Extensions, HeaderMap};
 use bytes::Bytes;
 use data_encoding::BASE64;
-use hydrascale_core::state::State;
-use hydrascale_core::state::secret::{SecretKind, SecretText};
-use hydrascale_core::types::Timestamp;
+use hydrascale_state::State;
+use hydrascale_state::secret::{SecretKind, SecretText};
+use hydrascale_types::Timestamp;
 
 use super::caller::Caller;
 use super::error::{ApiError, ErrorKind};

@@ -6,9 +6,9 @@ use hydrascale_api_types::NodeView;
 use hydrascale_api_types::device_approval::{self as endpoints, Setting};
 use hydrascale_api_types::nodes::NodeResponse;
 use hydrascale_cluster::AuditEvent;
-use hydrascale_core::types::NodeId;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{ApproveNode, SetDeviceApproval};
+use hydrascale_types::NodeId;
 
 use super::body::{JsonBody, parse_id};
 use super::error::ApiError;

@@ -10,10 +10,10 @@ use hydrascale_api_types::dns::{
 };
 use hydrascale_cluster::AuditEvent;
 use hydrascale_config::parse_ascii_domain;
-use hydrascale_core::dns::{configured_records, node_by_name, service_by_name};
-use hydrascale_core::tailcfg::DnsRecord;
+use hydrascale_netmap::dns::{configured_records, node_by_name, service_by_name};
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{AddDnsRecord, DeleteDnsRecords};
+use hydrascale_types::tailcfg::DnsRecord;
 
 use super::body::{JsonBody, Params};
 use super::error::{ApiError, ErrorKind};

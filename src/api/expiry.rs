@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use hydrascale_core::types::Timestamp;
+use hydrascale_types::Timestamp;
 
 use super::error::ApiError;
 

@@ -67,8 +67,8 @@ use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 use axum::{Extension, Router, middleware};
 use hydrascale_api_types::{Route, V1, V2};
-use hydrascale_core::state::State;
 use hydrascale_machine::{Bug, is_planted};
+use hydrascale_state::State;
 use tracing::Instrument;
 
 use self::caller::Caller;

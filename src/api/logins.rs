@@ -11,14 +11,14 @@ use hydrascale_api_types::logins::{
 use hydrascale_api_types::nodes::NodeResponse;
 use hydrascale_api_types::{Empty, NodeView, UserJson};
 use hydrascale_cluster::{AuditEvent, Cluster};
-use hydrascale_core::policy::Owner;
-use hydrascale_core::state::secret::{AuthId, AuthIdParseError};
-use hydrascale_core::state::{PendingLogin, SshCheck, State, login_not_found};
-use hydrascale_core::types::{MachinePrivateKey, NodeId, NodeKey, UserId};
+use hydrascale_policy::Owner;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{
     ApproveLogin, DecideSshCheck, RegisterMethod, RejectLogin, StartLogin, TagGrant,
 };
+use hydrascale_state::secret::{AuthId, AuthIdParseError};
+use hydrascale_state::{PendingLogin, SshCheck, State, login_not_found};
+use hydrascale_types::{MachinePrivateKey, NodeId, NodeKey, UserId};
 use serde_json::json;
 
 use super::body::{JsonBody, Params};

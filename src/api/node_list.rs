@@ -17,10 +17,10 @@ use axum::response::{IntoResponse, Response};
 use bytes::{Bytes, BytesMut};
 use hydrascale_api_types::{NodeJson, NodeView};
 use hydrascale_cluster::Cluster;
-use hydrascale_core::netmap::RouteTable;
-use hydrascale_core::state::State;
-use hydrascale_core::types::{NodeId, Timestamp};
 use hydrascale_net::clock::Clock;
+use hydrascale_netmap::RouteTable;
+use hydrascale_state::State;
+use hydrascale_types::{NodeId, Timestamp};
 use tokio::sync::Mutex;
 
 use super::blocking::run_blocking;

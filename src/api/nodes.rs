@@ -11,15 +11,15 @@ use hydrascale_api_types::nodes::{
 };
 use hydrascale_api_types::{Empty, NodeJson, NodeView};
 use hydrascale_cluster::AuditEvent;
-use hydrascale_core::netmap::RouteTable;
-use hydrascale_core::policy::{Permissions, PolicyErrors};
-use hydrascale_core::state::{Node, State, tags_not_permitted};
-use hydrascale_core::types::{NodeId, Timestamp};
+use hydrascale_netmap::RouteTable;
+use hydrascale_policy::{Permissions, PolicyErrors};
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{
     BackfillAddresses, DeleteNode, MoveNode, RenameNode, SetApprovedRoutes, SetNodeExpiry,
     SetNodeTags,
 };
+use hydrascale_state::{Node, State, tags_not_permitted};
+use hydrascale_types::{NodeId, Timestamp};
 
 use super::blocking::run_blocking;
 use super::body::{JsonBody, Params, parse_id};

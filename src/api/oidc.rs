@@ -9,11 +9,11 @@ use hydrascale_api_types::oidc::{
     self as endpoints, GraceDecision, GraceUsers, TestLink, TestResult,
 };
 use hydrascale_cluster::AuditEvent;
-use hydrascale_core::rights::Rights;
-use hydrascale_core::state::User;
 use hydrascale_identity::oidc::TestId;
 use hydrascale_proto::state::v1::DecideGrace;
 use hydrascale_proto::state::v1::command::Op;
+use hydrascale_state::User;
+use hydrascale_state::rights::Rights;
 
 use super::caller::Caller;
 use super::error::ApiError;

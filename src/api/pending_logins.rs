@@ -2,7 +2,7 @@
 
 use axum::{Extension, Json};
 use hydrascale_api_types::logins::{PendingLogins, PendingRegistration, PendingSshLogin};
-use hydrascale_core::rights::{Area, Rights};
+use hydrascale_state::rights::{Area, Rights};
 
 use super::blocking::run_blocking;
 use super::caller::Caller;

@@ -20,10 +20,9 @@ use hydrascale_api_types::policy::{
 };
 use hydrascale_cluster::{Cluster, ProposeError};
 use hydrascale_config::PolicyMode;
-use hydrascale_core::policy;
-use hydrascale_core::state::{POLICY_BYTES_MAX, PolicyVersion, State};
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{RefusalCode, SetPolicy};
+use hydrascale_state::{POLICY_BYTES_MAX, PolicyVersion, State};
 use sha2::{Digest, Sha256};
 
 use super::blocking::run_blocking;
@@ -162,12 +161,13 @@ pub(super) async fn validate(
         let detail = format!("the policy is longer than {POLICY_BYTES_MAX} bytes; shorten it");
         return Err(ApiError::new(ErrorKind::TooLarge, detail).at("body.policy"));
     }
-    let check = move || policy::check(&text, &state).map(|warnings| (text, warnings.lines()));
+    let check =
+        move || hydrascale_policy::check(&text, &state).map(|warnings| (text, warnings.lines()));
     let checked = run_blocking(check).await?;
     checked.map_err(|errors| invalid_policy(&errors))
 }
 
-fn invalid_policy(errors: &policy::PolicyErrors) -> ApiError {
+fn invalid_policy(errors: &hydrascale_policy::PolicyErrors) -> ApiError {
     ApiError::bad_request(errors.to_string()).at("body.policy")
 }
 

@@ -2,7 +2,7 @@
 
 use axum::http::Response;
 use hydrascale_config::PolicyMode;
-use hydrascale_core::state::POLICY_BYTES_MAX;
+use hydrascale_state::POLICY_BYTES_MAX;
 use serde_json::{Value, json};
 
 use super::state::Access;

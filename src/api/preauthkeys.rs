@@ -7,11 +7,11 @@ use hydrascale_api_types::preauthkeys::{
 };
 use hydrascale_api_types::{Empty, IdText, PreAuthKeyJson};
 use hydrascale_cluster::AuditEvent;
-use hydrascale_core::state::State;
-use hydrascale_core::state::secret::{SecretKind, SecretText};
-use hydrascale_core::types::{Timestamp, UserId};
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{CreatePreAuthKey, DeletePreAuthKey, ExpirePreAuthKey};
+use hydrascale_state::State;
+use hydrascale_state::secret::{SecretKind, SecretText};
+use hydrascale_types::{Timestamp, UserId};
 
 use super::body::{JsonBody, Params, checked_text, parse_id};
 use super::caller::Caller;

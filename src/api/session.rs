@@ -5,9 +5,9 @@ use axum::{Extension, Json};
 use hydrascale_api_types::session::{self as endpoints, SessionResponse};
 use hydrascale_api_types::{Empty, ROLES, UserJson, role_name};
 use hydrascale_config::PolicyMode;
-use hydrascale_core::rights::{Area, Rights};
 use hydrascale_proto::state::v1::DeleteApiKey;
 use hydrascale_proto::state::v1::command::Op;
+use hydrascale_state::rights::{Area, Rights};
 
 use super::caller::Caller;
 use super::error::ApiError;

@@ -7,13 +7,13 @@ use axum::http::Extensions;
 use axum::http::request::Parts;
 use hydrascale_cluster::{AuditEvent, Cluster};
 use hydrascale_config::{OidcConfig, PolicyMode};
-use hydrascale_core::netmap::Basis;
-use hydrascale_core::state::State;
 use hydrascale_identity::federation::Issuers;
 use hydrascale_maps::map_stream::MapStreams;
 use hydrascale_net::client_address::{ClientAddress, report_refusal};
 use hydrascale_net::clock::Clock;
 use hydrascale_net::reloadable::Reloadable;
+use hydrascale_netmap::Basis;
+use hydrascale_state::State;
 use tokio::sync::Mutex;
 
 use super::error::{ApiError, ErrorKind};

@@ -7,15 +7,15 @@ use axum::body::{Body, to_bytes};
 use axum::http::{Method, Request, Response};
 use hydrascale_cluster::{Cluster, LocalControl};
 use hydrascale_config::{OidcConfig, PolicyMode};
-use hydrascale_core::netmap::NetmapConfig;
-use hydrascale_core::state::secret::{SecretKind, SecretText};
-use hydrascale_core::types::{ReplicaId, Timestamp};
 use hydrascale_maps::map_stream::MapStreams;
 use hydrascale_net::clock::Clock;
+use hydrascale_netmap::NetmapConfig;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{
     CreateApiKey, Done, InitTailnet, PreAuthKeyProof, RegisterNode, Settings, StartLogin,
 };
+use hydrascale_state::secret::{SecretKind, SecretText};
+use hydrascale_types::{ReplicaId, Timestamp};
 use serde_json::{Value, json};
 use tower::ServiceExt;
 

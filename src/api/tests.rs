@@ -16,9 +16,9 @@ use std::time::Duration;
 
 use hydrascale_config::telemetry::LogLines;
 use hydrascale_config::telemetry::testing::Exports;
-use hydrascale_core::types::{NodeId, ReplicaId, Timestamp};
 use hydrascale_proto::state::v1::StartSshCheck;
 use hydrascale_proto::state::v1::command::Op;
+use hydrascale_types::{NodeId, ReplicaId, Timestamp};
 use serde_json::{Value, json};
 
 use super::state::Access;

@@ -7,13 +7,13 @@ use hydrascale_api_types::users::{
     self as endpoints, CreateRequest, DestroyResponse, UserResponse, UsersResponse,
 };
 use hydrascale_config::{OidcConfig, ProviderConfig};
-use hydrascale_core::rights::{Area, Rights};
-use hydrascale_core::state::{State, User, UserRole};
-use hydrascale_core::types::UserId;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{
     CreateUser, DestroyUser, RenameUser, SetUserRole, SetUserSuspended, SuspendedBy,
 };
+use hydrascale_state::rights::{Area, Rights};
+use hydrascale_state::{State, User, UserRole};
+use hydrascale_types::UserId;
 
 use super::body::{JsonBody, Params, checked_text, parse_id, parse_role};
 use super::caller::Caller;

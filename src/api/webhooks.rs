@@ -1,6 +1,6 @@
 //! Delivery of events to webhooks, in Tailscale's format and with its signature.
 //!
-//! Apply queues the events (`hydrascale_core::state::Webhooks`). The leader sends them, and removes
+//! Apply queues the events (`hydrascale_state::Webhooks`). The leader sends them, and removes
 //! them from the queue when the endpoint has accepted them. Decisions: `webhooks/DESIGN.md`.
 
 mod delivery;

@@ -12,8 +12,8 @@ use hydrascale_api_types::audit::{
 };
 use hydrascale_api_types::{Call, NoBody};
 use hydrascale_config::parse_prometheus_duration;
-use hydrascale_core::types::Timestamp;
 use hydrascale_net::clock;
+use hydrascale_types::Timestamp;
 
 use crate::client::ApiClient;
 use crate::context::Context;

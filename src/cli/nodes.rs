@@ -14,8 +14,8 @@ use hydrascale_api_types::nodes::{
 };
 use hydrascale_api_types::v2::devices::{AddressRequest, KeyRequest, SET_IPV4, SET_KEY};
 use hydrascale_api_types::{Call, NoBody};
-use hydrascale_core::types::Timestamp;
 use hydrascale_net::clock;
+use hydrascale_types::Timestamp;
 use serde::Serialize;
 
 use crate::args::Spelling;

@@ -12,7 +12,7 @@ use hydrascale_api_types::policy::{
     CHECK_POLICY, GET_POLICY, GET_POLICY_VERSION, LIST_POLICY_VERSIONS, PolicyRequest,
     PolicyVersionJson, ROLL_BACK_POLICY, RollbackRequest, SET_POLICY,
 };
-use hydrascale_core::state::POLICY_BYTES_MAX;
+use hydrascale_state::POLICY_BYTES_MAX;
 use similar::TextDiff;
 
 use crate::context::Context;

@@ -1,7 +1,7 @@
 //! Form of machine-readable output in headscale up to 0.29, which printed protobuf messages as Go
 //! structs.
 
-use hydrascale_core::types::Timestamp;
+use hydrascale_types::Timestamp;
 use serde_json::Number;
 
 use crate::format::Format;

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use hydrascale_core::types::Timestamp;
 use hydrascale_net::clock::now;
+use hydrascale_types::Timestamp;
 use time::OffsetDateTime;
 
 use crate::table::Cell;

@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
-use hydrascale_core::types::ReplicaId;
 use hydrascale_proto::state::v1 as pb;
 use hydrascale_proto::state::v1::RefusalCode;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_raft::JoinTokenStatus;
+use hydrascale_types::ReplicaId;
 
 use super::consensus::{BackupBytes, MemberChange};
 use super::error::ProposeError;

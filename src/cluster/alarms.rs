@@ -66,7 +66,7 @@ impl Cluster {
 
 #[cfg(test)]
 mod tests {
-    use hydrascale_core::types::Timestamp;
+    use hydrascale_types::Timestamp;
 
     use super::*;
     use crate::plain_tailnet;

@@ -6,11 +6,11 @@
 
 use std::time::Duration;
 
-use hydrascale_core::types::ReplicaId;
 use hydrascale_net::reloadable::Reloadable;
 use hydrascale_proto::state::v1 as pb;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_raft::Role;
+use hydrascale_types::ReplicaId;
 use tokio::sync::broadcast::error::RecvError;
 use tokio::sync::{oneshot, watch};
 use tokio::task::JoinSet;
@@ -262,7 +262,7 @@ async fn propose_settings(cluster: &Cluster, init: &pb::InitTailnet) -> Result<(
 
 #[cfg(test)]
 mod tests {
-    use hydrascale_core::types::Timestamp;
+    use hydrascale_types::Timestamp;
 
     use super::*;
     use crate::plain_tailnet;

@@ -51,7 +51,7 @@ impl Cluster {
 
 #[cfg(test)]
 mod tests {
-    use hydrascale_core::types::Timestamp;
+    use hydrascale_types::Timestamp;
     use tokio::time::sleep;
 
     use super::*;

@@ -3,10 +3,10 @@
 use std::cell::RefCell;
 use std::net::IpAddr;
 
-use hydrascale_core::state::{AUDIT_TEXT_BYTES_MAX, User};
-use hydrascale_core::types::ReplicaId;
 use hydrascale_proto::state::v1 as pb;
 use hydrascale_proto::state::v1::command::Op;
+use hydrascale_state::{AUDIT_TEXT_BYTES_MAX, User};
+use hydrascale_types::ReplicaId;
 
 use super::limited::current_limit;
 

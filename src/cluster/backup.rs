@@ -6,9 +6,9 @@ mod file;
 
 use std::io::{self, Read};
 
-use hydrascale_core::state::{DecodedRow, Loader, State};
-use hydrascale_core::types::Timestamp;
 use hydrascale_raft::{BackupError, BackupInfo, KeyId, MachineError, read_backup};
+use hydrascale_state::{DecodedRow, Loader, State};
+use hydrascale_types::Timestamp;
 use serde::Serialize;
 
 pub use self::file::AtomicFile;

@@ -1,10 +1,10 @@
 //! Tests of two replicas that propose commands before either has applied the other's.
 
 use bytes::Bytes;
-use hydrascale_core::state::assert_unique;
-use hydrascale_core::types::{ReplicaId, Timestamp};
 use hydrascale_proto::state::v1 as pb;
 use hydrascale_proto::state::v1::command::Op;
+use hydrascale_state::assert_unique;
+use hydrascale_types::{ReplicaId, Timestamp};
 
 use super::{Cluster, plain_tailnet};
 

@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use hydrascale_core::types::ReplicaId;
 use hydrascale_proto::state::v1::ConfigSummary;
+use hydrascale_types::ReplicaId;
 
 /// Configurations of the members that have announced one.
 pub(super) struct Configs<'a>(pub(super) BTreeMap<ReplicaId, &'a ConfigSummary>);

@@ -7,8 +7,8 @@ use bytes::Bytes;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use futures::stream::BoxStream;
-use hydrascale_core::types::{ReplicaId, Timestamp};
 use hydrascale_raft::{BackupError, JoinTokenStatus, KeyId, SealingKeys, Status};
+use hydrascale_types::{ReplicaId, Timestamp};
 
 use super::error::{ProposeError, ReadError};
 

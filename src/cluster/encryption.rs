@@ -4,7 +4,7 @@
 //! protects these secrets too. Stored form: `nonce | AES-256-GCM(secret)`.
 
 use aws_lc_rs::aead::{AES_256_GCM, Aad, NONCE_LEN, Nonce, RandomizedNonceKey};
-use hydrascale_core::types::MachinePrivateKey;
+use hydrascale_types::MachinePrivateKey;
 use zeroize::Zeroizing;
 
 /// Error of a secret that is damaged, or has another key or label.

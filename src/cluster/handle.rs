@@ -4,15 +4,15 @@ use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use hydrascale_core::policy::ParsedPolicy;
-use hydrascale_core::state::{MapStreamNo, State};
-use hydrascale_core::types::{NodeId, ReplicaId, Timestamp};
 use hydrascale_machine::{Bug, is_planted};
 use hydrascale_net::reloadable::Reloadable;
 use hydrascale_net::tasks::Tasks;
+use hydrascale_policy::ParsedPolicy;
 use hydrascale_proto::state::v1 as pb;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_raft::Status;
+use hydrascale_state::{MapStreamNo, State};
+use hydrascale_types::{NodeId, ReplicaId, Timestamp};
 use tokio::sync::broadcast;
 use tokio::task::JoinSet;
 use tokio::time::Instant;

@@ -141,7 +141,7 @@ fn disk(_: &Status, member: &MemberStatus) -> Option<String> {
 
 #[cfg(test)]
 mod tests {
-    use hydrascale_core::types::ReplicaId;
+    use hydrascale_types::ReplicaId;
 
     use super::*;
 

@@ -7,10 +7,10 @@ pub(crate) mod testing;
 use std::sync::Arc;
 use std::time::Duration;
 
-use hydrascale_core::state::State;
-use hydrascale_core::state::secret::SecretText;
 use hydrascale_proto::state::v1::SetSecretHash;
 use hydrascale_proto::state::v1::command::Op;
+use hydrascale_state::State;
+use hydrascale_state::secret::SecretText;
 use tokio::time::timeout;
 
 use super::error::ProposeError;

@@ -1,6 +1,6 @@
 //! Settings that take effect only when a replica joins, and notices about later changes of them.
 
-use hydrascale_core::types::{RegionId, ReplicaId};
+use hydrascale_types::{RegionId, ReplicaId};
 
 use super::handle::Cluster;
 

@@ -4,10 +4,10 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use hydrascale_core::state::ApiKey;
-use hydrascale_core::types::Timestamp;
 use hydrascale_proto::state::v1::RecordApiKeyUses;
 use hydrascale_proto::state::v1::command::Op;
+use hydrascale_state::ApiKey;
+use hydrascale_types::Timestamp;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio::task::JoinSet;

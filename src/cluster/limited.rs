@@ -1,7 +1,7 @@
 //! Limit of the credential for which the current task proposes commands.
 
-use hydrascale_core::rights::OwnerLimit;
 use hydrascale_proto::state::v1::Owners;
+use hydrascale_state::rights::OwnerLimit;
 
 tokio::task_local! {
     static CURRENT: Option<OwnerLimit>;

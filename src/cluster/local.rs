@@ -7,13 +7,13 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::FutureExt;
 use futures::future::{BoxFuture, ready};
-use hydrascale_core::types::{ReplicaId, Timestamp};
 use hydrascale_proto::state::v1 as pb;
 use hydrascale_proto::state::v1::RefusalCode;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_raft::{
     ApplyContext, FEATURE_LEVELS, JoinTokenStatus, MemberStatus, Role, StateMachine, Status,
 };
+use hydrascale_types::{ReplicaId, Timestamp};
 use parking_lot::Mutex;
 
 use super::{Cluster, Consensus, Machine, MemberChange, ProposeError, ReadError};

@@ -1,4 +1,4 @@
-//! Connects [`hydrascale_core::state`] to the log: decodes commands, collects changes, publishes
+//! Connects [`hydrascale_state`] to the log: decodes commands, collects changes, publishes
 //! states.
 
 use std::panic::resume_unwind;
@@ -7,10 +7,10 @@ use std::thread;
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
-use hydrascale_core::state::{self, Change, DecodedRow, Loader, State};
-use hydrascale_core::types::Timestamp;
 use hydrascale_proto::state::v1 as pb;
 use hydrascale_raft::{ApplyContext, Effects, MachineError, Row, RowWrite, StateMachine};
+use hydrascale_state::{Change, DecodedRow, Loader, State};
+use hydrascale_types::Timestamp;
 use parking_lot::Mutex;
 use prost::Message;
 use tokio::sync::{broadcast, watch};
@@ -142,7 +142,7 @@ impl StateMachine for Machine {
         let _entered = span.entered();
         let command = pb::Command::decode(command)
             .map_err(|error| halt("cannot decode the command", error))?;
-        let ctx = state::ApplyContext {
+        let ctx = hydrascale_state::ApplyContext {
             index: ctx.index,
             now: Timestamp::from_unix_ms(ctx.now_ms),
             level: ctx.level,
@@ -155,7 +155,7 @@ impl StateMachine for Machine {
         working.change.merge(applied.change);
         Ok(Effects {
             writes: applied.writes,
-            outcome: state::encode_outcome(applied.outcome),
+            outcome: hydrascale_state::encode_outcome(applied.outcome),
             set_time_ms: applied.set_time.map(Timestamp::unix_ms),
         })
     }

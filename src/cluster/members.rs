@@ -3,11 +3,11 @@
 
 use std::time::Duration;
 
-use hydrascale_core::types::ReplicaId;
 use hydrascale_proto::state::v1 as pb;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_raft::Role;
 use hydrascale_raft::timers::ticks;
+use hydrascale_types::ReplicaId;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
@@ -60,7 +60,7 @@ fn log_failure(step: &'static str, result: Result<(), ProposeError>) {
 
 #[cfg(test)]
 mod tests {
-    use hydrascale_core::types::Timestamp;
+    use hydrascale_types::Timestamp;
 
     use super::*;
     use crate::{LocalControl, MemberChange, plain_tailnet};

@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use hydrascale_core::state::State;
-use hydrascale_core::types::MachinePrivateKey;
+use hydrascale_state::State;
+use hydrascale_types::MachinePrivateKey;
 
 /// Function that returns the cluster's Noise key from the state, unsealed if it is sealed.
 pub type NoiseKeySource =

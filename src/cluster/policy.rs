@@ -1,9 +1,9 @@
 //! Parsed form of the policy in force, shared by all callers.
 
-use hydrascale_core::policy::{Owner, ParsedPolicy};
-use hydrascale_core::state::State;
 use hydrascale_net::blocking::spawn_blocking;
+use hydrascale_policy::{Owner, ParsedPolicy};
 use hydrascale_proto::state::v1::AddressPools;
+use hydrascale_state::State;
 use tokio::sync::Mutex;
 
 use super::handle::Cluster;

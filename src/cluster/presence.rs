@@ -4,11 +4,11 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use hydrascale_core::types::ReplicaId;
 use hydrascale_proto::state::v1 as pb;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_raft::timers::ticks;
 use hydrascale_raft::{Role, Status};
+use hydrascale_types::ReplicaId;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 

@@ -5,12 +5,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use hydrascale_core::state::{decode_outcome, required_level};
 use hydrascale_net::tasks::joined;
 use hydrascale_proto::state::v1 as pb;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::outcome;
 use hydrascale_raft::{COMMAND_BYTES_MAX, FEATURE_LEVELS};
+use hydrascale_state::{decode_outcome, required_level};
 use prost::Message;
 use tokio::sync::{Semaphore, mpsc, oneshot};
 use tokio::task::JoinSet;

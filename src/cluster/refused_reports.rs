@@ -8,9 +8,9 @@
 
 use std::collections::BTreeMap;
 
-use hydrascale_core::state::{MapStreamNo, State};
-use hydrascale_core::types::{NodeId, ReplicaId};
 use hydrascale_proto::state::v1 as pb;
+use hydrascale_state::{MapStreamNo, State};
+use hydrascale_types::{NodeId, ReplicaId};
 
 /// Refused reports, at most one for each node with a map stream here.
 #[derive(Default)]
@@ -106,9 +106,9 @@ pub(super) fn merge(older: &mut pb::UpdateNode, newer: pb::UpdateNode) {
 mod tests {
     use std::time::Duration;
 
-    use hydrascale_core::netmap::testing::World;
-    use hydrascale_core::types::{RegionId, Timestamp};
+    use hydrascale_netmap::testing::World;
     use hydrascale_proto::state::v1::command::Op;
+    use hydrascale_types::{RegionId, Timestamp};
 
     use super::*;
     use crate::{Cluster, plain_tailnet};

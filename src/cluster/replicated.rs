@@ -7,12 +7,12 @@ use bytes::Bytes;
 use futures::future::BoxFuture;
 use futures::{FutureExt, StreamExt};
 use hydrascale_config::telemetry::traceparent;
-use hydrascale_core::types::{ReplicaId, Timestamp};
 use hydrascale_proto::state::v1::RefusalCode;
 use hydrascale_raft::{
     AdminError, JoinTokenStatus, KeyId, ProposeError as RaftProposeError, Replica, SealingKeys,
     Status, chain,
 };
+use hydrascale_types::{ReplicaId, Timestamp};
 
 use super::consensus::{BackupBytes, Consensus, MemberChange, SealingPlan};
 use super::error::{ProposeError, ReadError};

@@ -2,9 +2,9 @@
 //! announced.
 
 use hydrascale_api_types::cluster::{AnnouncedStatus, ClusterReport, MemberReport};
-use hydrascale_core::state::State;
-use hydrascale_core::types::{ReplicaId, Timestamp};
 use hydrascale_raft::{KeyId, Levels, MemberStatus, Status};
+use hydrascale_state::State;
+use hydrascale_types::{ReplicaId, Timestamp};
 
 use super::config_report::Configs;
 use super::handle::Cluster;

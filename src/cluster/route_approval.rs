@@ -9,13 +9,13 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use futures::future::join_all;
-use hydrascale_core::policy::Permissions;
-use hydrascale_core::state::{Node, NodeChange, State};
-use hydrascale_core::types::NodeId;
+use hydrascale_policy::Permissions;
 use hydrascale_proto::state::v1 as pb;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_raft::Role;
 use hydrascale_raft::timers::ticks;
+use hydrascale_state::{Node, NodeChange, State};
+use hydrascale_types::NodeId;
 use tokio::sync::broadcast::error::RecvError;
 use tokio::task::JoinSet;
 

@@ -8,11 +8,11 @@
 
 use std::sync::Arc;
 
-use hydrascale_core::state::State;
-use hydrascale_core::types::MachinePrivateKey;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{RefusalCode, ResealNoiseKey};
 use hydrascale_raft::{KeyId, SealingKeys, UnsealError};
+use hydrascale_state::State;
+use hydrascale_types::MachinePrivateKey;
 
 use super::consensus::SealingPlan;
 use super::error::ProposeError;
@@ -100,7 +100,7 @@ impl Cluster {
 
 #[cfg(test)]
 mod tests {
-    use hydrascale_core::types::Timestamp;
+    use hydrascale_types::Timestamp;
 
     use super::*;
     use crate::plain_tailnet;

@@ -7,10 +7,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join_all;
-use hydrascale_core::state::MapStreamNo;
-use hydrascale_core::types::{NodeId, ReplicaId};
 use hydrascale_proto::state::v1 as pb;
 use hydrascale_proto::state::v1::command::Op;
+use hydrascale_state::MapStreamNo;
+use hydrascale_types::{NodeId, ReplicaId};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio::task::JoinSet;

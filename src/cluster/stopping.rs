@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use hydrascale_core::state::State;
-use hydrascale_core::types::{RegionId, ReplicaId};
 use hydrascale_proto::state::v1 as pb;
 use hydrascale_proto::state::v1::command::Op;
+use hydrascale_state::State;
+use hydrascale_types::{RegionId, ReplicaId};
 use tokio::sync::broadcast::error::RecvError;
 use tokio::time::timeout;
 
@@ -65,7 +65,7 @@ pub(super) fn count_home_nodes(state: &State, region: RegionId) -> usize {
 
 #[cfg(test)]
 mod tests {
-    use hydrascale_core::types::Timestamp;
+    use hydrascale_types::Timestamp;
 
     use super::*;
     use crate::plain_tailnet;

@@ -148,8 +148,8 @@ fn next(upgrade: &UpgradeStatus) -> String {
 #[cfg(test)]
 mod tests {
     use hydrascale_api_types::cluster::AnnouncedStatus;
-    use hydrascale_core::types::ReplicaId;
     use hydrascale_raft::MemberStatus;
+    use hydrascale_types::ReplicaId;
 
     use super::*;
 

@@ -7,9 +7,9 @@ use clap::Subcommand;
 use clap_complete::Shell;
 use hydrascale_cli::{Output, Value};
 use hydrascale_config::OutputForm;
-use hydrascale_core::types::MachinePrivateKey;
 use hydrascale_net::version::{HEADSCALE_API, HEADSCALE_CLI, VersionInfo};
 use hydrascale_raft::SealingKeys;
+use hydrascale_types::MachinePrivateKey;
 
 use super::man;
 

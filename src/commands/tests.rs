@@ -19,11 +19,11 @@ use axum::Router;
 use hydrascale_api::Access;
 use hydrascale_api::testing::TestTailnet;
 use hydrascale_config::{Config, Environment};
-use hydrascale_core::types::ReplicaId;
 use hydrascale_net::version::{ToolchainInfo, VersionInfo};
 use hydrascale_proto::state::v1::SetPolicy;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_raft::Fatal;
+use hydrascale_types::ReplicaId;
 use tokio::net::UnixListener;
 
 use super::{DemoArgs, EXIT_NO_RESTART, Hooks, Output, exit_code, run};
@@ -484,7 +484,7 @@ fn the_response_of_the_first_available_replica_is_used() {
         let dead = bind().await.local_addr().unwrap();
         let worlds = [TestTailnet::new().await, TestTailnet::new().await];
         worlds[0].control.set_available(false);
-        let never = hydrascale_core::types::Timestamp::from_unix_ms(i64::from(u32::MAX) * 1000);
+        let never = hydrascale_types::Timestamp::from_unix_ms(i64::from(u32::MAX) * 1000);
         let key = worlds[1].api_key(9, Some(never)).await;
         let mut addrs = Vec::new();
         for world in worlds {

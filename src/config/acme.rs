@@ -8,7 +8,7 @@ use std::net::{IpAddr, Ipv6Addr, SocketAddr};
 
 use axum::http::Uri;
 use hickory_proto::rr::Name;
-use hydrascale_core::dns::CHALLENGE_PREFIX;
+use hydrascale_netmap::dns::CHALLENGE_PREFIX;
 use hydrascale_proto::state::v1::{AcmeChallengeType, AcmeSettings};
 use instant_acme::LetsEncrypt;
 

@@ -7,7 +7,7 @@ use std::fmt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use hydrascale_core::state::DERP_SOURCES_MAX;
+use hydrascale_state::DERP_SOURCES_MAX;
 use reqwest::Url;
 
 use super::address::ServerUrl;

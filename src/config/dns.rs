@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv6Addr, SocketAddr};
 
-use hydrascale_core::dns::{DnsConfig, ExtraRecord};
-use hydrascale_core::tailcfg::DnsRecord;
+use hydrascale_netmap::dns::{DnsConfig, ExtraRecord};
+use hydrascale_types::tailcfg::DnsRecord;
 
 use super::address::{ServerUrl, parse_domain};
 use super::compat::is_set;

@@ -2,9 +2,9 @@
 
 use std::net::IpAddr;
 
-use hydrascale_core::dns::ExtraRecord;
-use hydrascale_core::state::EXTRA_RECORDS_MAX;
-use hydrascale_core::tailcfg::{self, DecodeError, DnsRecord};
+use hydrascale_netmap::dns::ExtraRecord;
+use hydrascale_state::EXTRA_RECORDS_MAX;
+use hydrascale_types::tailcfg::{self, DecodeError, DnsRecord};
 
 use super::address::{DomainError, parse_domain};
 

@@ -54,8 +54,8 @@ use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use hydrascale_core::dns::DnsConfig;
-use hydrascale_core::netmap::{FeatureConfig, NetmapConfig};
+use hydrascale_netmap::dns::DnsConfig;
+use hydrascale_netmap::{FeatureConfig, NetmapConfig};
 
 pub use self::acme::AcmeConfig;
 pub use self::address::parse_ascii_domain;

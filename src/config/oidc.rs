@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use hydrascale_core::state::{User, UserRole, provider_group};
 use hydrascale_proto::state::v1::{ScimProvider, ScimRole};
+use hydrascale_state::{User, UserRole, provider_group};
 
 use super::address::ServerUrl;
 use super::client::ApiSecret;

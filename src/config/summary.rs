@@ -1,7 +1,7 @@
 //! Data about its configuration that a replica announces to the cluster.
 
-use hydrascale_core::dns::DnsConfig;
-use hydrascale_core::netmap::FeatureConfig;
+use hydrascale_netmap::FeatureConfig;
+use hydrascale_netmap::dns::DnsConfig;
 use hydrascale_proto::state::v1::{ConfigSummary, KeyDigest};
 use serde::Serialize;
 use serde_json::{Value, json};

@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use hydrascale_core::netmap::FeatureConfig;
-use hydrascale_core::state::Settings;
-use hydrascale_core::types::Release;
+use hydrascale_netmap::FeatureConfig;
+use hydrascale_state::Settings;
+use hydrascale_types::Release;
 use ipnet::{IpNet, Ipv4Net, Ipv6Net};
 use serde::Serialize;
 

@@ -3,7 +3,7 @@
 //! Scalars remain text and are parsed by the type that the key expects, so that `0770` can be a
 //! file mode and `1.10` a name.
 
-use hydrascale_core::yaml::{YamlValue, source_text};
+use hydrascale_types::yaml::{YamlValue, source_text};
 use serde_saphyr::Spanned;
 
 /// Last parts of the keys whose own keys are data, such as domains, in which a dot separates nothing.

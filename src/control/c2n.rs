@@ -2,8 +2,8 @@
 
 use axum::http::StatusCode;
 use h2::RecvStream;
-use hydrascale_core::types::ReplicaId;
 use hydrascale_maps::c2n::{ANSWER_BYTES_MAX, AnswerError};
+use hydrascale_types::ReplicaId;
 
 use super::reply::Reply;
 use super::session::Session;

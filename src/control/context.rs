@@ -5,9 +5,9 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use hydrascale_cluster::{Cluster, NoiseKeyError, ReadError};
-use hydrascale_core::state::{Node, State};
-use hydrascale_core::types::{MachinePrivateKey, NodeKey, Timestamp};
 use hydrascale_maps::map_stream::MapStreams;
+use hydrascale_state::{Node, State};
+use hydrascale_types::{MachinePrivateKey, NodeKey, Timestamp};
 use tokio::sync::{Mutex, Semaphore};
 use tokio::time::{Instant, timeout};
 use tokio_util::sync::CancellationToken;

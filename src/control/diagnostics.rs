@@ -2,7 +2,7 @@
 
 use axum::http::StatusCode;
 use h2::RecvStream;
-use hydrascale_core::types::NodeKey;
+use hydrascale_types::NodeKey;
 use serde::Deserialize;
 
 use super::reply::Reply;

@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use axum::http::{HeaderMap, HeaderValue, Method, Uri, header};
 use bytes::BytesMut;
-use hydrascale_core::tailcfg::{self, MapRequest, RegisterRequest};
-use hydrascale_core::types::{MachineKey, MachinePrivateKey};
 use hydrascale_net::clock::block_on_paused;
+use hydrascale_types::tailcfg::{self, MapRequest, RegisterRequest};
+use hydrascale_types::{MachineKey, MachinePrivateKey};
 use tokio::io::{AsyncWriteExt, duplex};
 use tokio::time::timeout;
 

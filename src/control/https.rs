@@ -4,8 +4,8 @@ use axum::http::StatusCode;
 use data_encoding::BASE64URL_NOPAD;
 use h2::RecvStream;
 use hydrascale_acme::dns_challenge::PublishError;
-use hydrascale_core::policy::FUNNEL;
-use hydrascale_core::types::{NodeId, NodeKey};
+use hydrascale_policy::FUNNEL;
+use hydrascale_types::{NodeId, NodeKey};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 

@@ -3,8 +3,8 @@
 use std::net::SocketAddr;
 
 use bytes::BytesMut;
-use hydrascale_core::types::MachineKey;
 use hydrascale_net::acceptor::Acceptor;
+use hydrascale_types::MachineKey;
 use tokio::io::DuplexStream;
 
 use super::session::Peer;

@@ -4,7 +4,7 @@
 
 use std::time::Duration;
 
-use hydrascale_core::state::MAX_HOSTINFO_BYTES;
+use hydrascale_state::MAX_HOSTINFO_BYTES;
 
 pub use hydrascale_maps::map_stream::STALE_SERVICE_MAX;
 
@@ -18,7 +18,7 @@ pub const HEAD_BYTES_MAX: usize = 16 * 1024;
 /// Timeout for a request head, as in headscale: no legitimate client is slower.
 pub const HEAD_TIMEOUT: Duration = Duration::from_secs(30);
 /// Maximum size of a request body in bytes, as in headscale; real ones take tens of KiB.
-pub const BODY_BYTES_MAX: usize = hydrascale_core::tailcfg::MAX_REQUEST_BYTES;
+pub const BODY_BYTES_MAX: usize = hydrascale_types::tailcfg::MAX_REQUEST_BYTES;
 /// The same in an anonymous session: a registration with the longest Hostinfo that is stored.
 pub const ANONYMOUS_BODY_BYTES_MAX: usize = MAX_HOSTINFO_BYTES + REGISTRATION_BYTES_MAX;
 /// Maximum size of a registration without its Hostinfo, in bytes. Real ones have less than 1 KiB, or a

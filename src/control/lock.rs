@@ -10,7 +10,7 @@ mod signatures;
 mod sync;
 
 use h2::RecvStream;
-use hydrascale_core::tailcfg::{TkaRequest, TkaResponse};
+use hydrascale_types::tailcfg::{TkaRequest, TkaResponse};
 
 use self::call::Call;
 use super::limits::LOCK_INIT_BYTES_MAX;
@@ -118,7 +118,7 @@ async fn read(session: &Session, route: LockRoute, body: RecvStream) -> Result<T
         if starter.is_some_and(|node| node.machine_key == session.peer.machine_key) {
             let body = session.read_body_up_to(body, LOCK_INIT_BYTES_MAX).await?;
             let decode = move || {
-                hydrascale_core::tailcfg::decode_up_to(&body, LOCK_INIT_BYTES_MAX)
+                hydrascale_types::tailcfg::decode_up_to(&body, LOCK_INIT_BYTES_MAX)
                     .map_err(|error| Reply::bad_field("request", error))
             };
             return session.control.lock_limiter().compute(decode).await;

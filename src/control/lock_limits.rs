@@ -6,8 +6,8 @@ use std::sync::Arc;
 use axum::http::StatusCode;
 use governor::clock::{Clock, DefaultClock};
 use governor::{DefaultKeyedRateLimiter, Quota, RateLimiter};
-use hydrascale_core::types::NodeId;
 use hydrascale_net::blocking::spawn_blocking;
+use hydrascale_types::NodeId;
 use tokio::sync::Semaphore;
 
 use super::limits::{LOCK_COMPUTATIONS_MAX, LOCK_REQUESTS_PER_MINUTE, LOCK_SECRETS_PER_MINUTE};

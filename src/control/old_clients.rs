@@ -5,11 +5,11 @@
 use axum::http::StatusCode;
 use bytes::Bytes;
 use h2::RecvStream;
-use hydrascale_core::state::label_of;
-use hydrascale_core::tailcfg::{self, Hostinfo, RegisterRequest};
-use hydrascale_core::types::Release;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{RecordRefusedClient, RefusedClient};
+use hydrascale_state::label_of;
+use hydrascale_types::Release;
+use hydrascale_types::tailcfg::{self, Hostinfo, RegisterRequest};
 use tokio::time::timeout;
 
 use super::http2::OLDEST_SERVED_CAPVER;

@@ -18,13 +18,13 @@ use axum::http::StatusCode;
 use bytes::Bytes;
 use h2::RecvStream;
 use hydrascale_cluster::ProposeError;
-use hydrascale_core::state::secret::{AuthId, SecretText};
-use hydrascale_core::state::{Node, State};
-use hydrascale_core::tailcfg::{RegisterRequest, RegisterResponse};
-use hydrascale_core::types::Release;
 use hydrascale_proto::state::v1 as pb;
 use hydrascale_proto::state::v1::RefusalCode;
 use hydrascale_proto::state::v1::command::Op;
+use hydrascale_state::secret::{AuthId, SecretText};
+use hydrascale_state::{Node, State};
+use hydrascale_types::Release;
+use hydrascale_types::tailcfg::{RegisterRequest, RegisterResponse};
 
 pub(super) use self::audit::valid_key;
 use self::step::Step;
@@ -231,7 +231,7 @@ impl Registration {
     }
 
     fn answer_for(&self, state: &State, node_id: u64) -> Result<RegisterResponse, Reply> {
-        let node = state.node(hydrascale_core::types::NodeId(node_id));
+        let node = state.node(hydrascale_types::NodeId(node_id));
         // Deleted concurrently: the client retries.
         let node = node.ok_or_else(|| Reply::unavailable("the node was deleted meanwhile"))?;
         Ok(answer::authorized(state, node))
@@ -347,7 +347,7 @@ impl Registration {
         self.request
             .expiry
             .filter(|at| *at > now)
-            .map(hydrascale_core::types::Timestamp::unix_ms)
+            .map(hydrascale_types::Timestamp::unix_ms)
     }
 }
 

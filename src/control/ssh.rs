@@ -13,11 +13,11 @@ use std::sync::Arc;
 
 use axum::http::{StatusCode, Uri};
 use hydrascale_cluster::ProposeError;
-use hydrascale_core::policy::SSH_CHECK_URL;
-use hydrascale_core::state::secret::AuthId;
-use hydrascale_core::tailcfg::SshAction;
+use hydrascale_policy::SSH_CHECK_URL;
 use hydrascale_proto::state::v1::StartSshCheck;
 use hydrascale_proto::state::v1::command::Op;
+use hydrascale_state::secret::AuthId;
+use hydrascale_types::tailcfg::SshAction;
 use tokio::time::timeout;
 
 use self::login_request::LoginRequest;

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use hydrascale_core::types::Timestamp;
 use hydrascale_net::certificate::overdue_end;
+use hydrascale_types::Timestamp;
 use rustls::client::{verify_server_cert_signed_by_trust_anchor, verify_server_name};
 use rustls::crypto::aws_lc_rs;
 use rustls::server::ParsedCertificate;

@@ -12,10 +12,10 @@ pub mod testing;
 #[cfg(test)]
 mod tests;
 
-use hydrascale_core::state::State;
-use hydrascale_core::types::Timestamp;
 use hydrascale_net::clock::Clock;
 use hydrascale_proto::state::v1::Trust;
+use hydrascale_state::State;
+use hydrascale_types::Timestamp;
 
 pub use self::issuers::{FetchError, Issuers, Transport};
 use self::token::Token;

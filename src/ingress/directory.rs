@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 
-use hydrascale_core::policy::{FUNNEL_INGRESS, FunnelPorts};
+use hydrascale_policy::{FUNNEL_INGRESS, FunnelPorts};
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 

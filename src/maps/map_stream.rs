@@ -33,9 +33,9 @@ mod tests;
 use std::sync::Arc;
 use std::time::Duration;
 
-use hydrascale_core::netmap::{Basis, KeepAlive, NetmapConfig};
-use hydrascale_core::state::State;
-use hydrascale_core::types::Timestamp;
+use hydrascale_netmap::{Basis, KeepAlive, NetmapConfig};
+use hydrascale_state::State;
+use hydrascale_types::Timestamp;
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 

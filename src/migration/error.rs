@@ -4,8 +4,8 @@ use std::path::PathBuf;
 
 use hydrascale_cluster::encryption::EncryptionError;
 use hydrascale_cluster::{ProposeError, ReadError};
-use hydrascale_core::state::ApplyError;
-use hydrascale_core::state::secret::SecretParseError;
+use hydrascale_state::ApplyError;
+use hydrascale_state::secret::SecretParseError;
 
 /// Error that ends an import. Only [`Self::Cluster`] can occur after something was written.
 #[derive(Debug, thiserror::Error)]

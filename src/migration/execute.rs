@@ -6,11 +6,11 @@ use hydrascale_api_types::migration::document::Document;
 use hydrascale_api_types::migration::report::Report;
 use hydrascale_cluster::{Cluster, ProposeError};
 use hydrascale_config::Config;
-use hydrascale_core::state::{ApplyContext, State};
-use hydrascale_core::types::Timestamp;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{Command, ImportRows, InitTailnet, Settings};
 use hydrascale_raft::{FEATURE_LEVELS, SealingKeys};
+use hydrascale_state::{ApplyContext, State};
+use hydrascale_types::Timestamp;
 
 use super::error::ImportError;
 use super::plan::{Plan, plan};

@@ -6,9 +6,9 @@ use hydrascale_api_types::migration::document::{
     plaintext_label,
 };
 use hydrascale_cluster::encryption::decrypt;
-use hydrascale_core::state::{self, State, UserRole};
-use hydrascale_core::types::{MachinePrivateKey, Timestamp};
 use hydrascale_proto::state::v1::{OauthClientRow, OauthTokenRow};
+use hydrascale_state::{State, UserRole};
+use hydrascale_types::{MachinePrivateKey, Timestamp};
 
 /// Returns the tailnet as a document.
 pub fn export(state: &State, noise_key: &MachinePrivateKey, now: Timestamp) -> Document {
@@ -31,7 +31,7 @@ pub fn export(state: &State, noise_key: &MachinePrivateKey, now: Timestamp) -> D
     document
 }
 
-fn user(user: &state::User) -> User {
+fn user(user: &hydrascale_state::User) -> User {
     User {
         id: user.id.0,
         name: user.name.clone(),
@@ -43,11 +43,11 @@ fn user(user: &state::User) -> User {
     }
 }
 
-fn is_blocked(node: &state::Node, state: &State) -> bool {
+fn is_blocked(node: &hydrascale_state::Node, state: &State) -> bool {
     node.awaits_approval || node.owner_suspended || state.lock().locks_out(node)
 }
 
-fn node(node: &state::Node, state: &State, now: Timestamp) -> Node {
+fn node(node: &hydrascale_state::Node, state: &State, now: Timestamp) -> Node {
     let method = METHODS
         .iter()
         .find(|(_, method)| *method == node.register_method);
@@ -78,7 +78,7 @@ fn node(node: &state::Node, state: &State, now: Timestamp) -> Node {
 }
 
 fn pre_auth_key(
-    key: &state::PreAuthKey,
+    key: &hydrascale_state::PreAuthKey,
     state: &State,
     noise_key: &MachinePrivateKey,
     now: Timestamp,
@@ -104,7 +104,7 @@ fn pre_auth_key(
     }
 }
 
-fn api_key(key: &state::ApiKey) -> Option<ApiKey> {
+fn api_key(key: &hydrascale_state::ApiKey) -> Option<ApiKey> {
     Some(ApiKey {
         id: key.id,
         prefix: key.prefix.clone(),
@@ -143,7 +143,8 @@ fn hash(imported: &str) -> Option<String> {
 }
 
 fn omitted(state: &State, document: &Document) -> Vec<String> {
-    let users = |has: fn(&state::User) -> bool| state.users().filter(|it| has(it)).count();
+    let users =
+        |has: fn(&hydrascale_state::User) -> bool| state.users().filter(|it| has(it)).count();
     let keys = document.pre_auth_keys.iter();
     let identities = state.oauth_clients().filter(|it| it.trust.is_some());
     let identities = identities.count();
@@ -169,7 +170,7 @@ fn omitted(state: &State, document: &Document) -> Vec<String> {
         ),
         (
             "suspensions of users, who can log in again",
-            users(state::User::is_suspended),
+            users(hydrascale_state::User::is_suspended),
         ),
         (
             "blocks of suspended, unapproved or unsigned nodes, which are exported as expired",

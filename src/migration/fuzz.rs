@@ -1,7 +1,7 @@
 //! Fuzz target of the files that an import reads. SQLite parses its own files.
 
-use hydrascale_core::types::Timestamp;
 use hydrascale_raft::SealingKeys;
+use hydrascale_types::Timestamp;
 
 use super::convert::convert;
 use super::execute::new_tailnet;

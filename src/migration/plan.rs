@@ -9,12 +9,12 @@ mod users;
 use hydrascale_api_types::migration::document::Document;
 use hydrascale_api_types::migration::report::Report;
 use hydrascale_cluster::{seal_noise_key_under, unseal_noise_key};
-use hydrascale_core::policy::{self, PolicyUsers};
-use hydrascale_core::state::State;
-use hydrascale_core::types::{MachinePrivateKey, Timestamp};
+use hydrascale_policy::PolicyUsers;
 use hydrascale_proto::state::v1::import_step::Change;
 use hydrascale_proto::state::v1::{ImportRows, ImportStep, OriginRow};
 use hydrascale_raft::{KeyId, SealingKeys};
+use hydrascale_state::State;
+use hydrascale_types::{MachinePrivateKey, Timestamp};
 use prost::Message;
 
 use self::planner::{Planner, digest};
@@ -142,7 +142,7 @@ fn changed_policy<'a>(
             "the previous import had a policy, but this one has none; name its file with --policy";
         return origin.map_or(Ok(None), |_| Err(ImportError::Policy(lost.to_owned())));
     };
-    let parsed = policy::Document::parse(text, &PolicyUsers::default());
+    let parsed = hydrascale_policy::Document::parse(text, &PolicyUsers::default());
     parsed.map_err(|errors| ImportError::Policy(errors.to_string()))?;
     let is_set = origin.is_some_and(|it| it.digests == [digest(&text)]);
     let is_closed = state.policy().is_some_and(|it| it.text == CLOSED);
@@ -197,7 +197,7 @@ fn check_policy(planner: &mut Planner<'_>) {
     let Some(policy) = planner.state.policy() else {
         return;
     };
-    let (text, treatment) = match policy::check(&policy.text, &planner.state) {
+    let (text, treatment) = match hydrascale_policy::check(&policy.text, &planner.state) {
         Ok(warnings) => (warnings.to_string(), "kept"),
         Err(errors) => (errors.to_string(), "kept; correct it with the next change"),
     };

@@ -3,8 +3,8 @@
 use hydrascale_api_types::migration::document::{Document, Node};
 use hydrascale_api_types::migration::report::Report;
 use hydrascale_config::{Config, PolicyMode};
-use hydrascale_core::tailcfg::{self, Hostinfo};
-use hydrascale_core::types::Timestamp;
+use hydrascale_types::Timestamp;
+use hydrascale_types::tailcfg::{self, Hostinfo};
 
 use super::error::ImportError;
 use super::execute::dry_run;

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use hydrascale_api_types::migration::document::Document;
 use hydrascale_api_types::migration::report::Report;
 use hydrascale_config::{Config, HeadscaleDatabase, PolicyMode};
-use hydrascale_core::types::MachinePrivateKey;
+use hydrascale_types::MachinePrivateKey;
 
 use super::convert::{convert, stored_policy};
 use super::error::ImportError;

@@ -6,8 +6,8 @@ use std::borrow::Cow;
 use std::collections::BTreeMap;
 
 use data_encoding::HEXLOWER_PERMISSIVE;
-use hydrascale_core::state::IMPORTED_ID_MAX;
-use hydrascale_core::types::Timestamp;
+use hydrascale_state::IMPORTED_ID_MAX;
+use hydrascale_types::Timestamp;
 use serde::de::DeserializeOwned;
 
 use super::error::RowError;

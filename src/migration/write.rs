@@ -7,8 +7,8 @@ use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::Path;
 
 use hydrascale_api_types::migration::document::{Document, Node, PreAuthKey, User};
-use hydrascale_core::policy::Translation;
-use hydrascale_core::types::Timestamp;
+use hydrascale_policy::Translation;
+use hydrascale_types::Timestamp;
 use rusqlite::Connection;
 use rusqlite::types::Value as Sql;
 use serde_json::{Value, json};

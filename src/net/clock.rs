@@ -4,7 +4,7 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use hydrascale_core::types::Timestamp;
+use hydrascale_types::Timestamp;
 
 /// Returns the time of the host; the Unix epoch if its clock is set before it.
 pub fn now() -> Timestamp {

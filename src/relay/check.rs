@@ -13,9 +13,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join_all;
-use hydrascale_core::state::{Relay, Replica, State};
-use hydrascale_core::types::ReplicaId;
 use hydrascale_raft::timers::next_tick;
+use hydrascale_state::{Relay, Replica, State};
+use hydrascale_types::ReplicaId;
 use tokio::time::Instant;
 
 use self::finding::{duplicates, judge};

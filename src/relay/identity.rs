@@ -1,7 +1,7 @@
 //! Value by which a probe recognises the replica that has answered it.
 
 use data_encoding::HEXLOWER;
-use hydrascale_core::types::ReplicaId;
+use hydrascale_types::ReplicaId;
 use sha2::{Digest, Sha256};
 
 /// Public identity of a relay. It detects mistakes in addresses, and authenticates nothing.

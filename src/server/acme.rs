@@ -13,13 +13,13 @@ use hydrascale_acme::{
 use hydrascale_cluster::Cluster;
 use hydrascale_config::Config;
 use hydrascale_control::{Control, Transport};
-use hydrascale_core::state::State;
 use hydrascale_net::acceptor::Acceptor;
 use hydrascale_net::clock::now;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{AcmeMode, AcmeSettings, ConfigureAcme};
 use hydrascale_raft::Keyring;
 use hydrascale_relay::derp::RelayHandle;
+use hydrascale_state::State;
 use tokio::net::TcpListener;
 use tokio::sync::watch;
 use tokio::task::JoinSet;

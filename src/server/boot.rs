@@ -8,12 +8,12 @@ use std::{fs, io};
 use hydrascale_cluster::seal_noise_key;
 use hydrascale_config::telemetry::continue_trace;
 use hydrascale_config::{ClusterConfig, Config};
-use hydrascale_core::types::{KeyParseError, MachinePrivateKey};
 use hydrascale_proto::state::v1 as pb;
 use hydrascale_raft::{
     Bootstrap, BootstrapError, BootstrapOutcome, InitError, JoinError, JoinToken, Keyring, Replica,
     ReplicaConfig, SealingFileError, SealingKeys, StartError, StateMachine, UnsealError,
 };
+use hydrascale_types::{KeyParseError, MachinePrivateKey};
 use rand::RngCore;
 use tokio::net::TcpListener;
 

@@ -5,8 +5,8 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use hydrascale_cluster::{Applied, AppliedChange, Cluster};
-use hydrascale_core::state::State;
 use hydrascale_relay::derp::{NameSource, Names, ResolvedNames};
+use hydrascale_state::State;
 use tokio::sync::broadcast::error::RecvError;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
@@ -81,7 +81,7 @@ fn lower(name: &str) -> String {
 
 #[cfg(test)]
 mod tests {
-    use hydrascale_core::netmap::testing::World;
+    use hydrascale_netmap::testing::World;
     use hydrascale_proto::state::v1::command::Op;
     use hydrascale_proto::state::v1::{DerpSource, SetDerpSources};
 

@@ -10,10 +10,10 @@ use hydrascale_cluster::{
     Announcement, AnnouncementRefused, Cluster, JoinSettings, spawn_announcer,
     spawn_membership_task, spawn_presence, spawn_route_approval,
 };
-use hydrascale_core::types::RegionId;
 use hydrascale_proto::state::v1 as pb;
 use hydrascale_raft::{FEATURE_LEVELS, SealingKeys};
 use hydrascale_relay::derp::RelayHandle;
+use hydrascale_types::RegionId;
 use tokio::sync::oneshot;
 use tokio::task::JoinSet;
 

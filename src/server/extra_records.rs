@@ -14,11 +14,11 @@ use std::time::Duration;
 
 use hydrascale_cluster::Cluster;
 use hydrascale_config::{Config, ExtraRecordsFile};
-use hydrascale_core::dns::ExtraRecord;
-use hydrascale_core::state::ExtraRecords;
+use hydrascale_netmap::dns::ExtraRecord;
 use hydrascale_proto::state::v1 as pb;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_raft::timers::next_tick;
+use hydrascale_state::ExtraRecords;
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 
@@ -260,7 +260,7 @@ fn plan(current: Option<&ExtraRecords>, records: &[ExtraRecord], is_newer: bool)
 
 #[cfg(test)]
 mod tests {
-    use hydrascale_core::types::{ReplicaId, Timestamp};
+    use hydrascale_types::{ReplicaId, Timestamp};
     use tempfile::TempDir;
 
     use super::*;

@@ -9,13 +9,13 @@ use hydrascale_api_types::migration::document::Document;
 use hydrascale_api_types::migration::report::Report;
 use hydrascale_cluster::{Cluster, Machine, ProposeError};
 use hydrascale_config::Config;
-use hydrascale_core::state::State;
-use hydrascale_core::types::ReplicaId;
 use hydrascale_migration::ImportError;
 use hydrascale_net::clock::now;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{ImportRows, ImportStep, InitTailnet, OriginRow};
 use hydrascale_raft::Replica;
+use hydrascale_state::State;
+use hydrascale_types::ReplicaId;
 
 use super::boot::{self, BootError};
 use super::{headscale_data, noise_key};

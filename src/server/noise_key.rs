@@ -6,8 +6,8 @@ use std::sync::Arc;
 use std::{fs, io};
 
 use hydrascale_cluster::{Cluster, InitCheck, unseal_noise_key};
-use hydrascale_core::types::MachinePrivateKey;
 use hydrascale_raft::{SealingKeys, chain};
+use hydrascale_types::MachinePrivateKey;
 use tokio::task::JoinSet;
 
 use super::boot::BootError;
@@ -93,7 +93,7 @@ pub(super) fn read(path: &Path) -> KeyFile {
 
 #[cfg(test)]
 mod tests {
-    use hydrascale_core::types::Timestamp;
+    use hydrascale_types::Timestamp;
 
     use super::*;
     use hydrascale_cluster::plain_tailnet;

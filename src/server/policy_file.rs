@@ -14,12 +14,12 @@ use std::time::Duration;
 
 use hydrascale_cluster::Cluster;
 use hydrascale_config::{Config, PolicyMode};
-use hydrascale_core::policy::{self, Document, PolicyErrors, PolicyUsers};
-use hydrascale_core::state::{POLICY_BYTES_MAX, State};
 use hydrascale_net::reloadable::Reloadable;
+use hydrascale_policy::{Document, PolicyErrors, PolicyUsers};
 use hydrascale_proto::state::v1::SetPolicy;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_raft::timers::next_tick;
+use hydrascale_state::{POLICY_BYTES_MAX, State};
 use tokio::io::AsyncReadExt;
 use tokio::sync::{Notify, oneshot};
 use tokio::task::JoinSet;
@@ -200,7 +200,7 @@ impl PolicyFile {
     async fn check(&self, state: Arc<State>) -> Result<(), PolicyFileError> {
         let text = self.text.clone();
         let checked = self
-            .run_blocking(move || policy::check(&text, &state))
+            .run_blocking(move || hydrascale_policy::check(&text, &state))
             .await?;
         let warnings = checked.map_err(|errors| self.invalid(&errors))?;
         for warning in warnings.iter() {
@@ -323,7 +323,7 @@ fn plan(state: &State, text: &str, is_changed: bool) -> Plan {
 
 #[cfg(test)]
 mod tests {
-    use hydrascale_core::types::Timestamp;
+    use hydrascale_types::Timestamp;
 
     use super::*;
     use hydrascale_cluster::plain_tailnet;

@@ -11,8 +11,6 @@ use futures::future::BoxFuture;
 use hydrascale_cluster::{AppliedChange, Cluster};
 use hydrascale_config::{Config, RelayCertificate, RelayPortKind};
 use hydrascale_control::Transport;
-use hydrascale_core::state::State;
-use hydrascale_core::types::{NodeKey, Timestamp};
 use hydrascale_net::acceptor::Acceptor;
 use hydrascale_net::certificate::CertificateFiles;
 use hydrascale_net::clock::now;
@@ -24,6 +22,8 @@ use hydrascale_relay::derp::{
     Admission, BootstrapDns, CertificateSource, DenyReason, OpenAdmission, RelayConfig,
     RelayHandle, RelayListener, RelayPrivateKey, RelayServer, RelayTls, Verdict,
 };
+use hydrascale_state::State;
+use hydrascale_types::{NodeKey, Timestamp};
 use tokio::sync::broadcast::error::RecvError;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
@@ -349,7 +349,7 @@ fn evict(state: &State, relay: &RelayHandle, now: Timestamp) {
 
 #[cfg(test)]
 mod tests {
-    use hydrascale_core::netmap::testing::World;
+    use hydrascale_netmap::testing::World;
     use hydrascale_proto::state::v1::command::Op;
     use serde_json::json;
 

@@ -7,13 +7,13 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use hydrascale_cluster::{AppliedChange, Cluster};
-use hydrascale_core::dns::{DnsConfig, extra_records};
-use hydrascale_core::state::{EXTRA_RECORDS_MAX, State};
 use hydrascale_net::reloadable::Reloadable;
+use hydrascale_netmap::dns::{DnsConfig, extra_records};
 use hydrascale_proto::state::v1::ReserveLabels;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_raft::Role;
 use hydrascale_raft::timers::next_tick;
+use hydrascale_state::{EXTRA_RECORDS_MAX, State};
 use tokio::task::JoinSet;
 use tokio::time::timeout_at;
 
@@ -78,7 +78,7 @@ fn labels(dns: &DnsConfig, state: &State) -> Vec<String> {
 
 #[cfg(test)]
 mod tests {
-    use hydrascale_core::dns::ExtraRecord;
+    use hydrascale_netmap::dns::ExtraRecord;
     use hydrascale_proto::state::v1 as pb;
 
     use super::*;

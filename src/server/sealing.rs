@@ -109,9 +109,9 @@ async fn reload_keys(source: Arc<Option<SealingKeySource>>, keyring: &Keyring, c
 
 #[cfg(test)]
 mod tests {
-    use hydrascale_core::types::{MachinePrivateKey, Timestamp};
     use hydrascale_proto::state::v1::InitTailnet;
     use hydrascale_raft::SealingKeys;
+    use hydrascale_types::{MachinePrivateKey, Timestamp};
 
     use super::*;
     use hydrascale_cluster::{plain_tailnet, seal_noise_key};

@@ -4,7 +4,6 @@
 use std::sync::Arc;
 
 use hydrascale_config::{Config, Notice, RelayCertificate, TlsFiles};
-use hydrascale_core::types::Timestamp;
 use hydrascale_net::certificate::{
     CHECK_INTERVAL, CertificateError, CertificateFiles, CurrentCertificate, overdue_end,
     server_config,
@@ -14,6 +13,7 @@ use hydrascale_net::reloadable::Reloadable;
 use hydrascale_net::tasks::joined;
 use hydrascale_raft::chain;
 use hydrascale_raft::timers::ticks;
+use hydrascale_types::Timestamp;
 use rustls::ServerConfig;
 use rustls::crypto::aws_lc_rs;
 use tokio::sync::Notify;

@@ -8,8 +8,8 @@ use bytes::Bytes;
 use futures::FutureExt;
 use futures::future::{BoxFuture, ready};
 use hydrascale_cluster::{Consensus, Machine, ProposeError, ReadError};
-use hydrascale_core::types::Timestamp;
 use hydrascale_raft::{ApplyContext, FEATURE_LEVELS, Row, RowWrite, StateMachine, Status};
+use hydrascale_types::Timestamp;
 use parking_lot::Mutex;
 
 /// Time of all commands and netmaps.

@@ -4,10 +4,10 @@
 use std::net::SocketAddr;
 
 use anyhow::{Context, Result};
-use hydrascale_core::tailcfg::{MapResponse, PeerChange};
 use hydrascale_maps::map_stream::MapKind;
 use hydrascale_proto::state::v1 as pb;
 use hydrascale_proto::state::v1::command::Op;
+use hydrascale_types::tailcfg::{MapResponse, PeerChange};
 
 use super::streams::{Frames, Streams};
 use super::tailnet::{INCARNATION, OTHER_REPLICA, Policy, SERVERS, Tailnet, endpoints, rule};

@@ -12,11 +12,11 @@ use std::thread;
 use std::time::{Duration, UNIX_EPOCH};
 
 use anyhow::{Result, bail, ensure};
-use hydrascale_core::types::Timestamp;
 use hydrascale_relay::derp::{
     CertificateSource, OpenAdmission, RelayConfig, RelayListener, RelayPrivateKey, RelayServer,
     RelayTls, StaticNames,
 };
+use hydrascale_types::Timestamp;
 use tokio::sync::oneshot;
 use tokio::task::spawn_blocking;
 

@@ -6,10 +6,10 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use bytes::{Buf, Bytes};
 use hydrascale_cluster::Cluster;
-use hydrascale_core::netmap::NetmapConfig;
-use hydrascale_core::tailcfg::{MapResponse, decode};
-use hydrascale_core::types::NodeId;
 use hydrascale_maps::map_stream::{FrameSink, MapKind, MapStreams, SinkError, StreamRequest};
+use hydrascale_netmap::NetmapConfig;
+use hydrascale_types::NodeId;
+use hydrascale_types::tailcfg::{MapResponse, decode};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, Interval, interval_at, sleep, timeout};
 

@@ -5,10 +5,10 @@ use std::sync::Arc;
 use anyhow::Result;
 use bytes::Bytes;
 use hydrascale_cluster::Cluster;
-use hydrascale_core::types::{NodeId, ReplicaId};
 use hydrascale_proto::state::v1 as pb;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_raft::FEATURE_LEVELS;
+use hydrascale_types::{NodeId, ReplicaId};
 use serde_json::{Value, json};
 
 use super::log::Log;

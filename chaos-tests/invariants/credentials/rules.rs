@@ -8,13 +8,13 @@
 
 use std::time::Duration;
 
-use hydrascale_core::state::{Node, PreAuthKey, RefreshDenial, RegisterMethod, State, SuspendedBy};
-use hydrascale_core::types::{NodeId, NodeKey, UserId};
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::finish_sign_in::Decision;
 use hydrascale_proto::state::v1::import_step::Change;
 use hydrascale_proto::state::v1::refresh_user::Answer;
 use hydrascale_proto::state::v1::{ApproveLogin, CreateOauthToken, NodeRow, RegisterNode, Trust};
+use hydrascale_state::{Node, PreAuthKey, RefreshDenial, RegisterMethod, State, SuspendedBy};
+use hydrascale_types::{NodeId, NodeKey, UserId};
 use prost::Message;
 
 use super::{Credential, SUSPENDERS};

@@ -6,11 +6,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use hydrascale_cluster::Machine;
-use hydrascale_core::types::ReplicaId;
 use hydrascale_proto::state::v1 as pb;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_raft::simulation::is_name_recorded;
 use hydrascale_raft::{ReplicaConfig, StateMachine, chain, read_backup, restore};
+use hydrascale_types::ReplicaId;
 use tokio::time::sleep;
 
 use super::process::{CLOCK_MS, Running};

@@ -10,11 +10,11 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use hydrascale_cluster::ProposeError;
-use hydrascale_core::state::{self, State, encode_outcome};
-use hydrascale_core::types::Timestamp;
 use hydrascale_proto::state::v1 as pb;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_raft::{ApplyContext, Effects, RowWrite};
+use hydrascale_state::{State, encode_outcome};
+use hydrascale_types::Timestamp;
 use prost::Message;
 
 use super::process::CLOCK_MS;
@@ -150,7 +150,7 @@ impl Ledger {
         effects: &Effects,
     ) {
         let index = ctx.index;
-        let ctx = state::ApplyContext {
+        let ctx = hydrascale_state::ApplyContext {
             index,
             now: Timestamp::from_unix_ms(ctx.now_ms),
             level: ctx.level,
@@ -234,7 +234,8 @@ impl Ledger {
             if !ops.iter().any(|op| is_meant(op)) {
                 continue;
             }
-            let outcome = state::decode_outcome(one.outcome.clone()).expect("it was encoded");
+            let outcome =
+                hydrascale_state::decode_outcome(one.outcome.clone()).expect("it was encoded");
             let outcomes = match outcome.result {
                 Some(pb::outcome::Result::Batch(batch)) => batch.outcomes,
                 result => vec![pb::Outcome { result }; ops.len()],

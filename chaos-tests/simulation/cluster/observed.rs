@@ -9,10 +9,10 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use hydrascale_cluster::{Consensus, Machine, MemberChange, ProposeError, ReadError};
-use hydrascale_core::types::{ReplicaId, Timestamp};
 use hydrascale_raft::{
     ApplyContext, Effects, MachineError, Replica, Row, SealingKeys, StateMachine, Status,
 };
+use hydrascale_types::{ReplicaId, Timestamp};
 use parking_lot::Mutex;
 
 use super::ledger::Ledger;

@@ -6,11 +6,11 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use hydrascale_cluster::{AuditEvent, Consensus, ProposeError};
-use hydrascale_core::state::required_level;
-use hydrascale_core::types::Timestamp;
 use hydrascale_proto::state::v1 as pb;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::outcome;
+use hydrascale_state::required_level;
+use hydrascale_types::Timestamp;
 use parking_lot::Mutex;
 use prost::Message;
 use tokio::time::{sleep, timeout};

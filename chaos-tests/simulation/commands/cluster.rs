@@ -1,9 +1,9 @@
 //! Settings, time and keys of the tailnet, and its replicas and relays.
 
 use bytes::Bytes;
-use hydrascale_core::state::Replica;
 use hydrascale_machine::{FEATURE_LEVELS, ReplicaId};
 use hydrascale_proto::state::v1;
+use hydrascale_state::Replica;
 use serde_json::{Map, Value, json};
 
 use super::draw::{DAY_MS, Draw, Drawn, MINUTE_MS, Needs};

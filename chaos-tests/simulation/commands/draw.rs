@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use hydrascale_core::state::{Node, State, User};
-use hydrascale_core::types::Timestamp;
+use hydrascale_state::{Node, State, User};
+use hydrascale_types::Timestamp;
 use rand::Rng;
 use rand::distr::uniform::{SampleRange, SampleUniform};
 use rand::seq::IteratorRandom;

@@ -3,11 +3,11 @@
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
 
-use hydrascale_core::state::State;
-use hydrascale_core::state::secret::SecretText;
-use hydrascale_core::types::Timestamp;
 use hydrascale_proto::state::v1::Tick;
 use hydrascale_proto::state::v1::command::Op;
+use hydrascale_state::State;
+use hydrascale_state::secret::SecretText;
+use hydrascale_types::Timestamp;
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 

@@ -1,10 +1,10 @@
 //! Imports from headscale, with the kinds of steps that `hydrascale-migration` plans.
 
-use hydrascale_core::state::secret::{SecretKind, UNVERIFIED};
-use hydrascale_core::state::{ApiKey, PreAuthKey, User, free_label, node_origin};
-use hydrascale_core::types::{MachineKey, Timestamp, UserId};
 use hydrascale_proto::state::v1::import_step::Change;
 use hydrascale_proto::state::v1::{self, RegisterMethod};
+use hydrascale_state::secret::{SecretKind, UNVERIFIED};
+use hydrascale_state::{ApiKey, PreAuthKey, User, free_label, node_origin};
+use hydrascale_types::{MachineKey, Timestamp, UserId};
 use prost::Message;
 
 use super::draw::{Draw, Drawn, HOSTS, MINUTE_MS, Needs, PEOPLE};

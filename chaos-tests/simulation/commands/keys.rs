@@ -1,8 +1,8 @@
 //! Pre-auth keys, API keys, and OAuth clients and federated identities with their tokens.
 
 use bytes::Bytes;
-use hydrascale_core::state::secret::{SecretKind, SecretText};
 use hydrascale_proto::state::v1;
+use hydrascale_state::secret::{SecretKind, SecretText};
 
 use super::draw::{Draw, Drawn, Needs};
 

@@ -3,12 +3,12 @@
 use std::sync::LazyLock;
 
 use bytes::Bytes;
-use hydrascale_core::lock::Authority;
-use hydrascale_core::lock::testing::{add, by_auth_key, direct, genesis, key, remove, rotated};
-use hydrascale_core::state::Node;
-use hydrascale_core::types::{LockKey, NodeKey};
 use hydrascale_proto::state::v1;
 use hydrascale_proto::state::v1::command::Op;
+use hydrascale_state::Node;
+use hydrascale_state::lock::Authority;
+use hydrascale_state::lock::testing::{add, by_auth_key, direct, genesis, key, remove, rotated};
+use hydrascale_types::{LockKey, NodeKey};
 
 use super::draw::{Draw, Drawn, Needs};
 use super::logins::bytes;

@@ -1,12 +1,12 @@
 //! Logins of nodes, of people at an identity provider, over SSH and of the command line.
 
 use bytes::Bytes;
-use hydrascale_core::policy::{Owner, ParsedPolicy};
-use hydrascale_core::state::secret::{AuthId, SecretKind};
-use hydrascale_core::state::{Node, PreAuthKey};
-use hydrascale_core::types::{NodeKey, UserId};
+use hydrascale_policy::{Owner, ParsedPolicy};
 use hydrascale_proto::state::v1::finish_sign_in::Decision;
 use hydrascale_proto::state::v1::{self, RegisterMethod};
+use hydrascale_state::secret::{AuthId, SecretKind};
+use hydrascale_state::{Node, PreAuthKey};
+use hydrascale_types::{NodeKey, UserId};
 
 use super::draw::{Draw, Drawn, PEOPLE};
 use super::users::account;

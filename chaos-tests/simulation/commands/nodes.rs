@@ -3,9 +3,9 @@
 use std::net::Ipv4Addr;
 
 use bytes::Bytes;
-use hydrascale_core::policy::ParsedPolicy;
-use hydrascale_core::state::Node;
+use hydrascale_policy::ParsedPolicy;
 use hydrascale_proto::state::v1::{self, AttributeKind};
+use hydrascale_state::Node;
 use serde_json::json;
 
 use super::draw::{Draw, Drawn, HOSTS, Needs, SUBNETS};

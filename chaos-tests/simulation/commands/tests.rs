@@ -2,12 +2,11 @@
 
 use std::collections::BTreeSet;
 
-use hydrascale_core::policy;
-use hydrascale_core::state::{ApplyContext, State};
-use hydrascale_core::types::Timestamp;
 use hydrascale_machine::FEATURE_LEVELS;
 use hydrascale_proto::state::v1::Command;
 use hydrascale_proto::state::v1::command::Op;
+use hydrascale_state::{ApplyContext, State};
+use hydrascale_types::Timestamp;
 
 use super::{ALL, Coverage, Generator, name};
 
@@ -59,7 +58,7 @@ fn generated_policies_are_valid() {
         let Op::SetPolicy(op) = generator.next_of("SetPolicy", &State::default(), NOW) else {
             panic!("a policy needs no other command");
         };
-        let error = policy::check(&op.text, &State::default()).err();
+        let error = hydrascale_policy::check(&op.text, &State::default()).err();
         errors.extend(error.map(|error| error.to_string()));
         texts.insert(op.text);
     }

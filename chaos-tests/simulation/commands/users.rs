@@ -1,8 +1,8 @@
 //! Local users, users of an identity provider, and SCIM.
 
-use hydrascale_core::state::{Directory, provider_group, provider_id};
 use hydrascale_proto::state::v1::refresh_user::Answer;
 use hydrascale_proto::state::v1::{self, RefreshDenial, SuspendedBy, UserRole};
+use hydrascale_state::{Directory, provider_group, provider_id};
 
 use super::draw::{Draw, Drawn, Needs, PEOPLE};
 

@@ -1,7 +1,7 @@
 //! Webhooks, and the deliveries of their events.
 
-use hydrascale_core::state::subscription_names;
 use hydrascale_proto::state::v1::{self, WebhookProvider};
+use hydrascale_state::subscription_names;
 
 use super::draw::{Draw, Drawn, Needs};
 

@@ -2,10 +2,10 @@
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
-use hydrascale_core::state::ApplyContext;
 use hydrascale_machine::FEATURE_LEVELS;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{self, Command};
+use hydrascale_state::ApplyContext;
 
 use super::draw::{DAY_MS, Draw, Drawn, MINUTE_MS, TAGS};
 use super::generator::is_wrapper;

@@ -3,9 +3,9 @@
 
 use std::error::Error;
 
-use hydrascale_core::state::ApplyContext;
-use hydrascale_core::types::Timestamp;
 use hydrascale_machine::FEATURE_LEVELS;
+use hydrascale_state::ApplyContext;
+use hydrascale_types::Timestamp;
 use prost_reflect::DynamicMessage;
 
 use super::Entry;

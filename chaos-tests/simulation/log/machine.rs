@@ -6,11 +6,11 @@ use std::fmt;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use bytes::Bytes;
-use hydrascale_core::state::{Applied, ApplyContext, State};
-use hydrascale_core::types::Timestamp;
 use hydrascale_invariants::{Monitor, Step, Violation, check_rows};
 use hydrascale_machine::{Row, RowWrite};
 use hydrascale_proto::state::v1::Command;
+use hydrascale_state::{Applied, ApplyContext, State};
+use hydrascale_types::Timestamp;
 
 use super::Entry;
 

@@ -1,8 +1,8 @@
 //! Reduction of a failing log: fewer entries, then simpler commands.
 
-use hydrascale_core::state::{LastIds, State};
 use hydrascale_proto::state::v1::Command;
 use hydrascale_proto::state::v1::command::Op;
+use hydrascale_state::{LastIds, State};
 use prost_reflect::{FieldDescriptor, Value};
 
 use super::{Entry, machine};

@@ -4,9 +4,9 @@ use std::fs;
 use std::ops::Range;
 use std::path::Path;
 
-use hydrascale_core::state::State;
 use hydrascale_machine::{Bug, plant};
 use hydrascale_proto::state::v1::Command;
+use hydrascale_state::State;
 
 use super::{Entry, file, replay, run, shrink, shrink_and_save};
 use crate::commands::{Coverage, name};

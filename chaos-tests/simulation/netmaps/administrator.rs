@@ -4,10 +4,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use hydrascale_cluster::Cluster;
-use hydrascale_core::state::State;
-use hydrascale_core::types::Timestamp;
 use hydrascale_proto::state::v1 as pb;
 use hydrascale_proto::state::v1::command::Op;
+use hydrascale_state::State;
+use hydrascale_types::Timestamp;
 use tokio::time::{sleep, timeout};
 
 use super::{CLIENTS, Shared};

@@ -3,9 +3,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use hydrascale_core::state::State;
-use hydrascale_core::tailcfg::{CURRENT_CAPVER, MapResponse};
-use hydrascale_core::types::{DiscoKey, Timestamp};
+use hydrascale_state::State;
+use hydrascale_types::tailcfg::{CURRENT_CAPVER, MapResponse};
+use hydrascale_types::{DiscoKey, Timestamp};
 use parking_lot::Mutex;
 use serde_json::{Value, json};
 use tokio::time::{sleep, timeout};

@@ -5,9 +5,9 @@ use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::time::Duration;
 
-use hydrascale_core::netmap::Basis;
-use hydrascale_core::state::State;
-use hydrascale_core::types::Timestamp;
+use hydrascale_netmap::Basis;
+use hydrascale_state::State;
+use hydrascale_types::Timestamp;
 use parking_lot::Mutex;
 
 use super::netmap::{Netmap, Viewer};

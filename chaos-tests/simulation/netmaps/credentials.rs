@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use hydrascale_core::state::State;
-use hydrascale_core::state::secret::{SecretKind, SecretText};
-use hydrascale_core::types::UserId;
 use hydrascale_invariants::revocation::{self, Kind, LateUse, Revocation, Use};
+use hydrascale_state::State;
+use hydrascale_state::secret::{SecretKind, SecretText};
+use hydrascale_types::UserId;
 
 use super::committed::{Committed, announced};
 use super::netmap::Viewer;

@@ -7,13 +7,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use hydrascale_cluster::{Cluster, LocalControl, plain_tailnet};
-use hydrascale_core::netmap::Basis;
-use hydrascale_core::types::{NodeId, Timestamp};
 use hydrascale_machine::{Bug, plant};
 use hydrascale_net::blocking;
 use hydrascale_net::clock::block_on_paused;
+use hydrascale_netmap::Basis;
 use hydrascale_proto::state::v1 as pb;
 use hydrascale_proto::state::v1::command::Op;
+use hydrascale_types::{NodeId, Timestamp};
 use rand::rngs::StdRng;
 use rand::seq::IteratorRandom;
 use rand::{Rng, SeedableRng};

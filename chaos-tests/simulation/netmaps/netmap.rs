@@ -3,12 +3,12 @@
 use std::fmt::Debug;
 use std::sync::Arc;
 
-use hydrascale_core::netmap::testing::client::Client;
-use hydrascale_core::netmap::testing::full_map;
-use hydrascale_core::netmap::{Basis, Encoding, FullMapBuilder};
-use hydrascale_core::state::{self, State};
-use hydrascale_core::tailcfg::{FilterRule, MapResponse, Node, SshRule, TkaInfo};
-use hydrascale_core::types::{MachineKey, NodeId, NodeKey, RegionId, Timestamp};
+use hydrascale_netmap::testing::client::Client;
+use hydrascale_netmap::testing::full_map;
+use hydrascale_netmap::{Basis, Encoding, FullMapBuilder};
+use hydrascale_state::State;
+use hydrascale_types::tailcfg::{FilterRule, MapResponse, Node, SshRule, TkaInfo};
+use hydrascale_types::{MachineKey, NodeId, NodeKey, RegionId, Timestamp};
 
 use super::committed::announced;
 use super::services::config;
@@ -25,7 +25,7 @@ pub(super) struct Viewer {
 }
 
 impl Viewer {
-    pub(super) fn of(node: &state::Node) -> Self {
+    pub(super) fn of(node: &hydrascale_state::Node) -> Self {
         Self {
             id: node.id,
             machine_key: node.machine_key,

@@ -5,11 +5,11 @@ use std::sync::Arc;
 
 use axum::body::{Body, to_bytes};
 use axum::http::{Request, StatusCode, header};
-use hydrascale_core::state::State;
-use hydrascale_core::state::secret::{SecretKind, SecretText};
-use hydrascale_core::tailcfg::CURRENT_CAPVER;
-use hydrascale_core::types::{MachineKey, NodeKey};
 use hydrascale_net::tasks::joined;
+use hydrascale_state::State;
+use hydrascale_state::secret::{SecretKind, SecretText};
+use hydrascale_types::tailcfg::CURRENT_CAPVER;
+use hydrascale_types::{MachineKey, NodeKey};
 use parking_lot::Mutex;
 use serde_json::{Value, json};
 use tokio::task::JoinSet;

@@ -7,8 +7,8 @@ use bytes::{Buf, Bytes, BytesMut};
 use h2::RecvStream;
 use h2::client::SendRequest;
 use hydrascale_control::in_memory::{self, Identity};
-use hydrascale_core::tailcfg::{self, CURRENT_CAPVER, MapResponse};
-use hydrascale_core::types::MachineKey;
+use hydrascale_types::MachineKey;
+use hydrascale_types::tailcfg::{self, CURRENT_CAPVER, MapResponse};
 use serde_json::{Value, json};
 use tokio::task::JoinSet;
 

@@ -3,12 +3,12 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use hydrascale_core::state::{ApplyContext, State};
-use hydrascale_core::types::Timestamp;
 use hydrascale_machine::FEATURE_LEVELS;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::finish_sign_in::Decision;
 use hydrascale_proto::state::v1::{self, Command, outcome};
+use hydrascale_state::{ApplyContext, State};
+use hydrascale_types::Timestamp;
 
 use crate::log::{Entry, Run};
 

@@ -2,8 +2,8 @@
 
 use anyhow::{Context as _, Result, bail, ensure};
 use data_encoding::BASE64;
-use hydrascale_core::lock::{Update, testing as signing};
 use hydrascale_kit::noise::Identity;
+use hydrascale_state::lock::{Update, testing as signing};
 use serde_json::{Map, Value, json};
 
 use super::{

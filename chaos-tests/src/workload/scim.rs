@@ -4,7 +4,7 @@
 use std::{fs, path::Path, time::Duration};
 
 use anyhow::{Context as _, Result};
-use hydrascale_core::state::provider_id;
+use hydrascale_state::provider_id;
 use rand::Rng as _;
 use serde_json::{Value, json};
 use tokio::{task::JoinSet, time::sleep};

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use futures::future::BoxFuture;
 use hydrascale_cluster::{Cluster, ProposeError, ReadError};
-use hydrascale_core::netmap::Basis;
+use hydrascale_netmap::Basis;
 use hydrascale_proto::state::v1::SetFunnelRecords;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_raft::Role;

@@ -6,12 +6,12 @@ use std::time::Duration;
 use governor::clock::{Clock, DefaultClock};
 use governor::{DefaultKeyedRateLimiter, Quota, RateLimiter};
 use hydrascale_cluster::{Cluster, ProposeError};
-use hydrascale_core::dns::challenge_name;
-use hydrascale_core::state::{Node, State};
-use hydrascale_core::types::{NodeId, Timestamp};
+use hydrascale_netmap::dns::challenge_name;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{AddDnsChallenge, DeleteDnsChallenge, DnsChallenge};
 use hydrascale_raft::Role;
+use hydrascale_state::{Node, State};
+use hydrascale_types::{NodeId, Timestamp};
 use tokio::sync::Semaphore;
 use tokio::time::sleep;
 

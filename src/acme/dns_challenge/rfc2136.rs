@@ -10,7 +10,7 @@ use hickory_proto::op::{Message, OpCode, Query, ResponseCode, UpdateMessage};
 use hickory_proto::rr::rdata::{NS, TXT};
 use hickory_proto::rr::{DNSClass, Name, RData, Record, RecordData, RecordType};
 use hydrascale_config::Rfc2136Config;
-use hydrascale_core::types::Timestamp;
+use hydrascale_types::Timestamp;
 use tokio::net::{TcpStream, lookup_host};
 use tokio::time::{Instant, sleep, timeout};
 

@@ -12,12 +12,12 @@ use hickory_proto::rr::rdata::tsig::TsigAlgorithm;
 use hickory_proto::rr::{Name, RecordType, TSigner};
 use hydrascale_cluster::{Cluster, LocalControl, plain_tailnet};
 use hydrascale_config::{BuiltinDnsConfig, HostPort, Rfc2136Config};
-use hydrascale_core::netmap::Basis;
-use hydrascale_core::types::{NodeId, ReplicaId, Timestamp};
+use hydrascale_netmap::Basis;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{
     CreatePreAuthKey, CreateUser, DeleteNode, PreAuthKeyProof, RegisterNode, RenameNode,
 };
+use hydrascale_types::{NodeId, ReplicaId, Timestamp};
 use parking_lot::Mutex;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;

@@ -16,8 +16,8 @@ use hickory_proto::rr::{DNSClass, Name, RData, Record, RecordType};
 use hickory_proto::serialize::binary::BinDecodable;
 use hydrascale_cluster::Cluster;
 use hydrascale_config::BuiltinDnsConfig;
-use hydrascale_core::dns::{CHALLENGE_PREFIX, nodes_with_name};
-use hydrascale_core::state::State;
+use hydrascale_netmap::dns::{CHALLENGE_PREFIX, nodes_with_name};
+use hydrascale_state::State;
 use tokio::time::timeout;
 
 use super::funnel::FunnelNames;

@@ -1,9 +1,9 @@
 //! JSON form of an audit record, in the API and in exports.
 
 use data_encoding::HEXLOWER;
-use hydrascale_core::state::AuditChain;
-use hydrascale_core::types::Timestamp;
 use hydrascale_proto::state::v1::{AuditChange, AuditEntry, AuditRow};
+use hydrascale_state::AuditChain;
+use hydrascale_types::Timestamp;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use hydrascale_core::state::{AUDIT_TRIM_ACTION, AuditChain, audit_hash};
 use hydrascale_proto::state::v1::AuditChange;
+use hydrascale_state::{AUDIT_TRIM_ACTION, AuditChain, audit_hash};
 use serde::Serialize;
 
 use super::AuditRecord;

@@ -1,6 +1,6 @@
 //! Leaders, outages and load of the last hour.
 
-use hydrascale_core::types::{ReplicaId, Timestamp};
+use hydrascale_types::{ReplicaId, Timestamp};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 

@@ -3,8 +3,8 @@
 //!
 //! Fields that an older replica does not send have their default value.
 
-use hydrascale_core::types::{RegionId, ReplicaId};
 use hydrascale_raft::{MemberStatus, Status};
+use hydrascale_types::{RegionId, ReplicaId};
 use serde::{Deserialize, Serialize};
 
 /// Cluster status with the progress of an upgrade and warnings for operators.

@@ -4,8 +4,8 @@
 use std::collections::BTreeSet;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
-use hydrascale_core::state::RegisterMethod;
-use hydrascale_core::types::{DiscoKey, MachineKey, NodeKey, Timestamp};
+use hydrascale_state::RegisterMethod;
+use hydrascale_types::{DiscoKey, MachineKey, NodeKey, Timestamp};
 use ipnet::IpNet;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;

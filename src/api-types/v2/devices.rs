@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
-use hydrascale_core::rights::Area::{Devices, Routes};
-use hydrascale_core::types::{MachineKey, NodeKey, Timestamp};
+use hydrascale_state::rights::Area::{Devices, Routes};
+use hydrascale_types::{MachineKey, NodeKey, Timestamp};
 use ipnet::IpNet;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;

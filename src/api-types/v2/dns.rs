@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use hydrascale_core::rights::Area::Dns;
+use hydrascale_state::rights::Area::Dns;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use hydrascale_core::state::PreAuthKey;
-use hydrascale_core::types::Timestamp;
 use hydrascale_proto::state::v1::OauthClientRow;
+use hydrascale_state::PreAuthKey;
+use hydrascale_types::Timestamp;
 use serde::{Deserialize, Deserializer, Serialize};
 use utoipa::ToSchema;
 

@@ -1,7 +1,7 @@
 //! The policy file as the whole body, in HuJSON or JSON.
 
-use hydrascale_core::rights::Area::Policy;
-use hydrascale_core::state::POLICY_BYTES_MAX;
+use hydrascale_state::POLICY_BYTES_MAX;
+use hydrascale_state::rights::Area::Policy;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use hydrascale_core::rights::Area::Posture;
-use hydrascale_core::types::Timestamp;
+use hydrascale_state::rights::Area::Posture;
+use hydrascale_types::Timestamp;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use utoipa::ToSchema;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use hydrascale_core::rights::Area::Services;
+use hydrascale_state::rights::Area::Services;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 

@@ -1,6 +1,6 @@
 //! Settings of the tailnet.
 
-use hydrascale_core::rights::Area::Settings;
+use hydrascale_state::rights::Area::Settings;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 use utoipa::ToSchema;

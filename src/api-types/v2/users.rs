@@ -1,7 +1,7 @@
 //! Users.
 
-use hydrascale_core::rights::Area::Users;
-use hydrascale_core::types::Timestamp;
+use hydrascale_state::rights::Area::Users;
+use hydrascale_types::Timestamp;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 

@@ -1,7 +1,7 @@
 //! Webhooks.
 
-use hydrascale_core::rights::Area::Webhooks;
-use hydrascale_core::types::Timestamp;
+use hydrascale_state::rights::Area::Webhooks;
+use hydrascale_types::Timestamp;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 

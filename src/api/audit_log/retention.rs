@@ -4,11 +4,11 @@ use std::time::Duration;
 
 use hydrascale_cluster::Cluster;
 use hydrascale_config::AuditRetention;
-use hydrascale_core::types::Timestamp;
 use hydrascale_net::reloadable::Reloadable;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_raft::Role;
 use hydrascale_raft::timers::coarse_deadline;
+use hydrascale_types::Timestamp;
 use tokio::time::sleep_until;
 
 /// Time for which the log can exceed its limits.

@@ -6,7 +6,7 @@ use hydrascale_api_types::cluster::{
     ChangeMember, MembershipChanged, ReplaceMember, TransferLeadership,
 };
 use hydrascale_cluster::MemberChange;
-use hydrascale_core::types::ReplicaId;
+use hydrascale_types::ReplicaId;
 
 use super::super::body::{JsonBody, parse_id};
 use super::super::error::ApiError;

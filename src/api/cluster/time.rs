@@ -7,10 +7,10 @@ use axum::Json;
 use axum::extract::State as AxumState;
 use hydrascale_api_types::cluster::{AffectedKey, ResetTime, TimeReset};
 use hydrascale_cluster::AuditEvent;
-use hydrascale_core::state::{ExpiryChange, KeyKind, State};
 use hydrascale_proto::state::v1 as pb;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_raft::CLOCK_TOLERANCE;
+use hydrascale_state::{ExpiryChange, KeyKind, State};
 
 use super::super::blocking::run_blocking;
 use super::super::body::JsonBody;

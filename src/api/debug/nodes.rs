@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use axum::response::IntoResponse;
-use hydrascale_core::netmap::{Encoding, FullMapBuilder};
-use hydrascale_core::state::{Node, RegisterMethod, State};
+use hydrascale_netmap::{Encoding, FullMapBuilder};
+use hydrascale_state::{Node, RegisterMethod, State};
 use serde_json::{Value, json};
 
 use super::view::{Rendered, View, json, needs_node};

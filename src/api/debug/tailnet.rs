@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use hydrascale_core::netmap::RouteTable;
-use hydrascale_core::state::{MAX_PENDING_LOGINS, State};
-use hydrascale_core::types::NodeId;
+use hydrascale_netmap::RouteTable;
+use hydrascale_state::{MAX_PENDING_LOGINS, State};
+use hydrascale_types::NodeId;
 use serde_json::json;
 
 use super::view::{Rendered, View, pretty};

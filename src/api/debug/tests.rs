@@ -4,7 +4,7 @@ use std::path::Path;
 use axum::body::{Body, to_bytes};
 use axum::extract::{ConnectInfo, Request};
 use hydrascale_config::Environment;
-use hydrascale_core::types::Timestamp;
+use hydrascale_types::Timestamp;
 use serde_json::{Value, json};
 use tower::ServiceExt;
 

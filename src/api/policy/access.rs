@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use axum::Json;
 use hydrascale_api_types::policy::{AccessResponse, PolicyRequest, Preview};
-use hydrascale_core::policy::explain;
+use hydrascale_policy::explain;
 
 use super::super::blocking::run_blocking;
 use super::super::body::JsonBody;

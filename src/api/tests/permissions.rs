@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use hydrascale_core::rights::Rights;
-use hydrascale_core::state::secret::{SecretKind, SecretText};
 use hydrascale_proto::state::v1::CreateApiKey;
 use hydrascale_proto::state::v1::command::Op;
+use hydrascale_state::rights::Rights;
+use hydrascale_state::secret::{SecretKind, SecretText};
 use serde_json::{Value, json};
 
 use super::scopes::local_key;

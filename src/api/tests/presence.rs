@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use hydrascale_core::types::NodeId;
 use hydrascale_proto::state::v1 as pb;
 use hydrascale_proto::state::v1::command::Op;
+use hydrascale_types::NodeId;
 use serde_json::{Value, json};
 
 use super::super::testing::TestTailnet;

@@ -6,9 +6,9 @@ use std::time::Duration;
 use axum::body::Body;
 use axum::http::Request;
 use futures::stream;
-use hydrascale_core::rights::Rights;
 use hydrascale_proto::state::v1::DeleteApiKey;
 use hydrascale_proto::state::v1::command::Op;
+use hydrascale_state::rights::Rights;
 use serde_json::{Value, json};
 use tower::ServiceExt;
 

@@ -6,11 +6,11 @@ use std::net::IpAddr;
 use hydrascale_api_types::v2::devices::{
     ClientSupports, Connectivity, DeviceJson, Distro, Latency, RoutesResponse,
 };
-use hydrascale_core::dns::node_name;
-use hydrascale_core::netmap::{TAGGED_DEVICES, user_profile};
-use hydrascale_core::state::{Node, State};
-use hydrascale_core::tailcfg::{DerpRegion, Hostinfo, NetInfo};
-use hydrascale_core::types::RegionId;
+use hydrascale_netmap::dns::node_name;
+use hydrascale_netmap::{TAGGED_DEVICES, user_profile};
+use hydrascale_state::{Node, State};
+use hydrascale_types::RegionId;
+use hydrascale_types::tailcfg::{DerpRegion, Hostinfo, NetInfo};
 use serde_json::{Value, json};
 
 use crate::error::ApiError;

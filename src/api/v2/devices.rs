@@ -13,14 +13,14 @@ use hydrascale_api_types::v2::devices::{
     NameRequest, RoutesRequest, RoutesResponse, TagsRequest,
 };
 use hydrascale_cluster::AuditEvent;
-use hydrascale_core::dns::extra_records;
-use hydrascale_core::rights::{Area, Rights};
-use hydrascale_core::state::{Node, State, label_of};
-use hydrascale_core::types::NodeId;
+use hydrascale_netmap::dns::extra_records;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{
     ApproveNode, DeleteNode, RenameNode, RevokeNodeApproval, SetNodeIpv4,
 };
+use hydrascale_state::rights::{Area, Rights};
+use hydrascale_state::{Node, State, label_of};
+use hydrascale_types::NodeId;
 use serde::{Serialize, Serializer};
 
 use super::device_json::{DeviceView, routes_of};

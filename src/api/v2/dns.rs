@@ -12,13 +12,14 @@ use hydrascale_api_types::v2::dns::{
 };
 use hydrascale_cluster::AuditEvent;
 use hydrascale_config::{parse_ascii_domain, parse_nameserver};
-use hydrascale_core::dns::{DnsSettings, normal_domain};
-use hydrascale_core::state::State;
+use hydrascale_netmap::dns::DnsSettings;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{
     DnsOverrides, Nameserver, Nameservers, OverrideDns, PatchSplitDns, SearchDomains, SplitDns,
     SplitDomain,
 };
+use hydrascale_state::State;
+use hydrascale_state::normal_domain;
 use serde_json::{Value, json};
 
 use crate::body::{JsonBody, RequiredJsonBody};

@@ -15,15 +15,15 @@ use hydrascale_api_types::v2::keys::{
     self as endpoints, FEDERATED, KeyJson, KeyRequest, KeysResponse,
 };
 use hydrascale_cluster::AuditEvent;
-use hydrascale_core::rights::Area::{self, AuthKeys, FederatedKeys, OauthKeys};
-use hydrascale_core::rights::Rights;
-use hydrascale_core::state::secret::SecretKind;
-use hydrascale_core::state::{PreAuthKey, State};
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{
     CreateOauthClient, CreatePreAuthKey, DeleteOauthClient, ExpirePreAuthKey, OauthClientRow,
     Trust, UpdateOauthClient,
 };
+use hydrascale_state::rights::Area::{self, AuthKeys, FederatedKeys, OauthKeys};
+use hydrascale_state::rights::Rights;
+use hydrascale_state::secret::SecretKind;
+use hydrascale_state::{PreAuthKey, State};
 
 use crate::body::JsonBody;
 use crate::caller::{Caller, client_name};

@@ -9,8 +9,8 @@ use axum::response::{IntoResponse, Response};
 use axum::{Extension, Json};
 use data_encoding::BASE64;
 use hydrascale_api_types::v2::policy::{self as endpoints, DetailsResponse, ValidationResponse};
-use hydrascale_core::policy::{PolicyError, Translation, is_yaml, to_json, with_tests};
-use hydrascale_core::state::State;
+use hydrascale_policy::{PolicyError, Translation, is_yaml, to_json, with_tests};
+use hydrascale_state::State;
 
 use crate::blocking::run_blocking;
 use crate::body::{FileBody, Params};

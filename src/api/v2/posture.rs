@@ -5,11 +5,11 @@ use axum::extract::{Path, State as AxumState};
 use hydrascale_api_types::Empty;
 use hydrascale_api_types::v2::posture::{self as endpoints, AttributesResponse, SetRequest};
 use hydrascale_cluster::AuditEvent;
-use hydrascale_core::policy::{attribute_updates, built_in_attributes};
-use hydrascale_core::state::AttributeKind::{Assigned, Reported};
-use hydrascale_core::types::{NodeId, Timestamp};
+use hydrascale_policy::{attribute_updates, built_in_attributes};
 use hydrascale_proto::state::v1::SetNodeAttributes;
 use hydrascale_proto::state::v1::command::Op;
+use hydrascale_state::AttributeKind::{Assigned, Reported};
+use hydrascale_types::{NodeId, Timestamp};
 use serde_json::{Map, Value};
 
 use super::device_json::ZERO_TIME;

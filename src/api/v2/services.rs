@@ -7,12 +7,12 @@ use axum::{Extension, Json};
 use hydrascale_api_types::Empty;
 use hydrascale_api_types::v2::services::{self as endpoints, ServiceJson, ServicesResponse};
 use hydrascale_cluster::AuditEvent;
-use hydrascale_core::rights::{Area, Rights};
-use hydrascale_core::state::{Service, State};
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{
     DeleteService, PutService, ServiceAnnotation, ServiceDefinition,
 };
+use hydrascale_state::rights::{Area, Rights};
+use hydrascale_state::{Service, State};
 
 use crate::body::JsonBody;
 use crate::caller::Caller;

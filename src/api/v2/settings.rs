@@ -5,9 +5,9 @@ use axum::extract::State as AxumState;
 use hydrascale_api_types::v2::settings::{self as endpoints, SettingsJson, UpdateRequest};
 use hydrascale_cluster::AuditEvent;
 use hydrascale_config::PolicyMode;
-use hydrascale_core::state::State;
 use hydrascale_proto::state::v1::OverrideSettings;
 use hydrascale_proto::state::v1::command::Op;
+use hydrascale_state::State;
 use serde_json::{Value, json};
 
 use super::error::unsupported;

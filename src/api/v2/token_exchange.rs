@@ -7,10 +7,10 @@ use axum::extract::{Request, State as AxumState};
 use axum::http::Extensions;
 use axum::response::Response;
 use hydrascale_cluster::AuditEvent;
-use hydrascale_core::state::State;
 use hydrascale_identity::federation::{self, Refusal, Workload};
 use hydrascale_net::client_address::{ClientAddress, report_refusal};
 use hydrascale_proto::state::v1::{IdTokenProof, OauthClientRow};
+use hydrascale_state::State;
 
 use super::oauth_token::{Limiter, TokenError, TokenRequest, grant, read_form};
 use crate::caller::client_name;

@@ -7,9 +7,9 @@ use axum::{Extension, Json};
 use hydrascale_api_types::v2::users::{self as endpoints, RoleRequest, UserJson, UsersResponse};
 use hydrascale_api_types::{Empty, role_name};
 use hydrascale_cluster::AuditEvent;
-use hydrascale_core::netmap::user_profile;
-use hydrascale_core::state::{State, User};
-use hydrascale_core::types::{Timestamp, UserId};
+use hydrascale_netmap::user_profile;
+use hydrascale_state::{State, User};
+use hydrascale_types::{Timestamp, UserId};
 
 use super::tailnet::TAILNET_ID;
 use crate::blocking::run_blocking;

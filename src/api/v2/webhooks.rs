@@ -9,14 +9,14 @@ use hydrascale_api_types::v2::webhooks::{
     self as endpoints, CreateRequest, UpdateRequest, WebhookJson, WebhooksResponse,
 };
 use hydrascale_cluster::AuditEvent;
-use hydrascale_core::netmap::user_profile;
-use hydrascale_core::rights::{Area, Rights};
-use hydrascale_core::state::{State, subscribed_kinds, subscription_names};
-use hydrascale_core::types::Timestamp;
+use hydrascale_netmap::user_profile;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{
     CreateWebhook, DeleteWebhook, TestWebhook, UpdateWebhook, WebhookProvider, WebhookRow,
 };
+use hydrascale_state::rights::{Area, Rights};
+use hydrascale_state::{State, subscribed_kinds, subscription_names};
+use hydrascale_types::Timestamp;
 use reqwest::Url;
 
 use crate::body::JsonBody;

@@ -7,14 +7,14 @@ use std::time::Duration;
 use futures::stream::FuturesUnordered;
 use futures::{FutureExt, StreamExt};
 use hydrascale_cluster::Cluster;
-use hydrascale_core::state::State;
-use hydrascale_core::types::Timestamp;
 use hydrascale_net::clock::Clock;
 use hydrascale_net::reloadable::Reloadable;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{DequeueEvents, WebhookProvider, WebhookRow};
 use hydrascale_raft::Role;
 use hydrascale_raft::timers::next_tick;
+use hydrascale_state::State;
+use hydrascale_types::Timestamp;
 use reqwest::StatusCode;
 use tokio::time::{sleep, timeout};
 

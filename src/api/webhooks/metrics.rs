@@ -1,6 +1,6 @@
 //! Metrics of webhooks.
 
-use hydrascale_core::state::Webhooks;
+use hydrascale_state::Webhooks;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::Registry;

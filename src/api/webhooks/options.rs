@@ -5,9 +5,9 @@ use std::sync::Arc;
 use bytes::Bytes;
 use hydrascale_cluster::encryption::EncryptionError;
 use hydrascale_cluster::{NoiseKeyError, NoiseKeySource, encryption};
-use hydrascale_core::state::State;
 use hydrascale_identity::federation::Issuers;
 use hydrascale_proto::state::v1::WebhookRow;
+use hydrascale_state::State;
 use zeroize::Zeroizing;
 
 use super::destination::Destinations;
@@ -87,7 +87,7 @@ impl WebhookOptions {
     /// Returns options with a fixed key that allow only public addresses.
     #[cfg(any(test, feature = "testing"))]
     pub fn for_tests() -> Self {
-        use hydrascale_core::types::MachinePrivateKey;
+        use hydrascale_types::MachinePrivateKey;
         Self {
             destinations: Destinations::new(Vec::new().into()),
             noise_key: Arc::new(|_| Ok(MachinePrivateKey::from_bytes([1; 32]))),

@@ -2,12 +2,12 @@
 
 use aws_lc_rs::hmac;
 use data_encoding::HEXLOWER;
-use hydrascale_core::rights::Area;
-use hydrascale_core::state::{State, UserRole, event_name};
-use hydrascale_core::types::Timestamp;
 use hydrascale_net::reloadable::Reloadable;
 use hydrascale_proto::state::v1::EventKind::{self, *};
 use hydrascale_proto::state::v1::{EventRow, WebhookProvider, WebhookRow};
+use hydrascale_state::rights::Area;
+use hydrascale_state::{State, UserRole, event_name};
+use hydrascale_types::Timestamp;
 use serde_json::{Value, json};
 
 /// Maximum size of a body with several events, in bytes. Web frameworks accept 100 KB by default.

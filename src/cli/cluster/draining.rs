@@ -160,7 +160,7 @@ fn clients_left(report: &ClusterReport, member: &MemberReport) -> Option<String>
 
 #[cfg(test)]
 mod tests {
-    use hydrascale_core::types::ReplicaId;
+    use hydrascale_types::ReplicaId;
 
     use super::*;
 

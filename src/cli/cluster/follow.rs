@@ -8,7 +8,7 @@ use clap::Args;
 use hydrascale_api_types::Call;
 use hydrascale_api_types::cluster::{ClusterReport, GET_CLUSTER_STATUS, MemberReport};
 use hydrascale_config::{DurationError, parse_prometheus_duration};
-use hydrascale_core::types::ReplicaId;
+use hydrascale_types::ReplicaId;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 

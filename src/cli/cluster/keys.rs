@@ -7,8 +7,8 @@ use hydrascale_api_types::cluster::{
     ClusterReport, RENEW_PEER_CERTIFICATES, ROTATE_AUTHORITY, ROTATE_SEALING_KEY, ROTATE_TOKEN_KEY,
     RenewCertificates, RotateAuthority, RotateSealingKey, RotateTokenKey,
 };
-use hydrascale_core::types::ReplicaId;
 use hydrascale_raft::{KeyId, MemberStatus};
+use hydrascale_types::ReplicaId;
 
 use super::follow::{FollowArgs, change, find, follow, print_result, status};
 use crate::context::Context;

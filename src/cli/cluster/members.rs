@@ -8,7 +8,7 @@ use hydrascale_api_types::cluster::{
     ChangeMember, ClusterReport, DEMOTE_REPLICA, MemberReport, PROMOTE_REPLICA,
     TRANSFER_LEADERSHIP, TransferLeadership, UNDRAIN_REPLICA,
 };
-use hydrascale_core::types::ReplicaId;
+use hydrascale_types::ReplicaId;
 
 use super::follow::{FollowArgs, change, find, follow_member, print_result, status};
 use crate::context::Context;

@@ -12,7 +12,7 @@ use hydrascale_api_types::cluster::{
     UNDRAIN_REPLICA,
 };
 use hydrascale_config::parse_prometheus_duration;
-use hydrascale_core::types::ReplicaId;
+use hydrascale_types::ReplicaId;
 use serde::Deserialize;
 
 use super::draining::drain_before_removal;

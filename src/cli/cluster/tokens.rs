@@ -10,9 +10,9 @@ use hydrascale_api_types::cluster::{
     CREATE_JOIN_TOKEN, CreateJoinToken, CreatedJoinToken, LIST_JOIN_TOKENS, REVOKE_JOIN_TOKEN,
 };
 use hydrascale_config::parse_prometheus_duration;
-use hydrascale_core::types::{ReplicaId, Timestamp};
 use hydrascale_net::clock;
 use hydrascale_raft::{JoinToken, JoinTokenStatus};
+use hydrascale_types::{ReplicaId, Timestamp};
 
 use super::follow::MemberRef;
 use crate::context::Context;

@@ -8,7 +8,7 @@ use hydrascale_api_types::v2::dns::{
     RESET_CONFIGURATION, Resolver, SET_CONFIGURATION, SET_NAMESERVERS, SET_PREFERENCES,
     SET_SEARCH_PATHS, SearchRequest, UPDATE_SPLIT_DNS,
 };
-use hydrascale_core::dns::normal_domain;
+use hydrascale_state::normal_domain;
 
 use crate::args::{Switch, without_empty};
 use crate::client::{ApiClient, ClientError};

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use hydrascale_api_types::nodes::LIST_NODES;
 use hydrascale_api_types::policy::{LIST_ACCESS, PREVIEW_POLICY, PolicyRequest};
-use hydrascale_core::policy::explain::{AccessEnd, AccessList, Owners};
-use hydrascale_core::state::POLICY_BYTES_MAX;
+use hydrascale_policy::explain::{AccessEnd, AccessList, Owners};
+use hydrascale_state::POLICY_BYTES_MAX;
 
 use super::check_time;
 use crate::client::ApiClient;

@@ -4,7 +4,7 @@ use std::fmt::Write as _;
 
 use clap::Args;
 use hydrascale_api_types::policy::{EXPLAIN_POLICY, ExplainResponse};
-use hydrascale_core::policy::explain::{
+use hydrascale_policy::explain::{
     Answer, EndReport, Explanation, OverallResult, RuleKind, RuleReport,
 };
 

@@ -3,10 +3,10 @@
 
 use std::collections::BTreeMap;
 
-use hydrascale_core::types::ReplicaId;
 use hydrascale_proto::history::v1::envelope::Kind;
 use hydrascale_proto::history::v1::{Envelope, Replica, Reply, Request, Sample};
 use hydrascale_raft::{MemberStatus, Status};
+use hydrascale_types::ReplicaId;
 
 use super::samples::{merge, trim};
 

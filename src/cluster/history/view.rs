@@ -1,8 +1,8 @@
 //! Converts samples to the response of the API. Pure.
 
 use hydrascale_api_types::cluster::{ClusterHistory, HistoryEvent, HistorySample, ReplicaSample};
-use hydrascale_core::types::{ReplicaId, Timestamp};
 use hydrascale_proto::history::v1::{Replica, Sample};
+use hydrascale_types::{ReplicaId, Timestamp};
 
 /// Returns the history in cluster time, which is `time` when the clock of the samples is `now_ms`.
 pub(super) fn report(samples: &[Sample], now_ms: i64, time: Timestamp) -> ClusterHistory {

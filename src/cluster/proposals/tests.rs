@@ -1,7 +1,7 @@
 use futures::FutureExt;
 use futures::future::BoxFuture;
-use hydrascale_core::types::ReplicaId;
 use hydrascale_raft::Status;
+use hydrascale_types::ReplicaId;
 use parking_lot::Mutex;
 
 use super::super::{Cluster, Machine, ReadError};
@@ -65,7 +65,7 @@ impl Consensus for Gated {
         Status::default()
     }
 
-    fn now(&self) -> hydrascale_core::types::Timestamp {
+    fn now(&self) -> hydrascale_types::Timestamp {
         Default::default()
     }
 

@@ -1,6 +1,6 @@
-use hydrascale_core::state::secret::{SecretKind, hash_secret};
-use hydrascale_core::types::Timestamp;
 use hydrascale_proto::state::v1::{CreatePreAuthKey, CreateUser, PreAuthKeyProof};
+use hydrascale_state::secret::{SecretKind, hash_secret};
+use hydrascale_types::Timestamp;
 use tokio::sync::broadcast;
 
 use super::super::{Applied, LocalControl};

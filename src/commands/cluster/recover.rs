@@ -7,10 +7,10 @@ use clap::Args;
 use hydrascale_cli::{Context, Count, Value};
 use hydrascale_cluster::Machine;
 use hydrascale_cluster::backup::sealing_key_of;
-use hydrascale_core::types::Timestamp;
 use hydrascale_raft::{
     Cause, ContactResult, Loss, LostMember, RecoverError, Recovered, ReplicaConfig, StateMachine,
 };
+use hydrascale_types::Timestamp;
 
 use super::super::data_owner::check_data_owner;
 use super::super::sealing::check_sealing_key;

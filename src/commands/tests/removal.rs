@@ -6,10 +6,10 @@ use std::time::Duration;
 use hydrascale_api::testing::TestTailnet;
 use hydrascale_cluster::{Cluster, LocalControl};
 use hydrascale_config::Environment;
-use hydrascale_core::types::ReplicaId;
 use hydrascale_net::clock;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{CloseMapStream, MapStreamNo, OpenMapStream, ReplicaDown};
+use hydrascale_types::ReplicaId;
 use tempfile::TempDir;
 use tokio::runtime::Runtime;
 

@@ -11,7 +11,7 @@ use axum::response::Response;
 use futures::stream;
 use hydrascale_api::Access;
 use hydrascale_api::testing::TestTailnet;
-use hydrascale_core::types::ReplicaId;
+use hydrascale_types::ReplicaId;
 
 use super::{call, environment, serve_router};
 

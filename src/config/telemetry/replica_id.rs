@@ -6,7 +6,7 @@
 use std::fmt;
 use std::sync::OnceLock;
 
-use hydrascale_core::types::ReplicaId;
+use hydrascale_types::ReplicaId;
 use tracing::{Event, Subscriber};
 use tracing_subscriber::fmt::FmtContext;
 use tracing_subscriber::fmt::format::{FormatEvent, FormatFields, Writer};

@@ -1,6 +1,6 @@
 //! Tests of `oidc`.
 
-use hydrascale_core::state::UserRole;
+use hydrascale_state::UserRole;
 
 use super::{MINIMAL, check, check_with, errors, notices};
 use crate::{ClientSecret, PkceMethod};

@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use axum::http::StatusCode;
 use hydrascale_cluster::ProposeError;
-use hydrascale_core::state::{Node, State};
-use hydrascale_core::types::{NodeId, NodeKey};
+use hydrascale_state::{Node, State};
+use hydrascale_types::{NodeId, NodeKey};
 
 use crate::context::Control;
 use crate::metrics::Limit;

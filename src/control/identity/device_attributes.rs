@@ -2,11 +2,11 @@
 
 use axum::http::StatusCode;
 use h2::RecvStream;
-use hydrascale_core::policy::attribute_updates;
-use hydrascale_core::state::{AttributeError, AttributeKind, NodeAttributes};
-use hydrascale_core::types::NodeKey;
+use hydrascale_policy::attribute_updates;
 use hydrascale_proto::state::v1::SetNodeAttributes;
 use hydrascale_proto::state::v1::command::Op;
+use hydrascale_state::{AttributeError, AttributeKind, NodeAttributes};
+use hydrascale_types::NodeKey;
 use serde::Deserialize;
 use serde_json::{Map, Value};
 

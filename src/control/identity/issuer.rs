@@ -6,10 +6,10 @@ use std::time::Duration;
 use axum::Json;
 use axum::extract::State;
 use axum::http::StatusCode;
-use hydrascale_core::types::Timestamp;
 use hydrascale_net::blocking::spawn_blocking;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{InitTokenKey, TokenKey};
+use hydrascale_types::Timestamp;
 use serde_json::{Value, json};
 use tokio::time::timeout;
 

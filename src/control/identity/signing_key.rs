@@ -3,8 +3,8 @@
 use aws_lc_rs::encoding::AsDer;
 use aws_lc_rs::rsa::{KeyPair, KeySize};
 use hydrascale_cluster::encryption::{decrypt, encrypt};
-use hydrascale_core::types::MachinePrivateKey;
 use hydrascale_proto::state::v1::TokenKey;
+use hydrascale_types::MachinePrivateKey;
 use jsonwebtoken::jwk::{Jwk, PublicKeyUse, ThumbprintHash};
 use jsonwebtoken::{Algorithm, EncodingKey, Header};
 use serde_json::{Value, json};

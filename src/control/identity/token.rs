@@ -3,11 +3,11 @@
 use std::net::IpAddr;
 
 use h2::RecvStream;
-use hydrascale_core::dns::node_name;
-use hydrascale_core::netmap::user_profile;
-use hydrascale_core::state::{Node, State};
-use hydrascale_core::types::NodeKey;
 use hydrascale_net::blocking::spawn_blocking;
+use hydrascale_netmap::dns::node_name;
+use hydrascale_netmap::user_profile;
+use hydrascale_state::{Node, State};
+use hydrascale_types::NodeKey;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use uuid::Uuid;

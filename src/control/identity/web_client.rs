@@ -5,11 +5,11 @@ use std::pin::pin;
 use std::sync::Arc;
 
 use axum::http::StatusCode;
-use hydrascale_core::netmap::Basis;
-use hydrascale_core::state::secret::AuthId;
-use hydrascale_core::types::NodeId;
+use hydrascale_netmap::Basis;
 use hydrascale_proto::state::v1::StartWebClientCheck;
 use hydrascale_proto::state::v1::command::Op;
+use hydrascale_state::secret::AuthId;
+use hydrascale_types::NodeId;
 use serde_json::json;
 
 use super::caller::{current_state, limit_rate, not_stored};

@@ -4,10 +4,10 @@ use std::sync::Arc;
 
 use axum::http::StatusCode;
 use hydrascale_cluster::ProposeError;
-use hydrascale_core::lock::{Authority, LOCK_ATTRIBUTE};
-use hydrascale_core::policy::Engine;
-use hydrascale_core::state::{Node, State};
+use hydrascale_policy::Engine;
 use hydrascale_proto::state::v1::command::Op;
+use hydrascale_state::lock::{Authority, LOCK_ATTRIBUTE};
+use hydrascale_state::{Node, State};
 
 use crate::context::Control;
 use crate::reply::Reply;

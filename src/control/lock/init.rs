@@ -1,10 +1,10 @@
 //! Start and end of a lock: `tailscale lock init` and `tailscale lock disable`.
 
 use bytes::Bytes;
-use hydrascale_core::lock::{Update, disablement_value};
-use hydrascale_core::tailcfg::{Base64, TkaRequest, TkaResponse, TkaSignInfo};
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{self as pb};
+use hydrascale_state::lock::{Update, disablement_value};
+use hydrascale_types::tailcfg::{Base64, TkaRequest, TkaResponse, TkaSignInfo};
 
 use super::call::{Call, conflict};
 use super::signatures::verified_direct;

@@ -1,11 +1,11 @@
 //! Signatures of nodes: `tailscale lock sign`, and the list that `tailscale lock remove` renews.
 
 use axum::http::StatusCode;
-use hydrascale_core::lock::{KeySignature, LockError};
-use hydrascale_core::tailcfg::{Base64, TkaRequest, TkaResponse};
-use hydrascale_core::types::LockKey;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{self as pb};
+use hydrascale_state::lock::{KeySignature, LockError};
+use hydrascale_types::LockKey;
+use hydrascale_types::tailcfg::{Base64, TkaRequest, TkaResponse};
 
 use super::call::{Call, conflict};
 use crate::limits::AFFECTED_BYTES_MAX;

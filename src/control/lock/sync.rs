@@ -4,11 +4,11 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use hydrascale_core::lock::{LockError, Update, UpdateHash};
-use hydrascale_core::state::State;
-use hydrascale_core::tailcfg::{Base64, TkaRequest, TkaResponse};
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{self as pb};
+use hydrascale_state::State;
+use hydrascale_state::lock::{LockError, Update, UpdateHash};
+use hydrascale_types::tailcfg::{Base64, TkaRequest, TkaResponse};
 
 use super::call::{Call, conflict, not_enabled};
 use crate::metrics::Limit;

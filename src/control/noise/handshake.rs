@@ -16,7 +16,7 @@
     clippy::cast_possible_truncation
 )]
 
-use hydrascale_core::types::{MachineKey, MachinePrivateKey};
+use hydrascale_types::{MachineKey, MachinePrivateKey};
 
 use super::dh::Resolver;
 use super::record::SessionKeys;

@@ -9,10 +9,10 @@ use axum::Json;
 use axum::extract::{Query, Request, State};
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
-use hydrascale_core::state::{Relay, Replica};
-use hydrascale_core::types::{MachineKey, RegionId, ReplicaId};
 use hydrascale_net::acceptor::Connection;
 use hydrascale_net::client_address::ClientAddress;
+use hydrascale_state::{Relay, Replica};
+use hydrascale_types::{MachineKey, RegionId, ReplicaId};
 use serde::{Deserialize, Serialize};
 
 use super::health::not_ready;

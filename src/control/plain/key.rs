@@ -4,7 +4,7 @@ use axum::Json;
 use axum::extract::{RawQuery, State};
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
-use hydrascale_core::types::MachineKey;
+use hydrascale_types::MachineKey;
 use serde::Serialize;
 
 use super::response::text;

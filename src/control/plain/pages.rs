@@ -4,8 +4,8 @@ use askama::filters;
 use axum::extract::{Path, State};
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
-use hydrascale_core::state::secret::AuthId;
 use hydrascale_net::page::Page;
+use hydrascale_state::secret::AuthId;
 use uuid::Uuid;
 
 use super::response::text;

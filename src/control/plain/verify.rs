@@ -7,8 +7,8 @@ use axum::extract::rejection::BytesRejection;
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use hydrascale_cluster::ReadError;
-use hydrascale_core::tailcfg;
-use hydrascale_core::types::NodeKey;
+use hydrascale_types::NodeKey;
+use hydrascale_types::tailcfg;
 use serde::{Deserialize, Serialize};
 use tokio::time::timeout;
 
@@ -63,7 +63,7 @@ pub(super) async fn verify(
 /// Returns true if the key belongs to a node that has access. A refusal needs the current state,
 /// because the node may have logged in through another replica just before.
 async fn is_admitted(control: &Control, key: &NodeKey) -> Result<bool, ReadError> {
-    let admits = |state: &hydrascale_core::state::State| {
+    let admits = |state: &hydrascale_state::State| {
         let node = state.node_by_node_key(key);
         node.is_some_and(|node| node.has_access(state.effective_now(control.now())))
     };

@@ -1,15 +1,15 @@
 //! Responses to a registration (`tailcfg.RegisterResponse`).
 
-use hydrascale_core::netmap;
-use hydrascale_core::state::secret::AuthId;
-use hydrascale_core::state::{Node, State};
-use hydrascale_core::tailcfg::{Login, RegisterResponse, User};
 use hydrascale_proto::state::v1::{Refusal, RefusalCode};
+use hydrascale_state::secret::AuthId;
+use hydrascale_state::{Node, State};
+use hydrascale_types::tailcfg::{Login, RegisterResponse, User};
 
 /// Returns the response for an admitted node.
 pub(super) fn authorized(state: &State, node: &Node) -> RegisterResponse {
     let owner = node.user_id.filter(|_| !node.is_tagged());
-    let profile = netmap::user_profile(state, owner.unwrap_or(netmap::TAGGED_DEVICES));
+    let profile =
+        hydrascale_netmap::user_profile(state, owner.unwrap_or(hydrascale_netmap::TAGGED_DEVICES));
     let profile = profile.unwrap_or_default();
     let user = owner.and_then(|id| state.user(id));
     RegisterResponse {

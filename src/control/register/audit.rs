@@ -1,10 +1,10 @@
 //! Audit records of registrations that are refused or that change a node's owner.
 
 use hydrascale_cluster::AuditEvent;
-use hydrascale_core::state::secret::{SecretKind, SecretText};
-use hydrascale_core::state::{PreAuthKey, State};
-use hydrascale_core::tailcfg::RegisterRequest;
-use hydrascale_core::types::Timestamp;
+use hydrascale_state::secret::{SecretKind, SecretText};
+use hydrascale_state::{PreAuthKey, State};
+use hydrascale_types::Timestamp;
+use hydrascale_types::tailcfg::RegisterRequest;
 
 use super::{Registration, step};
 

@@ -4,12 +4,12 @@
 use std::sync::Arc;
 
 use hydrascale_cluster::ProposeError;
-use hydrascale_core::policy::Owner;
-use hydrascale_core::state::secret::SecretText;
-use hydrascale_core::state::{Node, State, is_policy_changed};
-use hydrascale_core::tailcfg::RegisterResponse;
+use hydrascale_policy::Owner;
 use hydrascale_proto::state::v1 as pb;
 use hydrascale_proto::state::v1::command::Op;
+use hydrascale_state::secret::SecretText;
+use hydrascale_state::{Node, State, is_policy_changed};
+use hydrascale_types::tailcfg::RegisterResponse;
 
 use super::tags::RequestedTags;
 use super::{Registration, answer, step};

@@ -5,12 +5,12 @@
 //! therefore sent before an admission by auth key, but after the approval of a web login.
 
 use aws_lc_rs::signature::{ED25519, UnparsedPublicKey};
-use hydrascale_core::lock::KeySignature;
-use hydrascale_core::state::State;
-use hydrascale_core::tailcfg::{Base64, RegisterResponse};
-use hydrascale_core::types::LockKey;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{self as pb};
+use hydrascale_state::State;
+use hydrascale_state::lock::KeySignature;
+use hydrascale_types::LockKey;
+use hydrascale_types::tailcfg::{Base64, RegisterResponse};
 use tokio::time::timeout;
 
 use super::Registration;

@@ -5,10 +5,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use hydrascale_core::state::secret::{AuthId, SecretKind, SecretText};
-use hydrascale_core::state::{Node, PreAuthKey, State, USER_SUSPENDED};
-use hydrascale_core::tailcfg::RegisterRequest;
-use hydrascale_core::types::{MachineKey, Timestamp};
+use hydrascale_state::secret::{AuthId, SecretKind, SecretText};
+use hydrascale_state::{Node, PreAuthKey, State, USER_SUSPENDED};
+use hydrascale_types::tailcfg::RegisterRequest;
+use hydrascale_types::{MachineKey, Timestamp};
 
 /// Error for a node key that belongs to another machine key; headscale's text.
 const MACHINE_MISMATCH: &str = "node exists with a different machine key";

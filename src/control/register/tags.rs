@@ -3,9 +3,9 @@
 use std::collections::BTreeSet;
 
 use hydrascale_cluster::Cluster;
-use hydrascale_core::policy::{Owner, Permissions};
-use hydrascale_core::state::{PreAuthKey, State};
+use hydrascale_policy::{Owner, Permissions};
 use hydrascale_proto::state::v1::TagGrant;
+use hydrascale_state::{PreAuthKey, State};
 
 /// Requested tags that the key does not have itself.
 #[derive(Default)]

@@ -2,9 +2,9 @@
 
 use axum::extract::Query;
 use axum::http::Uri;
-use hydrascale_core::state::SshLogin;
-use hydrascale_core::state::secret::{AuthId, AuthIdParseError};
-use hydrascale_core::types::NodeId;
+use hydrascale_state::SshLogin;
+use hydrascale_state::secret::{AuthId, AuthIdParseError};
+use hydrascale_types::NodeId;
 use serde::Deserialize;
 
 /// Request of a destination node about one login.

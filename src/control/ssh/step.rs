@@ -3,11 +3,11 @@
 
 use std::sync::Arc;
 
-use hydrascale_core::netmap::Basis;
-use hydrascale_core::policy::LoginDecision;
-use hydrascale_core::state::Node;
-use hydrascale_core::tailcfg::SshAction;
-use hydrascale_core::types::{MachineKey, Timestamp};
+use hydrascale_netmap::Basis;
+use hydrascale_policy::LoginDecision;
+use hydrascale_state::Node;
+use hydrascale_types::tailcfg::SshAction;
+use hydrascale_types::{MachineKey, Timestamp};
 
 use super::login_request::LoginRequest;
 

@@ -4,7 +4,7 @@ use axum::body::Body;
 use axum::http::{Request, StatusCode, header};
 use bytes::BytesMut;
 use data_encoding::BASE64;
-use hydrascale_core::types::{MachinePrivateKey, NodeKey};
+use hydrascale_types::{MachinePrivateKey, NodeKey};
 use hyper::client::conn::http1;
 use hyper::upgrade::Upgraded;
 use hyper_util::rt::TokioIo;

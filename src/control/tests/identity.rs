@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use axum::http::Method;
-use hydrascale_core::types::NodeId;
 use hydrascale_proto::state::v1::{self as pb, command::Op};
+use hydrascale_types::NodeId;
 use jsonwebtoken::jwk::JwkSet;
 use jsonwebtoken::{Algorithm, DecodingKey, Validation};
 use serde_json::{Value, json};

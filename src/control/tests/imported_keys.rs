@@ -1,9 +1,9 @@
 //! Tests of registration with the pre-auth keys of headscale.
 
 use hydrascale_cluster::bcrypt_of;
-use hydrascale_core::state::secret::{SecretKind, SecretText, UNVERIFIED};
 use hydrascale_proto::state::v1::PreAuthKeyRow;
 use hydrascale_proto::state::v1::import_step::Change;
+use hydrascale_state::secret::{SecretKind, SecretText, UNVERIFIED};
 use prost::Message;
 use serde_json::json;
 

@@ -2,13 +2,13 @@
 
 mod tailnet;
 
-use hydrascale_core::lock::testing::{
-    add, by_auth_key, direct, genesis, key, loosely_rotated, remove, rotated,
-};
-use hydrascale_core::lock::{LOCK_ATTRIBUTE, disablement_value};
-use hydrascale_core::types::NodeId;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{self as pb};
+use hydrascale_state::lock::testing::{
+    add, by_auth_key, direct, genesis, key, loosely_rotated, remove, rotated,
+};
+use hydrascale_state::lock::{LOCK_ATTRIBUTE, disablement_value};
+use hydrascale_types::NodeId;
 use serde_json::{Value, json};
 
 use self::tailnet::{Device, Tailnet, hash, next_with, signed, submission, text};

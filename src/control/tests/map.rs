@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use axum::http::{Method, StatusCode};
 use hydrascale_config::telemetry::testing::Exports;
-use hydrascale_core::state::Node;
-use hydrascale_core::types::ReplicaId;
 use hydrascale_proto::state::v1 as pb;
 use hydrascale_proto::state::v1::command::Op;
+use hydrascale_state::Node;
+use hydrascale_types::ReplicaId;
 use serde_json::{Value, json};
 
 use super::super::limits;

@@ -1,7 +1,7 @@
 //! Tests of clients that are refused as too old.
 
-use hydrascale_core::netmap::NetmapConfig;
-use hydrascale_core::types::Release;
+use hydrascale_netmap::NetmapConfig;
+use hydrascale_types::Release;
 use serde_json::{Value, json};
 
 use super::super::limits::REFUSED_CLIENTS_BURST;

@@ -217,7 +217,7 @@ async fn a_node_may_shorten_its_key_but_not_extend_it() {
         .await;
     let at = |hours: i64| {
         let at = server.log.now().unix_ms() + hours * 3_600_000;
-        hydrascale_core::types::Timestamp::from_unix_ms(at).to_string()
+        hydrascale_types::Timestamp::from_unix_ms(at).to_string()
     };
     let sooner = session
         .register(&client.register_request(json!({ "Expiry": at(1) })))

@@ -1,10 +1,10 @@
 //! Tests of the reports of nodes about themselves.
 
 use axum::http::StatusCode;
-use hydrascale_core::state::{MAX_HOSTINFO_BYTES, Node};
-use hydrascale_core::types::DiscoKey;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{CreateWebhook, EventKind};
+use hydrascale_state::{MAX_HOSTINFO_BYTES, Node};
+use hydrascale_types::DiscoKey;
 use serde_json::json;
 
 use super::super::Limit;

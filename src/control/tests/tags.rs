@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use hydrascale_core::types::UserId;
 use hydrascale_proto::state::v1 as pb;
 use hydrascale_proto::state::v1::command::Op;
+use hydrascale_types::UserId;
 use serde_json::{Value, json};
 
 use super::super::testing::{TestClient, TestServer};

@@ -3,16 +3,16 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use hydrascale_policy::Engine;
+use hydrascale_state::{Change, Node, State};
+use hydrascale_types::tailcfg::{self, CapMap, DerpMap, FilterRule, SshPolicy, SshRule};
+use hydrascale_types::{NodeId, Timestamp};
 use ipnet::IpNet;
 
 use super::connectors::Connectors;
 use super::routes::RouteTable;
 use super::service_routes::ServiceRoutes;
 use crate::dns::{DnsConfig, add_services, dns_config};
-use crate::policy::Engine;
-use crate::state::{Change, Node, State};
-use crate::tailcfg::{self, CapMap, DerpMap, FilterRule, SshPolicy, SshRule};
-use crate::types::{NodeId, Timestamp};
 
 /// State with the derived data that all netmaps need. Cloning is cheap.
 #[derive(Clone)]

@@ -4,12 +4,11 @@
 use std::collections::BTreeMap;
 use std::net::SocketAddrV4;
 
+use hydrascale_policy::Engine;
+use hydrascale_state::{Change, Node, State};
+use hydrascale_types::tailcfg::{CapMap, Resolver};
+use hydrascale_types::{NodeId, Timestamp};
 use serde::Deserialize;
-
-use crate::policy::Engine;
-use crate::state::{Change, Node, State};
-use crate::tailcfg::{CapMap, Resolver};
-use crate::types::{NodeId, Timestamp};
 
 /// Attribute whose values are applications.
 pub(super) const APP_CONNECTORS: &str = "tailscale.com/app-connectors";

@@ -8,6 +8,10 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use hydrascale_machine::{Bug, is_planted};
+use hydrascale_policy::Difference;
+use hydrascale_state::{Change, Node};
+use hydrascale_types::tailcfg::{CapMap, FilterRule, MapResponse};
+use hydrascale_types::{NodeId, Timestamp};
 
 use super::dial_plan::dial_plan;
 use super::frame::encode_in_steps;
@@ -17,10 +21,6 @@ use super::node::{NodeContext, stores_netmap};
 use super::outline::Outline;
 use super::profile::owner;
 use super::{BASE_FILTER, Basis, Encoding, NetmapConfig, Placement};
-use crate::policy::Difference;
-use crate::state::{Change, Node};
-use crate::tailcfg::{CapMap, FilterRule, MapResponse};
-use crate::types::{NodeId, Timestamp};
 
 /// Maximum number of changed or visible nodes whose outline is computed and encoded in negligible time.
 const LIGHT_NODES_MAX: usize = 64;

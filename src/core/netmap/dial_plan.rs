@@ -3,9 +3,10 @@
 
 use std::net::IpAddr;
 
+use hydrascale_state::{Relay, State};
+use hydrascale_types::tailcfg::{ControlDialPlan, ControlIpCandidate};
+
 use super::NetmapConfig;
-use crate::state::{Relay, State};
-use crate::tailcfg::{ControlDialPlan, ControlIpCandidate};
 
 /// Timeout of a connection attempt to one candidate, in seconds; 0 would fail at once.
 const DIAL_TIMEOUT_SEC: f64 = 5.0;
@@ -61,7 +62,7 @@ fn candidate(ip: IpAddr) -> ControlIpCandidate {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::netmap::testing::World;
+    use crate::testing::World;
 
     #[test]
     fn clients_stop_dialling_other_replicas_when_one_is_left() {

@@ -3,11 +3,10 @@
 use std::cell::RefCell;
 
 use bytes::{BufMut, Bytes, BytesMut};
+use hydrascale_types::RegionId;
+use hydrascale_types::tailcfg::{MapResponse, PeerChange};
 use serde::Serialize;
 use zstd::bulk::Compressor;
-
-use crate::tailcfg::{MapResponse, PeerChange};
-use crate::types::RegionId;
 
 /// Fastest compression level: most of a netmap is keys, which no level compresses.
 const ZSTD_LEVEL: i32 = 1;

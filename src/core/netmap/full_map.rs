@@ -13,15 +13,15 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use hydrascale_state::Node;
+use hydrascale_types::tailcfg::{Debug, DnsConfig, MapResponse, SshPolicy};
+use hydrascale_types::{NodeId, Timestamp};
 
 use super::dial_plan::dial_plan;
 use super::frame::{encode_piece, frame, json, write_json};
 use super::node::NodeContext;
 use super::profile::{owner, proxy_profile, user_profile};
 use super::{BASE_FILTER, Basis, Encoding, NetmapConfig, Placement};
-use crate::state::Node;
-use crate::tailcfg::{Debug, DnsConfig, MapResponse, SshPolicy};
-use crate::types::{NodeId, Timestamp};
 
 /// Minimum number of node IDs per page. Smaller pages compress worse; with larger ones, more must
 /// be encoded separately for each node on the page.
@@ -212,9 +212,10 @@ fn viewer_fields(
 
 #[cfg(test)]
 mod tests {
+    use hydrascale_types::tailcfg;
+
     use super::*;
-    use crate::netmap::testing::World;
-    use crate::tailcfg;
+    use crate::testing::World;
 
     /// Creates a state with some nodes, split into small pages.
     fn builder(nodes: u8) -> (World, FullMapBuilder) {

@@ -1,11 +1,12 @@
 //! Funnel in netmaps: the nodes that are published, and an ingress as their peer.
 
+use hydrascale_policy::{FUNNEL, FunnelPorts};
+use hydrascale_state::Node;
+use hydrascale_types::tailcfg::{self, CapMap};
+use hydrascale_types::{Timestamp, UserId};
+
 use super::Basis;
 use super::profile::{INGRESSES, owner};
-use crate::policy::{FUNNEL, FunnelPorts};
-use crate::state::Node;
-use crate::tailcfg::{self, CapMap};
-use crate::types::{Timestamp, UserId};
 
 impl Basis {
     /// Returns the nodes that are reachable through Funnel, in ID order: they have Funnel on, the

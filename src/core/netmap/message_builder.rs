@@ -2,13 +2,14 @@
 
 use std::collections::BTreeSet;
 
+use hydrascale_state::{Change, Node, NodeChange, State};
+use hydrascale_types::tailcfg::{MapResponse, PeerChange};
+use hydrascale_types::{RegionId, UserId};
+
 use super::node::NodeContext;
 use super::outline::Outline;
 use super::profile::{owner, proxy_profile, user_profile};
 use super::self_description::endpoints;
-use crate::state::{Change, Node, NodeChange, State};
-use crate::tailcfg::{MapResponse, PeerChange};
-use crate::types::{RegionId, UserId};
 
 /// Message under construction.
 #[derive(Default)]

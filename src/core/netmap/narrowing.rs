@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::tailcfg::{FilterRule, NetPortRange};
+use hydrascale_types::tailcfg::{FilterRule, NetPortRange};
 
 /// Maximum number of pairs of an old and a new rule that are compared.
 const RULE_PAIRS_MAX: usize = 100_000;

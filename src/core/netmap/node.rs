@@ -3,6 +3,11 @@
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
+use hydrascale_policy::SUGGEST_EXIT_NODE;
+use hydrascale_state::lock::LOCK_ATTRIBUTE;
+use hydrascale_state::{Node, State};
+use hydrascale_types::tailcfg::{self, CapMap, MapResponse, PreciseTime};
+use hydrascale_types::{MachineKey, NodeKey, RegionId, Timestamp};
 use ipnet::IpNet;
 use serde_json::{Value, json};
 
@@ -13,11 +18,6 @@ use super::routes::exit_routes;
 use super::self_description::{endpoints, hostinfo};
 use super::{Basis, NetmapConfig};
 use crate::dns::node_name;
-use crate::lock::LOCK_ATTRIBUTE;
-use crate::policy::SUGGEST_EXIT_NODE;
-use crate::state::{Node, State};
-use crate::tailcfg::{self, CapMap, MapResponse, PreciseTime};
-use crate::types::{MachineKey, NodeKey, RegionId, Timestamp};
 
 /// Attribute of a node whose client stores its netmap, and starts from it while no replica can be
 /// reached.

@@ -3,13 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use hydrascale_machine::{Bug, is_planted};
+use hydrascale_policy::Difference;
+use hydrascale_state::{Change, NodeChange};
+use hydrascale_types::{NodeId, Timestamp, UserId};
 use ipnet::IpNet;
 
 use super::Basis;
 use super::visible_peers_diff::VisiblePeersDiff;
-use crate::policy::Difference;
-use crate::state::{Change, NodeChange};
-use crate::types::{NodeId, Timestamp, UserId};
 
 /// Maximum number of peers that a delta contains because the policy made them visible or changed
 /// them. Beyond it a full map costs less, because its pages are shared.

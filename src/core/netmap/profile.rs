@@ -1,10 +1,11 @@
 //! Profiles of node owners (`tailcfg.UserProfile`).
 
+use hydrascale_state::{Node, State, User};
+use hydrascale_types::UserId;
+use hydrascale_types::tailcfg::UserProfile;
+
 use super::text::plain;
 use crate::dns::node_name;
-use crate::state::{Node, State, User};
-use crate::tailcfg::UserProfile;
-use crate::types::UserId;
 
 /// Owner of tagged nodes in profiles, with the ID and name that headscale uses.
 pub const TAGGED_DEVICES: UserId = UserId(2_147_455_555);

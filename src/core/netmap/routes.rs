@@ -3,10 +3,9 @@
 
 use std::collections::BTreeMap;
 
+use hydrascale_state::{Change, Node, NodeChange, State};
+use hydrascale_types::NodeId;
 use ipnet::IpNet;
-
-use crate::state::{Change, Node, NodeChange, State};
-use crate::types::NodeId;
 
 /// Primary subnet routes of each node, for one state.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

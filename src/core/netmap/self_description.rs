@@ -5,11 +5,11 @@ use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
 
+use hydrascale_state::Node;
+use hydrascale_types::tailcfg::{Hostinfo, Location};
 use ipnet::IpNet;
 
 use super::text::plain;
-use crate::state::Node;
-use crate::tailcfg::{Hostinfo, Location};
 
 /// Maximum number of endpoints. Peers send packets to each; they learn further ones from the node.
 const ENDPOINTS_MAX: usize = 32;

@@ -6,12 +6,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use hydrascale_policy::Engine;
+use hydrascale_state::{Availability, Change, Service, State};
+use hydrascale_types::{NodeId, RegionId};
 use ipnet::IpNet;
 
 use super::Basis;
-use crate::policy::Engine;
-use crate::state::{Availability, Change, Service, State};
-use crate::types::{NodeId, RegionId};
 
 /// Number of groups into which the viewers of a region are divided. All viewers of a group use the
 /// same hosts, so they can share their messages.

@@ -15,14 +15,14 @@ use hydrascale_machine::FEATURE_LEVELS;
 use hydrascale_proto::state::v1 as pb;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::outcome;
+use hydrascale_state::{ApplyContext, Change, Node, RegisterMethod, Settings, State};
+use hydrascale_types::tailcfg::{self, Hostinfo, MapResponse};
+use hydrascale_types::{MachineKey, NodeId, NodeKey, Timestamp, UserId};
 use ipnet::{Ipv4Net, Ipv6Net};
 
 use super::{Basis, Delta, DeltaFrames, Encoding, FullMapBuilder, NetmapConfig, Outline};
+use crate::FeatureConfig;
 use crate::dns::DnsConfig;
-use crate::netmap::FeatureConfig;
-use crate::state::{ApplyContext, Change, Node, RegisterMethod, Settings, State};
-use crate::tailcfg::{self, Hostinfo, MapResponse};
-use crate::types::{MachineKey, NodeId, NodeKey, Timestamp, UserId};
 
 /// Returns the full map of a viewer, after encoding and decoding it.
 pub fn full_map(

@@ -3,12 +3,12 @@
 
 use std::collections::BTreeSet;
 
+use hydrascale_policy::{Difference, PeerChange};
+use hydrascale_types::NodeId;
+use hydrascale_types::tailcfg::CapMap;
 use ipnet::IpNet;
 
 use super::Basis;
-use crate::policy::{Difference, PeerChange};
-use crate::tailcfg::CapMap;
-use crate::types::NodeId;
 
 /// Differences in the peers of a visibility class between two bases, without the changes of the
 /// nodes themselves. All sets are in ID order. The viewer can be in a set if its whole class is.

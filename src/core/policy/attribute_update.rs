@@ -1,12 +1,12 @@
 //! Validation of attributes that are set for one node.
 
 use hydrascale_proto::state::v1::Attribute;
+use hydrascale_state::AttributeKind;
 use serde_json::{Map, Value};
 
 use super::attributes::{DISABLE_HYBRID_HANDSHAKES, harm};
 use super::funnel::FUNNEL_INGRESS;
 use super::posture::{Setter, is_name_char};
-use crate::state::AttributeKind;
 
 /// Maximum length of a name. The name of a capability can be a URL.
 const NAME_BYTES_MAX: usize = 256;
@@ -116,7 +116,7 @@ mod tests {
 
     use super::AttributeKind::{Assigned, Capability, Reported};
     use super::*;
-    use crate::policy::attributes::AUDIT_LOGS;
+    use crate::attributes::AUDIT_LOGS;
 
     #[test]
     fn each_kind_has_its_names_and_values() {

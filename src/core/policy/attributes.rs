@@ -1,15 +1,16 @@
 //! Node attributes: `nodeAttrs`, the settings of the whole tailnet, and the settings of single
 //! nodes.
 
+use hydrascale_state::AttributeKind;
+use hydrascale_state::lock::LOCK_ATTRIBUTE;
+use hydrascale_types::tailcfg::CapMap;
+
 use super::document::{Document, NodeAttr};
 use super::node_set::NodeSet;
 use super::node_table::NodeTable;
 use super::resolved_terms::ResolvedTerms;
 use super::selector::{Role, Selector};
 use super::term::TermNo;
-use crate::lock::LOCK_ATTRIBUTE;
-use crate::state::AttributeKind;
-use crate::tailcfg::CapMap;
 
 /// Attribute of an administrator's node: its client may show settings that only administrators can
 /// change.
@@ -18,7 +19,7 @@ const IS_ADMIN: &str = "https://tailscale.com/cap/is-admin";
 const IS_OWNER: &str = "https://tailscale.com/cap/is-owner";
 
 /// Attribute of an exit node that clients may suggest.
-pub(crate) const SUGGEST_EXIT_NODE: &str = "suggest-exit-node";
+pub const SUGGEST_EXIT_NODE: &str = "suggest-exit-node";
 /// Attribute by which a policy takes [`SUGGEST_EXIT_NODE`] away.
 pub(super) const SUGGEST_NO_EXIT_NODE: &str = "disable-suggest-exit-node";
 /// Attribute of a node whose IPv4 address is sent to no node.

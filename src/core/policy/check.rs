@@ -3,6 +3,8 @@
 use std::collections::BTreeSet;
 use std::fmt;
 
+use hydrascale_state::{POLICY_BYTES_MAX, State};
+
 use super::attributes::{disables_hybrid_handshakes, harm, names_hybrid_handshakes, risk};
 use super::document::{Document, tag_warning};
 use super::error::{PolicyError, PolicyErrors, Position};
@@ -14,7 +16,6 @@ use super::policy_users::{Directory, PolicyUsers};
 use super::run_tests;
 use super::selector::{LocatedSelector, Selector};
 use super::size::Size;
-use crate::state::{POLICY_BYTES_MAX, State};
 
 /// Number of warnings that are displayed; further ones are only counted.
 const SHOWN_MAX: usize = 100;

@@ -10,12 +10,13 @@ mod filters;
 
 use std::collections::BTreeSet;
 
+use hydrascale_types::NodeId;
+
 use self::affected::AffectedNodes;
 use self::comparison::{EngineComparison, have_equal_indexes, have_same_routes};
 use super::attributes::disables_hybrid_handshakes;
 use super::engine::Engine;
 use super::node_set::NodeSet;
-use crate::types::NodeId;
 
 /// Possible differences between two engines.
 #[derive(Debug)]

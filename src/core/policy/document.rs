@@ -28,11 +28,12 @@ pub use self::derp_regions::DerpRegions;
 pub use self::derp_source::parse_derp_source;
 pub(super) use self::names::tag_warning;
 pub(super) use self::ssh::localpart_domain;
+use hydrascale_types::tailcfg::PortRange;
+
 use super::address_set::AddressSet;
 use super::error::{PolicyError, Position};
 use super::posture::{Attributes, Posture};
 use super::selector::{LocatedSelector, Selector, SelectorError};
-use crate::tailcfg::PortRange;
 
 /// String with its position in the file.
 #[derive(Clone, Debug, PartialEq)]

@@ -7,6 +7,9 @@ mod services;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use hydrascale_state::State;
+use hydrascale_types::NodeId;
+use hydrascale_types::tailcfg::{CapMap, FilterRule, SshPolicy};
 use ipnet::IpNet;
 
 use super::document::Document;
@@ -22,9 +25,6 @@ use super::services::HostedService;
 use super::sources::Sources;
 use super::visibility::{Class, ClassInput, Classes};
 use super::{attributes, filter, login, routing};
-use crate::state::State;
-use crate::tailcfg::{CapMap, FilterRule, SshPolicy};
-use crate::types::NodeId;
 
 /// Class of nodes that the engine does not know.
 const UNKNOWN: u64 = u64::MAX;

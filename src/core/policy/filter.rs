@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::Arc;
 
+use hydrascale_types::tailcfg::{CapGrant, FilterRule, NetPortRange, PortRange};
 use ipnet::IpNet;
 
 use super::address_scope::AddressScope;
@@ -15,7 +16,6 @@ use super::policy_node::PolicyNode;
 use super::ranges::internet;
 use super::resolved_terms::{ResolvedTerm, ResolvedTerms};
 use super::sources::{Sources, is_empty, texts};
-use crate::tailcfg::{CapGrant, FilterRule, NetPortRange, PortRange};
 
 /// Input for the computation of filters.
 #[derive(Clone, Copy)]

@@ -11,10 +11,11 @@ use proptest::prelude::*;
 use self::policies::POLICIES;
 use self::tailnet::{ROUTES, step};
 pub(super) use self::tailnet::{RandomTailnet, Step};
+use hydrascale_state::{Change, Node, State};
+use hydrascale_types::NodeId;
+
 use super::login::policy_key;
 use super::{Difference, Engine, PeerChange};
-use crate::state::{Change, Node, State};
-use crate::types::NodeId;
 
 /// Number of changes in one run.
 const CHANGES: usize = 1_000;
@@ -52,7 +53,7 @@ fn answers(engine: &Engine, state: &State) -> BTreeMap<String, String> {
     answers
 }
 
-fn filter(engine: &Engine, id: NodeId) -> Vec<crate::tailcfg::FilterRule> {
+fn filter(engine: &Engine, id: NodeId) -> Vec<hydrascale_types::tailcfg::FilterRule> {
     engine.admit_ingresses(id, engine.filter(id))
 }
 

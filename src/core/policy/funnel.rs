@@ -14,15 +14,16 @@ use ipnet::IpNet;
 
 pub use self::ports::FunnelPorts;
 pub(super) use self::warnings::funnel_warnings;
+use hydrascale_state::{Change, Node, State};
+use hydrascale_types::NodeId;
+use hydrascale_types::tailcfg::{CapGrant, CapMap, FilterRule};
+
 use super::address_set::AddressSet;
 use super::attributes::{self, harm};
 use super::document::{Document, NodeAttr};
 use super::engine::Engine;
 use super::selector::Selector;
 use super::source_exclusion::exclude_sources;
-use crate::state::{Change, Node, State};
-use crate::tailcfg::{CapGrant, CapMap, FilterRule};
-use crate::types::NodeId;
 
 /// Attribute of a node that may publish services through Funnel.
 pub const FUNNEL: &str = "funnel";
@@ -234,7 +235,7 @@ impl Engine {
 
     /// Returns the packet filter of a node in which the ingresses have their capability and nothing
     /// else. Sources such as `*` would otherwise include them.
-    pub(crate) fn admit_ingresses(
+    pub fn admit_ingresses(
         &self,
         id: NodeId,
         mut filter: Vec<FilterRule>,

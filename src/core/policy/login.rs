@@ -8,6 +8,11 @@ use std::time::Duration;
 
 pub use self::decision::LoginDecision;
 pub(super) use self::decision::decide;
+use hydrascale_types::UserId;
+use hydrascale_types::tailcfg::{
+    SshAction, SshPolicy, SshPrincipal, SshRecorderFailureAction, SshRule as WireRule,
+};
+
 use super::document::localpart_domain;
 use super::node_set::NodeSet;
 use super::node_table::NodeTable;
@@ -15,10 +20,6 @@ use super::policy_node::PolicyNode;
 use super::policy_users::domain;
 use super::resolved_terms::ResolvedTerms;
 use super::term::TermNo;
-use crate::tailcfg::{
-    SshAction, SshPolicy, SshPrincipal, SshRecorderFailureAction, SshRule as WireRule,
-};
-use crate::types::UserId;
 
 /// URL that a client requests to decide a login that needs a check. The client takes the path from
 /// this URL, fills in the variables, and sends the request in its Noise session, whatever the host

@@ -11,6 +11,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::Arc;
 
+use hydrascale_state::{Change, Node, NodeChange, Service, State};
+use hydrascale_types::{NodeId, UserId};
 use imbl::{OrdMap, Vector};
 use ipnet::Ipv4Net;
 
@@ -24,8 +26,6 @@ use super::policy_users::PolicyUsers;
 use super::posture::{Attributes, Device, Posture};
 use super::ranges::tailnet_addresses;
 use super::selector::Role;
-use crate::state::{Change, Node, NodeChange, Service, State};
-use crate::types::{NodeId, UserId};
 
 /// Number of empty indexes that every table may have; above it, indexes are reassigned once more
 /// than half of them are empty.

@@ -2,12 +2,13 @@
 
 use std::sync::Arc;
 
+use hydrascale_types::tailcfg::PortRange;
+
 use super::document::{Acl, Document, Grant, SshRule};
 use super::login::RECORDER_PORT;
 use super::plan::{Caps, Connections};
 use super::ports::TCP;
 use super::selector::{Autogroup, LocatedSelector, Selector};
-use crate::tailcfg::PortRange;
 
 /// A grant, or a rule of `acls` with one of its destinations.
 pub(super) struct NormalizedRule<'a> {

@@ -1,10 +1,11 @@
 //! Owners of nodes, and selectors that match them. Unlike `resolved_terms`, this module needs no
 //! other nodes.
 
+use hydrascale_state::User;
+
 use super::document::Names;
 use super::policy_users::{PolicyUsers, domain};
 use super::selector::{Autogroup, Selector};
-use crate::state::User;
 
 /// Owner of a node.
 #[derive(Clone, Copy, Debug)]

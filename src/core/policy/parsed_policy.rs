@@ -2,6 +2,8 @@
 
 use std::sync::Arc;
 
+use hydrascale_state::{PolicyVersion, State, User};
+use hydrascale_types::UserId;
 use imbl::OrdMap;
 
 use super::check::{Warnings, parse_failure, warnings};
@@ -9,8 +11,6 @@ use super::document::Document;
 use super::error::PolicyErrors;
 use super::permissions::Permissions;
 use super::policy_users::PolicyUsers;
-use crate::state::{PolicyVersion, State, User};
-use crate::types::UserId;
 
 /// The policy in force, parsed, with the users of a state. Parsing a long policy takes too long for
 /// a request: keep the value as long as [`Self::is_of`] returns true. Cloning is cheap.
@@ -92,7 +92,7 @@ fn is_same(one: Option<&Arc<PolicyVersion>>, other: Option<&Arc<PolicyVersion>>)
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::policy::follow_tests::{RandomTailnet, Step};
+    use crate::follow_tests::{RandomTailnet, Step};
 
     #[test]
     fn unchanged_parts_are_not_parsed_again() {

@@ -7,6 +7,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use hydrascale_proto::state::v1::{AddressPools, NodesOfPools, TagGrant};
+use hydrascale_state::{Node, Service, State, UserRole};
 use ipnet::IpNet;
 
 use super::document::Document;
@@ -15,7 +16,6 @@ use super::owner::Owner;
 use super::policy_users::{PolicyUsers, local_name};
 use super::selector::{LocatedSelector, Selector};
 use super::services::HostApproval;
-use crate::state::{Node, Service, State, UserRole};
 
 /// Tag and route permissions of the policy in force.
 #[derive(Clone, Debug, Default)]

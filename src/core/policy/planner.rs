@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use hydrascale_types::tailcfg::CapMap;
 use serde_json::Value;
 
 use super::address_set::AddressSet;
@@ -18,7 +19,6 @@ use super::services::{
     HostedService, PlannedService, ServiceRule, addresses_in_sources, named_addresses,
 };
 use super::term::{Term, TermNo, fixed_addresses, is_internet};
-use crate::tailcfg::CapMap;
 
 /// Pairs of capabilities: if a rule grants the first one, its destinations get the second one on
 /// its sources.

@@ -3,12 +3,12 @@
 use std::net::IpAddr;
 use std::sync::Arc;
 
+use hydrascale_state::{Node, NodeAttributes, RouterRank, State};
+use hydrascale_types::{NodeId, UserId};
 use ipnet::IpNet;
 
 use super::address_set::Range;
 use super::posture::{Attributes, Device, Literal, Posture};
-use crate::state::{Node, NodeAttributes, RouterRank, State};
-use crate::types::{NodeId, UserId};
 
 /// A node as the policy engine sees it.
 #[derive(Clone, Debug, PartialEq)]

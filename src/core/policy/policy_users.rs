@@ -4,8 +4,8 @@ use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use crate::state::{State, User};
-use crate::types::UserId;
+use hydrascale_state::{State, User};
+use hydrascale_types::UserId;
 
 /// The users of a tailnet and their email domains.
 #[derive(Clone, Debug, Default)]

@@ -1,6 +1,6 @@
 //! Ports and protocols of rules.
 
-use crate::tailcfg::PortRange;
+use hydrascale_types::tailcfg::PortRange;
 
 /// Protocol names and their numbers (IANA); of two names for one number the first is displayed.
 const PROTOCOLS: [(&str, u8); 14] = [

@@ -13,8 +13,9 @@ use std::collections::BTreeMap;
 use serde_json::Value;
 
 pub(super) use self::device::Device;
+use hydrascale_state::Node;
+
 use super::error::Position;
-use crate::state::Node;
 
 /// Posture attributes of a node by name.
 pub(super) type Attributes = BTreeMap<String, Literal>;

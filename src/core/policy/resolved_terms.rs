@@ -6,6 +6,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, OnceLock};
 
 pub(super) use self::term_index::named_users;
+use hydrascale_types::UserId;
+
 use self::term_index::{TermIndex, named_postures};
 use super::address_scope::{AddressScope, without_others};
 use super::address_set::AddressSet;
@@ -14,7 +16,6 @@ use super::node_set::NodeSet;
 use super::node_table::NodeTable;
 use super::policy_node::{ChangedNode, PolicyNode};
 use super::term::{Term, TermNo, is_internet};
-use crate::types::UserId;
 
 /// Nodes, addresses and routes that a term resolves to.
 #[derive(Debug, Default)]

@@ -3,10 +3,10 @@
 use std::fmt;
 use std::net::IpAddr;
 
+use hydrascale_state::{User, UserRole};
 use ipnet::IpNet;
 
 use super::error::Position;
-use crate::state::{User, UserRole};
 
 /// A parsed selector.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]

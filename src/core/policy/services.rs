@@ -3,6 +3,9 @@
 use std::net::IpAddr;
 use std::sync::Arc;
 
+use hydrascale_state::{Node, Service, State};
+use hydrascale_types::NodeId;
+
 use super::address_set::AddressSet;
 use super::document::{Document, Names};
 use super::funnel::IngressTags;
@@ -11,8 +14,6 @@ use super::plan::{Caps, Connections, SourceNo};
 use super::policy_users::PolicyUsers;
 use super::selector::Selector;
 use super::term::TermNo;
-use crate::state::{Node, Service, State};
-use crate::types::NodeId;
 
 /// Whether a node may host a service, and why.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -73,10 +74,11 @@ fn approves(document: &Document, service: &Service, node: &Node) -> bool {
 
 /// A service with its hosts: the authorized nodes that advertise it and are approved.
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) struct HostedService {
-    pub(crate) service: Arc<Service>,
-    /// In ID order.
-    pub(crate) hosts: Vec<NodeId>,
+pub struct HostedService {
+    /// Definition of the service.
+    pub service: Arc<Service>,
+    /// Hosts, in the order of their IDs.
+    pub hosts: Vec<NodeId>,
 }
 
 impl HostedService {

@@ -2,11 +2,11 @@
 
 use std::net::IpAddr;
 
+use hydrascale_types::tailcfg::FilterRule;
 use ipnet::IpNet;
 
 use super::address_set::AddressSet;
 use super::ranges::everything;
-use crate::tailcfg::FilterRule;
 
 /// Removes addresses from the sources of all rules, and the rules that have no source left.
 pub(super) fn exclude_sources(filter: &mut Vec<FilterRule>, excluded: &AddressSet) {

@@ -1,12 +1,12 @@
 //! Terms: selectors with their postures, and implicit sources and destinations of rules.
 
+use hydrascale_types::NodeId;
 use ipnet::IpNet;
 
 use super::address_set::AddressSet;
 use super::document::Names;
 use super::ranges::{everything, internet, tailnet_addresses};
 use super::selector::{Autogroup, Selector};
-use crate::types::NodeId;
 
 /// Number of a term: `Plan::terms`.
 pub(super) type TermNo = usize;

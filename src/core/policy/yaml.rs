@@ -2,11 +2,11 @@
 
 use std::collections::BTreeSet;
 
+use hydrascale_types::yaml::{YamlValue, source_text};
 use serde_saphyr::{Location, Spanned};
 
 use super::error::{PolicyError, Position};
 use super::hujson::{Kind, Member, TEXT_BYTES_MAX, Value};
-use crate::yaml::{YamlValue, source_text};
 
 /// Maximum number of values that are copied from aliases (`*alias`): otherwise a small text could
 /// grow to more than the available memory.

@@ -3,9 +3,9 @@
 use hydrascale_proto::state::v1::{
     AcmeCertificate, AcmeChallenge, AcmeMode, AcmeRow, AcmeSettings, ConfigureAcme,
 };
+use hydrascale_types::ReplicaId;
 
 use super::State;
-use crate::types::ReplicaId;
 
 impl State {
     /// Returns all stored data of ACME.

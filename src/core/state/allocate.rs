@@ -6,10 +6,9 @@
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
+use hydrascale_types::NodeId;
 use imbl::OrdMap;
 use ipnet::{Ipv4Net, Ipv6Net};
-
-use crate::types::NodeId;
 
 /// Addresses of a prefix that nodes can get: all except the network and broadcast addresses.
 #[derive(Clone, Copy, Debug)]

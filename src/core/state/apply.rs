@@ -69,11 +69,12 @@ pub use self::reset_time::{ExpiryChange, KeyKind};
 use self::result::{OpResult, refuse};
 pub use self::result::{decode_outcome, encode_outcome, is_policy_changed, login_not_found};
 pub use self::txn::ApplyContext;
+use hydrascale_types::Timestamp;
+
 use self::txn::Txn;
 use super::{Change, State};
 use crate::reason;
 use crate::rights::OwnerLimit;
-use crate::types::Timestamp;
 
 /// Result of applying a command.
 #[derive(Clone, Debug, PartialEq)]

@@ -4,10 +4,10 @@ use std::sync::Arc;
 
 use hydrascale_proto::state::v1::Attribute;
 pub use hydrascale_proto::state::v1::AttributeKind;
+use hydrascale_types::Timestamp;
 use serde_json::Value;
 
 use crate::reason::{self, Reason};
-use crate::types::Timestamp;
 
 /// Maximum number of attributes of one kind on a node: postures search them one by one. Kinds are
 /// counted separately, so that a node cannot use up the limit of the administrators.

@@ -3,9 +3,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use hydrascale_types::{Timestamp, UserId};
+
 use super::{Node, PreAuthKey, RefreshDenial, State, SuspendedBy, User};
 use crate::reason::USER_SUSPENDED;
-use crate::types::{Timestamp, UserId};
 
 /// Time after the use of a single-use key in which its node can repeat the login.
 const LOGIN_REPEAT_WINDOW: Duration = Duration::from_secs(60);

@@ -6,9 +6,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use hydrascale_types::{NodeId, NodeKey, ReplicaId, UserId};
+
 use super::Node;
 use super::hostinfo::HostinfoSummary;
-use crate::types::{NodeId, NodeKey, ReplicaId, UserId};
 
 /// Changes made by one command, or by several merged ones.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use hydrascale_proto::state::v1::CliLoginRow;
+use hydrascale_types::Timestamp;
 
 use super::State;
-use crate::types::Timestamp;
 
 /// Lifetime of a login: enough to sign in on another device.
 pub const CLI_LOGIN_LIFETIME: Duration = Duration::from_secs(600);

@@ -6,11 +6,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use hydrascale_proto::state::v1;
+use hydrascale_types::Timestamp;
 use ipnet::{Ipv4Net, Ipv6Net};
 
 use super::{Endpoint, MapStreamNo, Relay, Settings};
 use crate::reason::{self, Reason};
-use crate::types::Timestamp;
 
 /// Maximum number of endpoints per node. Real clients have a few, hosts with many interfaces some
 /// dozens.

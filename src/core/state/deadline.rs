@@ -1,10 +1,10 @@
 //! Deadlines: changes that happen at a certain time, without a command of their own. The times are
 //! a pure function of the rows.
 
+use hydrascale_types::{NodeId, Timestamp, UserId};
 use imbl::{OrdMap, OrdSet};
 
 use super::SshLogin;
-use crate::types::{NodeId, Timestamp, UserId};
 
 /// Change that happens at a deadline. Of several changes at the same time, key expiries come last.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]

@@ -5,6 +5,10 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use hydrascale_proto::state::v1;
+use hydrascale_types::tailcfg::DnsRecord;
+use hydrascale_types::{
+    DiscoKey, MachineKey, NodeId, NodeKey, RegionId, ReplicaId, Timestamp, UserId,
+};
 
 use super::attributes::NodeAttributes;
 use super::convert::{endpoints_from_proto, relay_from_proto, settings_from_proto, timestamp};
@@ -13,8 +17,6 @@ use super::{
     ApiKey, ExtraRecords, MapStream, Node, PendingLogin, PolicyVersion, PreAuthKey, Processes,
     Replica, SshApproval, SshCheck, SshLogin, Tailnet, User, UserRole, hostinfo,
 };
-use crate::tailcfg::DnsRecord;
-use crate::types::{DiscoKey, MachineKey, NodeId, NodeKey, RegionId, ReplicaId, Timestamp, UserId};
 
 pub(super) fn tailnet(row: v1::TailnetRow) -> Result<Tailnet, RowError> {
     let settings = row.settings.as_ref().ok_or(RowError::Field("settings"))?;

@@ -4,10 +4,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use hydrascale_proto::state::v1::DerpSource;
+use hydrascale_types::RegionId;
+use hydrascale_types::tailcfg::{DerpHomeParams, DerpMap, DerpNode, DerpRegion};
 
 use super::{Relay, Replica, State};
-use crate::tailcfg::{DerpHomeParams, DerpMap, DerpNode, DerpRegion};
-use crate::types::RegionId;
 
 /// Latency factor of a region whose replica is down, drained or about to stop. It passes both
 /// hysteresis tests of the client's netcheck at any latency; clients that reach no other region
@@ -169,9 +169,10 @@ fn relay_node(id: RegionId, relay: &Relay) -> DerpNode {
 
 #[cfg(test)]
 mod tests {
+    use hydrascale_types::{NodeId, ReplicaId};
+
     use super::*;
-    use crate::state::testing::World;
-    use crate::types::{NodeId, ReplicaId};
+    use crate::testing::World;
 
     fn json(world: &World) -> String {
         serde_json::to_string(&world.state.derp_map()).unwrap()

@@ -3,9 +3,8 @@
 use std::collections::BTreeMap;
 
 use hydrascale_proto::state::v1::{DerpSource, DerpSourcesRow};
-
-use crate::tailcfg::DerpRegion;
-use crate::types::RegionId;
+use hydrascale_types::RegionId;
+use hydrascale_types::tailcfg::DerpRegion;
 
 /// Maximum number of sources: all of them must fit into one command.
 pub const DERP_SOURCES_MAX: usize = 12;

@@ -3,10 +3,10 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use hydrascale_types::NodeId;
 use imbl::OrdMap;
 
 use super::store::State;
-use crate::types::NodeId;
 
 impl State {
     /// Returns the nodes that may differ in their row, owner or pre-auth key (with its owner), or

@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 
 use hydrascale_proto::state::v1::DnsChallenge;
+use hydrascale_types::NodeId;
 
 use super::State;
-use crate::types::NodeId;
 
 /// Maximum number of challenges of a node: four orders of a wildcard certificate.
 pub(super) const NODE_CHALLENGES_MAX: usize = 8;

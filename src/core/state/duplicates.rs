@@ -8,8 +8,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use hydrascale_types::{DiscoKey, NodeId, Timestamp};
+
 use super::{Node, State};
-use crate::types::{DiscoKey, NodeId, Timestamp};
 
 /// Time for which a node counts as duplicated after its clients last took turns. They do so every
 /// few seconds.
@@ -84,7 +85,7 @@ mod tests {
     use hydrascale_proto::state::v1::OpenMapStream;
 
     use super::*;
-    use crate::state::testing::World;
+    use crate::testing::World;
 
     /// Step in which the newest stream ends.
     const CLOSE: u64 = u64::MAX;

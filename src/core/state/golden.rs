@@ -3,7 +3,7 @@
 //! keep its effect.
 //!
 //! An intended difference needs a new feature level, with a log of its own. To record it, run
-//! `HYDRASCALE_UPDATE_GOLDEN=1 cargo test -p hydrascale-core --lib state::golden`. The logs of
+//! `HYDRASCALE_UPDATE_GOLDEN=1 cargo test -p hydrascale-state --lib golden`. The logs of
 //! released levels never change.
 
 mod acme;
@@ -32,11 +32,11 @@ use std::path::PathBuf;
 use data_encoding::HEXLOWER;
 use hydrascale_machine::FEATURE_LEVELS;
 use hydrascale_proto::state::v1::{self, Command};
+use hydrascale_types::{NodeId, Timestamp};
 use prost::Message;
 
 use super::testing::{Key, World, registration, settings};
 use super::{ApplyContext, State};
-use crate::types::{NodeId, Timestamp};
 
 type Scenario = fn() -> World;
 
@@ -64,7 +64,7 @@ const LOGS: [(&str, Scenario); 19] = [
 ];
 
 fn fixture(name: &str) -> PathBuf {
-    let folder = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("state/testdata");
+    let folder = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("testdata");
     folder.join(name)
 }
 
@@ -251,7 +251,7 @@ fn registrations(world: &mut World, [reusable, one_time, tagged]: [&Key; 3]) {
         ..registration(6, 6, reusable)
     });
     let auth_id = world.start_login(7, 7);
-    let approve = world.approve(&auth_id, crate::types::UserId(2));
+    let approve = world.approve(&auth_id, hydrascale_types::UserId(2));
     world.ok(approve);
     let rejected = world.start_login(8, 8);
     world.ok(v1::RejectLogin { auth_id: rejected });
@@ -306,7 +306,7 @@ fn addresses(world: &mut World) {
         settings: Some(random),
     });
     let auth_id = world.start_login(9, 9);
-    let approve = world.approve(&auth_id, crate::types::UserId(1));
+    let approve = world.approve(&auth_id, hydrascale_types::UserId(1));
     world.ok(approve);
     let only_v4 = v1::Settings {
         ipv6_prefix: String::new(),
@@ -471,7 +471,7 @@ fn tags_and_routes(world: &mut World) {
     let auth_id = world.start_login(10, 11);
     let outdated = v1::ApproveLogin {
         tag_grant: Some(grant),
-        ..world.approve(&auth_id, crate::types::UserId(2))
+        ..world.approve(&auth_id, hydrascale_types::UserId(2))
     };
     world.ok(outdated);
 }

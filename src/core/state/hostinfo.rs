@@ -4,13 +4,13 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use hydrascale_types::tailcfg::{self, Hostinfo, Location, Service};
 use ipnet::IpNet;
 use serde_json::value::RawValue;
 
 use super::Node;
 use super::convert::FieldError;
 use crate::reason;
-use crate::tailcfg::{self, Hostinfo, Location, Service};
 
 /// Maximum length of a stored Hostinfo, in bytes. A real Hostinfo takes 1 to 4 KiB, or somewhat
 /// more if the host has many services.
@@ -169,7 +169,7 @@ fn is_net_info(name: &str) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::state::testing;
+    use crate::testing;
 
     fn node(json: &str) -> Node {
         let parsed = parse(json.as_bytes()).unwrap();

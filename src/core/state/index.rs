@@ -3,13 +3,13 @@
 
 use std::net::IpAddr;
 
+use hydrascale_types::{MachineKey, NodeId, NodeKey, RegionId, ReplicaId, Timestamp, UserId};
 use imbl::{OrdMap, OrdSet};
 use ipnet::IpNet;
 
 use super::deadline::{Deadline, Deadlines};
 use super::names::split_number;
 use super::{ApiKey, MapStream, Node, PendingLogin, PreAuthKey, Replica, User};
-use crate::types::{MachineKey, NodeId, NodeKey, RegionId, ReplicaId, Timestamp, UserId};
 
 /// Multimap with ordered keys and values.
 #[derive(Clone, Debug, PartialEq)]

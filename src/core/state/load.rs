@@ -14,13 +14,13 @@ use hydrascale_proto::state::v1::{
     AuditRow, CliLoginRow, OauthClientRow, OauthTokenRow, OriginRow, PrimaryRow, RefreshTokenRow,
     RouterRow, SignInRow,
 };
+use hydrascale_types::{NodeId, ReplicaId, UserId};
 use prost::Message;
 
 use super::derp_sources::DerpSources;
 use super::load_error::{LoadError, RowError, hex};
 use super::rows::Table;
 use super::{Node, State, decode};
-use crate::types::{NodeId, ReplicaId, UserId};
 
 impl State {
     /// Rebuilds the state from all its rows, in key order.
@@ -410,7 +410,7 @@ mod tests {
     use bytes::Bytes;
 
     use super::*;
-    use crate::state::testing::World;
+    use crate::testing::World;
 
     #[test]
     fn an_unknown_table_is_named() {

@@ -7,13 +7,15 @@ use std::time::Duration;
 
 use hydrascale_proto::state::v1::ConfigSummary;
 pub use hydrascale_proto::state::v1::{RefreshDenial, RegisterMethod, SuspendedBy, UserRole};
+use hydrascale_types::tailcfg::DnsRecord;
+use hydrascale_types::{
+    DiscoKey, MachineKey, NodeId, NodeKey, RegionId, ReplicaId, Timestamp, UserId,
+};
 use ipnet::{IpNet, Ipv4Net, Ipv6Net};
 
 use super::attributes::NodeAttributes;
 use super::duplicates::Processes;
 use super::hostinfo::HostinfoSummary;
-use crate::tailcfg::DnsRecord;
-use crate::types::{DiscoKey, MachineKey, NodeId, NodeKey, RegionId, ReplicaId, Timestamp, UserId};
 
 /// Person or service account that owns nodes.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -225,7 +225,7 @@ pub(super) fn checked_tags(tags: &[String]) -> Result<Vec<String>, FieldError> {
 const MAX_TAGS: usize = 128;
 
 /// Returns the reason why no node or key can have this tag.
-pub(crate) fn tag_problem(tag: &str) -> Option<String> {
+pub fn tag_problem(tag: &str) -> Option<String> {
     check_tag(tag).err().map(|error| error.to_string())
 }
 
@@ -240,6 +240,11 @@ fn check_tag(tag: &str) -> Result<(), FieldError> {
         }
         Some(_) => Ok(()),
     }
+}
+
+/// Returns a domain of the settings in the form that clients get. The API stores it as written.
+pub fn normal_domain(domain: &str) -> String {
+    domain.trim_matches('.').to_ascii_lowercase()
 }
 
 #[cfg(test)]

@@ -2,10 +2,10 @@
 
 use hydrascale_proto::state::v1::import_step::Change;
 use hydrascale_proto::state::v1::{ApiKeyRow, NodeRow, OriginRow, PreAuthKeyRow, UserRow};
+use hydrascale_types::{MachineKey, NodeId, UserId};
 use prost::Message;
 
 use super::{ApiKey, Node, PreAuthKey, State, User, names, rows};
-use crate::types::{MachineKey, NodeId, UserId};
 
 /// Greatest IDs that were ever assigned.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

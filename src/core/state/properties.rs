@@ -20,12 +20,12 @@ use bytes::Bytes;
 use hydrascale_machine::{FEATURE_LEVELS, Row, RowWrite};
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{self, Command, Outcome, outcome};
+use hydrascale_types::{NodeId, Timestamp};
 use proptest::prelude::*;
 
 use self::operations::{any_op, history};
 use super::testing::{PEPPER, settings};
 use super::{Applied, ApplyContext, MapStreamNo, NodeChange, State, assert_unique};
-use crate::types::{NodeId, Timestamp};
 
 /// State with the rows that its commands wrote.
 #[derive(Clone, Default)]

@@ -5,14 +5,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use hydrascale_proto::state::v1::TokenKeysRow;
+use hydrascale_types::tailcfg::DnsRecord;
+use hydrascale_types::{MachineKey, NodeId, NodeKey, RegionId, ReplicaId, Timestamp, UserId};
 use imbl::OrdMap;
 
 use super::{
     ApiKey, Directories, ExtraRecords, MapStream, Node, PendingLogin, PolicyVersion, PreAuthKey,
     Replica, Settings, SshCheck, SshLogin, State, Tailnet, User, hostinfo, names,
 };
-use crate::tailcfg::DnsRecord;
-use crate::types::{MachineKey, NodeId, NodeKey, RegionId, ReplicaId, Timestamp, UserId};
 
 /// Maximum number of pending interactive logins in the tailnet; a new login replaces the oldest.
 /// Every client that reaches the server can start a login, so their memory is limited (headscale
@@ -97,7 +97,7 @@ impl State {
     }
 
     /// Returns all users by ID.
-    pub(crate) const fn user_rows(&self) -> &OrdMap<UserId, Arc<User>> {
+    pub const fn user_rows(&self) -> &OrdMap<UserId, Arc<User>> {
         &self.users
     }
 
@@ -212,7 +212,7 @@ impl State {
     }
 
     /// Returns the addresses of all nodes with their node IDs.
-    pub(crate) const fn addresses(&self) -> &OrdMap<IpAddr, NodeId> {
+    pub const fn addresses(&self) -> &OrdMap<IpAddr, NodeId> {
         &self.index.node_by_ip
     }
 
@@ -443,7 +443,7 @@ impl PreAuthKey {
 
 impl PendingLogin {
     /// Returns the client's description of itself.
-    pub fn hostinfo(&self) -> crate::tailcfg::Hostinfo {
+    pub fn hostinfo(&self) -> hydrascale_types::tailcfg::Hostinfo {
         hostinfo::decode_or_default(&self.hostinfo_json)
     }
 

@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use hydrascale_proto::state::v1::RefusedClient;
+use hydrascale_types::{MachineKey, Release, Timestamp};
 
 use super::State;
-use crate::types::{MachineKey, Release, Timestamp};
 
 /// Maximum number of listed clients: few enough to read.
 pub(super) const CLIENTS_MAX: usize = 32;

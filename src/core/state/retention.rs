@@ -5,9 +5,9 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use hydrascale_proto::state::v1::TrimAudit;
+use hydrascale_types::{ReplicaId, Timestamp};
 
 use super::{AuditLog, PreAuthKey, State};
-use crate::types::{ReplicaId, Timestamp};
 
 /// Time by which audit records can exceed the maximum age.
 const AGE_TOLERANCE: Duration = Duration::from_secs(3600);

@@ -6,10 +6,10 @@
 use std::collections::BTreeSet;
 
 use hydrascale_proto::state::v1::RouterRow;
+use hydrascale_types::{NodeId, Timestamp};
 use ipnet::IpNet;
 
 use super::{Node, State};
-use crate::types::{NodeId, Timestamp};
 
 /// Availability of a router or of the host of a service; the best one first.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -27,7 +27,7 @@ pub enum Availability {
 
 /// Order in which routers are chosen: by availability, then the one that has worked the longest.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct RouterRank {
+pub struct RouterRank {
     pub(super) availability: Availability,
     returned_at_ms: i64,
 }
@@ -60,7 +60,7 @@ impl State {
     }
 
     /// Returns the active subnet routes of all nodes.
-    pub(crate) fn subnets(&self) -> BTreeSet<IpNet> {
+    pub fn subnets(&self) -> BTreeSet<IpNet> {
         let routes = self.index.routers_by_subnet.iter();
         routes.map(|(prefix, _)| *prefix).collect()
     }
@@ -70,7 +70,8 @@ impl State {
         self.router_rank(id).availability
     }
 
-    pub(crate) fn router_rank(&self, id: NodeId) -> RouterRank {
+    /// Returns the rank of a node among the routers of a subnet or the hosts of a service.
+    pub fn router_rank(&self, id: NodeId) -> RouterRank {
         let row = self.router_row(id);
         let announced = self.effective_now(Timestamp::default());
         let is_expired = self.node(id).is_some_and(|node| node.is_expired(announced));
@@ -116,7 +117,7 @@ impl State {
 impl Node {
     /// Returns the routes that are both advertised and approved, sorted; none if the node is not
     /// authorized.
-    pub(crate) fn active_routes(&self) -> impl Iterator<Item = IpNet> {
+    pub fn active_routes(&self) -> impl Iterator<Item = IpNet> {
         let approved = self.approved_routes.iter().copied();
         approved.filter(|route| self.is_authorized() && self.hostinfo.routable_ips.contains(route))
     }

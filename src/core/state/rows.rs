@@ -17,13 +17,14 @@ use ipnet::IpNet;
 use prost::Message;
 
 pub(super) use self::table::{Table, row};
+use hydrascale_types::NodeId;
+use hydrascale_types::tailcfg::DnsRecord;
+
 use super::convert::{endpoints_to_proto, relay_to_proto, settings_to_proto};
 use super::{
     ApiKey, ExtraRecords, MapStream, Node, PendingLogin, PolicyVersion, PreAuthKey, Replica,
     SshApproval, SshCheck, State, Tailnet, User,
 };
-use crate::tailcfg::DnsRecord;
-use crate::types::NodeId;
 
 impl State {
     /// Returns all rows in key order, equal to the stored rows after the same commands.

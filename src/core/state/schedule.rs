@@ -1,11 +1,11 @@
 //! Computation of the deadlines of rows, after each change of a row.
 
 use hydrascale_machine::{Bug, is_planted};
+use hydrascale_types::{NodeId, Timestamp};
 
 use super::deadline::Deadline;
 use super::query::SSH_APPROVAL_LIFE;
 use super::{MapStream, Node, PendingLogin, Replica, SshLogin, State};
-use crate::types::{NodeId, Timestamp};
 
 impl State {
     /// Returns the time at which a map stream ended and the time at which its node goes offline;

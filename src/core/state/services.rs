@@ -13,8 +13,9 @@ use imbl::OrdMap;
 
 pub(super) use self::ports::check_ports;
 pub use self::ports::is_advertised_port;
+use hydrascale_types::{NodeId, RegionId};
+
 use super::{Node, State, names};
-use crate::types::{NodeId, RegionId};
 
 /// Start of the name of every service; a DNS label follows.
 pub const SERVICE_PREFIX: &str = "svc:";

@@ -3,10 +3,10 @@
 use std::time::Duration;
 
 use hydrascale_proto::state::v1::{RefreshTokenRow, SignInRow};
+use hydrascale_types::{Timestamp, UserId};
 
 use super::State;
 use super::deadline::Deadline;
-use crate::types::{Timestamp, UserId};
 
 /// Time that a user has at the provider, and again on the confirmation page.
 pub const SIGN_IN_LIFE: Duration = Duration::from_secs(15 * 60);

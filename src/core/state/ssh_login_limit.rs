@@ -1,10 +1,11 @@
 //! Limits on the number of SSH logins that are pending approval. At the limit, a new login is
 //! refused; pending logins are never removed to make room.
 
+use hydrascale_types::{NodeId, UserId};
+
 use super::State;
 use super::query::MAX_SSH_CHECKS;
 use crate::reason::{self, Reason};
-use crate::types::{NodeId, UserId};
 
 /// Maximum number of pending logins from one owner to the nodes of another. A person needs only a
 /// few. A malicious node that invents logins of another owner can use up only this part of that

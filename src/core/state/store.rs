@@ -8,13 +8,14 @@ use hydrascale_proto::state::v1::{
     AcmeRow, CliLoginRow, DnsChallenge, OauthClientRow, OauthTokenRow, OriginRow, OverridesRow,
     RefreshTokenRow, RefusedClientsRow, RouterRow, SignInRow, TokenKeysRow,
 };
+use hydrascale_types::{NodeId, ReplicaId, UserId};
 use imbl::OrdMap;
 use ipnet::IpNet;
 
 use super::audit::AuditLog;
 use super::derp_sources::DerpSources;
 use super::index::Index;
-use super::lock::Lock;
+use super::lock_state::Lock;
 use super::scim::Directories;
 use super::services::Services;
 use super::webhooks::Webhooks;
@@ -22,7 +23,6 @@ use super::{
     ApiKey, ExtraRecords, MapStream, Node, PendingLogin, PolicyVersion, PreAuthKey, Replica,
     SshApproval, SshCheck, SshLogin, Tailnet, User,
 };
-use crate::types::{NodeId, ReplicaId, UserId};
 
 /// State of the tailnet at one log position. Cloning is cheap: the maps are persistent, and clones
 /// share their rows.

@@ -4,9 +4,9 @@ use std::fmt;
 use std::net::{Ipv4Addr, Ipv6Addr};
 
 use bytes::Bytes;
+use hydrascale_types::Timestamp;
 
 use super::Settings;
-use crate::types::Timestamp;
 
 /// Tailnet-wide data, created by the first command of a cluster.
 #[derive(Clone, PartialEq, Eq)]

@@ -12,10 +12,10 @@ use bytes::Bytes;
 use hydrascale_machine::{FEATURE_LEVELS, Row, RowWrite};
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{self, Command, Outcome, RefusalCode, outcome};
+use hydrascale_types::{MachineKey, NodeId, NodeKey, ReplicaId, Timestamp, UserId};
 
 use super::secret::{SecretKind, hash_secret};
 use super::{Applied, ApplyContext, MapStreamNo, Node, RegisterMethod, State};
-use crate::types::{MachineKey, NodeId, NodeKey, ReplicaId, Timestamp, UserId};
 
 /// Returns settings with short durations.
 pub(super) fn settings() -> v1::Settings {

@@ -6,10 +6,10 @@ use std::time::Duration;
 use hydrascale_proto::state::v1::{
     EventKind, EventRow, NodeMarksRow, WebhookCountersRow, WebhookRow,
 };
+use hydrascale_types::{NodeId, Timestamp};
 use imbl::OrdMap;
 
 use super::event_types::is_subscribed;
-use crate::types::{NodeId, Timestamp};
 
 /// Time before a key expiry at which `nodeKeyExpiringInOneDay` is queued.
 pub(super) const EXPIRY_WARNING: Duration = Duration::from_hours(24);

@@ -8,8 +8,8 @@ use std::sync::mpsc;
 use axum::Router;
 use hydrascale_api_types::cluster::{ClusterReport, MemberReport};
 use hydrascale_config::{Config, Environment};
-use hydrascale_core::types::ReplicaId;
 use hydrascale_raft::MemberStatus;
+use hydrascale_types::ReplicaId;
 use tokio::net::UnixListener;
 
 use super::world::{

@@ -8,8 +8,8 @@ use axum::http::StatusCode;
 use axum::response::Redirect;
 use hydrascale_acme::NO_CHALLENGE;
 use hydrascale_config::{ApiSecret, ServerUrl};
-use hydrascale_core::types::ReplicaId;
 use hydrascale_net::clock::{Clock, now};
+use hydrascale_types::ReplicaId;
 use tokio::net::TcpListener;
 
 use super::world::{

@@ -1,13 +1,13 @@
 //! Announced relays and STUN servers, from outside and without a key.
 
 use hydrascale_cluster::LocalControl;
-use hydrascale_core::types::ReplicaId;
 use hydrascale_proto::state::v1::Relay;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_relay::Identity;
 use hydrascale_relay::derp::Verdict;
 use hydrascale_relay::derp::testing::TestRelay;
 use hydrascale_relay::stun::{StunServer, StunSockets};
+use hydrascale_types::ReplicaId;
 
 use super::world::{
     Replica, assert_names, assert_silent, closed_port, cluster, from_outside, probe,

@@ -4,7 +4,7 @@ use std::fs::{self, File};
 use std::time::{Duration, UNIX_EPOCH};
 
 use hydrascale_config::BackupConfig;
-use hydrascale_core::types::Timestamp;
+use hydrascale_types::Timestamp;
 
 use super::world::{assert_names, assert_silent};
 use crate::report::Check::Backups;

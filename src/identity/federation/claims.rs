@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use hydrascale_core::types::Timestamp;
 use hydrascale_proto::state::v1::Trust;
+use hydrascale_types::Timestamp;
 use serde_json::{Map, Value};
 
 use super::{Refusal, Workload};

@@ -4,11 +4,11 @@ use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use data_encoding::BASE64URL_NOPAD;
 use hydrascale_cluster::audit_name;
-use hydrascale_core::state::{Node, SIGN_IN_LIFE, State};
-use hydrascale_core::types::{NodeId, Timestamp, UserId};
 use hydrascale_net::page::{Form, Page};
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{ApproveNode, DecideCliLogin, DeleteNode};
+use hydrascale_state::{Node, SIGN_IN_LIFE, State};
+use hydrascale_types::{NodeId, Timestamp, UserId};
 use serde::{Deserialize, Serialize};
 
 use super::admin_task::{AdminTask, CLI_WARNING, redirect_to_console};

@@ -3,9 +3,9 @@
 use axum::http::header;
 use axum::response::{IntoResponse, Redirect, Response};
 use data_encoding::BASE64URL_NOPAD;
-use hydrascale_core::rights::{Area, Rights};
-use hydrascale_core::state::User;
 use hydrascale_net::page::Page;
+use hydrascale_state::User;
+use hydrascale_state::rights::{Area, Rights};
 use openidconnect::url::form_urlencoded::byte_serialize;
 use serde::{Deserialize, Serialize};
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use hydrascale_core::types::Timestamp;
+use hydrascale_types::Timestamp;
 use serde::{Deserialize, Serialize};
 
 use super::claims::Claims;

@@ -1,8 +1,8 @@
 //! Claims about an account, and the rules of the configuration for them. Pure.
 
 use hydrascale_config::ProviderConfig;
-use hydrascale_core::state::{USER_GROUPS_MAX, provider_group, provider_id};
 use hydrascale_proto::state::v1::{ScimIdentity, SyncUser};
+use hydrascale_state::{USER_GROUPS_MAX, provider_group, provider_id};
 use openidconnect::AdditionalClaims;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;

@@ -1,10 +1,10 @@
 //! Last step of a sign-in: the user sees the request and the account, and decides.
 
 use axum::response::{IntoResponse, Response};
-use hydrascale_core::state::State;
 use hydrascale_net::page::{Form, Page};
 use hydrascale_proto::state::v1::FinishSignIn;
 use hydrascale_proto::state::v1::command::Op;
+use hydrascale_state::State;
 
 use super::admin_task::AdminTask;
 use super::attempt::{Verified, row_id};

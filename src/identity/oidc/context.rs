@@ -6,13 +6,13 @@ use governor::{DefaultDirectRateLimiter, DefaultKeyedRateLimiter, Quota, RateLim
 use hydrascale_cluster::encryption::{decrypt, encrypt};
 use hydrascale_cluster::{Cluster, NoiseKeySource};
 use hydrascale_config::{OidcConfig, ProviderConfig};
-use hydrascale_core::state::{ApplyContext, State, User};
-use hydrascale_core::types::{MachinePrivateKey, Timestamp};
 use hydrascale_net::clock::Clock;
 use hydrascale_net::reloadable::Reloadable;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{Command, SyncUser};
 use hydrascale_raft::{FEATURE_LEVELS, Role};
+use hydrascale_state::{ApplyContext, State, User};
+use hydrascale_types::{MachinePrivateKey, Timestamp};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio::sync::RwLock;

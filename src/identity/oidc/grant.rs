@@ -2,8 +2,8 @@
 
 use bytes::Bytes;
 use hydrascale_config::ProviderConfig;
-use hydrascale_core::state::{State, User, provider_id};
 use hydrascale_proto::state::v1::SignInRow;
+use hydrascale_state::{State, User, provider_id};
 use openidconnect::RefreshToken;
 use serde::{Deserialize, Serialize};
 

@@ -1,7 +1,7 @@
 //! Groups in the configuration that the provider spells differently. Pure.
 
 use hydrascale_config::ProviderConfig;
-use hydrascale_core::state::{State, provider_group};
+use hydrascale_state::{State, provider_group};
 
 /// Returns cause and remedy if `roles` or `allowed_groups` lack their effect on these groups of an
 /// account, as the provider sends them.

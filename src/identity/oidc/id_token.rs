@@ -2,8 +2,8 @@
 
 use std::time::{Duration, SystemTime};
 
-use hydrascale_core::types::Timestamp;
 use hydrascale_raft::chain;
+use hydrascale_types::Timestamp;
 use openidconnect::core::{
     CoreGenderClaim, CoreIdTokenVerifier, CoreJweContentEncryptionAlgorithm,
     CoreJwsSigningAlgorithm,

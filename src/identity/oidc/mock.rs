@@ -240,7 +240,7 @@ fn refusal(status: StatusCode, error: &str) -> Refusal {
 mod tests {
     use axum::body::{Body, to_bytes};
     use axum::http::Request;
-    use hydrascale_core::types::Timestamp;
+    use hydrascale_types::Timestamp;
     use tower::ServiceExt;
 
     use super::*;

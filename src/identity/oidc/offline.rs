@@ -1,6 +1,6 @@
 //! Offline tokens at a sign-in: whether the user needs a new one, and the end of the replaced one.
 
-use hydrascale_core::state::{State, User};
+use hydrascale_state::{State, User};
 
 use super::attempt::Attempt;
 use super::context::Sso;

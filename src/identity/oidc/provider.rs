@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use hydrascale_config::{ClientSecret, PkceMethod, ProviderConfig};
-use hydrascale_core::state::User;
 use hydrascale_raft::chain;
+use hydrascale_state::User;
 use openidconnect::core::{
     CoreAuthenticationFlow, CoreClient, CoreClientAuthMethod, CoreErrorResponseType,
     CoreGenderClaim, CoreTokenResponse,

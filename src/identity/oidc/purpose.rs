@@ -1,15 +1,15 @@
 //! Purposes of a sign-in, with everything in which they differ.
 
 use hydrascale_cluster::Cluster;
-use hydrascale_core::policy::Owner;
-use hydrascale_core::state::secret::AuthId;
-use hydrascale_core::state::{PendingLogin, SshCheck, State, User};
-use hydrascale_core::types::{NodeId, Timestamp};
 use hydrascale_net::page::Page;
+use hydrascale_policy::Owner;
 use hydrascale_proto::state::v1::finish_sign_in::Decision;
 use hydrascale_proto::state::v1::{
     ApproveLogin, DecideSshCheck, RegisterMethod, RejectLogin, TagGrant,
 };
+use hydrascale_state::secret::AuthId;
+use hydrascale_state::{PendingLogin, SshCheck, State, User};
+use hydrascale_types::{NodeId, Timestamp};
 use serde::{Deserialize, Serialize};
 
 use super::admin_task::AdminTask;

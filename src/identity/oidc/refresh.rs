@@ -4,11 +4,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use hydrascale_cluster::{AuditEvent, ProposeError, audit_name};
-use hydrascale_core::state::User;
-use hydrascale_core::types::UserId;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::refresh_user::Answer;
 use hydrascale_proto::state::v1::{RefreshDenial, RefreshTokenRow, RefreshUser};
+use hydrascale_state::User;
+use hydrascale_types::UserId;
 use openidconnect::OAuth2TokenResponse;
 use openidconnect::core::CoreTokenResponse;
 use tokio::time::sleep;

@@ -3,7 +3,7 @@
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use futures::{StreamExt, stream};
-use hydrascale_core::types::UserId;
+use hydrascale_types::UserId;
 use rand::seq::SliceRandom;
 
 use super::context::Sso;

@@ -9,10 +9,10 @@ use std::fmt;
 use axum::response::{IntoResponse, Response};
 use data_encoding::HEXLOWER;
 use hydrascale_api_types::oidc::TestReport;
-use hydrascale_core::state::State;
 use hydrascale_net::page::Page;
 use hydrascale_proto::state::v1::StartSignIn;
 use hydrascale_proto::state::v1::command::Op;
+use hydrascale_state::State;
 use serde::{Deserialize, Serialize};
 
 use super::attempt::{Attempt, Verified};

@@ -10,9 +10,9 @@ use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use cookie::{Cookie, SameSite};
 use hydrascale_cluster::AuditEvent;
-use hydrascale_core::state::{State, SuspendedBy};
 use hydrascale_net::client_address::ClientAddress;
 use hydrascale_net::retry_after::retry_after;
+use hydrascale_state::{State, SuspendedBy};
 
 use super::admin_task::{AdminTask, Loopback};
 use super::attempt::Verified;

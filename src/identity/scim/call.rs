@@ -7,9 +7,9 @@ use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::Response;
 use hydrascale_cluster::{AuditEvent, Cluster, ProposeError};
 use hydrascale_config::ProviderConfig;
-use hydrascale_core::state::{Directory, State};
-use hydrascale_core::types::Timestamp;
 use hydrascale_proto::state::v1::command::Op;
+use hydrascale_state::{Directory, State};
+use hydrascale_types::Timestamp;
 use serde_json::{Value, json};
 
 use super::error::{ScimError, respond};

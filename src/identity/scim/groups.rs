@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
-use hydrascale_core::state::Directory;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{DeleteScimGroup, PutScimGroup, ScimGroupRow, ScimName};
+use hydrascale_state::Directory;
 use serde_json::{Map, Value, json};
 
 use super::call::{Call, format_id, new_id, parse_id};

@@ -8,7 +8,7 @@ use axum::body::{Body, to_bytes};
 use axum::http::Request;
 use hydrascale_cluster::{Cluster, LocalControl, plain_tailnet};
 use hydrascale_config::{Config, Environment};
-use hydrascale_core::types::{ReplicaId, Timestamp};
+use hydrascale_types::{ReplicaId, Timestamp};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 use tower::ServiceExt;

@@ -3,9 +3,9 @@
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use hydrascale_cluster::ProposeError;
-use hydrascale_core::state::{ScimKey, State, provider_id};
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{PutScimUser, ScimIdentity, ScimLoginRow, ScimUserRow};
+use hydrascale_state::{ScimKey, State, provider_id};
 use serde_json::{Map, Value};
 
 use super::call::{Call, new_id, parse_id};

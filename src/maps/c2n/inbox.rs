@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::num::NonZeroU64;
 
-use hydrascale_core::tailcfg::PingRequest;
-use hydrascale_core::types::NodeId;
+use hydrascale_types::NodeId;
+use hydrascale_types::tailcfg::PingRequest;
 use parking_lot::Mutex;
 use tokio::sync::mpsc;
 

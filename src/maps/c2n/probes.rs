@@ -8,12 +8,12 @@ use std::sync::Arc;
 use futures::future::join_all;
 use hydrascale_cluster::Cluster;
 use hydrascale_config::ProbeConfig;
-use hydrascale_core::state::Node;
-use hydrascale_core::types::NodeId;
 use hydrascale_proto::state::v1::SetRouterHealth;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_raft::Role;
 use hydrascale_raft::timers::ticks;
+use hydrascale_state::Node;
+use hydrascale_types::NodeId;
 use tokio::time::timeout;
 
 use super::exchange::{AskError, C2n, ECHO};

@@ -10,13 +10,13 @@ use std::time::Duration;
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use hydrascale_cluster::{AppliedChange, AuditEvent, Cluster, ProposeError};
-use hydrascale_core::state::{Node, State};
-use hydrascale_core::tailcfg::{self, VipService, VipServicesResponse};
-use hydrascale_core::types::NodeId;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{AdvertisedService, ReportServices};
 use hydrascale_raft::Role;
 use hydrascale_raft::timers::ticks;
+use hydrascale_state::{Node, State};
+use hydrascale_types::NodeId;
+use hydrascale_types::tailcfg::{self, VipService, VipServicesResponse};
 use tokio::sync::broadcast::error::RecvError;
 use tokio::time::sleep;
 

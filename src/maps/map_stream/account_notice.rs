@@ -1,8 +1,8 @@
 //! Message that tells the user of a node why its access has ended or will end.
 
-use hydrascale_core::state::State;
-use hydrascale_core::tailcfg::{DisplayMessage, Severity};
-use hydrascale_core::types::{NodeId, Timestamp};
+use hydrascale_state::State;
+use hydrascale_types::tailcfg::{DisplayMessage, Severity};
+use hydrascale_types::{NodeId, Timestamp};
 
 /// End of a sentence that asks for a login.
 pub(super) const LOGIN_HINT: &str = "with the Tailscale app, or with tailscale up --force-reauth";

@@ -7,11 +7,11 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use hydrascale_cluster::Cluster;
-use hydrascale_core::netmap::{KeepAlive, NetmapConfig};
-use hydrascale_core::state::State;
-use hydrascale_core::tailcfg::PingRequest;
 use hydrascale_net::reloadable::Reloadable;
+use hydrascale_netmap::{KeepAlive, NetmapConfig};
 use hydrascale_raft::timers::coarse_deadline;
+use hydrascale_state::State;
+use hydrascale_types::tailcfg::PingRequest;
 use rand::Rng;
 use tokio::sync::broadcast::error::RecvError;
 use tokio::sync::{broadcast, watch};

@@ -3,8 +3,8 @@
 
 use std::time::Duration;
 
-use hydrascale_core::state::{Node, State};
-use hydrascale_core::tailcfg::{DisplayMessage, MapResponse, Severity};
+use hydrascale_state::{Node, State};
+use hydrascale_types::tailcfg::{DisplayMessage, MapResponse, Severity};
 use tokio::time::sleep;
 
 use super::service_state::DISPLAY_MESSAGES_CAPVER;

@@ -4,15 +4,15 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use hydrascale_cluster::{Applied, AppliedChange, Cluster};
-use hydrascale_core::netmap::{Basis, Delta, NetmapConfig};
-use hydrascale_core::state::{Change, State};
-use hydrascale_core::types::{NodeId, Timestamp};
 use hydrascale_machine::{Bug, is_planted};
 use hydrascale_net::blocking::spawn_blocking;
 use hydrascale_net::reloadable::Reloadable;
 use hydrascale_net::tasks::joined;
+use hydrascale_netmap::{Basis, Delta, NetmapConfig};
 use hydrascale_proto::state::v1::UpdateNode;
 use hydrascale_raft::timers::{coarse_deadline, next_tick};
+use hydrascale_state::{Change, State};
+use hydrascale_types::{NodeId, Timestamp};
 use tokio::sync::broadcast::error::RecvError;
 use tokio::sync::{broadcast, watch};
 use tokio::task::JoinSet;

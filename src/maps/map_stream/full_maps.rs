@@ -9,11 +9,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use hydrascale_core::netmap::{Basis, Encoding, FullMapBuilder, NetmapConfig, Page};
-use hydrascale_core::state::Node;
-use hydrascale_core::tailcfg::MapResponse;
-use hydrascale_core::types::{NodeId, Timestamp};
 use hydrascale_net::queue::Queue;
+use hydrascale_netmap::{Basis, Encoding, FullMapBuilder, NetmapConfig, Page};
+use hydrascale_state::Node;
+use hydrascale_types::tailcfg::MapResponse;
+use hydrascale_types::{NodeId, Timestamp};
 use parking_lot::Mutex;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, SemaphorePermit};
 

@@ -6,9 +6,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use hydrascale_core::netmap::{Basis, Delta};
-use hydrascale_core::state::{Change, NodeChange};
-use hydrascale_core::types::{NodeId, Timestamp};
+use hydrascale_netmap::{Basis, Delta};
+use hydrascale_state::{Change, NodeChange};
+use hydrascale_types::{NodeId, Timestamp};
 use tokio::time::Instant;
 
 /// Time after which a new node is announced although it has not reported its home relay: enough

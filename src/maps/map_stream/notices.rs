@@ -4,10 +4,10 @@
 
 use std::time::Duration;
 
-use hydrascale_core::netmap::FeatureConfig;
-use hydrascale_core::state::State;
-use hydrascale_core::tailcfg::{DisplayMessage, DisplayMessageAction, MapResponse, Severity};
-use hydrascale_core::types::{NodeId, Release, Timestamp};
+use hydrascale_netmap::FeatureConfig;
+use hydrascale_state::State;
+use hydrascale_types::tailcfg::{DisplayMessage, DisplayMessageAction, MapResponse, Severity};
+use hydrascale_types::{NodeId, Release, Timestamp};
 
 use super::account_notice::{AccountNotice, LOGIN_HINT};
 use super::service_state::DISPLAY_MESSAGES_CAPVER;

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use hydrascale_core::types::NodeId;
+use hydrascale_types::NodeId;
 use parking_lot::Mutex;
 use tokio_util::sync::CancellationToken;
 

@@ -9,10 +9,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use hydrascale_cluster::{Cluster, ProposeError};
-use hydrascale_core::state::{MapStream, MapStreamNo, State};
-use hydrascale_core::types::{NodeId, ReplicaId};
 use hydrascale_net::tasks::joined;
 use hydrascale_raft::timers::ticks;
+use hydrascale_state::{MapStream, MapStreamNo, State};
+use hydrascale_types::{NodeId, ReplicaId};
 use tokio::task::JoinSet;
 
 use super::duplicates::is_client_running;

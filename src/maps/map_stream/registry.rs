@@ -3,8 +3,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use hydrascale_core::state::MapStreamNo;
-use hydrascale_core::types::NodeId;
+use hydrascale_state::MapStreamNo;
+use hydrascale_types::NodeId;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use hydrascale_core::tailcfg::{DisplayMessage, MapResponse, Severity};
 use hydrascale_raft::Status;
+use hydrascale_types::tailcfg::{DisplayMessage, MapResponse, Severity};
 
 /// Time without a leader after which clients are sent to other replicas, which may have one.
 const HAND_OFF_AFTER: Duration = Duration::from_secs(30);

@@ -3,9 +3,9 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use hydrascale_core::netmap::{Basis, Delta, DeltaFrames, Encoding, Group, NetmapConfig, Outline};
-use hydrascale_core::state::Node;
-use hydrascale_core::types::NodeId;
+use hydrascale_netmap::{Basis, Delta, DeltaFrames, Encoding, Group, NetmapConfig, Outline};
+use hydrascale_state::Node;
+use hydrascale_types::NodeId;
 
 use super::once_map::OnceMap;
 
@@ -120,7 +120,7 @@ impl SharedDelta {
 
 #[cfg(test)]
 mod tests {
-    use hydrascale_core::netmap::testing::{World, endpoints};
+    use hydrascale_netmap::testing::{World, endpoints};
     use hydrascale_proto::state::v1 as pb;
 
     use super::*;

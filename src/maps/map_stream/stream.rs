@@ -3,13 +3,13 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use hydrascale_core::netmap::{
+use hydrascale_machine::{Bug, is_planted};
+use hydrascale_netmap::{
     Basis, DeltaFrames, Encoding, NetmapConfig, encode, logout_message, rebuild_message,
 };
-use hydrascale_core::state::{Node, State};
-use hydrascale_core::tailcfg::{MapResponse, PingRequest, TkaInfo};
-use hydrascale_core::types::{NodeId, NodeKey, Release, Timestamp};
-use hydrascale_machine::{Bug, is_planted};
+use hydrascale_state::{Node, State};
+use hydrascale_types::tailcfg::{MapResponse, PingRequest, TkaInfo};
+use hydrascale_types::{NodeId, NodeKey, Release, Timestamp};
 
 use super::duplicates;
 use super::full_maps::SharedFullMap;

@@ -12,11 +12,11 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use hydrascale_cluster::{Cluster, LocalControl};
-use hydrascale_core::netmap::NetmapConfig;
-use hydrascale_core::tailcfg::{MapResponse, decode};
-use hydrascale_core::types::{NodeId, ReplicaId, Timestamp};
+use hydrascale_netmap::NetmapConfig;
 use hydrascale_proto::state::v1 as pb;
 use hydrascale_proto::state::v1::command::Op;
+use hydrascale_types::tailcfg::{MapResponse, decode};
+use hydrascale_types::{NodeId, ReplicaId, Timestamp};
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};

@@ -7,9 +7,9 @@ use std::str::FromStr;
 
 use hydrascale_api_types::migration::document::Node;
 use hydrascale_api_types::migration::report::{Kind, Report};
-use hydrascale_core::state::{MAX_ENDPOINTS, MAX_HOSTINFO_BYTES, free_label, storable_text};
-use hydrascale_core::tailcfg::{self, Hostinfo};
-use hydrascale_core::types::{DiscoKey, MachineKey, NodeKey};
+use hydrascale_state::{MAX_ENDPOINTS, MAX_HOSTINFO_BYTES, free_label, storable_text};
+use hydrascale_types::tailcfg::{self, Hostinfo};
+use hydrascale_types::{DiscoKey, MachineKey, NodeKey};
 use ipnet::IpNet;
 
 use super::rows::convert_rows;

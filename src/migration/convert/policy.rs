@@ -5,10 +5,10 @@ use std::sync::Arc;
 
 use hydrascale_api_types::migration::document::{Document, User};
 use hydrascale_api_types::migration::report::Report;
-use hydrascale_core::policy::{self, Owner, Permissions, PolicyErrors, PolicyUsers, Translation};
-use hydrascale_core::state::{self, POLICY_BYTES_MAX};
-use hydrascale_core::tailcfg::{self, Hostinfo};
-use hydrascale_core::types::UserId;
+use hydrascale_policy::{Owner, Permissions, PolicyErrors, PolicyUsers, Translation};
+use hydrascale_state::POLICY_BYTES_MAX;
+use hydrascale_types::UserId;
+use hydrascale_types::tailcfg::{self, Hostinfo};
 
 use crate::error::{ImportError, RowError};
 use crate::tables::Tables;
@@ -100,7 +100,7 @@ pub(super) fn grant_requested_tags(
     report: &mut Report,
 ) -> Result<(), ImportError> {
     let list = document.users.iter().map(|user| {
-        Arc::new(state::User {
+        Arc::new(hydrascale_state::User {
             id: UserId(user.id),
             name: user.name.clone(),
             email: user.email.clone(),
@@ -138,13 +138,13 @@ pub(super) fn grant_requested_tags(
     Ok(())
 }
 
-fn parse(text: &str) -> Result<policy::Document, ImportError> {
+fn parse(text: &str) -> Result<hydrascale_policy::Document, ImportError> {
     if text.len() > POLICY_BYTES_MAX {
         return Err(ImportError::Policy(format!(
             "it is longer than {POLICY_BYTES_MAX} bytes; shorten it"
         )));
     }
-    policy::Document::parse(text, &PolicyUsers::default()).map_err(invalid)
+    hydrascale_policy::Document::parse(text, &PolicyUsers::default()).map_err(invalid)
 }
 
 fn invalid(errors: PolicyErrors) -> ImportError {

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use hydrascale_api_types::migration::document::{Document, User};
 use hydrascale_api_types::migration::report::{Kind, Report};
-use hydrascale_core::state::storable_text;
+use hydrascale_state::storable_text;
 
 use super::rows::convert_rows;
 use crate::tables::Tables;

@@ -3,9 +3,9 @@
 use std::collections::BTreeSet;
 
 use hydrascale_api_types::migration::report::Kind;
-use hydrascale_core::types::{NodeId, UserId};
 use hydrascale_proto::state::v1::OriginRow;
 use hydrascale_proto::state::v1::import_step::Change;
+use hydrascale_types::{NodeId, UserId};
 
 use super::nodes::origin_of;
 use super::planner::{Planner, origin_name};

@@ -5,10 +5,9 @@ use hydrascale_api_types::migration::document::{
 };
 use hydrascale_api_types::migration::report::Kind;
 use hydrascale_cluster::encryption::{decrypt, encrypt};
-use hydrascale_core::state;
-use hydrascale_core::state::secret::{SecretKind, SecretText, UNVERIFIED};
 use hydrascale_proto::state::v1::import_step::Change;
 use hydrascale_proto::state::v1::{OauthClientRow, OauthTokenRow, OriginRow};
+use hydrascale_state::secret::{SecretKind, SecretText, UNVERIFIED};
 
 use super::planner::{Planner, in_order, origin_name};
 use crate::error::MergeError;
@@ -71,7 +70,7 @@ impl Planner<'_> {
             None if key.hash.is_none() && key.plaintext.is_none() => {
                 return Err(MergeError::NoSecret);
             }
-            None => state::PreAuthKey {
+            None => hydrascale_state::PreAuthKey {
                 id: key.id.max(self.state.last_ids().pre_auth_key + 1),
                 prefix: key.prefix.clone(),
                 secret_hash: UNVERIFIED,
@@ -106,7 +105,11 @@ impl Planner<'_> {
     }
 
     /// Stores the hash of a key, and an encrypted copy for an export.
-    fn store_plaintext(&self, text: &str, key: &mut state::PreAuthKey) -> Result<(), MergeError> {
+    fn store_plaintext(
+        &self,
+        text: &str,
+        key: &mut hydrascale_state::PreAuthKey,
+    ) -> Result<(), MergeError> {
         let secret = SecretText::parse(SecretKind::PreAuthKey, text)?;
         if secret.prefix() != key.prefix || text.len() > PLAINTEXT_BYTES_MAX {
             return Err(MergeError::InvalidPlaintext);
@@ -121,15 +124,18 @@ impl Planner<'_> {
 
     fn merge_api_key(&mut self, key: &ApiKey) -> Result<u64, MergeError> {
         let old = self.state.api_key_by_prefix(&key.prefix).cloned();
-        let mut new = old.as_deref().cloned().unwrap_or_else(|| state::ApiKey {
-            id: key.id.max(self.state.last_ids().api_key + 1),
-            prefix: key.prefix.clone(),
-            secret_hash: UNVERIFIED,
-            imported_hash: key.hash.clone(),
-            owner_id: self.owner(key.user_id).unwrap_or_default(),
-            created_at: key.created_at,
-            ..Default::default()
-        });
+        let mut new = old
+            .as_deref()
+            .cloned()
+            .unwrap_or_else(|| hydrascale_state::ApiKey {
+                id: key.id.max(self.state.last_ids().api_key + 1),
+                prefix: key.prefix.clone(),
+                secret_hash: UNVERIFIED,
+                imported_hash: key.hash.clone(),
+                owner_id: self.owner(key.user_id).unwrap_or_default(),
+                created_at: key.created_at,
+                ..Default::default()
+            });
         new.expires_at = new.expires_at.into_iter().chain(key.expires_at).min();
         let old = old.as_deref().map(Change::from);
         self.put_key(

@@ -5,11 +5,11 @@ use std::net::IpAddr;
 
 use hydrascale_api_types::migration::document::{METHODS, Node};
 use hydrascale_api_types::migration::report::Kind;
-use hydrascale_core::state::{free_label, node_origin};
-use hydrascale_core::tailcfg::{self, Hostinfo};
-use hydrascale_core::types::{NodeId, Timestamp};
 use hydrascale_proto::state::v1::import_step::Change;
 use hydrascale_proto::state::v1::{Endpoints, NodeRow, OriginRow};
+use hydrascale_state::{free_label, node_origin};
+use hydrascale_types::tailcfg::{self, Hostinfo};
+use hydrascale_types::{NodeId, Timestamp};
 use prost::Message;
 
 use super::planner::{Planner, changed, digest, in_order};

@@ -6,12 +6,12 @@ use std::fmt::Display;
 
 use hydrascale_api_types::migration::document::Document;
 use hydrascale_api_types::migration::report::{Kind, Report};
-use hydrascale_core::state::{ApplyContext, State};
-use hydrascale_core::types::{MachinePrivateKey, Timestamp, UserId};
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::import_step::Change;
 use hydrascale_proto::state::v1::{Command, ImportRows, ImportStep, OriginRow, Tick, outcome};
 use hydrascale_raft::FEATURE_LEVELS;
+use hydrascale_state::{ApplyContext, State};
+use hydrascale_types::{MachinePrivateKey, Timestamp, UserId};
 use serde::Serialize;
 
 use crate::error::MergeError;

@@ -4,10 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use hydrascale_api_types::migration::document::User;
 use hydrascale_api_types::migration::report::Kind;
-use hydrascale_core::state;
-use hydrascale_core::types::UserId;
 use hydrascale_proto::state::v1::OriginRow;
 use hydrascale_proto::state::v1::import_step::Change;
+use hydrascale_types::UserId;
 
 use super::planner::{Planner, changed, digest, in_order, origin_name};
 use crate::error::{ImportError, MergeError};
@@ -91,11 +90,14 @@ impl Planner<'_> {
                 .ok_or(MergeError::DeletedHere)
         });
         let old = old.transpose()?;
-        let mut new = old.as_deref().cloned().unwrap_or_else(|| state::User {
-            id: UserId(user.id.max(self.state.last_ids().user + 1)),
-            created_at: user.created_at,
-            ..Default::default()
-        });
+        let mut new = old
+            .as_deref()
+            .cloned()
+            .unwrap_or_else(|| hydrascale_state::User {
+                id: UserId(user.id.max(self.state.last_ids().user + 1)),
+                created_at: user.created_at,
+                ..Default::default()
+            });
         let profile = (&user.display_name, &user.email, &user.picture_url);
         let mut digests = [
             digest(&user.name),

@@ -3,11 +3,11 @@
 use std::fs;
 
 use hydrascale_config::HeadscaleDatabase;
-use hydrascale_core::policy::Engine;
-use hydrascale_core::state::secret::{SecretKind, SecretText};
-use hydrascale_core::types::{NodeId, UserId};
+use hydrascale_policy::Engine;
 use hydrascale_proto::state::v1;
 use hydrascale_proto::state::v1::command::Op;
+use hydrascale_state::secret::{SecretKind, SecretText};
+use hydrascale_types::{NodeId, UserId};
 
 use super::world::{NOISE_KEY, V22, V25, V30, World};
 use crate::{export, write_headscale};

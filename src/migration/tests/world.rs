@@ -4,11 +4,11 @@ use std::fs;
 use std::sync::Arc;
 
 use hydrascale_config::HeadscaleDatabase;
-use hydrascale_core::state::{ApplyContext, Node, State, assert_unique};
-use hydrascale_core::types::{MachinePrivateKey, NodeId, Timestamp};
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{Command, outcome};
 use hydrascale_raft::SealingKeys;
+use hydrascale_state::{ApplyContext, Node, State, assert_unique};
+use hydrascale_types::{MachinePrivateKey, NodeId, Timestamp};
 use rusqlite::Connection;
 use tempfile::TempDir;
 

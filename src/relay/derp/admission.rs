@@ -3,7 +3,7 @@
 use std::net::IpAddr;
 
 use futures::future::BoxFuture;
-use hydrascale_core::types::NodeKey;
+use hydrascale_types::NodeKey;
 
 /// Decides which clients may use the relay, for example by the node table.
 ///

@@ -2,7 +2,7 @@
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use hydrascale_core::types::NodeKey;
+use hydrascale_types::NodeKey;
 use tokio::time::Instant;
 
 use super::queue::SendQueue;

@@ -12,7 +12,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::Bytes;
-use hydrascale_core::types::NodeKey;
+use hydrascale_types::NodeKey;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 

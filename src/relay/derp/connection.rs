@@ -6,9 +6,9 @@ use std::sync::Arc;
 
 use bytes::BytesMut;
 use hydrascale_budget::{Intercepted, Permit};
-use hydrascale_core::types::NodeKey;
 use hydrascale_net::acceptor::Connection;
 use hydrascale_net::write_progress::{WriteProgress, counting};
+use hydrascale_types::NodeKey;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::{Instant, timeout};

@@ -7,9 +7,9 @@ use std::time::Duration;
 use axum::Router;
 use bytes::Bytes;
 use futures::Stream;
-use hydrascale_core::types::{NodeKey, ReplicaId};
 use hydrascale_net::acceptor::Connection;
 use hydrascale_net::certificate::IssuedCertificate;
+use hydrascale_types::{NodeKey, ReplicaId};
 use tokio::net::TcpStream;
 use tokio::sync::{Notify, watch};
 

@@ -8,7 +8,7 @@
 use bytes::Bytes;
 use crypto_box::SalsaBox;
 use crypto_box::aead::Aead;
-use hydrascale_core::types::NodeKey;
+use hydrascale_types::NodeKey;
 use serde_json::Value;
 
 use super::frame::{self, ClientInfoFrame, NONCE_BYTES};

@@ -5,7 +5,7 @@ use std::str::FromStr;
 use std::{fmt, fs, io};
 
 use data_encoding::HEXLOWER;
-use hydrascale_core::types::{KeyParseError, MachinePrivateKey};
+use hydrascale_types::{KeyParseError, MachinePrivateKey};
 use zeroize::{Zeroize, Zeroizing};
 
 use super::files;

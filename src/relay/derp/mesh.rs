@@ -16,7 +16,7 @@ mod remote_clients;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use hydrascale_core::types::{NodeKey, ReplicaId};
+use hydrascale_types::{NodeKey, ReplicaId};
 use parking_lot::RwLock;
 
 pub(crate) use self::link::{Link, OutgoingPacket};

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use hydrascale_core::types::{NodeKey, ReplicaId};
 use hydrascale_proto::relay::v1::{MeshBatch, Presence};
+use hydrascale_types::{NodeKey, ReplicaId};
 use prost::Message;
 use tokio::time::Instant;
 

@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use futures::{Stream, stream};
-use hydrascale_core::types::{NodeKey, ReplicaId};
 use hydrascale_proto::relay::v1::{ForwardedPacket, MeshBatch, Presence};
+use hydrascale_types::{NodeKey, ReplicaId};
 use prost::Message;
 
 use super::clients::Clients;

@@ -302,7 +302,7 @@ impl PacketQueue {
 #[cfg(test)]
 mod tests {
     use bytes::{BufMut, Bytes, BytesMut};
-    use hydrascale_core::types::NodeKey;
+    use hydrascale_types::NodeKey;
 
     use super::*;
     use crate::derp::frame::PeerGoneReason;

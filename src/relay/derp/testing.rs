@@ -7,8 +7,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::BoxFuture;
-use hydrascale_core::types::NodeKey;
 use hydrascale_net::clock::now;
+use hydrascale_types::NodeKey;
 use tempfile::TempDir;
 
 use self::client::TestClient;

@@ -6,7 +6,7 @@ mod relay;
 
 use std::time::Duration;
 
-use hydrascale_core::types::NodeKey;
+use hydrascale_types::NodeKey;
 
 use super::testing::client::{self, TestClient, dial};
 use super::testing::{TEST_TIMEOUT, TestRelay};

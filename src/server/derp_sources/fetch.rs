@@ -3,10 +3,10 @@
 use std::time::Duration;
 
 use hydrascale_config::DerpLocation;
-use hydrascale_core::policy::{PolicyErrors, parse_derp_source};
-use hydrascale_core::state::SourceRegions;
 use hydrascale_net::http_client;
+use hydrascale_policy::{PolicyErrors, parse_derp_source};
 use hydrascale_raft::chain;
+use hydrascale_state::SourceRegions;
 use reqwest::{StatusCode, Url};
 use tokio::task::{JoinError, spawn_blocking};
 use tokio::time::timeout;

@@ -7,7 +7,7 @@ use axum::http::StatusCode;
 use hydrascale_cluster::plain_tailnet;
 use hydrascale_config::Environment;
 use hydrascale_config::telemetry::LogLines;
-use hydrascale_core::types::Timestamp;
+use hydrascale_types::Timestamp;
 use parking_lot::Mutex;
 use serde_json::json;
 use tempfile::TempDir;

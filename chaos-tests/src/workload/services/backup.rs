@@ -4,13 +4,13 @@ use std::time::Duration;
 
 use anyhow::{Result, anyhow, bail};
 use data_encoding::HEXLOWER;
-use hydrascale_core::state::State;
 use hydrascale_invariants::check_stored;
 use hydrascale_kit::{
     cluster::Replica,
     http::{self, Endpoint},
 };
 use hydrascale_raft::read_backup;
+use hydrascale_state::State;
 use reqwest::Method;
 use serde_json::Value;
 use tokio::time::sleep;

@@ -8,11 +8,11 @@ use hydrascale_api_types::v2::services::{
     self as endpoints, Approval, ApprovalRequest, HostJson, HostsResponse,
 };
 use hydrascale_cluster::AuditEvent;
-use hydrascale_core::policy::HostApproval;
-use hydrascale_core::state::{Availability, Node, Service, State};
-use hydrascale_core::types::NodeId;
+use hydrascale_policy::HostApproval;
 use hydrascale_proto::state::v1::DecideServiceHost;
 use hydrascale_proto::state::v1::command::Op;
+use hydrascale_state::{Availability, Node, Service, State};
+use hydrascale_types::NodeId;
 
 use super::{ServicePath, find};
 use crate::body::JsonBody;

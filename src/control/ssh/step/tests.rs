@@ -1,11 +1,11 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use hydrascale_core::netmap::testing::World;
-use hydrascale_core::state::secret::AuthId;
-use hydrascale_core::types::NodeId;
+use hydrascale_netmap::testing::World;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{DecideSshCheck, SetPolicy, StartSshCheck};
+use hydrascale_state::secret::AuthId;
+use hydrascale_types::NodeId;
 
 use super::*;
 

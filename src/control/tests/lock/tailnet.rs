@@ -2,11 +2,11 @@
 
 use axum::http::{Method, StatusCode};
 use data_encoding::BASE64;
-use hydrascale_core::lock::testing::{direct, genesis, key};
-use hydrascale_core::lock::{KeySignature, Update};
-use hydrascale_core::types::UserId;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{self as pb};
+use hydrascale_state::lock::testing::{direct, genesis, key};
+use hydrascale_state::lock::{KeySignature, Update};
+use hydrascale_types::UserId;
 use serde_json::{Value, json};
 
 use crate::testing::{TestClient, TestFrames, TestServer, TestSession};

@@ -3,11 +3,11 @@
 
 use std::collections::BTreeMap;
 
-use crate::tailcfg::{
+use hydrascale_types::tailcfg::{
     ControlDialPlan, DerpMap, DisplayMessage, DnsConfig, FilterRule, MapResponse, Node, PeerChange,
     SshPolicy, UserProfile, decode,
 };
-use crate::types::{NodeId, RegionId, Timestamp, UserId};
+use hydrascale_types::{NodeId, RegionId, Timestamp, UserId};
 
 /// Netmap of a client, merged from the messages of one map stream (`tailcfg.MapResponse`).
 #[derive(Clone, Debug, Default, PartialEq)]

@@ -1,15 +1,15 @@
 //! Effects of the attributes of single nodes, and of capability versions 146 to 152.
 
+use hydrascale_policy::attribute_updates;
 use hydrascale_proto::state::v1::{self as pb, command::Op};
+use hydrascale_state::AttributeKind::{self, Assigned, Capability, Reported};
+use hydrascale_types::NodeId;
+use hydrascale_types::tailcfg::Node;
 use serde_json::{Value, json};
 
-use crate::netmap::testing::client::Client;
-use crate::netmap::testing::{World, frames_for, full_map};
-use crate::netmap::{DeltaFrames, Encoding};
-use crate::policy::attribute_updates;
-use crate::state::AttributeKind::{self, Assigned, Capability, Reported};
-use crate::tailcfg::Node;
-use crate::types::NodeId;
+use crate::testing::client::Client;
+use crate::testing::{World, frames_for, full_map};
+use crate::{DeltaFrames, Encoding};
 
 const ALICE: NodeId = NodeId(1);
 const BOB: NodeId = NodeId(2);

@@ -1,10 +1,10 @@
 //! Netmaps with nodes that are not authorized, or have expired.
 
 use hydrascale_proto::state::v1 as pb;
+use hydrascale_types::NodeId;
 
-use crate::netmap::Encoding;
-use crate::netmap::testing::{World, full_map};
-use crate::types::NodeId;
+use crate::Encoding;
+use crate::testing::{World, full_map};
 
 #[test]
 fn a_suspended_router_is_in_no_netmap_and_its_route_moves() {

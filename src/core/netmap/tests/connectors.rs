@@ -3,8 +3,8 @@
 use hydrascale_proto::state::v1 as pb;
 use serde_json::json;
 
-use crate::netmap::Encoding;
-use crate::netmap::testing::{World, full_map};
+use crate::Encoding;
+use crate::testing::{World, full_map};
 
 pub(super) const POLICY: &str = r#"{"tagOwners": {"tag:web": []},
     "grants": [{"src": ["alice@", "tag:web"], "dst": ["tag:web", "bob@"], "ip": ["tcp:53"]},

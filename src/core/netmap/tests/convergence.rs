@@ -4,13 +4,13 @@
 use std::collections::BTreeMap;
 
 use hydrascale_proto::state::v1 as pb;
+use hydrascale_types::tailcfg::{MapResponse, Node};
+use hydrascale_types::{NodeId, RegionId};
 use proptest::prelude::*;
 
-use crate::netmap::testing::client::Client;
-use crate::netmap::testing::{World, endpoints, frames_for, full_map, key};
-use crate::netmap::{Delta, DeltaFrames, Encoding, encode};
-use crate::tailcfg::{MapResponse, Node};
-use crate::types::{NodeId, RegionId};
+use crate::testing::client::Client;
+use crate::testing::{World, endpoints, frames_for, full_map, key};
+use crate::{Delta, DeltaFrames, Encoding, encode};
 
 /// Random event in a tailnet.
 #[derive(Clone, Debug)]

@@ -1,12 +1,12 @@
 //! Attributes with which clients suggest exit nodes.
 
 use hydrascale_proto::state::v1 as pb;
+use hydrascale_types::NodeId;
 use serde_json::json;
 
-use crate::netmap::testing::client::Client;
-use crate::netmap::testing::{World, frames_for, full_map};
-use crate::netmap::{DeltaFrames, Encoding};
-use crate::types::NodeId;
+use crate::testing::client::Client;
+use crate::testing::{World, frames_for, full_map};
+use crate::{DeltaFrames, Encoding};
 
 const VIEWER: NodeId = NodeId(1);
 const EXIT: [&str; 2] = ["0.0.0.0/0", "::/0"];

@@ -2,11 +2,11 @@
 
 use hydrascale_proto::state::v1 as pb;
 use hydrascale_proto::state::v1::command::Op;
+use hydrascale_types::{NodeId, Timestamp};
 
-use crate::netmap::testing::client::Client;
-use crate::netmap::testing::{World, frames_for, full_map};
-use crate::netmap::{DeltaFrames, Encoding};
-use crate::types::{NodeId, Timestamp};
+use crate::testing::client::Client;
+use crate::testing::{World, frames_for, full_map};
+use crate::{DeltaFrames, Encoding};
 
 /// Creates the nodes 1 of alice and 2 of bob.
 fn world() -> World {

@@ -1,12 +1,12 @@
 //! Netmaps of Funnel nodes, their ingresses, and all other nodes.
 
 use hydrascale_proto::state::v1 as pb;
+use hydrascale_types::NodeId;
+use hydrascale_types::tailcfg::MapResponse;
 use serde_json::json;
 
-use crate::netmap::testing::{World, full_map};
-use crate::netmap::{Encoding, TAGGED_DEVICES};
-use crate::tailcfg::MapResponse;
-use crate::types::NodeId;
+use crate::testing::{World, full_map};
+use crate::{Encoding, TAGGED_DEVICES};
 
 /// Policy that allows everything, and makes the nodes with `tag:web` ingresses.
 pub(super) const POLICY: &str = r#"{"tagOwners": {"tag:web": []},

@@ -3,12 +3,12 @@
 use std::time::Duration;
 
 use hydrascale_proto::state::v1 as pb;
+use hydrascale_types::tailcfg::MapResponse;
+use hydrascale_types::{NodeId, RegionId, UserId};
 
-use crate::netmap::testing::client::Client;
-use crate::netmap::testing::{World, endpoints, frames_for, full_map, key};
-use crate::netmap::{Delta, DeltaFrames, Encoding, encode, user_profile};
-use crate::tailcfg::MapResponse;
-use crate::types::{NodeId, RegionId, UserId};
+use crate::testing::client::Client;
+use crate::testing::{World, endpoints, frames_for, full_map, key};
+use crate::{Delta, DeltaFrames, Encoding, encode, user_profile};
 
 const FIRST: NodeId = NodeId(1);
 const SECOND: NodeId = NodeId(2);

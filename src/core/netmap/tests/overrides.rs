@@ -3,9 +3,9 @@
 use hydrascale_proto::state::v1 as pb;
 use hydrascale_proto::state::v1::command::Op;
 
-use crate::netmap::testing::client::Client;
-use crate::netmap::testing::{World, frames_for, full_map};
-use crate::netmap::{DeltaFrames, Encoding};
+use crate::testing::client::Client;
+use crate::testing::{World, frames_for, full_map};
+use crate::{DeltaFrames, Encoding};
 
 #[test]
 fn dns_overrides_replace_only_their_keys_until_they_are_deleted() {

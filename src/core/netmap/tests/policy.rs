@@ -1,11 +1,11 @@
 //! Messages that a policy change causes.
 
 use hydrascale_proto::state::v1 as pb;
+use hydrascale_types::NodeId;
+use hydrascale_types::tailcfg::{MapResponse, Node, decode};
 
-use crate::netmap::testing::{self, World};
-use crate::netmap::{Delta, DeltaFrames, Encoding, logout_message};
-use crate::tailcfg::{MapResponse, Node, decode};
-use crate::types::NodeId;
+use crate::testing::{self, World};
+use crate::{Delta, DeltaFrames, Encoding, logout_message};
 
 const ALICE: NodeId = NodeId(1);
 const ALICES_OTHER: NodeId = NodeId(2);

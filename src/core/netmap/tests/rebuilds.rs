@@ -1,11 +1,11 @@
 //! Changes that clients apply in place, and those for which they must rebuild their netmap.
 
 use hydrascale_proto::state::v1 as pb;
+use hydrascale_types::NodeId;
 
-use crate::netmap::testing::client::Client;
-use crate::netmap::testing::{World, frames_for, full_map, key};
-use crate::netmap::{DeltaFrames, Encoding};
-use crate::types::NodeId;
+use crate::testing::client::Client;
+use crate::testing::{World, frames_for, full_map, key};
+use crate::{DeltaFrames, Encoding};
 
 const VIEWER: NodeId = NodeId(1);
 const PEER: NodeId = NodeId(2);

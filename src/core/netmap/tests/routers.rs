@@ -2,11 +2,11 @@
 
 use hydrascale_proto::state::v1 as pb;
 use hydrascale_proto::state::v1::command::Op;
+use hydrascale_types::NodeId;
 
-use crate::netmap::testing::client::Client;
-use crate::netmap::testing::{World, frames_for, full_map};
-use crate::netmap::{DeltaFrames, Encoding};
-use crate::types::NodeId;
+use crate::testing::client::Client;
+use crate::testing::{World, frames_for, full_map};
+use crate::{DeltaFrames, Encoding};
 
 const SUBNET: &str = "10.1.0.0/16";
 const VIA: &str = r#"{"tagOwners": {"tag:router": []},

@@ -10,12 +10,12 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use hydrascale_proto::state::v1 as pb;
+use hydrascale_types::NodeId;
+use hydrascale_types::tailcfg::MapResponse;
 use serde_json::Value;
 
-use crate::netmap::testing::{World, endpoints, full_map, key};
-use crate::netmap::{Basis, Encoding};
-use crate::tailcfg::MapResponse;
-use crate::types::NodeId;
+use crate::testing::{World, endpoints, full_map, key};
+use crate::{Basis, Encoding};
 
 /// State of a running scenario. Nodes are named by their device number.
 struct Scenario {
@@ -152,9 +152,7 @@ fn replay(script: &str) -> String {
 }
 
 fn check(name: &str) {
-    let folder: PathBuf = [env!("CARGO_MANIFEST_DIR"), "netmap", "testdata"]
-        .iter()
-        .collect();
+    let folder: PathBuf = [env!("CARGO_MANIFEST_DIR"), "testdata"].iter().collect();
     check_file(&folder.join(name));
 }
 

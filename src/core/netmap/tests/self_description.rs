@@ -3,8 +3,8 @@
 use hydrascale_proto::state::v1 as pb;
 use serde_json::json;
 
-use crate::netmap::Encoding;
-use crate::netmap::testing::{World, full_map};
+use crate::Encoding;
+use crate::testing::{World, full_map};
 
 #[test]
 fn a_node_with_a_huge_self_description_is_small_for_its_peers() {

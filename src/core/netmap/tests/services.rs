@@ -1,14 +1,14 @@
 //! Netmaps of the hosts and the users of a service.
 
+use hydrascale_policy::check;
+use hydrascale_policy::explain::{ExplainContext, Question, access_changes};
 use hydrascale_proto::state::v1 as pb;
+use hydrascale_types::NodeId;
+use hydrascale_types::tailcfg::MapResponse;
 use serde_json::json;
 
-use crate::netmap::Encoding;
-use crate::netmap::testing::{World, full_map};
-use crate::policy::check;
-use crate::policy::explain::{ExplainContext, Question, access_changes};
-use crate::tailcfg::MapResponse;
-use crate::types::NodeId;
+use crate::Encoding;
+use crate::testing::{World, full_map};
 
 pub(super) const POLICY: &str = r#"{"tagOwners": {"tag:web": [], "tag:site": []},
     "autoApprovers": {"services": {"svc:web": ["tag:web"]}},

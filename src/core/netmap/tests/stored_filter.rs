@@ -1,9 +1,9 @@
 //! Clients store their packet filter only when they rebuild their netmap.
 
+use hydrascale_types::NodeId;
 use serde_json::{Value, json};
 
-use crate::netmap::testing::World;
-use crate::types::NodeId;
+use crate::testing::World;
 
 const SERVER: NodeId = NodeId(1);
 

@@ -4,16 +4,16 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 
+use hydrascale_state::{User, UserRole};
+use hydrascale_types::{NodeId, Timestamp, UserId};
 use ipnet::IpNet;
 use serde_json::Value;
 use serde_json::value::RawValue;
 
-use crate::policy::node_table::NodeTable;
-use crate::policy::policy_node::PolicyNode;
-use crate::policy::policy_users::{PolicyUsers, domain};
-use crate::policy::posture::Device;
-use crate::state::{User, UserRole};
-use crate::types::{NodeId, Timestamp, UserId};
+use crate::node_table::NodeTable;
+use crate::policy_node::PolicyNode;
+use crate::policy_users::{PolicyUsers, domain};
+use crate::posture::Device;
 
 /// A case, decoded from its file.
 pub(super) struct Case {

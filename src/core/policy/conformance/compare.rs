@@ -3,14 +3,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use hydrascale_types::NodeId;
 use ipnet::IpNet;
 use serde_json::{Value, json};
 
 use super::case::{Case, prefixes};
-use crate::policy::check::check_for;
-use crate::policy::engine::Engine;
-use crate::policy::node_table::NodeTable;
-use crate::types::NodeId;
+use crate::check::check_for;
+use crate::engine::Engine;
+use crate::node_table::NodeTable;
 
 /// Maximum length of a displayed text, in characters.
 const TEXT_MAX: usize = 600;

@@ -1,8 +1,9 @@
 //! Nodes whose results may differ between two engines.
 
-use crate::policy::engine::Engine;
-use crate::policy::node_set::NodeSet;
-use crate::types::NodeId;
+use hydrascale_types::NodeId;
+
+use crate::engine::Engine;
+use crate::node_set::NodeSet;
 
 /// Nodes whose results may differ.
 #[derive(Debug)]

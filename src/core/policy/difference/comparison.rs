@@ -2,14 +2,15 @@
 
 use std::sync::Arc;
 
+use hydrascale_state::User;
+
 use super::affected::AffectedNodes;
-use crate::policy::attributes::AttributeGrant;
-use crate::policy::engine::Engine;
-use crate::policy::login::LoginRule;
-use crate::policy::node_set::NodeSet;
-use crate::policy::plan::{Plan, Rule, SourceFormat, SourceNo};
-use crate::policy::term::TermNo;
-use crate::state::User;
+use crate::attributes::AttributeGrant;
+use crate::engine::Engine;
+use crate::login::LoginRule;
+use crate::node_set::NodeSet;
+use crate::plan::{Plan, Rule, SourceFormat, SourceNo};
+use crate::term::TermNo;
 
 /// Two engines with equal node indexes, and the differences between them.
 pub(super) struct EngineComparison<'a> {

@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 
 use super::affected::AffectedNodes;
 use super::comparison::EngineComparison;
-use crate::policy::engine::Engine;
-use crate::policy::node_set::NodeSet;
-use crate::policy::plan::{Rule, SourceNo};
+use crate::engine::Engine;
+use crate::node_set::NodeSet;
+use crate::plan::{Rule, SourceNo};
 
 impl EngineComparison<'_> {
     /// Returns the nodes whose packet filters may differ.

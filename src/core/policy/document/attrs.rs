@@ -1,13 +1,13 @@
 //! `autoApprovers` and `nodeAttrs`.
 
+use hydrascale_state::is_service_name;
 use ipnet::{IpNet, Ipv4Net};
 
 use super::decode::Decoder;
 use super::selectors::SelectorContext;
 use super::{AutoApprovers, NodeAttr, Text};
-use crate::policy::hujson::{Member, Value};
-use crate::policy::selector::{Autogroup, LocatedSelector, Selector, parse_prefix};
-use crate::state::is_service_name;
+use crate::hujson::{Member, Value};
+use crate::selector::{Autogroup, LocatedSelector, Selector, parse_prefix};
 
 /// Ranges inside 100.64.0.0/10 that Tailscale reserves: for its resolver and for ChromeOS virtual
 /// machines.

@@ -5,10 +5,10 @@ use std::collections::BTreeMap;
 
 use super::Text;
 use super::decode::Decoder;
-use crate::policy::attributes::{SUGGEST_EXIT_NODE, SUGGEST_NO_EXIT_NODE};
-use crate::policy::error::Position;
-use crate::policy::funnel::{FUNNEL, FUNNEL_INGRESS};
-use crate::policy::hujson::{Member, Value};
+use crate::attributes::{SUGGEST_EXIT_NODE, SUGGEST_NO_EXIT_NODE};
+use crate::error::Position;
+use crate::funnel::{FUNNEL, FUNNEL_INGRESS};
+use crate::hujson::{Member, Value};
 
 type Values = BTreeMap<String, Vec<serde_json::Value>>;
 

@@ -4,9 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use super::{Document, Names, Text};
-use crate::policy::error::{PolicyError, PolicyErrors, Position};
-use crate::policy::hujson::{Kind, Member, Value};
-use crate::policy::policy_users::{Directory, PolicyUsers};
+use crate::error::{PolicyError, PolicyErrors, Position};
+use crate::hujson::{Kind, Member, Value};
+use crate::policy_users::{Directory, PolicyUsers};
 
 /// Decoder that collects errors while it reads.
 pub(super) struct Decoder<'a> {

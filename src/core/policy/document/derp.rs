@@ -2,11 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use hydrascale_types::RegionId;
+use hydrascale_types::tailcfg::{DerpNode, DerpRegion};
+
 use super::decode::{Decoder, Fields};
 use super::derp_regions::DerpRegions;
-use crate::policy::hujson::{Kind, Value};
-use crate::tailcfg::{DerpNode, DerpRegion};
-use crate::types::RegionId;
+use crate::hujson::{Kind, Value};
 
 const REGION: [&str; 8] = [
     "RegionID",
@@ -182,11 +183,12 @@ impl Decoder<'_> {
 
 #[cfg(test)]
 mod tests {
+    use hydrascale_types::tailcfg::DerpHomeParams;
+    use hydrascale_types::tailcfg::DerpMap;
+
     use super::*;
-    use crate::policy::document::Document;
-    use crate::policy::policy_users::PolicyUsers;
-    use crate::tailcfg::DerpHomeParams;
-    use crate::tailcfg::DerpMap;
+    use crate::document::Document;
+    use crate::policy_users::PolicyUsers;
 
     fn read(regions: &str) -> Result<DerpRegions, String> {
         let text = format!(r#"{{"derpMap": {{{regions}}}}}"#);
@@ -266,10 +268,10 @@ mod tests {
 
     #[test]
     fn a_region_that_hides_a_replica_causes_a_warning() {
-        let mut world = crate::netmap::testing::World::new();
+        let mut world = hydrascale_netmap::testing::World::new();
         world.replica_up(1);
         let text = r#"{"derpMap":{"Regions":{"900":{"Nodes":[{"Name":"a","HostName":"b"}]}}}}"#;
-        let warnings = crate::policy::check(text, &world.state).unwrap();
+        let warnings = crate::check(text, &world.state).unwrap();
         assert!(warnings.to_string().contains("relay of replica 1"));
     }
 

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use crate::tailcfg::{DerpMap, DerpRegion};
-use crate::types::RegionId;
+use hydrascale_types::RegionId;
+use hydrascale_types::tailcfg::{DerpMap, DerpRegion};
 
 /// DERP regions that a policy adds to the DERP map, or removes from it.
 #[derive(Clone, Debug, Default, PartialEq)]

@@ -1,10 +1,11 @@
 //! DERP maps from URLs and files. They have the form of a policy's `derpMap`.
 
+use hydrascale_state::{DERP_SOURCE_BYTES_MAX, SourceRegions};
+
 use super::decode::Decoder;
-use crate::policy::error::{PolicyError, PolicyErrors, Position};
-use crate::policy::policy_users::PolicyUsers;
-use crate::policy::{hujson, yaml};
-use crate::state::{DERP_SOURCE_BYTES_MAX, SourceRegions};
+use crate::error::{PolicyError, PolicyErrors, Position};
+use crate::policy_users::PolicyUsers;
+use crate::{hujson, yaml};
 
 /// Parses a DERP map in JSON or in headscale's YAML. Only its regions are used.
 ///
@@ -44,9 +45,10 @@ pub fn parse_derp_source(text: &str) -> Result<SourceRegions, PolicyErrors> {
 
 #[cfg(test)]
 mod tests {
+    use hydrascale_types::RegionId;
+    use hydrascale_types::tailcfg::DerpMap;
+
     use super::*;
-    use crate::tailcfg::DerpMap;
-    use crate::types::RegionId;
 
     const FILE: &str = "\
 # Relays of the office

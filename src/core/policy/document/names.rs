@@ -2,15 +2,16 @@
 
 use std::collections::BTreeMap;
 
+use hydrascale_state::tag_problem;
+
 use super::Text;
 use super::decode::{Decoder, Fields};
 use super::selectors::{NameError, SelectorContext, unambiguous};
-use crate::policy::address_set::AddressSet;
-use crate::policy::error::Position;
-use crate::policy::hujson::{Kind, Member, Value};
-use crate::policy::ranges::{covers_internet, internet};
-use crate::policy::selector::{LocatedSelector, Selector, parse_prefix};
-use crate::state::tag_problem;
+use crate::address_set::AddressSet;
+use crate::error::Position;
+use crate::hujson::{Kind, Member, Value};
+use crate::ranges::{covers_internet, internet};
+use crate::selector::{LocatedSelector, Selector, parse_prefix};
 
 /// Maximum number of address ranges in all ipsets together, about 12 MB. An ipset that names another
 /// one includes all its ranges.
@@ -324,7 +325,7 @@ impl Edit {
 }
 
 /// Returns a warning if this server or clients refuse the name of a tag.
-pub(in crate::policy) fn tag_warning(tag: &str) -> Option<String> {
+pub(crate) fn tag_warning(tag: &str) -> Option<String> {
     if let Some(error) = tag_problem(tag) {
         return Some(format!("no node can have {tag:?}: {error}"));
     }

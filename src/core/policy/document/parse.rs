@@ -2,9 +2,9 @@
 
 use super::Document;
 use super::decode::Decoder;
-use crate::policy::error::PolicyErrors;
-use crate::policy::policy_users::PolicyUsers;
-use crate::policy::{hujson, yaml};
+use crate::error::PolicyErrors;
+use crate::policy_users::PolicyUsers;
+use crate::{hujson, yaml};
 
 impl Document {
     /// Parses a policy, in HuJSON or in headscale's old YAML format, and validates everything that
@@ -32,7 +32,7 @@ impl Document {
     }
 
     /// Returns a document that allows nothing.
-    pub(in crate::policy) fn closed() -> Self {
+    pub(crate) fn closed() -> Self {
         Self {
             acls: Some(Vec::new()),
             ..Self::default()

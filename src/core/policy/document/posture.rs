@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use super::decode::{Decoder, Fields};
-use crate::policy::hujson::{Kind, Value};
-use crate::policy::posture::{Attributes, Condition, Literal, Posture};
+use crate::hujson::{Kind, Value};
+use crate::posture::{Attributes, Condition, Literal, Posture};
 
 impl Decoder<'_> {
     pub(super) fn postures(&mut self, value: &Value) {

@@ -1,15 +1,16 @@
 //! `acls` and `grants`.
 
+use hydrascale_types::tailcfg::PortRange;
+
 use super::decode::{Decoder, Fields};
 use super::selectors::SelectorContext;
 use super::{Acl, Grant, IpEntry, Text};
-use crate::policy::error::Position;
-use crate::policy::hujson::{Kind, Value};
-use crate::policy::ports::{
+use crate::error::Position;
+use crate::hujson::{Kind, Value};
+use crate::ports::{
     PortError, SCTP, TCP, UDP, parse_ports, parse_protocol, protocol_name, split_ports,
 };
-use crate::policy::selector::{Autogroup, LocatedSelector, Selector};
-use crate::tailcfg::PortRange;
+use crate::selector::{Autogroup, LocatedSelector, Selector};
 
 const ACL_FIELDS: [&str; 7] = [
     "action",

@@ -2,8 +2,8 @@
 
 use super::decode::Decoder;
 use super::{Names, Text};
-use crate::policy::policy_users::Directory;
-use crate::policy::selector::{Autogroup, LocatedSelector, Selector, SelectorError};
+use crate::policy_users::Directory;
+use crate::selector::{Autogroup, LocatedSelector, Selector, SelectorError};
 
 /// Context of a selector in the file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -6,8 +6,8 @@ use super::decode::{Decoder, Fields};
 use super::period::{go_duration, parse_period};
 use super::selectors::{SelectorContext, foreign_domain};
 use super::{SshRule, Text};
-use crate::policy::hujson::Value;
-use crate::policy::selector::{Autogroup, LocatedSelector, Selector};
+use crate::hujson::Value;
+use crate::selector::{Autogroup, LocatedSelector, Selector};
 
 /// Validity of a check if the rule has no `checkPeriod`.
 const CHECK_PERIOD_DEFAULT: Duration = Duration::from_hours(12);
@@ -188,7 +188,7 @@ fn is_only(src: &[LocatedSelector], user: &str) -> bool {
 }
 
 /// Returns the domain of `localpart:*@domain`, in lower case.
-pub(in crate::policy) fn localpart_domain(user: &str) -> Option<String> {
+pub(crate) fn localpart_domain(user: &str) -> Option<String> {
     let domain = user.strip_prefix("localpart:*@")?;
     (!domain.is_empty()).then(|| domain.to_lowercase())
 }

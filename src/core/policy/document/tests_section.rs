@@ -3,7 +3,7 @@
 use super::decode::{Decoder, Fields};
 use super::selectors::SelectorContext;
 use super::{SshTest, Test};
-use crate::policy::hujson::Value;
+use crate::hujson::Value;
 
 /// `user` and `allow` are the names of `src` and `accept` in the oldest policies.
 const TEST_FIELDS: [&str; 7] = [

@@ -2,18 +2,19 @@
 
 use std::collections::BTreeSet;
 
+use hydrascale_types::NodeId;
+use hydrascale_types::tailcfg::{FilterRule, NetPortRange, PortRange};
+
 use super::Engine;
-use crate::policy::plan::{Rule, Source, Target};
-use crate::policy::sources::texts;
-use crate::tailcfg::{FilterRule, NetPortRange, PortRange};
-use crate::types::NodeId;
+use crate::plan::{Rule, Source, Target};
+use crate::sources::texts;
 
 const DNS_PORT: u16 = 53;
 const TCP: u8 = 6;
 
 impl Engine {
     /// Returns true if `viewer` may send DNS queries to `connector`.
-    pub(crate) fn may_query(&self, viewer: NodeId, connector: NodeId) -> bool {
+    pub fn may_query(&self, viewer: NodeId, connector: NodeId) -> bool {
         self.table.index(viewer).is_some_and(|viewer| {
             let mut sources = self.dns_sources(connector);
             sources.any(|source| self.terms.any_match(&source.terms, viewer))
@@ -22,7 +23,7 @@ impl Engine {
 
     /// Returns the filter rule that admits these queries. They arrive at the peer API, where the
     /// client checks its filter for TCP to `0.0.0.0:53`.
-    pub(crate) fn query_rule(&self, connector: NodeId) -> Option<FilterRule> {
+    pub fn query_rule(&self, connector: NodeId) -> Option<FilterRule> {
         let sources = self.dns_sources(connector);
         let sources: BTreeSet<String> = sources
             .flat_map(|source| texts(source, &self.terms, &self.table))

@@ -2,18 +2,19 @@
 
 use std::sync::Arc;
 
+use hydrascale_state::{Change, State};
+
 use super::{Engine, in_force};
-use crate::policy::document::Document;
-use crate::policy::funnel::IngressTags;
-use crate::policy::node_set::NodeSet;
-use crate::policy::node_table::NodeTable;
-use crate::policy::plan::Plan;
-use crate::policy::policy_node::{ChangedNode, PolicyNode};
-use crate::policy::resolved_terms::ResolvedTerms;
-use crate::policy::services::HostedService;
-use crate::policy::term::Term;
-use crate::policy::visibility::ClassInput;
-use crate::state::{Change, State};
+use crate::document::Document;
+use crate::funnel::IngressTags;
+use crate::node_set::NodeSet;
+use crate::node_table::NodeTable;
+use crate::plan::Plan;
+use crate::policy_node::{ChangedNode, PolicyNode};
+use crate::resolved_terms::ResolvedTerms;
+use crate::services::HostedService;
+use crate::term::Term;
+use crate::visibility::ClassInput;
 
 /// Number of changed nodes up to which each is updated by itself; above it, it is cheaper to
 /// resolve all terms again.

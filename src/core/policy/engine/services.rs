@@ -2,16 +2,16 @@
 
 use std::sync::Arc;
 
+use hydrascale_state::Service;
+use hydrascale_types::NodeId;
+use hydrascale_types::tailcfg::{CapGrant, CapMap, FilterRule};
 use serde_json::{Map, Value, json};
 
 use super::Engine;
-use crate::policy::filter::port_ranges;
-use crate::policy::services::{HostedService, PlannedService, ServiceRule};
-use crate::policy::source_exclusion::exclude_sources;
-use crate::policy::sources::texts;
-use crate::state::Service;
-use crate::tailcfg::{CapGrant, CapMap, FilterRule};
-use crate::types::NodeId;
+use crate::filter::port_ranges;
+use crate::services::{HostedService, PlannedService, ServiceRule};
+use crate::source_exclusion::exclude_sources;
+use crate::sources::texts;
 
 /// Attribute of a host, with the addresses of its services (`tailcfg.NodeAttrServiceHost`).
 const SERVICE_HOST: &str = "service-host";
@@ -20,31 +20,31 @@ const SERVICE_DETAILS: &str = "services/";
 
 impl Engine {
     /// Returns all services with their hosts, in the order of their names.
-    pub(crate) fn services(&self) -> impl Iterator<Item = &HostedService> {
+    pub fn services(&self) -> impl Iterator<Item = &HostedService> {
         self.plan.services.iter().map(|planned| &planned.hosted)
     }
 
     /// Returns the services that a node hosts.
-    pub(crate) fn services_hosted_by(&self, node: NodeId) -> impl Iterator<Item = &Service> {
+    pub fn services_hosted_by(&self, node: NodeId) -> impl Iterator<Item = &Service> {
         let hosted = self.services().filter(move |it| it.has_host(node));
         hosted.map(|it| &*it.service)
     }
 
     /// Returns the services that a node may use or hosts.
-    pub(crate) fn services_known_to(&self, node: NodeId) -> impl Iterator<Item = &Service> {
+    pub fn services_known_to(&self, node: NodeId) -> impl Iterator<Item = &Service> {
         let known = self.plan.services.iter();
         let known = known.filter(move |it| self.may_use(node, it) || it.hosted.has_host(node));
         known.map(|it| &*it.hosted.service)
     }
 
     /// Returns true if a viewer may use a service. The result is equal for all viewers of a class.
-    pub(crate) fn may_use_service(&self, viewer: NodeId, name: &str) -> bool {
+    pub fn may_use_service(&self, viewer: NodeId, name: &str) -> bool {
         let planned = self.plan.service(name);
         planned.is_some_and(|it| self.may_use(viewer, it))
     }
 
     /// Returns true if [`Self::may_use_service`] certainly has the same results in both engines.
-    pub(crate) fn has_same_services(&self, other: &Self, viewer: NodeId) -> bool {
+    pub fn has_same_services(&self, other: &Self, viewer: NodeId) -> bool {
         let [one, two] = [self, other].map(|it| it.classes.class(it.table.index(viewer)?));
         Arc::ptr_eq(&self.plan, &other.plan)
             && one
@@ -71,7 +71,7 @@ impl Engine {
 
     /// Removes the addresses of services from the sources of a filter. A client accepts packets from
     /// all addresses that it routes to a peer, so a host could send from them.
-    pub(crate) fn exclude_service_sources(&self, filter: &mut Vec<FilterRule>) {
+    pub fn exclude_service_sources(&self, filter: &mut Vec<FilterRule>) {
         if !self.plan.services_in_sources.is_empty() {
             exclude_sources(filter, &self.plan.services_in_sources);
         }

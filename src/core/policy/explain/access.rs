@@ -15,9 +15,10 @@ use std::sync::Arc;
 use self::entries::Entries;
 pub use self::list::{AccessEnd, AccessEntry, AccessList, HostsReport};
 pub use self::region::Owners;
+use hydrascale_state::State;
+
 use self::region::Region;
-use crate::policy::{Document, Engine, PolicyErrors, PolicyUsers};
-use crate::state::State;
+use crate::{Document, Engine, PolicyErrors, PolicyUsers};
 
 /// Effect of replacing the policy in force.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -1,5 +1,7 @@
 //! Conversion of findings to answers in text form.
 
+use hydrascale_types::NodeId;
+
 use super::context::Explainer;
 use super::endpoint::Endpoint;
 use super::evaluator::{Outcome, V4, V6};
@@ -7,7 +9,6 @@ use super::finding::{Finding, Router, Truncated};
 use super::question::Connection;
 use super::report::{Answer, EndReport, PairReport, RouterReport};
 use super::text;
-use crate::types::NodeId;
 
 impl Explainer<'_> {
     pub(super) fn answer(&self, finding: &Finding, pairs: &[(&Endpoint, &Endpoint)]) -> Answer {

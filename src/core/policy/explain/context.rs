@@ -1,13 +1,13 @@
 //! Input of an explanation, and the data that its steps share.
 
+use hydrascale_state::State;
+use hydrascale_types::NodeId;
 use ipnet::IpNet;
 
 use super::question::Question;
 use super::rules::{ResolvedSshRule, Rule};
-use crate::policy::engine::Engine;
-use crate::policy::node_table::NodeTable;
-use crate::state::State;
-use crate::types::NodeId;
+use crate::engine::Engine;
+use crate::node_table::NodeTable;
 
 /// Input for explanations.
 pub struct ExplainContext<'a> {

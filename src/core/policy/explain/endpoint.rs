@@ -3,20 +3,20 @@
 use std::net::IpAddr;
 use std::sync::Arc;
 
+use hydrascale_state::{Node, State};
+use hydrascale_types::NodeId;
 use ipnet::IpNet;
 
 use super::question::ExplainErrorReason;
-use crate::policy::address_scope::AddressScope;
-use crate::policy::address_set::AddressSet;
-use crate::policy::document::Document;
-use crate::policy::node_table::NodeTable;
-use crate::policy::owner::Owner;
-use crate::policy::policy_node::PolicyNode;
-use crate::policy::ranges::internet;
-use crate::policy::resolver::Resolver;
-use crate::policy::selector::{Autogroup, Selector};
-use crate::state::{Node, State};
-use crate::types::NodeId;
+use crate::address_scope::AddressScope;
+use crate::address_set::AddressSet;
+use crate::document::Document;
+use crate::node_table::NodeTable;
+use crate::owner::Owner;
+use crate::policy_node::PolicyNode;
+use crate::ranges::internet;
+use crate::resolver::Resolver;
+use crate::selector::{Autogroup, Selector};
 
 /// Maximum number of nodes with the same hostname that an error lists.
 const NAMESAKES_MAX: usize = 5;

@@ -6,16 +6,17 @@
 
 use std::net::IpAddr;
 
+use hydrascale_types::tailcfg::PortRange;
+
 use super::endpoint::Endpoint;
 use super::question::Connection;
 use super::rules::{Destination, OpenPorts, Rule, RuleSelector};
-use crate::policy::address_scope::AddressScope;
-use crate::policy::filter::{concerns, routes_to};
-use crate::policy::node_table::NodeTable;
-use crate::policy::policy_node::PolicyNode;
-use crate::policy::ports::{DEFAULT_PROTOCOLS, SCTP, TCP, UDP};
-use crate::policy::selector::{Autogroup, Selector};
-use crate::tailcfg::PortRange;
+use crate::address_scope::AddressScope;
+use crate::filter::{concerns, routes_to};
+use crate::node_table::NodeTable;
+use crate::policy_node::PolicyNode;
+use crate::ports::{DEFAULT_PROTOCOLS, SCTP, TCP, UDP};
+use crate::selector::{Autogroup, Selector};
 
 /// Result of a rule, the closest to a match first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

@@ -2,7 +2,7 @@
 
 use std::net::IpAddr;
 
-use crate::policy::ports::{ICMP, ICMP_V6, SCTP, TCP, UDP, parse_protocol, protocol_name};
+use crate::ports::{ICMP, ICMP_V6, SCTP, TCP, UDP, parse_protocol, protocol_name};
 
 /// Question: may the source connect to the destination?
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -2,10 +2,9 @@
 //! null. Lists are cut at the limits of [`super`]; a field beside them has the number of entries
 //! that were left out.
 
+use hydrascale_types::NodeId;
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
-
-use crate::types::NodeId;
 
 /// Explanation of a question by the policy in force.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

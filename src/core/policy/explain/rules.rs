@@ -2,17 +2,18 @@
 
 use std::sync::Arc;
 
+use hydrascale_types::tailcfg::PortRange;
+
 use super::report::RuleKind;
-use crate::policy::address_scope::AddressScope;
-use crate::policy::document::{Acl, Document, Grant, SshRule};
-use crate::policy::error::Position;
-use crate::policy::login::RECORDER_PORT;
-use crate::policy::node_set::NodeSet;
-use crate::policy::plan::Caps;
-use crate::policy::ports::TCP;
-use crate::policy::resolver::Resolver;
-use crate::policy::selector::{Autogroup, LocatedSelector, Selector};
-use crate::tailcfg::PortRange;
+use crate::address_scope::AddressScope;
+use crate::document::{Acl, Document, Grant, SshRule};
+use crate::error::Position;
+use crate::login::RECORDER_PORT;
+use crate::node_set::NodeSet;
+use crate::plan::Caps;
+use crate::ports::TCP;
+use crate::resolver::Resolver;
+use crate::selector::{Autogroup, LocatedSelector, Selector};
 
 static ANY: Selector = Selector::Any;
 static ANY_PORT: [PortRange; 1] = [PortRange::ANY];

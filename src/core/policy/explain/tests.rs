@@ -9,14 +9,14 @@ mod users;
 use std::fmt::Write as _;
 use std::sync::Arc;
 
+use hydrascale_netmap::RouteTable;
+use hydrascale_netmap::testing::World;
 use hydrascale_proto::state::v1 as pb;
 use hydrascale_proto::state::v1::command::Op;
+use hydrascale_types::NodeId;
 
 use super::*;
-use crate::netmap::RouteTable;
-use crate::netmap::testing::World;
-use crate::policy::{Document, Engine, PolicyUsers};
-use crate::types::NodeId;
+use crate::{Document, Engine, PolicyUsers};
 
 /// Returns a tailnet: alice has `laptop` and `phone`, bob has `desk`, carol has no node; `web` and
 /// `db` are tagged, `router` has the subnet route 10.1.0.0/16 and `exit` is an exit node.

@@ -2,15 +2,16 @@
 
 use std::time::Duration;
 
+use hydrascale_types::tailcfg::PortRange;
+
 use super::evaluator::{Outcome, RuleMatch};
 use super::question::Connection;
 use super::report::{RuleKind, RuleReport};
 use super::rules::{Destination, OpenPorts, ResolvedSshRule, Rule, RuleSelector};
-use crate::policy::document::SshRule;
-use crate::policy::policy_users::PolicyUsers;
-use crate::policy::ports::protocol_name;
-use crate::policy::selector::{Autogroup, LocatedSelector, Selector};
-use crate::tailcfg::PortRange;
+use crate::document::SshRule;
+use crate::policy_users::PolicyUsers;
+use crate::ports::protocol_name;
+use crate::selector::{Autogroup, LocatedSelector, Selector};
 
 /// Maximum number of entries of a list in a text.
 const ITEMS_MAX: usize = 10;

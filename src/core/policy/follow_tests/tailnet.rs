@@ -3,11 +3,11 @@
 use hydrascale_machine::FEATURE_LEVELS;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{self, Command};
+use hydrascale_state::{Applied, ApplyContext, Change, State};
+use hydrascale_types::{NodeId, Timestamp};
 use proptest::prelude::*;
 
 use super::policies::{EditedPolicy, POLICIES};
-use crate::state::{Applied, ApplyContext, Change, State};
-use crate::types::{NodeId, Timestamp};
 
 /// Maximum number of nodes and users: more would make pairs slow to check, not rarer.
 const NODES_MAX: usize = 24;
@@ -24,7 +24,7 @@ pub(super) const ROUTES: [&str; 6] = [
 
 /// A change of the tailnet. Numbers are taken modulo the number of existing items.
 #[derive(Clone, Debug)]
-pub(in crate::policy) enum Step {
+pub(crate) enum Step {
     AddUser,
     RemoveUser(usize),
     RenameUser(usize),
@@ -107,15 +107,15 @@ fn settings(v4: bool, v6: bool) -> v1::Settings {
     }
 }
 
-pub(in crate::policy) struct RandomTailnet {
-    pub(in crate::policy) state: State,
+pub(crate) struct RandomTailnet {
+    pub(crate) state: State,
     index: u64,
     pub(super) step_count: u64,
     edited_policy: EditedPolicy,
 }
 
 impl RandomTailnet {
-    pub(in crate::policy) fn new() -> Self {
+    pub(crate) fn new() -> Self {
         let mut tailnet = Self {
             state: State::default(),
             index: 0,
@@ -160,7 +160,7 @@ impl RandomTailnet {
     }
 
     /// Applies a step and returns the change.
-    pub(in crate::policy) fn apply_step(&mut self, step: &Step) -> Change {
+    pub(crate) fn apply_step(&mut self, step: &Step) -> Change {
         self.step_count += 1;
         if let Step::EditRule(rule, position) = *step {
             self.edited_policy.toggle(rule, position);

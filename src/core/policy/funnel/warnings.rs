@@ -1,11 +1,11 @@
 //! Warnings about entries of `nodeAttrs` that do not do what they seem to do for Funnel.
 
 use super::{FUNNEL, FUNNEL_INGRESS, FunnelPorts, IngressTags, names};
-use crate::policy::document::Document;
-use crate::policy::error::PolicyError;
-use crate::policy::selector::Selector;
+use crate::document::Document;
+use crate::error::PolicyError;
+use crate::selector::Selector;
 
-pub(in crate::policy) fn funnel_warnings(document: &Document) -> Vec<PolicyError> {
+pub(crate) fn funnel_warnings(document: &Document) -> Vec<PolicyError> {
     let has_ingress = !IngressTags::of(document).is_empty();
     let mut warnings = Vec::new();
     for entry in &document.node_attrs {

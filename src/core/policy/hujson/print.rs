@@ -5,7 +5,7 @@ use std::fmt::Write;
 use super::{Kind, Value};
 
 /// Returns the canonical text of a value: JSON without white space.
-pub(in crate::policy) fn canonical(value: &Value) -> String {
+pub(crate) fn canonical(value: &Value) -> String {
     let mut text = String::new();
     write(&mut text, value, &mut || "");
     text
@@ -13,7 +13,7 @@ pub(in crate::policy) fn canonical(value: &Value) -> String {
 
 /// Returns a text of the same value that uses HuJSON's extensions: after each token the white space
 /// or comment that `filler` returns, and commas after last elements.
-pub(in crate::policy) fn loose(value: &Value, filler: &mut impl FnMut() -> &'static str) -> String {
+pub(crate) fn loose(value: &Value, filler: &mut impl FnMut() -> &'static str) -> String {
     let mut text = filler().to_owned();
     write(&mut text, value, filler);
     text

@@ -5,7 +5,7 @@ use std::iter::Peekable;
 use std::str::Chars;
 
 use super::value::{DEPTH_MAX, Kind, Member, TEXT_BYTES_MAX, Value};
-use crate::policy::error::{PolicyError, Position};
+use crate::error::{PolicyError, Position};
 
 pub(super) struct Reader<'a> {
     rest: Peekable<Chars<'a>>,

@@ -3,7 +3,7 @@ use proptest::prelude::*;
 use super::print::{canonical, loose};
 use super::value::DEPTH_MAX;
 use super::*;
-use crate::policy::error::Position;
+use crate::error::Position;
 
 fn json(text: &str) -> serde_json::Value {
     parse(text).unwrap().unwrap().to_json()

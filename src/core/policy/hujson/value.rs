@@ -1,26 +1,27 @@
 //! Values of a HuJSON text, and its limits.
 
-use crate::policy::error::Position;
-use crate::state::POLICY_BYTES_MAX;
+use hydrascale_state::POLICY_BYTES_MAX;
+
+use crate::error::Position;
 
 /// Maximum size of a text, checked before parsing; the largest policy that is stored has half of
 /// it.
-pub(in crate::policy) const TEXT_BYTES_MAX: usize = 2 * POLICY_BYTES_MAX;
+pub(crate) const TEXT_BYTES_MAX: usize = 2 * POLICY_BYTES_MAX;
 
 /// Maximum nesting depth: a policy needs five levels and the values of capabilities a few more;
 /// each level uses stack space.
-pub(in crate::policy) const DEPTH_MAX: usize = 64;
+pub(crate) const DEPTH_MAX: usize = 64;
 
 /// A value with its position.
 #[derive(Clone, Debug, PartialEq)]
-pub(in crate::policy) struct Value {
-    pub(in crate::policy) at: Position,
-    pub(in crate::policy) kind: Kind,
+pub(crate) struct Value {
+    pub(crate) at: Position,
+    pub(crate) kind: Kind,
 }
 
 /// Type and content of a value.
 #[derive(Clone, Debug, PartialEq)]
-pub(in crate::policy) enum Kind {
+pub(crate) enum Kind {
     Null,
     Bool(bool),
     /// As written.
@@ -32,15 +33,15 @@ pub(in crate::policy) enum Kind {
 
 /// A key with its value.
 #[derive(Clone, Debug, PartialEq)]
-pub(in crate::policy) struct Member {
-    pub(in crate::policy) at: Position,
-    pub(in crate::policy) key: String,
-    pub(in crate::policy) value: Value,
+pub(crate) struct Member {
+    pub(crate) at: Position,
+    pub(crate) key: String,
+    pub(crate) value: Value,
 }
 
 impl Value {
     /// Returns the name of the value's type, for messages.
-    pub(in crate::policy) fn noun(&self) -> &'static str {
+    pub(crate) fn noun(&self) -> &'static str {
         match self.kind {
             Kind::Null => "null",
             Kind::Bool(_) => "bool",
@@ -52,7 +53,7 @@ impl Value {
     }
 
     /// Returns the members of an object; none for other types.
-    pub(in crate::policy) fn members(&self) -> &[Member] {
+    pub(crate) fn members(&self) -> &[Member] {
         match &self.kind {
             Kind::Object(members) => members,
             Kind::Null | Kind::Bool(_) | Kind::Number(_) | Kind::String(_) | Kind::Array(_) => &[],
@@ -60,7 +61,7 @@ impl Value {
     }
 
     /// Returns the elements of a list; none for other types.
-    pub(in crate::policy) fn items(&self) -> &[Self] {
+    pub(crate) fn items(&self) -> &[Self] {
         match &self.kind {
             Kind::Array(items) => items,
             Kind::Null | Kind::Bool(_) | Kind::Number(_) | Kind::String(_) | Kind::Object(_) => &[],
@@ -68,7 +69,7 @@ impl Value {
     }
 
     /// Returns true for a list or an object without content.
-    pub(in crate::policy) const fn is_empty(&self) -> bool {
+    pub(crate) const fn is_empty(&self) -> bool {
         match &self.kind {
             Kind::Array(items) => items.is_empty(),
             Kind::Object(members) => members.is_empty(),
@@ -77,7 +78,7 @@ impl Value {
     }
 
     /// Converts the value to plain JSON; numbers that no number type can represent become strings.
-    pub(in crate::policy) fn to_json(&self) -> serde_json::Value {
+    pub(crate) fn to_json(&self) -> serde_json::Value {
         match &self.kind {
             Kind::Null => serde_json::Value::Null,
             Kind::Bool(value) => (*value).into(),

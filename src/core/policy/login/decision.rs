@@ -2,10 +2,11 @@
 
 use std::time::Duration;
 
+use hydrascale_types::tailcfg::SshAction;
+
 use super::{LoginRule, accepts_user};
-use crate::policy::node_table::NodeTable;
-use crate::policy::resolved_terms::ResolvedTerms;
-use crate::tailcfg::SshAction;
+use crate::node_table::NodeTable;
+use crate::resolved_terms::ResolvedTerms;
 
 /// Message for the user if no rule allows the login.
 const NOT_ALLOWED: &str = "The policy does not allow this login.";
@@ -26,7 +27,7 @@ pub enum LoginDecision {
 
 impl LoginDecision {
     /// Returns the refusal of a login that no rule matches.
-    pub(in crate::policy) fn unmatched() -> Self {
+    pub(crate) fn unmatched() -> Self {
         Self::Refused(NOT_ALLOWED.to_owned())
     }
 }
@@ -35,7 +36,7 @@ impl LoginDecision {
 /// in the same order, and sends a request for a login that needs a check. It finds its rule by the
 /// requested name, but sends the name of the account, which can be missing in all rules: then the
 /// strictest check of the pair applies. `root` is never accepted this way.
-pub(in crate::policy) fn decide(
+pub(crate) fn decide(
     rules: &[LoginRule],
     terms: &ResolvedTerms,
     table: &NodeTable,

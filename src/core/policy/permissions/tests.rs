@@ -1,9 +1,10 @@
 use std::sync::Arc;
 
+use hydrascale_state::User;
+use hydrascale_types::{NodeId, Timestamp, UserId};
+
 use super::*;
-use crate::policy::Engine;
-use crate::state::User;
-use crate::types::{NodeId, Timestamp, UserId};
+use crate::Engine;
 
 fn user(id: u64, name: &str, role: UserRole) -> Arc<User> {
     Arc::new(User {
@@ -163,9 +164,9 @@ fn routes_inside_a_key_are_approved_and_exit_routes_only_by_their_own_list() {
 #[test]
 fn open_routes_exclude_approved_ones_and_those_set_by_an_administrator() {
     let permissions = permissions(APPROVERS, vec![user(1, "alice", UserRole::Member)]);
-    let mut node = crate::netmap::testing::node(1);
+    let mut node = hydrascale_netmap::testing::node(1);
     node.user_id = Some(UserId(1));
-    node.hostinfo = Arc::new(crate::state::HostinfoSummary {
+    node.hostinfo = Arc::new(hydrascale_state::HostinfoSummary {
         routable_ips: routes(&["10.1.0.7/16", "10.2.0.0/16", "10.3.0.0/16", "172.16.0.0/12"]),
         ..Default::default()
     });
@@ -178,7 +179,7 @@ fn open_routes_exclude_approved_ones_and_those_set_by_an_administrator() {
 impl Engine {
     /// Returns the routes that the policy approves, of the wanted ones, for a node that the engine
     /// knows.
-    pub(in crate::policy) fn approved_routes(&self, id: NodeId, wanted: &[IpNet]) -> Vec<IpNet> {
+    pub(crate) fn approved_routes(&self, id: NodeId, wanted: &[IpNet]) -> Vec<IpNet> {
         let index = self.table().index(id);
         let Some(node) = index.and_then(|index| self.table().node(index)) else {
             return Vec::new();

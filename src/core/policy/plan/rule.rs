@@ -3,27 +3,27 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use hydrascale_types::tailcfg::PortRange;
 use serde_json::Value;
 
-use crate::policy::term::TermNo;
-use crate::tailcfg::PortRange;
+use crate::term::TermNo;
 
 /// Number of a list of sources: `Plan::sources`.
-pub(in crate::policy) type SourceNo = usize;
+pub(crate) type SourceNo = usize;
 /// Peer capabilities with their values (`tailcfg.CapGrant.CapMap`).
-pub(in crate::policy) type Caps = BTreeMap<String, Vec<Value>>;
+pub(crate) type Caps = BTreeMap<String, Vec<Value>>;
 
 /// Protocol and ports of the connections that a rule allows.
 #[derive(Clone, Debug, PartialEq)]
-pub(in crate::policy) struct Connections {
+pub(crate) struct Connections {
     /// IP protocol number; absent: TCP, UDP, ICMP and ICMPv6.
-    pub(in crate::policy) protocol: Option<u8>,
-    pub(in crate::policy) ports: Arc<[PortRange]>,
+    pub(crate) protocol: Option<u8>,
+    pub(crate) ports: Arc<[PortRange]>,
 }
 
 /// Destination of a rule.
 #[derive(Clone, Debug, PartialEq)]
-pub(in crate::policy) enum Target {
+pub(crate) enum Target {
     /// `*`
     Any,
     Term(TermNo),
@@ -31,7 +31,7 @@ pub(in crate::policy) enum Target {
 
 /// A rule of a plan.
 #[derive(Clone, Debug, PartialEq)]
-pub(in crate::policy) enum Rule {
+pub(crate) enum Rule {
     Ports {
         source: SourceNo,
         connections: Connections,
@@ -63,7 +63,7 @@ pub(in crate::policy) enum Rule {
 
 impl Rule {
     /// Returns true if `*` is a destination, so that the rule concerns every node.
-    pub(in crate::policy) fn has_any_target(&self) -> bool {
+    pub(crate) fn has_any_target(&self) -> bool {
         match self {
             Self::Ports { targets, .. } => targets.contains(&Target::Any),
             Self::Caps { .. }
@@ -74,7 +74,7 @@ impl Rule {
         }
     }
 
-    pub(in crate::policy) const fn source(&self) -> SourceNo {
+    pub(crate) const fn source(&self) -> SourceNo {
         match self {
             Self::Ports { source, .. }
             | Self::Caps { source, .. }
@@ -85,7 +85,7 @@ impl Rule {
         }
     }
 
-    pub(in crate::policy) const fn source_mut(&mut self) -> &mut SourceNo {
+    pub(crate) const fn source_mut(&mut self) -> &mut SourceNo {
         match self {
             Self::Ports { source, .. }
             | Self::Caps { source, .. }
@@ -97,12 +97,12 @@ impl Rule {
     }
 
     /// Returns the terms of the destinations.
-    pub(in crate::policy) fn terms(&self) -> Vec<TermNo> {
+    pub(crate) fn terms(&self) -> Vec<TermNo> {
         let mut rule = self.clone();
         rule.terms_mut().map(|term| *term).collect()
     }
 
-    pub(in crate::policy) fn terms_mut(&mut self) -> Box<dyn Iterator<Item = &mut TermNo> + '_> {
+    pub(crate) fn terms_mut(&mut self) -> Box<dyn Iterator<Item = &mut TermNo> + '_> {
         match self {
             Self::Ports { targets, .. } => Box::new(targets.iter_mut().filter_map(|t| match t {
                 Target::Any => None,

@@ -3,12 +3,13 @@
 use std::cmp::Ordering;
 use std::sync::{Arc, LazyLock};
 
+use hydrascale_state::HostinfoSummary;
+
 use super::Literal;
-use crate::state::HostinfoSummary;
 
 /// Hostinfo of a node; two values are equal if no posture can distinguish them.
 #[derive(Clone, Debug)]
-pub(in crate::policy) struct Device(Arc<HostinfoSummary>);
+pub(crate) struct Device(Arc<HostinfoSummary>);
 
 /// Hostinfo of all nodes if the policy does not use postures: each node then costs one pointer.
 static UNKNOWN: LazyLock<Arc<HostinfoSummary>> = LazyLock::new(Arc::default);
@@ -20,7 +21,7 @@ impl Default for Device {
 }
 
 impl Device {
-    pub(in crate::policy) fn of(hostinfo: &Arc<HostinfoSummary>) -> Self {
+    pub(crate) fn of(hostinfo: &Arc<HostinfoSummary>) -> Self {
         Self(Arc::clone(hostinfo))
     }
 
@@ -36,7 +37,7 @@ impl Device {
     }
 
     /// Returns the value of an attribute; `None` if it is not set.
-    pub(in crate::policy) fn attribute(&self, name: &str) -> Option<Literal> {
+    pub(crate) fn attribute(&self, name: &str) -> Option<Literal> {
         let info = &*self.0;
         let text = |text: &str| (!text.is_empty()).then(|| Literal::Text(text.to_owned()));
         match name {

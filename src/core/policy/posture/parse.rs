@@ -4,7 +4,7 @@ use super::{Comparison, Condition, Kind, Literal, Position, is_name_char, kind};
 
 impl Condition {
     /// Parses a condition; a condition that can never be evaluated is an error.
-    pub(in crate::policy) fn parse(text: &str, at: Position) -> Result<Self, ConditionError> {
+    pub(crate) fn parse(text: &str, at: Position) -> Result<Self, ConditionError> {
         let said = |problem| ConditionError {
             text: text.to_owned(),
             problem,
@@ -172,7 +172,7 @@ impl<'a> Cursor<'a> {
 /// Error in a posture condition.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("invalid posture condition {text:?}: {problem}")]
-pub(in crate::policy) struct ConditionError {
+pub(crate) struct ConditionError {
     text: String,
     problem: Problem,
 }

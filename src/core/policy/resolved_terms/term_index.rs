@@ -2,16 +2,17 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::policy::address_set::AddressSet;
-use crate::policy::document::Names;
-use crate::policy::node_table::NodeTable;
-use crate::policy::policy_node::PolicyNode;
-use crate::policy::policy_users::{Directory, PolicyUsers};
-use crate::policy::posture::Posture;
-use crate::policy::ranges::tailnet_addresses;
-use crate::policy::selector::{Autogroup, Selector};
-use crate::policy::term::{Term, TermNo, fixed_addresses};
-use crate::types::UserId;
+use hydrascale_types::UserId;
+
+use crate::address_set::AddressSet;
+use crate::document::Names;
+use crate::node_table::NodeTable;
+use crate::policy_node::PolicyNode;
+use crate::policy_users::{Directory, PolicyUsers};
+use crate::posture::Posture;
+use crate::ranges::tailnet_addresses;
+use crate::selector::{Autogroup, Selector};
+use crate::term::{Term, TermNo, fixed_addresses};
 
 /// Terms by tag, owner and kind of the nodes that they name. `autogroup:self` differs from node to
 /// node and is not in the index.
@@ -121,7 +122,7 @@ fn has_posture_addresses(term: &Term, addresses: Option<&AddressSet>) -> bool {
 
 /// Returns the users that a selector names. A name that matches no user or several users is
 /// ignored.
-pub(in crate::policy) fn named_users(
+pub(crate) fn named_users(
     selector: &Selector,
     names: &Names,
     users: &PolicyUsers,

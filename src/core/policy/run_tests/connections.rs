@@ -3,17 +3,17 @@
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
+use hydrascale_types::tailcfg::PortRange;
 use ipnet::IpNet;
 
 use super::effort::RANGE_STEPS;
 use super::{Destination, TestRunner, matched_nodes};
-use crate::policy::address_set::Range;
-use crate::policy::node_set::NodeSet;
-use crate::policy::plan::{Connections, Rule, Target};
-use crate::policy::ports::{ICMP, ICMP_V6, PortError, SCTP, TCP, UDP, parse_protocol};
-use crate::policy::resolved_terms::ResolvedTerm;
-use crate::policy::term::TermNo;
-use crate::tailcfg::PortRange;
+use crate::address_set::Range;
+use crate::node_set::NodeSet;
+use crate::plan::{Connections, Rule, Target};
+use crate::ports::{ICMP, ICMP_V6, PortError, SCTP, TCP, UDP, parse_protocol};
+use crate::resolved_terms::ResolvedTerm;
+use crate::term::TermNo;
 
 /// IP protocol of a test; absent: TCP or UDP.
 #[derive(Clone, Copy)]

@@ -2,14 +2,15 @@
 
 use std::collections::BTreeSet;
 
+use hydrascale_types::tailcfg::SshRule;
+
 use super::effort::RANGE_STEPS;
 use super::{TestError, TestRunner, matched_nodes};
-use crate::policy::document::{SshTest, Text};
-use crate::policy::login;
-use crate::policy::node_set::NodeSet;
-use crate::policy::resolved_terms::ResolvedTerm;
-use crate::policy::selector::{Autogroup, Selector};
-use crate::tailcfg::SshRule;
+use crate::document::{SshTest, Text};
+use crate::login;
+use crate::node_set::NodeSet;
+use crate::resolved_terms::ResolvedTerm;
+use crate::selector::{Autogroup, Selector};
 
 impl TestRunner<'_> {
     pub(super) fn ssh_test(&mut self, test: &SshTest) {

@@ -3,12 +3,12 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use crate::policy::document::{Document, Names};
-use crate::policy::node_table::NodeTable;
-use crate::policy::ports::split_ports;
-use crate::policy::resolved_terms::{ResolvedTerm, ResolvedTerms};
-use crate::policy::selector::Selector;
-use crate::policy::term::Term;
+use crate::document::{Document, Names};
+use crate::node_table::NodeTable;
+use crate::ports::split_ports;
+use crate::resolved_terms::{ResolvedTerm, ResolvedTerms};
+use crate::selector::Selector;
+use crate::term::Term;
 
 /// All selectors that tests name, resolved together: one by one, each would scan all nodes.
 pub(super) struct TestSelectors(BTreeMap<Selector, Arc<ResolvedTerm>>);

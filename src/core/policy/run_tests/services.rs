@@ -4,12 +4,13 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::Arc;
 
+use hydrascale_state::{SERVICES_MAX, Service};
+
 use super::TestRunner;
-use crate::policy::document::Document;
-use crate::policy::node_table::NodeTable;
-use crate::policy::selector::Selector;
-use crate::policy::services::{HostedService, ServiceRule};
-use crate::state::{SERVICES_MAX, Service};
+use crate::document::Document;
+use crate::node_table::NodeTable;
+use crate::selector::Selector;
+use crate::services::{HostedService, ServiceRule};
 
 /// Service that a test names.
 pub(super) struct ServiceDestination {
@@ -20,7 +21,7 @@ pub(super) struct ServiceDestination {
 
 /// Returns the services of the tailnet, and stand-ins without tags and addresses for the others
 /// that rules name. A policy can thus be set before its services are created.
-pub(in crate::policy) fn services(document: &Document, table: &NodeTable) -> Vec<HostedService> {
+pub(crate) fn services(document: &Document, table: &NodeTable) -> Vec<HostedService> {
     if document.tests.is_empty() {
         return Vec::new();
     }

@@ -5,18 +5,18 @@ use std::collections::BTreeSet;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::sync::Arc;
 
+use hydrascale_state::User;
+use hydrascale_types::{NodeId, UserId};
 use ipnet::Ipv4Net;
 
 use super::selectors::TestSelectors;
-use crate::policy::document::{Document, Names, Text};
-use crate::policy::error::Position;
-use crate::policy::node_table::NodeTable;
-use crate::policy::policy_node::PolicyNode;
-use crate::policy::policy_users::{Directory, PolicyUsers, local_name};
-use crate::policy::resolved_terms::named_users;
-use crate::policy::selector::{Autogroup, Selector};
-use crate::state::User;
-use crate::types::{NodeId, UserId};
+use crate::document::{Document, Names, Text};
+use crate::error::Position;
+use crate::node_table::NodeTable;
+use crate::policy_node::PolicyNode;
+use crate::policy_users::{Directory, PolicyUsers, local_name};
+use crate::resolved_terms::named_users;
+use crate::selector::{Autogroup, Selector};
 
 /// Maximum number of stand-ins; each takes one bit in every term.
 const STAND_INS_MAX: usize = 20_000;

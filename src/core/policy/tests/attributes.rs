@@ -1,12 +1,12 @@
 //! Node attributes that harm clients.
 
+use hydrascale_types::NodeId;
 use serde_json::json;
 
 use super::tailnet::Tailnet;
-use crate::policy::attributes::AUDIT_LOGS;
-use crate::policy::check::warnings;
-use crate::policy::{Document, Engine, PolicyUsers};
-use crate::types::NodeId;
+use crate::attributes::AUDIT_LOGS;
+use crate::check::warnings;
+use crate::{Document, Engine, PolicyUsers};
 
 #[test]
 fn an_attribute_that_stops_clients_is_refused_with_the_reason() {

@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use super::tailnet::Tailnet;
-use crate::policy::{Document, PolicyUsers};
+use crate::{Document, PolicyUsers};
 
 fn refused(text: &str) -> String {
     let read = Document::parse(text, &PolicyUsers::default());
@@ -39,16 +39,16 @@ fn a_byte_order_mark_does_not_select_yaml() {
 
 #[test]
 fn an_empty_name_matches_no_user() {
-    let nameless = crate::state::User {
-        id: crate::types::UserId(1),
+    let nameless = hydrascale_state::User {
+        id: hydrascale_types::UserId(1),
         name: "u1".to_owned(),
         display_name: String::new(),
         email: String::new(),
         provider_id: String::new(),
         provider: String::new(),
         picture_url: String::new(),
-        created_at: crate::types::Timestamp::default(),
-        role: crate::state::UserRole::Member,
+        created_at: hydrascale_types::Timestamp::default(),
+        role: hydrascale_state::UserRole::Member,
         ..Default::default()
     };
     let users = PolicyUsers {

@@ -3,11 +3,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use hydrascale_types::NodeId;
+
 use super::tailnet::Tailnet;
-use crate::policy::Engine;
-use crate::policy::login::LoginDecision;
-use crate::policy::login::permits;
-use crate::types::NodeId;
+use crate::Engine;
+use crate::login::LoginDecision;
+use crate::login::permits;
 
 /// Returns a tailnet: nodes 1 and 2 belong to ada, 3 to bob, and 4 has `tag:web`.
 fn tailnet() -> Tailnet {

@@ -1,10 +1,10 @@
 //! Exit nodes that a policy offers, and the destinations that they forward to.
 
+use hydrascale_types::NodeId;
 use serde_json::{Value, json};
 
 use super::tailnet::Tailnet;
-use crate::policy::Engine;
-use crate::types::NodeId;
+use crate::Engine;
 
 /// Compiles grants for a member (1), two exit nodes with `tag:exit` (2, 3) and another one (4).
 fn engine(ipset: &[&str], grants: &Value) -> Engine {

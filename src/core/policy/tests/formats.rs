@@ -1,8 +1,9 @@
 //! Detection of the format of a policy.
 
+use hydrascale_state::State;
+
 use super::tailnet::Tailnet;
-use crate::policy::{Translation, check, is_yaml, to_json};
-use crate::state::State;
+use crate::{Translation, check, is_yaml, to_json};
 
 const HUJSON: &str = "{\n  // rules: none\n  \"acls\": [],\n}\n";
 

@@ -6,9 +6,9 @@
 use std::path::Path;
 
 use super::tailnet::{Tailnet, device};
-use crate::policy::engine::Engine;
-use crate::policy::hujson::print;
-use crate::policy::{hujson, yaml};
+use crate::engine::Engine;
+use crate::hujson::print;
+use crate::{hujson, yaml};
 
 /// Default number of mutations per file.
 const ROUNDS: u64 = 150;
@@ -70,7 +70,7 @@ impl RandomNumbers {
 }
 
 fn corpus() -> Vec<(String, String)> {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("policy/testdata/corpus");
+    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("testdata/corpus");
     let files = std::fs::read_dir(folder).unwrap();
     let mut files: Vec<_> = files.map(|file| file.unwrap().path()).collect();
     files.sort();
@@ -86,7 +86,7 @@ fn tailnet() -> Tailnet {
     for (index, user) in tailnet.users.iter_mut().enumerate() {
         std::sync::Arc::make_mut(user).email = format!("{}@example.com", user.name);
         if index == 0 {
-            std::sync::Arc::make_mut(user).role = crate::state::UserRole::Owner;
+            std::sync::Arc::make_mut(user).role = hydrascale_state::UserRole::Owner;
         }
     }
     for (id, owner) in [

@@ -1,8 +1,9 @@
 //! Users named without `@`, as in headscale 0.22 and earlier.
 
+use hydrascale_types::NodeId;
+
 use super::tailnet::Tailnet;
-use crate::policy::{Document, PolicyUsers};
-use crate::types::NodeId;
+use crate::{Document, PolicyUsers};
 
 fn tailnet() -> Tailnet {
     let mut tailnet = Tailnet::of(&["alice", "bob"]);

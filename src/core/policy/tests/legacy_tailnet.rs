@@ -1,11 +1,12 @@
 //! A tailnet of headscale 0.22: the nodes of `default` belong to the administrator, the nodes of
 //! `guest` to visitors. The policies are in YAML and name users without `@`.
 
+use hydrascale_netmap::testing::World;
+use hydrascale_state::State;
+use hydrascale_types::NodeId;
+
 use super::tailnet::Tailnet;
-use crate::netmap::testing::World;
-use crate::policy::ParsedPolicy;
-use crate::state::State;
-use crate::types::NodeId;
+use crate::ParsedPolicy;
 
 const DEFAULT: [u64; 4] = [2, 5, 9, 1];
 const GUEST_1: u64 = 10;

@@ -1,7 +1,8 @@
 //! Rules with device postures.
 
+use hydrascale_types::NodeId;
+
 use super::tailnet::{Tailnet, device};
-use crate::types::NodeId;
 
 /// Returns a tailnet: two nodes of a user, one on macOS and one on Linux, and a tagged third.
 fn tailnet() -> Tailnet {

@@ -1,8 +1,9 @@
 //! Recorded SSH sessions.
 
+use hydrascale_types::NodeId;
+use hydrascale_types::tailcfg::SshAction;
+
 use super::tailnet::Tailnet;
-use crate::tailcfg::SshAction;
-use crate::types::NodeId;
 
 fn tailnet(recorders: u64) -> Tailnet {
     let mut tailnet = Tailnet::of(&["ada"]);

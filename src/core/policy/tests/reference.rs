@@ -1,10 +1,10 @@
 //! Parts of Tailscale's reference of the policy syntax that its captured responses do not cover.
 
+use hydrascale_types::NodeId;
 use serde_json::{Value, json};
 
 use super::tailnet::{Tailnet, device};
-use crate::policy::{Document, Owner, Permissions, PolicyUsers};
-use crate::types::NodeId;
+use crate::{Document, Owner, Permissions, PolicyUsers};
 
 /// Returns a tailnet: node 1 belongs to ada, and 2 has `tag:web`.
 fn tailnet() -> Tailnet {

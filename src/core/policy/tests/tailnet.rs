@@ -3,17 +3,17 @@
 use std::net::IpAddr;
 use std::sync::Arc;
 
+use hydrascale_state::HostinfoSummary;
+use hydrascale_state::{User, UserRole};
+use hydrascale_types::{NodeId, Timestamp, UserId};
 use ipnet::IpNet;
 
-use crate::policy::check::check_for;
-use crate::policy::engine::Engine;
-use crate::policy::node_table::NodeTable;
-use crate::policy::policy_node::PolicyNode;
-use crate::policy::policy_users::{PolicyUsers, domain};
-use crate::policy::posture::Device;
-use crate::state::HostinfoSummary;
-use crate::state::{User, UserRole};
-use crate::types::{NodeId, Timestamp, UserId};
+use crate::check::check_for;
+use crate::engine::Engine;
+use crate::node_table::NodeTable;
+use crate::policy_node::PolicyNode;
+use crate::policy_users::{PolicyUsers, domain};
+use crate::posture::Device;
 
 /// Users and their nodes. The id of a node is also the last part of its addresses.
 #[derive(Clone, Default)]

@@ -1,7 +1,8 @@
 //! Grants with `via`.
 
+use hydrascale_types::NodeId;
+
 use super::tailnet::Tailnet;
-use crate::types::NodeId;
 
 #[test]
 fn a_via_grant_opens_only_addresses_inside_the_routes_of_the_router() {

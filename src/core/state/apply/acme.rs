@@ -10,7 +10,7 @@ use prost::Message;
 use super::result::{OpResult, done, invalid, refuse};
 use super::txn::Txn;
 use crate::reason;
-use crate::state::rows::{self, Table};
+use crate::rows::{self, Table};
 
 /// Maximum size of the row in bytes: twice the longest chain that is downloaded.
 const ROW_BYTES_MAX: usize = 128 * 1024;
@@ -81,7 +81,7 @@ mod tests {
     use hydrascale_proto::state::v1::{AcmeMode, AcmeSettings, RenewAcmeCertificate};
 
     use super::*;
-    use crate::state::testing::{World, refusal};
+    use crate::testing::{World, refusal};
 
     fn enable(only_before_tailnet: bool) -> SetAcmeMode {
         SetAcmeMode {

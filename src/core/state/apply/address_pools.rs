@@ -8,8 +8,8 @@ use ipnet::Ipv4Net;
 
 use super::result::{invalid, refuse};
 use super::txn::Txn;
+use crate::allocate::Pool;
 use crate::reason;
-use crate::state::allocate::Pool;
 
 impl Txn<'_> {
     /// Allocates the IPv4 address of a node; returns `None` if the tailnet has no IPv4 prefix.

@@ -4,13 +4,13 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 use hydrascale_machine::{Bug, is_planted};
 use hydrascale_proto::state::v1::{Refusal, RefusalCode, SetNodeIpv4};
+use hydrascale_types::NodeId;
 
 use super::result::{OpResult, done, invalid, refuse};
 use super::txn::Txn;
+use crate::SERVICES_MAX;
+use crate::allocate::Pool;
 use crate::reason;
-use crate::state::SERVICES_MAX;
-use crate::state::allocate::Pool;
-use crate::types::NodeId;
 
 /// Order in which free addresses are allocated.
 #[derive(Clone, Copy, PartialEq, Eq)]

@@ -4,14 +4,14 @@
 use std::sync::Arc;
 
 use hydrascale_proto::state::v1::{AddressPools, Refusal, RefusalCode, RegisterMethod, TagGrant};
+use hydrascale_types::{MachineKey, NodeId, NodeKey, Timestamp, UserId};
 
 use super::admitted::Admission;
 use super::result::{invalid, refuse};
 use super::txn::Txn;
+use crate::login_rules::{self, CredentialKind, NodeState, Outcome, Owner, RequestedTags};
 use crate::reason;
-use crate::state::login_rules::{self, CredentialKind, NodeState, Outcome, Owner, RequestedTags};
-use crate::state::{Node, PreAuthKey, hostinfo, names};
-use crate::types::{MachineKey, NodeId, NodeKey, Timestamp, UserId};
+use crate::{Node, PreAuthKey, hostinfo, names};
 
 /// Registration data of a client, equal for all registration methods.
 #[derive(Clone, Copy, Debug)]

@@ -4,14 +4,14 @@ use std::sync::Arc;
 
 use hydrascale_machine::{Bug, is_planted};
 use hydrascale_proto::state::v1::{Refusal, RefusalCode};
+use hydrascale_types::{NodeId, Timestamp, UserId};
 
 use super::admit::{Credential, Registration};
 use super::result::refuse;
 use super::txn::Txn;
+use crate::hostinfo::{self, ParsedHostinfo};
 use crate::reason;
-use crate::state::hostinfo::{self, ParsedHostinfo};
-use crate::state::{Node, PreAuthKey, names};
-use crate::types::{NodeId, Timestamp, UserId};
+use crate::{Node, PreAuthKey, names};
 
 /// Login that the rules accept.
 pub(super) struct Admission<'a> {

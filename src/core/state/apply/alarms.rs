@@ -5,7 +5,7 @@ use hydrascale_proto::state::v1::SetAlarm;
 use super::result::{OpResult, done, invalid};
 use super::txn::Txn;
 use crate::reason;
-use crate::state::rows::{self, Table};
+use crate::rows::{self, Table};
 
 /// Maximum number of alarms: more than there are configured services, and few enough to read.
 const ALARMS_MAX: usize = 64;
@@ -40,7 +40,7 @@ impl Txn<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::state::testing::{World, refusal};
+    use crate::testing::{World, refusal};
 
     fn alarm(subject: usize, text: &str) -> SetAlarm {
         SetAlarm {

@@ -4,14 +4,14 @@ use hydrascale_machine::{Bug, is_planted};
 use hydrascale_proto::state::v1::{
     AuditChange, AuditEntry, AuditRow, Done, RecordAudit, Refusal, TrimAudit,
 };
+use hydrascale_types::ReplicaId;
 
 use super::result::{OpResult, done, invalid};
 use super::txn::Txn;
+use crate::audit::describe_changes;
 use crate::reason;
-use crate::state::audit::describe_changes;
-use crate::state::rows::{self, Table};
-use crate::state::{AUDIT_TEXT_BYTES_MAX, AUDIT_TRIM_ACTION, State};
-use crate::types::ReplicaId;
+use crate::rows::{self, Table};
+use crate::{AUDIT_TEXT_BYTES_MAX, AUDIT_TRIM_ACTION, State};
 
 /// Maximum number of records that one command deletes; the leader proposes further ones.
 const TRIMMED_MAX: usize = 2000;

@@ -3,12 +3,12 @@
 use hydrascale_proto::state::v1::{
     ApproveNode, Refusal, RefusalCode, RevokeNodeApproval, SetDeviceApproval, SetUserSuspended,
 };
+use hydrascale_types::{NodeId, UserId};
 
 use super::result::{OpResult, done, invalid, refuse};
 use super::txn::Txn;
 use crate::reason;
-use crate::state::{Node, SuspendedBy};
-use crate::types::{NodeId, UserId};
+use crate::{Node, SuspendedBy};
 
 impl Txn<'_> {
     pub(super) fn set_user_suspended(&mut self, op: &SetUserSuspended) -> OpResult {
@@ -71,7 +71,7 @@ mod tests {
     use hydrascale_proto::state::v1::{CreatePreAuthKey, MoveNode, RegisterMethod};
 
     use super::*;
-    use crate::state::testing::{World, done_id, refusal, registration};
+    use crate::testing::{World, done_id, refusal, registration};
 
     fn suspension(by: SuspendedBy, suspended: bool) -> SetUserSuspended {
         SetUserSuspended {

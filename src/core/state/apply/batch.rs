@@ -7,7 +7,7 @@ use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{BatchOutcome, Command, Outcome, outcome};
 
 use super::txn::Txn;
-use crate::state::State;
+use crate::State;
 
 impl Txn<'_> {
     pub(super) fn batch(&mut self, commands: &[Command]) -> BatchOutcome {
@@ -68,11 +68,7 @@ const fn is_of_client(op: &Op) -> bool {
 #[cfg(test)]
 impl State {
     /// Panics unless the commands have the same effects as a batch and one after the other.
-    pub(in crate::state) fn assert_batch_is_sequence(
-        &self,
-        ctx: &super::ApplyContext,
-        commands: &[Command],
-    ) {
+    pub(crate) fn assert_batch_is_sequence(&self, ctx: &super::ApplyContext, commands: &[Command]) {
         let [mut batched, mut separate] = [(); 2].map(|()| Txn::new(self.clone(), ctx));
         let outcomes = batched.batch(commands).outcomes;
         assert_eq!(outcomes, separate.run_separately(commands));
@@ -85,8 +81,8 @@ mod tests {
     use hydrascale_proto::state::v1::{OpenMapStream, SetApprovedRoutes, UpdateNode};
 
     use super::*;
-    use crate::state::ApplyContext;
-    use crate::state::testing::World;
+    use crate::ApplyContext;
+    use crate::testing::World;
 
     #[test]
     fn routers_that_come_online_in_one_batch_elect_the_primary_as_in_sequence() {

@@ -6,13 +6,13 @@ use std::time::Duration;
 use hydrascale_proto::state::v1::{
     CliLoginRow, CreateApiKey, DecideCliLogin, RedeemCliLogin, Refusal, RefusalCode, StartCliLogin,
 };
+use hydrascale_types::UserId;
 
 use super::result::{OpResult, done, invalid, refuse};
 use super::txn::Txn;
 use crate::reason;
-use crate::state::rows::{self, Table};
-use crate::state::{CLI_LOGIN_LIFETIME, storable_text};
-use crate::types::UserId;
+use crate::rows::{self, Table};
+use crate::{CLI_LOGIN_LIFETIME, storable_text};
 
 /// Maximum number of logins of each user, and of those without a user, which any host can start.
 /// It also keeps the chance to guess a user code small.
@@ -112,7 +112,7 @@ mod tests {
     use hydrascale_proto::state::v1::{Batch, Command};
 
     use super::*;
-    use crate::state::testing::{World, refusal};
+    use crate::testing::{World, refusal};
 
     #[test]
     fn strangers_fill_only_their_own_limit_and_only_until_it_expires() {

@@ -2,10 +2,11 @@
 //! expire. Every command does this before its own change, so that deadlines have the same effect
 //! for any sequence of commands. `Tick` is the command that does only this.
 
+use hydrascale_types::NodeId;
+
 use super::txn::Txn;
-use crate::state::Node;
-use crate::state::deadline::Deadline;
-use crate::types::NodeId;
+use crate::Node;
+use crate::deadline::Deadline;
 
 /// Maximum number of deadlines processed by one command: a dead replica can take thousands of nodes
 /// offline at once, each with a row of some KiB. The next command continues, which is a `Tick`
@@ -97,7 +98,7 @@ mod tests {
     use hydrascale_proto::state::v1::{RegisterNode, SetNodeExpiry, Tick, UpdateSettings};
 
     use super::*;
-    use crate::state::testing::{World, done_id, registration, settings};
+    use crate::testing::{World, done_id, registration, settings};
 
     #[test]
     fn an_expiry_is_announced_once_when_its_time_comes() {

@@ -6,9 +6,9 @@ use hydrascale_proto::state::v1::{DerpSourcesRow, SetDerpSources};
 
 use super::result::{OpResult, done, invalid};
 use super::txn::Txn;
+use crate::derp_sources::DerpSources;
 use crate::reason;
-use crate::state::derp_sources::DerpSources;
-use crate::state::rows::{self, Table};
+use crate::rows::{self, Table};
 
 impl Txn<'_> {
     pub(super) fn set_derp_sources(&mut self, op: &SetDerpSources) -> OpResult {
@@ -41,8 +41,8 @@ mod tests {
     use hydrascale_proto::state::v1::{DerpSource, RefusalCode};
 
     use super::*;
-    use crate::state::testing::{World, done_id, refusal};
-    use crate::state::{DERP_SOURCE_BYTES_MAX, DERP_SOURCES_MAX};
+    use crate::testing::{World, done_id, refusal};
+    use crate::{DERP_SOURCE_BYTES_MAX, DERP_SOURCES_MAX};
 
     #[test]
     fn a_later_source_replaces_and_removes_regions_but_not_those_of_replicas() {

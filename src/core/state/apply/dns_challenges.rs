@@ -5,12 +5,12 @@
 use std::time::Duration;
 
 use hydrascale_proto::state::v1::{AddDnsChallenge, DeleteDnsChallenge, DnsChallenge, RefusalCode};
+use hydrascale_types::NodeId;
 
 use super::result::{OpResult, done, refuse};
 use super::txn::Txn;
 use crate::reason;
-use crate::state::rows::{self, Table};
-use crate::types::NodeId;
+use crate::rows::{self, Table};
 
 /// Life of a challenge. A certificate authority validates it within seconds.
 pub(super) const CHALLENGE_LIFE: Duration = Duration::from_mins(10);
@@ -62,8 +62,8 @@ impl Txn<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::state::dns_challenges::NODE_CHALLENGES_MAX;
-    use crate::state::testing::{World, refusal};
+    use crate::dns_challenges::NODE_CHALLENGES_MAX;
+    use crate::testing::{World, refusal};
 
     fn add(node: NodeId, value: usize) -> AddDnsChallenge {
         AddDnsChallenge {

@@ -7,13 +7,13 @@ mod tests;
 
 use hydrascale_proto::state::v1::EventKind::{self, *};
 use hydrascale_proto::state::v1::{EventRow, NodeMarksRow, WebhookRow};
+use hydrascale_types::{NodeId, Timestamp, UserId};
 
 use super::txn::Txn;
-use crate::state::event_types::is_subscribed;
-use crate::state::rows::{self, Table};
-use crate::state::webhooks::EXPIRY_WARNING;
-use crate::state::{NodeChange, State, User};
-use crate::types::{NodeId, Timestamp, UserId};
+use crate::event_types::is_subscribed;
+use crate::rows::{self, Table};
+use crate::webhooks::EXPIRY_WARNING;
+use crate::{NodeChange, State, User};
 
 impl Txn<'_> {
     /// Queues the events of the current change. `before` is the state without it.

@@ -3,12 +3,12 @@
 use hydrascale_proto::state::v1::{
     AddDnsRecord, DeleteDnsRecords, Refusal, RefusalCode, ReserveLabels, SetExtraRecords,
 };
+use hydrascale_types::tailcfg::DnsRecord;
 
 use super::result::{OpResult, done, invalid, refuse};
 use super::txn::Txn;
 use crate::reason;
-use crate::state::{ExtraRecords, decode};
-use crate::tailcfg::DnsRecord;
+use crate::{ExtraRecords, decode};
 
 /// Maximum number of additional DNS records of a file, and of added ones. Every client gets all of
 /// them with each change.
@@ -104,8 +104,8 @@ mod tests {
     use hydrascale_proto::state::v1::ExtraRecord;
 
     use super::*;
-    use crate::dns::{DnsConfig, extra_records};
-    use crate::state::testing::{World, done_id, refusal};
+    use crate::State;
+    use crate::testing::{World, done_id, refusal};
 
     fn set(values: &[&str], replaces: u64) -> SetExtraRecords {
         let record = |value: &&str| ExtraRecord {
@@ -153,9 +153,9 @@ mod tests {
     #[test]
     fn added_records_stand_beside_those_of_the_file_and_neither_deletes_the_other() {
         let mut world = World::new();
-        let config = DnsConfig {
-            extra_records_in_state: true,
-            ..DnsConfig::default()
+        let counts = |state: &State| {
+            let of_file = &state.extra_records().unwrap().records;
+            (state.added_dns_records().len(), of_file.len())
         };
         let name = "wiki.tn.example.org";
         for value in ["100.64.0.1", "100.64.0.2"] {
@@ -166,13 +166,13 @@ mod tests {
             });
         }
         world.ok(set(&["100.64.0.2", "100.64.0.3"], 0));
-        assert_eq!(extra_records(&config, &world.state).len(), 3);
+        assert_eq!(counts(&world.state), (2, 2));
         let delete = DeleteDnsRecords {
             name: name.into(),
             value: None,
         };
         world.ok(delete.clone());
-        assert_eq!(extra_records(&config, &world.state).len(), 2);
+        assert_eq!(counts(&world.state), (0, 2));
         let text = "no such DNS record was added; `dns list` shows the source of each record";
         assert_eq!(refusal(&world.apply(delete)).1, text);
     }

@@ -9,7 +9,7 @@ use hydrascale_proto::state::v1::{RefusalCode, SetFunnelRecords};
 use super::result::{OpResult, done, invalid, refuse};
 use super::txn::Txn;
 use crate::reason;
-use crate::state::rows::{self, Table};
+use crate::rows::{self, Table};
 
 /// Maximum number of names: more than a tailnet has nodes.
 const NAMES_MAX: usize = 16_384;
@@ -49,7 +49,7 @@ impl Txn<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::state::testing::{World, refusal};
+    use crate::testing::{World, refusal};
 
     fn set(name: &str, addresses: &[&str]) -> SetFunnelRecords {
         SetFunnelRecords {

@@ -3,11 +3,11 @@
 use std::sync::Arc;
 
 use hydrascale_proto::state::v1::{InitTokenKey, RetireTokenKey, SetNodeAttributes, TokenKeysRow};
+use hydrascale_types::NodeId;
 
 use super::result::{OpResult, done, invalid};
 use super::txn::Txn;
-use crate::state::rows;
-use crate::types::NodeId;
+use crate::rows;
 
 impl Txn<'_> {
     pub(super) fn set_node_attributes(&mut self, op: &SetNodeAttributes) -> OpResult {
@@ -53,8 +53,8 @@ mod tests {
     use hydrascale_proto::state::v1::{Attribute, TokenKey};
 
     use super::*;
-    use crate::state::AttributeKind::{self, Assigned, Capability, Reported};
-    use crate::state::testing::{World, refusal};
+    use crate::AttributeKind::{self, Assigned, Capability, Reported};
+    use crate::testing::{World, refusal};
 
     #[test]
     fn a_node_cannot_change_or_delete_a_value_of_an_administrator() {

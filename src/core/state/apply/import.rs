@@ -1,22 +1,23 @@
 //! Rows of an import. They keep their IDs and addresses, and names that only older versions of
 //! headscale accepted, but must satisfy the invariants of the state.
 
+use std::sync::Arc;
+
 use bytes::Bytes;
 use hydrascale_proto::state::v1::import_step::Change;
 use hydrascale_proto::state::v1::{self, ImportRows, ImportStep, Refusal, RefusalCode};
+use hydrascale_types::NodeId;
 use prost::Message;
-use std::sync::Arc;
 
 use super::keys::prefix_taken;
 use super::result::{OpResult, done, invalid, refuse};
 use super::txn::Txn;
 use super::{oauth, provider_users, routes};
+use crate::index::addresses;
+use crate::load_error::RowError;
 use crate::reason::{self, Reason};
-use crate::state::index::addresses;
-use crate::state::load_error::RowError;
-use crate::state::rows::{self, Table};
-use crate::state::{ApiKey, Node, PreAuthKey, Tailnet, User, decode, hostinfo, names};
-use crate::types::NodeId;
+use crate::rows::{self, Table};
+use crate::{ApiKey, Node, PreAuthKey, Tailnet, User, decode, hostinfo, names};
 
 /// Greatest imported ID. It leaves room for later rows below [`NodeId::MAX`].
 pub const IMPORTED_ID_MAX: u64 = NodeId::MAX.0 / 2;

@@ -7,14 +7,14 @@ use hydrascale_proto::state::v1::{
     CreateApiKey, CreatePreAuthKey, DeleteApiKey, DeletePreAuthKey, ExpireApiKey, ExpirePreAuthKey,
     RecordApiKeyUses, Refusal, RefusalCode,
 };
+use hydrascale_types::{Timestamp, UserId};
 
 use super::result::{OpResult, done, invalid, refuse};
 use super::txn::Txn;
+use crate::convert::timestamp;
 use crate::reason;
-use crate::state::convert::timestamp;
-use crate::state::secret::{PREFIX_DIGITS, is_hex};
-use crate::state::{ApiKey, PreAuthKey, names, storable_text};
-use crate::types::{Timestamp, UserId};
+use crate::secret::{PREFIX_DIGITS, is_hex};
+use crate::{ApiKey, PreAuthKey, names, storable_text};
 
 impl Txn<'_> {
     pub(super) fn create_pre_auth_key(&mut self, op: &CreatePreAuthKey) -> OpResult {
@@ -196,7 +196,7 @@ pub(super) fn prefix_taken(prefix: &str) -> Refusal {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::state::testing::{World, refusal};
+    use crate::testing::{World, refusal};
 
     fn command() -> CreatePreAuthKey {
         CreatePreAuthKey {

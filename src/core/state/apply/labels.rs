@@ -4,7 +4,7 @@ use hydrascale_proto::state::v1::Refusal;
 
 use super::result::invalid;
 use super::txn::Txn;
-use crate::state::{Node, names};
+use crate::{Node, names};
 
 impl Txn<'_> {
     /// Returns the label for a host name and a device model, with a number if the label is reserved
@@ -71,11 +71,11 @@ mod tests {
     use hydrascale_proto::state::v1::{
         RefusalCode, RegisterNode, RenameNode, ReserveLabels, UpdateNode,
     };
+    use hydrascale_types::NodeId;
 
     use super::*;
-    use crate::state::ApplyContext;
-    use crate::state::testing::{Key, World, done_id, refusal, registration};
-    use crate::types::NodeId;
+    use crate::ApplyContext;
+    use crate::testing::{Key, World, done_id, refusal, registration};
 
     const PHONE: &str = r#"{"Hostname":"localhost","OS":"android","DeviceModel":"Fairphone 5"}"#;
 

@@ -5,13 +5,13 @@
 
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{Refusal, RefusalCode};
+use hydrascale_types::NodeId;
 
 use super::result::refuse;
 use super::txn::Txn;
 use crate::reason::{self, Reason};
 use crate::rights::OwnerLimit;
-use crate::state::{Node, State};
-use crate::types::NodeId;
+use crate::{Node, State};
 
 impl Txn<'_> {
     /// Checks and completes an operation that has just run on the state `before`.

@@ -4,15 +4,15 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use hydrascale_proto::state::v1::{self, Refusal, RefusalCode};
+use hydrascale_types::{LockKey, NodeId};
 
 use super::result::{OpResult, done, invalid, refuse};
 use super::txn::Txn;
+use crate::NodeChange;
 use crate::lock::{Authority, KeySignature, LockError, Update};
+use crate::lock_state::NodeLock;
 use crate::reason::{self, Reason};
-use crate::state::NodeChange;
-use crate::state::lock::NodeLock;
-use crate::state::rows::{self, Table};
-use crate::types::{LockKey, NodeId};
+use crate::rows::{self, Table};
 
 /// Number of disabled locks whose secrets are kept for offline clients, at up to 64 KiB each.
 const DISABLED_LOCKS_MAX: u64 = 16;

@@ -4,15 +4,15 @@
 use hydrascale_proto::state::v1::{
     ApproveLogin, LogoutNode, Refusal, RefusalCode, RejectLogin, StartLogin,
 };
+use hydrascale_types::{NodeId, UserId};
 
 use super::admit::{Credential, Registration, machine_mismatch, read_keys};
 use super::result::{OpResult, done, invalid, no_such_login, refuse};
 use super::txn::Txn;
+use crate::convert::timestamp;
 use crate::reason;
-use crate::state::convert::timestamp;
-use crate::state::secret::AuthId;
-use crate::state::{Node, PendingLogin, hostinfo};
-use crate::types::{NodeId, UserId};
+use crate::secret::AuthId;
+use crate::{Node, PendingLogin, hostinfo};
 
 /// Maximum number of logins per machine key: a client waits for one login, or for two while it
 /// switches.

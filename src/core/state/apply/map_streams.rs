@@ -1,12 +1,12 @@
 //! Map streams: the newest one of each node, and its replica.
 
 use hydrascale_proto::state::v1::{self, CloseMapStream, Done, OpenMapStream, RefusalCode};
+use hydrascale_types::{NodeId, ReplicaId};
 
 use super::result::{OpResult, done, refuse};
 use super::txn::Txn;
 use crate::reason;
-use crate::state::{MapStream, MapStreamNo};
-use crate::types::{NodeId, ReplicaId};
+use crate::{MapStream, MapStreamNo};
 
 impl Txn<'_> {
     /// Records a new map stream, which replaces any earlier one of the node on any replica. Refused
@@ -86,10 +86,10 @@ impl Txn<'_> {
 mod tests {
     use hydrascale_proto::state::v1::command::Op;
     use hydrascale_proto::state::v1::{Batch, Command};
+    use hydrascale_types::Timestamp;
 
     use super::*;
-    use crate::state::testing::{World, refusal};
-    use crate::types::Timestamp;
+    use crate::testing::{World, refusal};
 
     /// Creates two replicas and one node.
     fn world() -> (World, NodeId) {

@@ -9,8 +9,8 @@ use std::time::Duration;
 
 use hydrascale_machine::RowWrite;
 
-use crate::state::allocate::Pool;
-use crate::state::{State, rows};
+use crate::allocate::Pool;
+use crate::{State, rows};
 
 /// Number of IDs and addresses that are skipped even if the state is new.
 const SKIPPED_MIN: u64 = 10_000;
@@ -61,7 +61,7 @@ impl State {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::state::testing::World;
+    use crate::testing::World;
 
     /// Returns the ID and the addresses of the second node, after a restore if time was `lost`.
     fn next_node(lost: Option<Duration>) -> (u64, IpAddr, IpAddr) {

@@ -3,13 +3,13 @@
 use hydrascale_proto::state::v1::{
     DeleteNode, MoveNode, Refusal, RefusalCode, RenameNode, SetNodeExpiry, SetNodeTags,
 };
+use hydrascale_types::{NodeId, UserId};
 
 use super::result::{OpResult, done, invalid, refuse};
 use super::txn::Txn;
+use crate::convert::timestamp;
 use crate::reason;
-use crate::state::convert::timestamp;
-use crate::state::{Node, names};
-use crate::types::{NodeId, UserId};
+use crate::{Node, names};
 
 impl Txn<'_> {
     pub(super) fn existing_node(&self, id: NodeId) -> Result<Node, Refusal> {
@@ -104,10 +104,10 @@ impl Txn<'_> {
 #[cfg(test)]
 mod tests {
     use hydrascale_proto::state::v1::{ApproveRoutes, SetApprovedRoutes};
+    use hydrascale_types::Timestamp;
 
     use super::*;
-    use crate::state::testing::{World, refusal, registration};
-    use crate::types::Timestamp;
+    use crate::testing::{World, refusal, registration};
 
     fn node(world: &World, id: NodeId) -> Node {
         (**world.state.node(id).unwrap()).clone()

@@ -14,8 +14,8 @@ use super::keys::{checked_secret, prefix_taken};
 use super::result::{OpResult, done, invalid, refuse};
 use super::txn::Txn;
 use crate::reason;
-use crate::state::rows::{self, Table};
-use crate::state::{OAUTH_TOKEN_LIFETIME, names};
+use crate::rows::{self, Table};
+use crate::{OAUTH_TOKEN_LIFETIME, names};
 
 /// Maximum number of clients. A tailnet has about one per program or pipeline.
 const CLIENTS_MAX: usize = 512;
@@ -211,8 +211,8 @@ mod tests {
     use hydrascale_proto::state::v1::{Batch, ClaimRule, Command};
 
     use super::*;
-    use crate::state::testing::oauth::{client, identity, prefix, token, trust};
-    use crate::state::testing::{World, refusal};
+    use crate::testing::oauth::{client, identity, prefix, token, trust};
+    use crate::testing::{World, refusal};
 
     fn batch(ops: impl Iterator<Item = Op>) -> Batch {
         Batch {

@@ -11,9 +11,9 @@ use prost::Message;
 
 use super::result::{OpResult, done, invalid};
 use super::txn::Txn;
-use crate::dns::normal_domain;
+use crate::normal_domain;
 use crate::reason;
-use crate::state::rows::{self, Table};
+use crate::rows::{self, Table};
 
 /// Maximum encoded size of the DNS overrides, about 1,000 domains: every full map contains them.
 const DNS_BYTES_MAX: usize = 64 * 1024;

@@ -3,10 +3,10 @@
 //! how a packet reaches a node, and never whether it may.
 
 use hydrascale_proto::state::v1::UpdateNode;
+use hydrascale_types::{NodeId, Timestamp};
 
 use super::txn::{ApplyContext, Txn};
-use crate::state::{Change, Node, NodeChange, State};
-use crate::types::{NodeId, Timestamp};
+use crate::{Change, Node, NodeChange, State};
 
 impl State {
     /// Returns this state with the paths in `reports`, and without their other content. The result is

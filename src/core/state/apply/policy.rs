@@ -6,7 +6,7 @@ use hydrascale_proto::state::v1::{RefusalCode, SetPolicy};
 use super::result::{OpResult, done, invalid, refuse};
 use super::txn::Txn;
 use crate::reason;
-use crate::state::{PolicyVersion, names};
+use crate::{PolicyVersion, names};
 
 /// Maximum length of a policy, in bytes. A policy of 1,000 rules has about 100 KB. With its
 /// metadata the longest one fits into 4 MiB: one log entry, and the default limit of gRPC clients.
@@ -75,7 +75,7 @@ mod tests {
     use hydrascale_proto::state::v1::RefusalCode;
 
     use super::*;
-    use crate::state::testing::{World, done_id, refusal};
+    use crate::testing::{World, done_id, refusal};
 
     fn policy(text: &str, replaces: Option<u64>) -> SetPolicy {
         SetPolicy {

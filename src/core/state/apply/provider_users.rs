@@ -3,12 +3,12 @@
 use std::collections::BTreeSet;
 
 use hydrascale_proto::state::v1::{Refusal, SyncUser};
+use hydrascale_types::UserId;
 
 use super::result::{OpResult, done, invalid};
 use super::txn::Txn;
 use crate::reason;
-use crate::state::{USER_GROUPS_MAX, User, UserRole, names};
-use crate::types::UserId;
+use crate::{USER_GROUPS_MAX, User, UserRole, names};
 
 /// Maximum length of a provider ID: an issuer, and a subject of 255 bytes that are all escaped.
 pub(super) const PROVIDER_ID_BYTES_MAX: usize = 1024;
@@ -113,8 +113,8 @@ mod tests {
     use hydrascale_proto::state::v1::{CreateUser, RefusalCode};
 
     use super::*;
-    use crate::state::provider_id;
-    use crate::state::testing::{World, done_id, refusal};
+    use crate::provider_id;
+    use crate::testing::{World, done_id, refusal};
 
     fn profile(subject: &str, name: &str, email: &str) -> SyncUser {
         SyncUser {

@@ -7,11 +7,11 @@ use hydrascale_proto::state::v1::{
     AuditEntry, DecideGrace, EndedNodeKey, RecordAudit, RefreshDenial, SetUserSuspended,
     SuspendedBy,
 };
+use hydrascale_types::{NodeId, Timestamp, UserId};
 
 use super::result::{OpResult, done};
 use super::txn::Txn;
-use crate::state::{AUDIT_TEXT_BYTES_MAX, Node, User};
-use crate::types::{NodeId, Timestamp, UserId};
+use crate::{AUDIT_TEXT_BYTES_MAX, Node, User};
 
 /// Maximum number of users that one `DecideGrace` changes: each has nodes, with rows of some KiB.
 const DECIDED_USERS_MAX: usize = 250;

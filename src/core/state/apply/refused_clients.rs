@@ -3,13 +3,13 @@
 use std::sync::Arc;
 
 use hydrascale_proto::state::v1::{RecordRefusedClient, RefusedClient, RefusedClientsRow};
+use hydrascale_types::MachineKey;
 
 use super::result::{OpResult, done, invalid};
 use super::txn::Txn;
 use crate::reason;
-use crate::state::refused_clients::{CLIENTS_MAX, LISTED_FOR, age};
-use crate::state::rows;
-use crate::types::MachineKey;
+use crate::refused_clients::{CLIENTS_MAX, LISTED_FOR, age};
+use crate::rows;
 
 /// Maximum length of each text: that of a DNS label.
 const TEXT_BYTES_MAX: usize = 63;
@@ -51,7 +51,7 @@ mod tests {
     use hydrascale_proto::state::v1::{RefusalCode, RegisterNode};
 
     use super::*;
-    use crate::state::testing::{World, refusal, registration};
+    use crate::testing::{World, refusal, registration};
 
     const HOUR_MS: i64 = 3_600_000;
 

@@ -5,15 +5,15 @@ use std::sync::Arc;
 use hydrascale_proto::state::v1::{
     PreAuthKeyProof, Refusal, RefusalCode, RegisterMethod, RegisterNode,
 };
+use hydrascale_types::NodeId;
 
 use super::admit::{Credential, Registration, machine_mismatch, read_keys};
 use super::result::{OpResult, done, invalid, refuse};
 use super::txn::Txn;
+use crate::convert::timestamp;
 use crate::reason;
-use crate::state::convert::timestamp;
-use crate::state::secret::same_hash;
-use crate::state::{Node, PreAuthKey};
-use crate::types::NodeId;
+use crate::secret::same_hash;
+use crate::{Node, PreAuthKey};
 
 impl Txn<'_> {
     pub(super) fn register_node(&mut self, op: &RegisterNode) -> OpResult {

@@ -5,13 +5,13 @@ use std::time::Duration;
 use hydrascale_proto::state::v1::{
     DrainReplica, Refusal, RefusalCode, RemoveReplica, ReplicaDown, ReplicaStopping, ReplicaUp,
 };
+use hydrascale_types::{RegionId, ReplicaId, Timestamp};
 
 use super::result::{OpResult, done, invalid, refuse};
 use super::txn::Txn;
+use crate::convert::{relay_from_proto, timestamp};
 use crate::reason;
-use crate::state::convert::{relay_from_proto, timestamp};
-use crate::state::{Replica, names};
-use crate::types::{RegionId, ReplicaId, Timestamp};
+use crate::{Replica, names};
 
 /// First region ID for self-hosted relays. By convention these IDs end at 999. A cluster that
 /// replaced a hundred replicas continues above, because an ID is never reused.
@@ -182,9 +182,10 @@ fn check_successor(old: &Replica, incarnation: u64) -> Result<(), Refusal> {
 
 #[cfg(test)]
 mod tests {
+    use hydrascale_types::NodeId;
+
     use super::*;
-    use crate::state::testing::{World, done_id, refusal, replica};
-    use crate::types::NodeId;
+    use crate::testing::{World, done_id, refusal, replica};
 
     fn replica_with_region(id: u64, wanted_region_id: u32) -> ReplicaUp {
         let mut up = replica(id, 1);

@@ -8,16 +8,16 @@ use std::time::Duration;
 
 use hydrascale_machine::{Bug, is_planted};
 use hydrascale_proto::state::v1::ResetTime;
+use hydrascale_types::Timestamp;
 
 use super::dns_challenges::CHALLENGE_LIFE;
 use super::result::{OpResult, done};
 use super::txn::{ApplyContext, Txn};
-use crate::state::rows::Table;
-use crate::state::{
+use crate::rows::Table;
+use crate::{
     ApiKey, CLI_LOGIN_LIFETIME, MapStream, Node, OAUTH_TOKEN_LIFETIME, PreAuthKey, Processes,
     Replica, SIGN_IN_LIFE, State,
 };
-use crate::types::Timestamp;
 
 /// Kind of a key that can expire.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

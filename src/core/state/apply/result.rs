@@ -7,8 +7,8 @@ use bytes::Bytes;
 use hydrascale_proto::state::v1::{Done, Outcome, Refusal, RefusalCode, outcome};
 use prost::{DecodeError, Message};
 
+use crate::convert::FieldError;
 use crate::reason::{self, Reason};
-use crate::state::convert::FieldError;
 
 /// Result of one operation.
 pub(super) type OpResult = Result<Done, Refusal>;

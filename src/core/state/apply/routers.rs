@@ -3,13 +3,13 @@
 use std::collections::BTreeSet;
 
 use hydrascale_proto::state::v1::{RouterRow, SetRouterHealth};
+use hydrascale_types::NodeId;
 use ipnet::IpNet;
 
 use super::result::{OpResult, done};
 use super::txn::Txn;
-use crate::state::rows::{self, Table};
-use crate::state::{NodeChange, State};
-use crate::types::NodeId;
+use crate::rows::{self, Table};
+use crate::{NodeChange, State};
 
 impl Txn<'_> {
     pub(super) fn set_router_health(&mut self, op: &SetRouterHealth) -> OpResult {

@@ -1,13 +1,13 @@
 //! Approved routes of nodes, set by an administrator or approved automatically by the policy.
 
 use hydrascale_proto::state::v1::{ApproveRoutes, Refusal, RefusalCode, SetApprovedRoutes};
+use hydrascale_types::NodeId;
 use ipnet::{IpNet, Ipv4Net, Ipv6Net};
 
 use super::result::{OpResult, done, invalid, refuse};
 use super::txn::Txn;
+use crate::Node;
 use crate::reason;
-use crate::state::Node;
-use crate::types::NodeId;
 
 /// Maximum number of approved routes per node: each is an entry in the netmap of every peer.
 const MAX_ROUTES: usize = 1024;
@@ -101,8 +101,8 @@ mod tests {
     use hydrascale_proto::state::v1::{SetNodeTags, SetPolicy, UpdateNode};
 
     use super::*;
-    use crate::state::Applied;
-    use crate::state::testing::{World, done_id, refusal};
+    use crate::Applied;
+    use crate::testing::{World, done_id, refusal};
 
     /// Creates a node that advertises two routes, under a policy.
     fn router() -> (World, NodeId) {

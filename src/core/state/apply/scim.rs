@@ -14,10 +14,10 @@ use hydrascale_proto::state::v1::{
 use self::links::{check_provider, is_key};
 use super::result::{OpResult, done, invalid, refuse};
 use super::txn::Txn;
+use crate::names::MAX_TEXT_BYTES;
 use crate::reason::{self, Reason};
-use crate::state::names::MAX_TEXT_BYTES;
-use crate::state::rows::scim as rows;
-use crate::state::scim::{ScimKey, policy_names};
+use crate::rows::scim as rows;
+use crate::scim::{ScimKey, policy_names};
 
 /// Size of the attributes of a user. A full profile of Entra ID has about 1 KiB.
 const ATTRIBUTES_BYTES_MAX: usize = 8 * 1024;

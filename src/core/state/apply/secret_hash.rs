@@ -5,7 +5,7 @@ use hydrascale_proto::state::v1::{RefusalCode, SetSecretHash};
 use super::result::{OpResult, done, refuse};
 use super::txn::Txn;
 use crate::reason;
-use crate::state::secret::SecretKind;
+use crate::secret::SecretKind;
 
 impl Txn<'_> {
     pub(super) fn set_secret_hash(&mut self, op: &SetSecretHash) -> OpResult {

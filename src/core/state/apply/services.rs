@@ -11,17 +11,17 @@ use hydrascale_proto::state::v1::{
     DecideServiceHost, DeleteService, PutService, Refusal, RefusalCode, ReportServices,
     ServiceDefinition,
 };
+use hydrascale_types::NodeId;
 use prost::Message;
 
 use super::addresses::Order;
 use super::result::{OpResult, done, invalid, refuse};
 use super::txn::Txn;
+use crate::allocate::Pool;
 use crate::reason;
-use crate::state::allocate::Pool;
-use crate::state::rows::{Table, services as rows};
-use crate::state::services::check_ports;
-use crate::state::{Node, SERVICES_MAX, Service, is_advertised_port, is_service_name, names};
-use crate::types::NodeId;
+use crate::rows::{Table, services as rows};
+use crate::services::check_ports;
+use crate::{Node, SERVICES_MAX, Service, is_advertised_port, is_service_name, names};
 
 /// Maximum size of an encoded definition, in bytes. The Kubernetes operator stores about 100 bytes
 /// of annotations for each cluster.

@@ -5,13 +5,13 @@ use std::collections::BTreeMap;
 use hydrascale_proto::state::v1::{
     BackfillAddresses, InitTailnet, RefusalCode, ResealNoiseKey, UpdateSettings,
 };
+use hydrascale_types::{NodeId, Timestamp};
 
 use super::result::{OpResult, done, invalid, refuse};
 use super::txn::Txn;
+use crate::convert::settings_from_proto;
 use crate::reason;
-use crate::state::convert::settings_from_proto;
-use crate::state::{Node, Settings, Tailnet};
-use crate::types::{NodeId, Timestamp};
+use crate::{Node, Settings, Tailnet};
 
 impl Txn<'_> {
     pub(super) fn init_tailnet(&mut self, op: &InitTailnet) -> OpResult {
@@ -111,7 +111,7 @@ const NOISE_KEY_BYTES: usize = 32;
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::state::testing::{World, refusal, settings};
+    use crate::testing::{World, refusal, settings};
 
     #[test]
     fn the_first_command_is_needed_once() {

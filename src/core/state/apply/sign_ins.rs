@@ -11,13 +11,13 @@ use hydrascale_proto::state::v1::{
     ApproveLogin, FinishSignIn, RefreshDenial, RefreshTokenRow, RefreshUser, Refusal, RefusalCode,
     SignInRow, StartSignIn, SyncUser,
 };
+use hydrascale_types::UserId;
 
 use super::result::{OpResult, done, invalid, refuse};
 use super::txn::Txn;
 use crate::reason;
-use crate::state::rows::{self, Table};
-use crate::state::{SIGN_IN_LIFE, User};
-use crate::types::UserId;
+use crate::rows::{self, Table};
+use crate::{SIGN_IN_LIFE, User};
 
 /// Maximum size of a sign-in, in bytes: a profile with the most and longest groups, and a token.
 const SIGN_IN_BYTES_MAX: usize = 192 * 1024;
@@ -217,10 +217,11 @@ fn used() -> Refusal {
 
 #[cfg(test)]
 mod tests {
+    use hydrascale_types::Timestamp;
+
     use super::*;
-    use crate::state::sign_ins::SIGN_INS_MAX;
-    use crate::state::{ApplyContext, State};
-    use crate::types::Timestamp;
+    use crate::sign_ins::SIGN_INS_MAX;
+    use crate::{ApplyContext, State};
 
     #[test]
     fn an_account_with_many_sign_ins_replaces_only_its_own() {

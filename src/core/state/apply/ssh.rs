@@ -7,14 +7,14 @@
 use hydrascale_proto::state::v1::{
     DecideSshCheck, Refusal, RefusalCode, StartSshCheck, StartWebClientCheck,
 };
+use hydrascale_types::NodeId;
 
 use super::result::{OpResult, done, invalid, no_such_login, refuse};
 use super::txn::Txn;
+use crate::query::MAX_SSH_CHECKS;
 use crate::reason;
-use crate::state::query::MAX_SSH_CHECKS;
-use crate::state::secret::AuthId;
-use crate::state::{SshApproval, SshCheck, SshLogin};
-use crate::types::NodeId;
+use crate::secret::AuthId;
+use crate::{SshApproval, SshCheck, SshLogin};
 
 /// Maximum number of stored approvals. A new one replaces the oldest, whose logins then need a
 /// check again.

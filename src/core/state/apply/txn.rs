@@ -6,15 +6,15 @@ use std::sync::Arc;
 use bytes::Bytes;
 use hydrascale_machine::{Bug, Row, RowWrite, is_planted};
 use hydrascale_proto::state::v1::{Refusal, RefusalCode};
+use hydrascale_types::{NodeId, RegionId, Timestamp, UserId};
 
 use super::result::refuse;
 use crate::reason;
-use crate::state::rows::{self, Table};
-use crate::state::{
+use crate::rows::{self, Table};
+use crate::{
     ApiKey, Change, ExtraRecords, MapStream, Node, NodeChange, PendingLogin, PolicyVersion,
     PreAuthKey, Replica, Settings, SshApproval, SshCheck, SshLogin, State, Tailnet, User,
 };
-use crate::types::{NodeId, RegionId, Timestamp, UserId};
 
 /// Log position of a command, the replicated time at which it takes effect, and the feature level
 /// that determines its rules.

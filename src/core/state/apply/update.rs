@@ -4,13 +4,13 @@
 use std::sync::Arc;
 
 use hydrascale_proto::state::v1::{Refusal, RefusalCode, UpdateNode};
+use hydrascale_types::{DiscoKey, NodeId, RegionId, ReplicaId};
 
 use super::result::{OpResult, done, invalid, refuse};
 use super::txn::Txn;
+use crate::convert::endpoints_from_proto;
 use crate::reason;
-use crate::state::convert::endpoints_from_proto;
-use crate::state::{Node, hostinfo, names};
-use crate::types::{DiscoKey, NodeId, RegionId, ReplicaId};
+use crate::{Node, hostinfo, names};
 
 impl Txn<'_> {
     pub(super) fn update_node(&mut self, op: &UpdateNode) -> OpResult {
@@ -86,8 +86,8 @@ mod tests {
     use hydrascale_proto::state::v1::{Endpoints, RenameNode};
 
     use super::*;
-    use crate::state::testing::{World, refusal};
-    use crate::state::{Applied, MapStreamNo, NodeChange};
+    use crate::testing::{World, refusal};
+    use crate::{Applied, MapStreamNo, NodeChange};
 
     fn update(world: &mut World, id: NodeId, change: UpdateNode) -> Applied {
         world.apply(UpdateNode {

@@ -4,12 +4,12 @@ use hydrascale_machine::{Bug, is_planted};
 use hydrascale_proto::state::v1::{
     CreateUser, DestroyUser, Refusal, RefusalCode, RenameUser, SetUserRole,
 };
+use hydrascale_types::UserId;
 
 use super::result::{OpResult, done, invalid, refuse};
 use super::txn::Txn;
 use crate::reason;
-use crate::state::{User, UserRole, names};
-use crate::types::UserId;
+use crate::{User, UserRole, names};
 
 impl Txn<'_> {
     pub(super) fn create_user(&mut self, op: &CreateUser) -> OpResult {
@@ -156,7 +156,7 @@ fn check_texts<'a>(texts: impl IntoIterator<Item = &'a String>) -> Result<(), Re
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::state::testing::{World, refusal};
+    use crate::testing::{World, refusal};
 
     #[test]
     fn users_get_growing_ids_that_are_never_reused() {

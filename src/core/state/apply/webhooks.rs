@@ -7,9 +7,9 @@ use hydrascale_proto::state::v1::{
 
 use super::result::{OpResult, done, invalid, refuse};
 use super::txn::Txn;
+use crate::event_types::subscription_names;
 use crate::reason;
-use crate::state::event_types::subscription_names;
-use crate::state::rows::{Table, webhooks as rows};
+use crate::rows::{Table, webhooks as rows};
 
 /// Maximum number of webhooks. Each has a queue, and can have an alarm.
 const WEBHOOKS_MAX: usize = 16;

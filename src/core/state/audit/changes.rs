@@ -10,8 +10,8 @@ use hydrascale_proto::state::v1::{AuditChange, Nameserver, OauthClientRow, Webho
 use imbl::OrdMap;
 
 use super::AUDIT_TEXT_BYTES_MAX;
-use crate::state::difference::differing;
-use crate::state::{ApiKey, Change, Node, PreAuthKey, Replica, Service, State, User};
+use crate::difference::differing;
+use crate::{ApiKey, Change, Node, PreAuthKey, Replica, Service, State, User};
 
 /// Maximum number of changed fields in a record: enough for a new user and a new node.
 const CHANGES_MAX: usize = 32;
@@ -21,7 +21,7 @@ type Fields = BTreeMap<String, String>;
 type Rows<K, V> = OrdMap<K, Arc<V>>;
 
 /// Returns the fields that differ, and true if there are too many to return all.
-pub(in crate::state) fn describe_changes(
+pub(crate) fn describe_changes(
     before: &State,
     after: &State,
     change: &Change,

@@ -2,7 +2,7 @@
 
 use hydrascale_proto::state::v1;
 
-use crate::state::testing::World;
+use crate::testing::World;
 
 /// Configures and enables ACME, stores progress, and turns it off.
 pub(super) fn scenario() -> World {

@@ -2,7 +2,7 @@
 
 use hydrascale_proto::state::v1;
 
-use crate::state::testing::{World, registration};
+use crate::testing::{World, registration};
 
 /// Fills a pool and the list of refused clients, and sets and deletes records.
 pub(super) fn scenario() -> World {

@@ -3,7 +3,7 @@
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{self, RefusalCode};
 
-use crate::state::testing::{World, refusal};
+use crate::testing::{World, refusal};
 
 pub(super) fn scenario() -> World {
     let mut world = World::new();

@@ -2,7 +2,7 @@
 
 use hydrascale_proto::state::v1;
 
-use crate::state::testing::World;
+use crate::testing::World;
 
 /// Adds, replaces and removes regions, while new replicas get their region ids.
 pub(super) fn scenario() -> World {

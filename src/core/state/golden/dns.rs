@@ -2,7 +2,7 @@
 
 use hydrascale_proto::state::v1;
 
-use crate::state::testing::World;
+use crate::testing::World;
 
 /// Adds and deletes records and challenges.
 pub(super) fn scenario() -> World {

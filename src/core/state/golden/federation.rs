@@ -2,10 +2,10 @@
 
 use hydrascale_proto::state::v1::RefusalCode::{Forbidden, Invalid};
 
-use crate::state::testing::oauth::{
+use crate::testing::oauth::{
     client, exchange, identity, identity_update, prefix, token, trust, update,
 };
-use crate::state::testing::{World, refusal};
+use crate::testing::{World, refusal};
 
 pub(super) fn scenario() -> World {
     let mut world = World::new();

@@ -2,8 +2,8 @@
 
 use hydrascale_proto::state::v1;
 
-use crate::state::AttributeKind::{Assigned, Capability, Reported};
-use crate::state::testing::World;
+use crate::AttributeKind::{Assigned, Capability, Reported};
+use crate::testing::World;
 
 pub(super) fn scenario() -> World {
     let mut world = World::new();

@@ -3,11 +3,11 @@
 use hydrascale_proto::state::v1;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::import_step::Change;
+use hydrascale_types::{MachineKey, Timestamp, UserId};
 use prost::Message;
 
-use crate::state::testing::{World, refusal};
-use crate::state::{ApiKey, PreAuthKey, User, node_origin, rows};
-use crate::types::{MachineKey, Timestamp, UserId};
+use crate::testing::{World, refusal};
+use crate::{ApiKey, PreAuthKey, User, node_origin, rows};
 
 pub(super) fn scenario() -> World {
     let mut world = World::new();
@@ -50,7 +50,7 @@ pub(super) fn scenario() -> World {
 fn a_webhook_keeps_its_key_and_gets_no_expiries_of_the_past() {
     let mut world = World::new();
     let id = world.add_webhook("categoryTailnetManagement");
-    let mut expired = crate::state::testing::node();
+    let mut expired = crate::testing::node();
     expired.ipv4 = Some([100, 64, 0, 9].into());
     expired.expires_at = Some(Timestamp::from_unix_ms(1));
     let refused = world.apply(import(&world, Change::NoisePrivateKey(vec![8; 32].into())));

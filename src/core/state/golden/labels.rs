@@ -2,7 +2,7 @@
 
 use hydrascale_proto::state::v1;
 
-use crate::state::testing::{World, registration};
+use crate::testing::{World, registration};
 
 pub(super) fn scenario() -> World {
     let mut world = World::new();

@@ -1,11 +1,11 @@
 //! Scenario of the recorded log of Tailnet Lock. It also pins the texts of its refusals.
 
 use hydrascale_proto::state::v1;
+use hydrascale_types::{NodeId, NodeKey};
 
 use crate::lock::Update;
 use crate::lock::testing::{add, by_auth_key, direct, genesis, key, remove};
-use crate::state::testing::{Operation, World, refusal, registration};
-use crate::types::{NodeId, NodeKey};
+use crate::testing::{Operation, World, refusal, registration};
 
 const VALUE: [u8; 32] = [7; 32];
 

@@ -2,8 +2,8 @@
 
 use hydrascale_proto::state::v1::{self, RefusalCode};
 
-use crate::state::testing::oauth::{client, deletion, prefix, secret_hash, token, update};
-use crate::state::testing::{World, refusal};
+use crate::testing::oauth::{client, deletion, prefix, secret_hash, token, update};
+use crate::testing::{World, refusal};
 
 pub(super) fn scenario() -> World {
     let mut world = World::new();

@@ -2,7 +2,7 @@
 
 use hydrascale_proto::state::v1;
 
-use crate::state::testing::World;
+use crate::testing::World;
 
 pub(super) fn scenario() -> World {
     let mut world = World::new();

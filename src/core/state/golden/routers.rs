@@ -1,12 +1,12 @@
 //! Elections of primary routers: the scenario of their recorded log, and tests of the rules.
 
 use hydrascale_proto::state::v1;
+use hydrascale_types::NodeId;
 use proptest::prelude::*;
 
 use super::lock::{begin, sign};
 use crate::lock::testing::genesis;
-use crate::state::testing::World;
-use crate::types::NodeId;
+use crate::testing::World;
 
 const SUBNET: &str = "10.1.0.0/16";
 

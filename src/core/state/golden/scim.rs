@@ -1,7 +1,7 @@
 //! Scenario of the recorded log of SCIM.
 
-use crate::state::testing::World;
-use crate::state::testing::scim::{Status, delete_group, group, login, new_group, user};
+use crate::testing::World;
+use crate::testing::scim::{Status, delete_group, group, login, new_group, user};
 
 /// Links users by name and by subject, and changes their groups and status.
 pub(super) fn scenario() -> World {

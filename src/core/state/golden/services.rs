@@ -2,7 +2,7 @@
 
 use hydrascale_proto::state::v1;
 
-use crate::state::testing::World;
+use crate::testing::World;
 
 /// Creates a service with an approved host, and deletes the host and the service.
 pub(super) fn scenario() -> World {

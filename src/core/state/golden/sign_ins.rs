@@ -3,9 +3,9 @@
 use hydrascale_proto::state::v1::finish_sign_in::Decision;
 use hydrascale_proto::state::v1::refresh_user::Answer;
 use hydrascale_proto::state::v1::{self, RefreshDenial};
+use hydrascale_types::UserId;
 
-use crate::state::testing::{World, done_id, refusal};
-use crate::types::UserId;
+use crate::testing::{World, done_id, refusal};
 
 fn profile() -> v1::SyncUser {
     v1::SyncUser {

@@ -1,9 +1,9 @@
 //! Scenario of the recorded log about users of providers, suspension and device approval.
 
 use hydrascale_proto::state::v1;
+use hydrascale_types::UserId;
 
-use crate::state::testing::World;
-use crate::types::UserId;
+use crate::testing::World;
 
 pub(super) fn scenario() -> World {
     let mut world = World::new();

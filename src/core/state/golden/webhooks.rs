@@ -2,8 +2,8 @@
 
 use hydrascale_proto::state::v1;
 
-use crate::state::testing::World;
-use crate::state::testing::webhooks::{DAY_MS, EVERYTHING};
+use crate::testing::World;
+use crate::testing::webhooks::{DAY_MS, EVERYTHING};
 
 /// Queues, delivers and drops events.
 pub(super) fn scenario() -> World {

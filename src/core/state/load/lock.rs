@@ -4,13 +4,13 @@ use std::sync::Arc;
 
 use hydrascale_machine::Row;
 use hydrascale_proto::state::v1;
+use hydrascale_types::{LockKey, NodeId};
 
 use super::{Loader, check_key, message};
+use crate::load_error::RowError;
 use crate::lock::{Authority, KeySignature, Update};
-use crate::state::load_error::RowError;
-use crate::state::lock::NodeLock;
-use crate::state::rows::Table;
-use crate::types::{LockKey, NodeId};
+use crate::lock_state::NodeLock;
+use crate::rows::Table;
 
 impl Loader {
     pub(super) fn lock_update(&mut self, row: &Row) -> Result<(), RowError> {

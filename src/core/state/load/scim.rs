@@ -4,8 +4,8 @@ use hydrascale_machine::Row;
 use hydrascale_proto::state::v1::{ScimGroupRow, ScimLoginRow, ScimMemberRow, ScimUserRow};
 
 use super::{Loader, check_key, message};
-use crate::state::load_error::RowError;
-use crate::state::rows::scim as rows;
+use crate::load_error::RowError;
+use crate::rows::scim as rows;
 
 impl Loader {
     pub(super) fn scim_user(&mut self, row: &Row) -> Result<(), RowError> {

@@ -4,11 +4,11 @@ use std::sync::Arc;
 
 use hydrascale_machine::Row;
 use hydrascale_proto::state::v1::{ReportServices, ServiceRegionRow, ServiceRow};
+use hydrascale_types::{NodeId, RegionId};
 
 use super::{Loader, check_key, message};
-use crate::state::load_error::RowError;
-use crate::state::rows::{Table, services};
-use crate::types::{NodeId, RegionId};
+use crate::load_error::RowError;
+use crate::rows::{Table, services};
 
 impl Loader {
     pub(super) fn service(&mut self, row: &Row) -> Result<(), RowError> {

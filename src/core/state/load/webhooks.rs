@@ -2,12 +2,12 @@
 
 use hydrascale_machine::Row;
 use hydrascale_proto::state::v1::{EventRow, NodeMarksRow, WebhookRow};
+use hydrascale_types::NodeId;
 
 use super::{Loader, check_key, message};
-use crate::state::load_error::RowError;
-use crate::state::rows::Table;
-use crate::state::rows::webhooks::event_key;
-use crate::types::NodeId;
+use crate::load_error::RowError;
+use crate::rows::Table;
+use crate::rows::webhooks::event_key;
 
 impl Loader {
     pub(super) fn webhook(&mut self, row: &Row) -> Result<(), RowError> {

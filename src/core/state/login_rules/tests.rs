@@ -1,12 +1,12 @@
 //! Runs a login for every cell of the table, and writes the table of the guide.
 
 use hydrascale_proto::state::v1::{self, outcome};
+use hydrascale_types::{NodeId, NodeKey, UserId};
 
 use super::*;
-use crate::state::testing::{Key, Operation, World, registration};
-use crate::types::{NodeId, NodeKey, UserId};
+use crate::testing::{Key, Operation, World, registration};
 
-const GUIDE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../deploy/LOGINS.md");
+const GUIDE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../deploy/LOGINS.md");
 const HEAD: &str = "| node of the device | credential | `--advertise-tags` | outcome |\n";
 const ANN: UserId = UserId(1);
 const BOB: UserId = UserId(2);

@@ -8,7 +8,7 @@ use std::fmt;
 use crate::reason::{self, Reason};
 
 /// Host name of devices that do not tell their name to apps.
-pub(in crate::state) const LOCALHOST: &str = "localhost";
+pub(crate) const LOCALHOST: &str = "localhost";
 
 /// Cause for which a label is reserved.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -33,7 +33,7 @@ pub enum Reserved {
 
 impl Reserved {
     /// Returns the reason for the refusal of `label`.
-    pub(in crate::state) fn reason(self, label: &str) -> Reason {
+    pub(crate) fn reason(self, label: &str) -> Reason {
         match self {
             Self::OwnHost => reason::label_reserved_own_host(label),
             Self::Multicast => reason::label_reserved_multicast(label),
@@ -85,7 +85,7 @@ const RESERVED: [(&str, Reserved); 10] = [
 ];
 
 /// Returns the reason for which no node can have this label, which is in lower case.
-pub(in crate::state) fn reserved_because(label: &str) -> Option<Reserved> {
+pub(crate) fn reserved_because(label: &str) -> Option<Reserved> {
     let row = RESERVED.iter().find(|(reserved, _)| *reserved == label);
     let number = is_number(label).then_some(Reserved::Number);
     row.map(|(_, reason)| *reason).or(number)

@@ -5,12 +5,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{self, outcome};
+use hydrascale_types::{MachineKey, NodeId, NodeKey, UserId};
 use proptest::prelude::*;
 use proptest::sample::{select, subsequence};
 
-use crate::state::testing::{Key, Operation, World, registration};
-use crate::state::{Node, State};
-use crate::types::{MachineKey, NodeId, NodeKey, UserId};
+use crate::testing::{Key, Operation, World, registration};
+use crate::{Node, State};
 
 const TAGS: &[&str] = &["tag:ci", "tag:prod", "tag:web"];
 /// Tags that users 1 and 2 own in the policy.

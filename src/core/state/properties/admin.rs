@@ -4,7 +4,7 @@ use hydrascale_proto::state::v1;
 use hydrascale_proto::state::v1::command::Op;
 use proptest::prelude::*;
 
-use crate::state::testing::oauth;
+use crate::testing::oauth;
 
 pub(super) fn admin_op() -> impl Strategy<Value = Op> {
     let client = (0..9_u8, 1..3_usize, 1..4_usize).prop_map(|(kind, id, token)| match kind {

@@ -3,11 +3,11 @@
 use hydrascale_proto::state::v1;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::import_step::Change;
+use hydrascale_types::{MachineKey, UserId};
 use proptest::prelude::*;
 use prost::Message;
 
-use crate::state::{User, node_origin};
-use crate::types::{MachineKey, UserId};
+use crate::{User, node_origin};
 
 pub(super) fn import_op() -> impl Strategy<Value = Op> {
     let parts = (

@@ -3,12 +3,12 @@
 use std::sync::LazyLock;
 
 use hydrascale_proto::state::v1::{self, command::Op};
+use hydrascale_types::NodeKey;
 use proptest::prelude::*;
 
 use crate::lock::testing::{add, direct, genesis, remove};
-use crate::state::testing::World;
-use crate::state::{Change, State};
-use crate::types::NodeKey;
+use crate::testing::World;
+use crate::{Change, State};
 
 /// Operations in an order in which most of them succeed.
 static OPS: LazyLock<Vec<Op>> = LazyLock::new(|| {

@@ -5,8 +5,8 @@ use hydrascale_proto::state::v1;
 use hydrascale_proto::state::v1::command::Op;
 use proptest::prelude::*;
 
-use crate::state::secret::{SecretKind, hash_secret};
-use crate::state::testing::{Key, PEPPER, registration, replica, settings};
+use crate::secret::{SecretKind, hash_secret};
+use crate::testing::{Key, PEPPER, registration, replica, settings};
 
 fn proof(number: u8) -> v1::PreAuthKeyProof {
     let hash = hash_secret(&PEPPER, SecretKind::PreAuthKey, &[number]);

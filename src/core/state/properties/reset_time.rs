@@ -2,12 +2,12 @@
 
 use hydrascale_proto::state::v1;
 use hydrascale_proto::state::v1::command::Op;
+use hydrascale_types::Timestamp;
 use proptest::prelude::*;
 
 use super::operations::history;
 use super::{Machine, assert_unique};
-use crate::state::State;
-use crate::types::Timestamp;
+use crate::State;
 
 /// Steps in milliseconds: within the pauses of a history, and of up to ten years.
 fn step_ms() -> impl Strategy<Value = i64> {

@@ -4,7 +4,7 @@ use hydrascale_proto::state::v1::command::Op;
 use proptest::prelude::*;
 use proptest::sample::{select, subsequence};
 
-use crate::state::testing::scim::{Status, delete_group, group, login, new_group, user};
+use crate::testing::scim::{Status, delete_group, group, login, new_group, user};
 
 pub(super) fn scim_op() -> impl Strategy<Value = Op> {
     let name = || select(vec!["a", "ops"]);

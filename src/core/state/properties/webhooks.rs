@@ -4,7 +4,7 @@ use hydrascale_proto::state::v1;
 use hydrascale_proto::state::v1::command::Op;
 use proptest::prelude::*;
 
-use crate::state::testing::webhooks::{EVERYTHING, webhook};
+use crate::testing::webhooks::{EVERYTHING, webhook};
 
 pub(super) fn webhook_op() -> impl Strategy<Value = Op> {
     (0..9_u8, 1..3_u64, 0..9_u64, any::<bool>()).prop_map(|(kind, id, number, flag)| match kind {

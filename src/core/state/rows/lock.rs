@@ -2,11 +2,11 @@
 
 use hydrascale_machine::Row;
 use hydrascale_proto::state::v1;
+use hydrascale_types::NodeId;
 
 use super::table::{Table, row};
 use crate::lock::Update;
-use crate::state::lock::{Lock, NodeLock};
-use crate::types::NodeId;
+use crate::lock_state::{Lock, NodeLock};
 
 /// Returns all rows in key order.
 pub(super) fn all(lock: &Lock) -> impl Iterator<Item = Row> {
@@ -19,18 +19,18 @@ pub(super) fn all(lock: &Lock) -> impl Iterator<Item = Row> {
         .chain(lock.disabled.values().map(|one| disabled(one)))
 }
 
-pub(in crate::state) fn update(position: u64, update: &Update) -> Row {
+pub(crate) fn update(position: u64, update: &Update) -> Row {
     let update = update.bytes().clone();
     let message = v1::LockUpdateRow { position, update };
     row(Table::LockUpdates.id_key(position), &message)
 }
 
-pub(in crate::state) fn pending(by: NodeId) -> Row {
+pub(crate) fn pending(by: NodeId) -> Row {
     let message = v1::PendingLockRow { node_id: by.0 };
     row(Table::PendingLock.name_key(""), &message)
 }
 
-pub(in crate::state) fn node(id: NodeId, values: &NodeLock) -> Row {
+pub(crate) fn node(id: NodeId, values: &NodeLock) -> Row {
     let key = values.key.map(|key| key.as_bytes().to_vec());
     let signature = values.signature.as_ref().map(|it| it.bytes().clone());
     let message = v1::NodeLockRow {
@@ -43,6 +43,6 @@ pub(in crate::state) fn node(id: NodeId, values: &NodeLock) -> Row {
     row(Table::NodeLocks.id_key(id.0), &message)
 }
 
-pub(in crate::state) fn disabled(lock: &v1::DisabledLockRow) -> Row {
+pub(crate) fn disabled(lock: &v1::DisabledLockRow) -> Row {
     row(Table::DisabledLocks.id_key(lock.number), lock)
 }

@@ -5,7 +5,7 @@ use hydrascale_machine::Row;
 use hydrascale_proto::state::v1::{ScimGroupRow, ScimLoginRow, ScimMemberRow, ScimUserRow};
 
 use super::table::{Table, row};
-use crate::state::scim::Directories;
+use crate::scim::Directories;
 
 pub(super) fn all(scim: &Directories) -> impl Iterator<Item = Row> {
     let users = scim.iter().flat_map(|(_, it)| it.users.values());
@@ -19,17 +19,17 @@ pub(super) fn all(scim: &Directories) -> impl Iterator<Item = Row> {
     resources.chain(members).chain(logins.map(|it| login(it)))
 }
 
-pub(in crate::state) fn user(user: &ScimUserRow) -> Row {
+pub(crate) fn user(user: &ScimUserRow) -> Row {
     let id = user.id.to_be_bytes();
     row(key(Table::ScimUsers, &user.provider, &id), user)
 }
 
-pub(in crate::state) fn group(group: &ScimGroupRow) -> Row {
+pub(crate) fn group(group: &ScimGroupRow) -> Row {
     let id = group.id.to_be_bytes();
     row(key(Table::ScimGroups, &group.provider, &id), group)
 }
 
-pub(in crate::state) fn member(provider: &str, group_id: u64, user_id: u64) -> Row {
+pub(crate) fn member(provider: &str, group_id: u64, user_id: u64) -> Row {
     let id = [group_id, user_id].map(u64::to_be_bytes).concat();
     let message = ScimMemberRow {
         provider: provider.to_owned(),
@@ -39,7 +39,7 @@ pub(in crate::state) fn member(provider: &str, group_id: u64, user_id: u64) -> R
     row(key(Table::ScimMembers, provider, &id), &message)
 }
 
-pub(in crate::state) fn login(login: &ScimLoginRow) -> Row {
+pub(crate) fn login(login: &ScimLoginRow) -> Row {
     let id = login.provider_id.as_bytes();
     row(key(Table::ScimLogins, &login.provider, id), login)
 }

@@ -4,10 +4,10 @@ use hydrascale_machine::Row;
 use hydrascale_proto::state::v1::{
     ReportServices, ServiceAnnotation, ServiceDefinition, ServiceRegionRow, ServiceRow,
 };
+use hydrascale_types::{NodeId, RegionId};
 
 use super::table::{Table, row};
-use crate::state::{Service, Services};
-use crate::types::{NodeId, RegionId};
+use crate::{Service, Services};
 
 pub(super) fn all(services: &Services) -> impl Iterator<Item = Row> {
     let regions = services.regions.iter();
@@ -17,7 +17,7 @@ pub(super) fn all(services: &Services) -> impl Iterator<Item = Row> {
         .chain(regions.map(|(node, id)| region(*node, *id)))
 }
 
-pub(in crate::state) fn service(service: &Service) -> Row {
+pub(crate) fn service(service: &Service) -> Row {
     let hosts = |approved: bool| {
         let decided = service.decisions.iter().filter(|it| *it.1 == approved);
         decided.map(|(id, _)| id.0).collect()
@@ -43,7 +43,7 @@ pub(in crate::state) fn service(service: &Service) -> Row {
 }
 
 /// Decodes a definition, without decisions; the error is an address that is invalid.
-pub(in crate::state) fn decode(definition: &ServiceDefinition) -> Result<Service, &str> {
+pub(crate) fn decode(definition: &ServiceDefinition) -> Result<Service, &str> {
     let addresses = definition.addresses.iter();
     let addresses = addresses.map(|text| text.parse().map_err(|_| text.as_str()));
     let annotation = |it: &ServiceAnnotation| (it.key.clone(), it.value.clone());
@@ -59,11 +59,11 @@ pub(in crate::state) fn decode(definition: &ServiceDefinition) -> Result<Service
     })
 }
 
-pub(in crate::state) fn report(report: &ReportServices) -> Row {
+pub(crate) fn report(report: &ReportServices) -> Row {
     row(Table::ServiceReports.id_key(report.node_id), report)
 }
 
-pub(in crate::state) fn region(node: NodeId, region: RegionId) -> Row {
+pub(crate) fn region(node: NodeId, region: RegionId) -> Row {
     let message = ServiceRegionRow {
         node_id: node.0,
         region_id: region.0.into(),

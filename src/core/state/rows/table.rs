@@ -5,13 +5,13 @@ use hydrascale_machine::Row;
 use ipnet::IpNet;
 use prost::Message;
 
-use crate::state::SshLogin;
+use crate::SshLogin;
 
 /// Table of rows. The number is the first byte of the key. Rows are loaded in this order, so a
 /// table comes after the tables to which it refers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(u8)]
-pub(in crate::state) enum Table {
+pub(crate) enum Table {
     Tailnet = 0x01,
     Users = 0x10,
     Replicas = 0x20,
@@ -104,11 +104,11 @@ impl Table {
         Self::NodeMarks,
     ];
 
-    pub(in crate::state) fn from_tag(tag: u8) -> Option<Self> {
+    pub(crate) fn from_tag(tag: u8) -> Option<Self> {
         Self::ALL.iter().copied().find(|table| *table as u8 == tag)
     }
 
-    pub(in crate::state) const fn name(self) -> &'static str {
+    pub(crate) const fn name(self) -> &'static str {
         match self {
             Self::Tailnet => "tailnet",
             Self::Users => "users",
@@ -157,7 +157,7 @@ impl Table {
     }
 
     /// Returns the key of the row with this number.
-    pub(in crate::state) fn id_key(self, id: u64) -> Bytes {
+    pub(crate) fn id_key(self, id: u64) -> Bytes {
         let mut key = BytesMut::with_capacity(9);
         key.put_u8(self as u8);
         key.put_u64(id);
@@ -165,7 +165,7 @@ impl Table {
     }
 
     /// Returns the key of the row for this prefix. Keys have the order of their prefixes.
-    pub(in crate::state) fn prefix_key(self, prefix: IpNet) -> Bytes {
+    pub(crate) fn prefix_key(self, prefix: IpNet) -> Bytes {
         let (version, address) = match prefix {
             IpNet::V4(net) => (4, net.addr().octets().to_vec()),
             IpNet::V6(net) => (6, net.addr().octets().to_vec()),
@@ -180,7 +180,7 @@ impl Table {
     }
 
     /// Returns the key of the row for this SSH login.
-    pub(in crate::state) fn ssh_login_key(self, login: &SshLogin) -> Bytes {
+    pub(crate) fn ssh_login_key(self, login: &SshLogin) -> Bytes {
         let user = login.local_user.as_bytes();
         let mut key = BytesMut::with_capacity(17 + user.len());
         key.put_u8(self as u8);
@@ -191,7 +191,7 @@ impl Table {
     }
 
     /// Returns the key of the row with this name.
-    pub(in crate::state) fn name_key(self, name: &str) -> Bytes {
+    pub(crate) fn name_key(self, name: &str) -> Bytes {
         let mut key = BytesMut::with_capacity(1 + name.len());
         key.put_u8(self as u8);
         key.put_slice(name.as_bytes());
@@ -199,7 +199,7 @@ impl Table {
     }
 }
 
-pub(in crate::state) fn row(key: Bytes, message: &impl Message) -> Row {
+pub(crate) fn row(key: Bytes, message: &impl Message) -> Row {
     Row {
         key,
         value: message.encode_to_vec().into(),

@@ -5,7 +5,7 @@ use hydrascale_machine::Row;
 use hydrascale_proto::state::v1::{EventRow, NodeMarksRow, WebhookCountersRow, WebhookRow};
 
 use super::table::{Table, row};
-use crate::state::webhooks::Webhooks;
+use crate::webhooks::Webhooks;
 
 pub(super) fn all(webhooks: &Webhooks) -> impl Iterator<Item = Row> {
     let first = Some(&webhooks.counters).filter(|it| it.last_webhook_id > 0);
@@ -18,23 +18,23 @@ pub(super) fn all(webhooks: &Webhooks) -> impl Iterator<Item = Row> {
         .chain(webhooks.marks.values().map(marks))
 }
 
-pub(in crate::state) fn counters(counters: &WebhookCountersRow) -> Row {
+pub(crate) fn counters(counters: &WebhookCountersRow) -> Row {
     row(Table::Webhooks.name_key(""), counters)
 }
 
-pub(in crate::state) fn webhook(webhook: &WebhookRow) -> Row {
+pub(crate) fn webhook(webhook: &WebhookRow) -> Row {
     row(Table::Webhooks.id_key(webhook.id), webhook)
 }
 
-pub(in crate::state) fn event(event: &EventRow) -> Row {
+pub(crate) fn event(event: &EventRow) -> Row {
     row(event_key(event.webhook_id, event.number), event)
 }
 
-pub(in crate::state) fn event_key(webhook_id: u64, number: u64) -> Bytes {
+pub(crate) fn event_key(webhook_id: u64, number: u64) -> Bytes {
     let queue = Table::Events.id_key(webhook_id);
     [&queue[..], &number.to_be_bytes()].concat().into()
 }
 
-pub(in crate::state) fn marks(marks: &NodeMarksRow) -> Row {
+pub(crate) fn marks(marks: &NodeMarksRow) -> Row {
     row(Table::NodeMarks.id_key(marks.node_id), marks)
 }

@@ -1,7 +1,7 @@
 //! Ports of services, written as `tailcfg.ProtoPortRange`: `tcp:443`, `udp:5000-5010` or `*`.
 
+use crate::convert::FieldError;
 use crate::reason;
-use crate::state::convert::FieldError;
 
 /// Only entry in the ports of a service whose hosts can serve any ports.
 pub(super) const ANY_PORTS: &str = "do-not-validate";
@@ -40,7 +40,7 @@ pub fn is_advertised_port(text: &str) -> bool {
 }
 
 /// Validates the ports in the definition of a service.
-pub(in crate::state) fn check_ports(ports: &[String]) -> Result<(), FieldError> {
+pub(crate) fn check_ports(ports: &[String]) -> Result<(), FieldError> {
     if ports.len() > PORTS_MAX {
         return Err(FieldError(reason::too_many_service_ports(PORTS_MAX)));
     }

@@ -3,11 +3,11 @@
 use hydrascale_proto::state::v1;
 use hydrascale_proto::state::v1::command::Op;
 
-pub(in crate::state) fn prefix(number: usize) -> String {
+pub(crate) fn prefix(number: usize) -> String {
     format!("{number:012x}")
 }
 
-pub(in crate::state) fn client(number: usize) -> Op {
+pub(crate) fn client(number: usize) -> Op {
     Op::CreateOauthClient(v1::CreateOauthClient {
         id: prefix(number),
         secret_hash: vec![1; 32].into(),
@@ -16,7 +16,7 @@ pub(in crate::state) fn client(number: usize) -> Op {
     })
 }
 
-pub(in crate::state) fn update(client: usize) -> Op {
+pub(crate) fn update(client: usize) -> Op {
     Op::UpdateOauthClient(v1::UpdateOauthClient {
         id: prefix(client),
         scopes: vec!["auth_keys".into()],
@@ -26,11 +26,11 @@ pub(in crate::state) fn update(client: usize) -> Op {
     })
 }
 
-pub(in crate::state) fn deletion(client: usize) -> Op {
+pub(crate) fn deletion(client: usize) -> Op {
     Op::DeleteOauthClient(v1::DeleteOauthClient { id: prefix(client) })
 }
 
-pub(in crate::state) fn token(client: usize, number: usize) -> Op {
+pub(crate) fn token(client: usize, number: usize) -> Op {
     Op::CreateOauthToken(v1::CreateOauthToken {
         prefix: prefix(number),
         secret_hash: vec![2; 32].into(),
@@ -41,7 +41,7 @@ pub(in crate::state) fn token(client: usize, number: usize) -> Op {
     })
 }
 
-pub(in crate::state) fn trust(subject: &str) -> v1::Trust {
+pub(crate) fn trust(subject: &str) -> v1::Trust {
     v1::Trust {
         issuer: "https://ci.example".into(),
         audience: "tailnet".into(),
@@ -53,7 +53,7 @@ pub(in crate::state) fn trust(subject: &str) -> v1::Trust {
     }
 }
 
-pub(in crate::state) fn identity(number: usize, trust: v1::Trust) -> Op {
+pub(crate) fn identity(number: usize, trust: v1::Trust) -> Op {
     Op::CreateOauthClient(v1::CreateOauthClient {
         id: prefix(number),
         secret_hash: vec![1; 32].into(),
@@ -62,7 +62,7 @@ pub(in crate::state) fn identity(number: usize, trust: v1::Trust) -> Op {
     })
 }
 
-pub(in crate::state) fn identity_update(client: usize, subject: &str) -> Op {
+pub(crate) fn identity_update(client: usize, subject: &str) -> Op {
     Op::UpdateOauthClient(v1::UpdateOauthClient {
         id: prefix(client),
         trust: Some(trust(subject)),
@@ -70,7 +70,7 @@ pub(in crate::state) fn identity_update(client: usize, subject: &str) -> Op {
     })
 }
 
-pub(in crate::state) fn exchange(client: usize, number: usize, subject: &str, until_ms: i64) -> Op {
+pub(crate) fn exchange(client: usize, number: usize, subject: &str, until_ms: i64) -> Op {
     Op::CreateOauthToken(v1::CreateOauthToken {
         prefix: prefix(number),
         secret_hash: vec![2; 32].into(),
@@ -83,7 +83,7 @@ pub(in crate::state) fn exchange(client: usize, number: usize, subject: &str, un
     })
 }
 
-pub(in crate::state) fn secret_hash(client: usize, imported_hash: &str) -> Op {
+pub(crate) fn secret_hash(client: usize, imported_hash: &str) -> Op {
     Op::SetSecretHash(v1::SetSecretHash {
         kind: 3,
         prefix: prefix(client),

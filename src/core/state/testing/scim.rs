@@ -14,7 +14,7 @@ fn provider() -> Option<v1::ScimProvider> {
     })
 }
 
-pub(in crate::state) fn login(subject: &str, name: &str, groups: &[&str]) -> v1::SyncUser {
+pub(crate) fn login(subject: &str, name: &str, groups: &[&str]) -> v1::SyncUser {
     v1::SyncUser {
         provider_id: format!("https://idp/{subject}"),
         groups: groups.iter().map(|name| format!("{name}@idp")).collect(),
@@ -28,13 +28,13 @@ pub(in crate::state) fn login(subject: &str, name: &str, groups: &[&str]) -> v1:
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(in crate::state) enum Status {
+pub(crate) enum Status {
     Active,
     Inactive,
     Deleted,
 }
 
-pub(in crate::state) fn user(
+pub(crate) fn user(
     (id, version): (u64, u64),
     external_id: &str,
     name: &str,
@@ -55,14 +55,14 @@ pub(in crate::state) fn user(
     }
 }
 
-pub(in crate::state) fn new_group(id: u64, name: &str, members: &[u64]) -> v1::PutScimGroup {
+pub(crate) fn new_group(id: u64, name: &str, members: &[u64]) -> v1::PutScimGroup {
     v1::PutScimGroup {
         create: true,
         ..group(id, name, members)
     }
 }
 
-pub(in crate::state) fn group(id: u64, name: &str, members: &[u64]) -> v1::PutScimGroup {
+pub(crate) fn group(id: u64, name: &str, members: &[u64]) -> v1::PutScimGroup {
     v1::PutScimGroup {
         provider: provider(),
         id,
@@ -76,7 +76,7 @@ pub(in crate::state) fn group(id: u64, name: &str, members: &[u64]) -> v1::PutSc
     }
 }
 
-pub(in crate::state) fn delete_group(id: u64) -> v1::DeleteScimGroup {
+pub(crate) fn delete_group(id: u64) -> v1::DeleteScimGroup {
     v1::DeleteScimGroup {
         provider: provider(),
         id,

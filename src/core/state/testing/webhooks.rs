@@ -1,17 +1,16 @@
 //! Webhooks in tests.
 
 use hydrascale_proto::state::v1;
+use hydrascale_types::NodeId;
 
 use super::{World, done_id};
-use crate::state::event_name;
-use crate::types::NodeId;
+use crate::event_name;
 
-pub(in crate::state) const DAY_MS: i64 = 86_400_000;
-pub(in crate::state) const EVERYTHING: &str =
-    "categoryTailnetManagement categoryDeviceMisconfigurations";
+pub(crate) const DAY_MS: i64 = 86_400_000;
+pub(crate) const EVERYTHING: &str = "categoryTailnetManagement categoryDeviceMisconfigurations";
 
 /// Returns the command for a webhook with these subscriptions, separated by spaces.
-pub(in crate::state) fn webhook(subscriptions: &str) -> v1::CreateWebhook {
+pub(crate) fn webhook(subscriptions: &str) -> v1::CreateWebhook {
     v1::CreateWebhook {
         encrypted_url: "url".into(),
         encrypted_secret: "secret".into(),
@@ -21,12 +20,12 @@ pub(in crate::state) fn webhook(subscriptions: &str) -> v1::CreateWebhook {
 }
 
 impl World {
-    pub(in crate::state) fn add_webhook(&mut self, subscriptions: &str) -> u64 {
+    pub(crate) fn add_webhook(&mut self, subscriptions: &str) -> u64 {
         done_id(&self.ok(webhook(subscriptions)))
     }
 
     /// Empties a queue and returns the types of its events, separated by spaces.
-    pub(in crate::state) fn take_events(&mut self, webhook_id: u64) -> String {
+    pub(crate) fn take_events(&mut self, webhook_id: u64) -> String {
         let queue = self.state.webhooks.queue(webhook_id);
         let names: Vec<_> = queue.map(|event| event_name(event.kind())).collect();
         self.ok(v1::DequeueEvents {
@@ -37,7 +36,7 @@ impl World {
         names.join(" ")
     }
 
-    pub(in crate::state) fn expire_in(&mut self, node: NodeId, ms: i64) {
+    pub(crate) fn expire_in(&mut self, node: NodeId, ms: i64) {
         self.ok(v1::SetNodeExpiry {
             node_id: node.0,
             expires_at_ms: Some(self.now.unix_ms() + ms),
@@ -45,7 +44,7 @@ impl World {
     }
 
     /// Reports that the node advertises this route, with IP forwarding off.
-    pub(in crate::state) fn fail_to_route(&mut self, node: NodeId, route: &str) {
+    pub(crate) fn fail_to_route(&mut self, node: NodeId, route: &str) {
         self.ok(v1::UpdateNode {
             node_id: node.0,
             hostinfo_json: format!(r#"{{"RoutableIPs":["{route}"]}}"#).into(),

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use data_encoding::BASE64URL_NOPAD;
-use hydrascale_core::state::{CLI_LOGIN_LIFETIME, SIGN_IN_LIFE, UserRole};
 use hydrascale_proto::state::v1::{self as pb, command::Op};
+use hydrascale_state::{CLI_LOGIN_LIFETIME, SIGN_IN_LIFE, UserRole};
 use serde_json::Value;
 use sha2::{Digest, Sha256};
 use tokio::time::timeout;

@@ -1,9 +1,9 @@
 //! Logins of nodes, and checks.
 
-use hydrascale_core::state::secret::AuthId;
-use hydrascale_core::state::{SIGN_IN_LIFE, USER_GROUPS_MAX, UserRole};
-use hydrascale_core::types::NodeId;
 use hydrascale_proto::state::v1::{self as pb, command::Op};
+use hydrascale_state::secret::AuthId;
+use hydrascale_state::{SIGN_IN_LIFE, USER_GROUPS_MAX, UserRole};
+use hydrascale_types::NodeId;
 use serde_json::json;
 
 use super::provider::{NOW, new_key};

@@ -1,7 +1,7 @@
 //! Token refresh.
 
-use hydrascale_core::state::UserRole;
 use hydrascale_proto::state::v1::{self as pb, command::Op};
+use hydrascale_state::UserRole;
 use serde_json::json;
 
 use super::world::World;

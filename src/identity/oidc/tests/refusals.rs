@@ -3,9 +3,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use hydrascale_core::rights::Rights;
-use hydrascale_core::state::User;
 use hydrascale_proto::state::v1::{self as pb, command::Op};
+use hydrascale_state::User;
+use hydrascale_state::rights::Rights;
 use serde_json::json;
 
 use super::world::World;

@@ -1,6 +1,6 @@
 //! Tests of the memory budgets and of shared pages.
 
-use hydrascale_core::netmap::testing::World;
+use hydrascale_netmap::testing::World;
 
 use super::*;
 
@@ -108,7 +108,7 @@ fn viewers_on_one_page_share_all_but_a_small_part_of_it() {
     for viewer in world.state.nodes() {
         let (message, peers) = shared.builder.message(&world.config, viewer);
         let frame = shared.frame(viewer, &message, &peers, Encoding::Raw);
-        let sent: MapResponse = hydrascale_core::tailcfg::decode(&frame[4..]).unwrap();
+        let sent: MapResponse = hydrascale_types::tailcfg::decode(&frame[4..]).unwrap();
         assert!(
             sent.peers
                 .iter()

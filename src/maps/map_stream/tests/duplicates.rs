@@ -1,7 +1,7 @@
 //! Tests of several clients with the keys of one node.
 
-use hydrascale_core::netmap::testing::client::Client;
-use hydrascale_core::types::MachineKey;
+use hydrascale_netmap::testing::client::Client;
+use hydrascale_types::MachineKey;
 
 use super::*;
 

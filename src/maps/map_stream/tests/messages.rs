@@ -1,6 +1,6 @@
 //! Tests of the contents of messages and of their receivers.
 
-use hydrascale_core::netmap::testing::client::Client;
+use hydrascale_netmap::testing::client::Client;
 
 use super::*;
 

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
 
-use hydrascale_core::netmap::FeatureConfig;
-use hydrascale_core::types::Release;
+use hydrascale_netmap::FeatureConfig;
+use hydrascale_types::Release;
 
 use super::*;
 

@@ -8,7 +8,7 @@ use std::sync::atomic::Ordering;
 use std::task::Poll;
 
 use bytes::BytesMut;
-use hydrascale_core::types::NodeKey;
+use hydrascale_types::NodeKey;
 use tokio::io::{AsyncRead, AsyncReadExt};
 use tokio::time::Instant;
 

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use hydrascale_core::types::NodeKey;
+use hydrascale_types::NodeKey;
 
 use crate::derp::client::Client;
 

@@ -1,7 +1,7 @@
 //! `ClientInfo`: the client's key and a NaCl box that proves ownership of it.
 
 use bytes::{Bytes, BytesMut};
-use hydrascale_core::types::NodeKey;
+use hydrascale_types::NodeKey;
 
 use super::{FrameError, FrameType, HEADER_BYTES, Header, KEY_BYTES, NONCE_BYTES};
 use crate::derp::limits::CLIENT_INFO_BYTES_MAX;

@@ -4,7 +4,7 @@
 //! and the key in place: it never copies the packet, and reads only its first six bytes.
 
 use bytes::{BufMut, Bytes, BytesMut};
-use hydrascale_core::types::NodeKey;
+use hydrascale_types::NodeKey;
 
 use super::{FrameType, HEADER_BYTES, KEY_BYTES};
 use crate::derp::limits::PACKET_BYTES_MAX;

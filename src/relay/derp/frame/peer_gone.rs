@@ -1,7 +1,7 @@
 //! `PeerGone`: a key cannot be reached through this relay; the client forgets its return route.
 
 use bytes::{BufMut, Bytes};
-use hydrascale_core::types::NodeKey;
+use hydrascale_types::NodeKey;
 
 use super::{FrameType, Header, KEY_BYTES};
 

@@ -4,7 +4,7 @@
 use std::collections::{BTreeSet, VecDeque};
 
 use bytes::Bytes;
-use hydrascale_core::types::NodeKey;
+use hydrascale_types::NodeKey;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 

@@ -4,7 +4,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use hydrascale_core::types::{NodeKey, ReplicaId};
+use hydrascale_types::{NodeKey, ReplicaId};
 use parking_lot::{Mutex, RwLock};
 
 use crate::derp::client::Client;

@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use crypto_box::SalsaBox;
 use crypto_box::aead::Aead;
-use hydrascale_core::types::NodeKey;
 use hydrascale_net::websocket::WebSocketIo;
+use hydrascale_types::NodeKey;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::crypto::{WebPkiSupportedAlgorithms, aws_lc_rs};
 use rustls::{ClientConfig, DigitallySignedStruct, SignatureScheme};

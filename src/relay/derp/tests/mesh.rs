@@ -1,7 +1,7 @@
 //! Tests of several relays, connected as replicas connect them.
 
 use futures::StreamExt;
-use hydrascale_core::types::ReplicaId;
+use hydrascale_types::ReplicaId;
 use tokio::task::JoinHandle;
 
 use super::*;

@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use hydrascale_budget::{Budget, Limits};
 use hydrascale_config::telemetry::testing::Exports;
-use hydrascale_core::types::Timestamp;
+use hydrascale_types::Timestamp;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::{Instant, timeout};

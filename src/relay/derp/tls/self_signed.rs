@@ -5,8 +5,8 @@ use std::net::IpAddr;
 use std::path::Path;
 use std::{fs, io};
 
-use hydrascale_core::types::Timestamp;
 use hydrascale_net::certificate::{CertificateError, parse_chain};
+use hydrascale_types::Timestamp;
 use rcgen::{CertificateParams, DistinguishedName, DnType, KeyPair, PKCS_ECDSA_P256_SHA256};
 use time::{Duration, OffsetDateTime};
 use x509_parser::certificate::X509Certificate;

@@ -1,9 +1,9 @@
 //! Tests of requests with the credentials of headscale.
 
 use hydrascale_cluster::{argon2_of, bcrypt_of};
-use hydrascale_core::state::secret::UNVERIFIED;
 use hydrascale_proto::state::v1::import_step::Change;
 use hydrascale_proto::state::v1::{ApiKeyRow, OauthClientRow, OauthTokenRow};
+use hydrascale_state::secret::UNVERIFIED;
 use prost::Message;
 use serde_json::json;
 

@@ -8,8 +8,8 @@ use serde::{Deserialize, Serialize};
 use super::super::report::RuleKind;
 use super::entries::Entries;
 use super::region::{Hosts, Owners};
-use crate::policy::node_table::NodeTable;
-use crate::policy::ranges::internet;
+use crate::node_table::NodeTable;
+use crate::ranges::internet;
 
 /// Maximum size of the texts of a list, in bytes: half a million ids.
 const BYTES_MAX: usize = 4 << 20;

@@ -3,13 +3,13 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use hydrascale_types::UserId;
 use serde::{Deserialize, Serialize};
 
 use super::services::Services;
-use crate::policy::address_set::AddressSet;
-use crate::policy::node_set::NodeSet;
-use crate::policy::node_table::NodeTable;
-use crate::types::UserId;
+use crate::address_set::AddressSet;
+use crate::node_set::NodeSet;
+use crate::node_table::NodeTable;
 
 /// One dimension of a [`Region`].
 pub(super) trait Set: Sized {

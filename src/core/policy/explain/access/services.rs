@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::super::rules::OpenPorts;
 use super::region::Set;
-use crate::policy::plan::Caps;
-use crate::policy::ports::{TCP, UDP, protocol_name};
+use crate::plan::Caps;
+use crate::ports::{TCP, UDP, protocol_name};
 
 /// Length in characters above which a text is replaced by its start and its hash.
 const NAME_CHARS_MAX: usize = 120;

@@ -4,13 +4,13 @@
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
+use hydrascale_netmap::testing::World;
+use hydrascale_types::tailcfg::{FilterRule, PortRange};
 use ipnet::IpNet;
 use proptest::prelude::*;
 
 use super::*;
-use crate::netmap::testing::World;
-use crate::policy::PolicyErrors;
-use crate::tailcfg::{FilterRule, PortRange};
+use crate::PolicyErrors;
 
 /// Sources and destinations of rules.
 const SELECTORS: [&str; 16] = [
@@ -179,7 +179,9 @@ pub(super) fn gets_through(
                 None => primary
                     .iter()
                     .copied()
-                    .chain(crate::netmap::exit_routes(world.state.node(id).unwrap()))
+                    .chain(hydrascale_netmap::exit_routes(
+                        world.state.node(id).unwrap(),
+                    ))
                     .collect(),
             };
             let routes = routes
@@ -271,7 +273,7 @@ proptest! {
                     };
                     let tests = serde_json::json!([{ "src": src, "proto": proto, "accept": [asked] }]);
                     let tested = policy(&rules, &tests);
-                    let passes: Result<_, PolicyErrors> = crate::policy::check(&tested, &world.state);
+                    let passes: Result<_, PolicyErrors> = crate::check(&tested, &world.state);
                     // A test requires all addresses of a source, but only one address of the
                     // destination.
                     let all = found.answers.iter().any(|answer| answer.allowed);

@@ -1,8 +1,9 @@
 //! Groups of identity providers, and nodes that are not authorized.
 
+use hydrascale_types::UserId;
+
 use super::*;
-use crate::policy::{Owner, ParsedPolicy, check};
-use crate::types::UserId;
+use crate::{Owner, ParsedPolicy, check};
 
 const POLICY: &str = r#"{
     "tagOwners": {"tag:web": ["group:a:ops@idp"]},
@@ -39,7 +40,8 @@ fn a_group_of_a_provider_counts_in_every_section_until_the_user_leaves_it() {
         let (engine, state) = (&delta.basis().engine, &world.state);
         let permissions = ParsedPolicy::of(state, None).permissions().unwrap();
         let grant = permissions.grant(Owner::User(state.user(user).unwrap()), &["tag:web".into()]);
-        let routes = engine.approved_routes(LAPTOP, &["10.2.0.0/16".parse().unwrap()]);
+        let wanted = ["10.2.0.0/16".parse().unwrap()];
+        let routes = super::engine(&world, POLICY).approved_routes(LAPTOP, &wanted);
         let ssh = serde_json::to_string(&engine.ssh_policy(WEB)).unwrap();
         let results = [
             engine.sees(WEB, LAPTOP),

@@ -2,10 +2,10 @@ use hydrascale_proto::state::v1::{
     ApproveLogin, BackfillAddresses, NodesOfPools, PutService, RegisterNode, ServiceDefinition,
     SetPolicy, Settings, UpdateSettings,
 };
+use hydrascale_types::{NodeId, UserId};
 
 use super::*;
-use crate::state::testing::{Key, World, done_id, refusal, registration, settings};
-use crate::types::{NodeId, UserId};
+use crate::testing::{Key, World, done_id, refusal, registration, settings};
 
 struct Site {
     world: World,

@@ -4,11 +4,11 @@ use std::sync::Arc;
 
 use hydrascale_proto::state::v1::EventKind::{self, *};
 use hydrascale_proto::state::v1::EventRow;
+use hydrascale_types::NodeId;
 
 use super::event;
-use crate::state::difference::differing;
-use crate::state::{Service, State};
-use crate::types::NodeId;
+use crate::difference::differing;
+use crate::{Service, State};
 
 pub(super) fn service_events(before: &State, after: &State) -> Vec<EventRow> {
     let (old, new) = (&before.services, &after.services);

@@ -3,10 +3,10 @@
 use hydrascale_proto::state::v1;
 use hydrascale_proto::state::v1::command::Op;
 
-use crate::state::apply::webhooks::QUEUED_EVENTS_MAX;
-use crate::state::testing::webhooks::{DAY_MS, EVERYTHING, webhook};
-use crate::state::testing::{World, refusal};
-use crate::state::{SuspendedBy, UserRole, Webhooks};
+use crate::apply::webhooks::QUEUED_EVENTS_MAX;
+use crate::testing::webhooks::{DAY_MS, EVERYTHING, webhook};
+use crate::testing::{World, refusal};
+use crate::{SuspendedBy, UserRole, Webhooks};
 
 #[test]
 fn without_a_webhook_nothing_is_stored_or_scheduled() {

@@ -1,12 +1,12 @@
 use hydrascale_proto::state::v1::{
     ApproveLogin, LogoutNode, RefusalCode, RegisterNode, RejectLogin, SetNodeTags, StartLogin,
 };
+use hydrascale_types::{NodeId, NodeKey, Timestamp, UserId};
 
 use super::MAX_LOGINS_PER_MACHINE;
-use crate::state::query::MAX_PENDING_LOGINS;
-use crate::state::testing::{World, done_id, hostinfo, refusal, registration};
-use crate::state::{Node, RegisterMethod};
-use crate::types::{NodeId, NodeKey, Timestamp, UserId};
+use crate::query::MAX_PENDING_LOGINS;
+use crate::testing::{World, done_id, hostinfo, refusal, registration};
+use crate::{Node, RegisterMethod};
 
 fn node(world: &World, id: NodeId) -> Node {
     (**world.state.node(id).unwrap()).clone()

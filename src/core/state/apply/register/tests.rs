@@ -10,10 +10,10 @@ use hydrascale_proto::state::v1::{
     RegisterNode, RenameNode, SetNodeExpiry, SetNodeTags, SetPolicy, TagGrant, UpdateNode,
     UpdateSettings,
 };
+use hydrascale_types::{MachineKey, NodeId, NodeKey, RegionId, Timestamp, UserId};
 
-use crate::state::testing::{World, done_id, refusal, registration, settings};
-use crate::state::{Node, RegisterMethod};
-use crate::types::{MachineKey, NodeId, NodeKey, RegionId, Timestamp, UserId};
+use crate::testing::{World, done_id, refusal, registration, settings};
+use crate::{Node, RegisterMethod};
 
 fn node(world: &World, id: NodeId) -> Node {
     (**world.state.node(id).unwrap()).clone()
@@ -24,7 +24,7 @@ fn arrive(world: &mut World, command: RegisterNode) -> Node {
     node(world, id)
 }
 
-fn one_time_key(world: &mut World, user: UserId) -> crate::state::testing::Key {
+fn one_time_key(world: &mut World, user: UserId) -> crate::testing::Key {
     world.create_key(CreatePreAuthKey {
         user_id: Some(user.0),
         expires_at_ms: Some(world.now.unix_ms() + 86_400_000),
@@ -32,7 +32,7 @@ fn one_time_key(world: &mut World, user: UserId) -> crate::state::testing::Key {
     })
 }
 
-fn tagged_key(world: &mut World, tag: &str) -> crate::state::testing::Key {
+fn tagged_key(world: &mut World, tag: &str) -> crate::testing::Key {
     world.create_key(CreatePreAuthKey {
         reusable: true,
         expires_at_ms: Some(world.now.unix_ms() + 86_400_000),

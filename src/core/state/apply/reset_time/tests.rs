@@ -1,10 +1,10 @@
 use hydrascale_proto::state::v1::{
     CreateApiKey, CreatePreAuthKey, ExpireApiKey, ExpirePreAuthKey, SetNodeExpiry,
 };
+use hydrascale_types::NodeId;
 
 use super::*;
-use crate::state::testing::World;
-use crate::types::NodeId;
+use crate::testing::World;
 
 const HOUR_MS: i64 = 3_600_000;
 const YEAR_MS: i64 = 365 * 24 * HOUR_MS;

@@ -6,22 +6,18 @@ use hydrascale_proto::state::v1::{
     Refusal, ScimIdentity, ScimLoginRow, ScimProvider, ScimUserRow, SetUserSuspended, SyncUser,
 };
 
+use crate::apply::provider_users::stored_groups;
+use crate::apply::result::{OpResult, invalid};
+use crate::apply::txn::Txn;
+use crate::names::MAX_TEXT_BYTES;
 use crate::reason;
-use crate::state::apply::provider_users::stored_groups;
-use crate::state::apply::result::{OpResult, invalid};
-use crate::state::apply::txn::Txn;
-use crate::state::names::MAX_TEXT_BYTES;
-use crate::state::rows::scim as rows;
-use crate::state::scim::{Directory, has_subject, policy_names};
-use crate::state::{SuspendedBy, User, UserRole};
+use crate::rows::scim as rows;
+use crate::scim::{Directory, has_subject, policy_names};
+use crate::{SuspendedBy, User, UserRole};
 
 impl Txn<'_> {
     /// Stores a user whom the provider has just confirmed; `user` has the groups of the claim.
-    pub(in crate::state::apply) fn put_confirmed_user(
-        &mut self,
-        user: User,
-        op: &SyncUser,
-    ) -> OpResult {
+    pub(in crate::apply) fn put_confirmed_user(&mut self, user: User, op: &SyncUser) -> OpResult {
         let provider = check_provider(op.scim_provider.as_ref())?;
         let mut login = new_login(provider, &user, op.scim_identity.as_ref());
         // The first login of an imported user can change the provider ID.
@@ -39,7 +35,7 @@ impl Txn<'_> {
 
     /// Deletes the login of a destroyed user. A linked one stays: it ties the person to a
     /// deactivation.
-    pub(in crate::state::apply) fn delete_unlinked_login(&mut self, provider_id: &str) {
+    pub(in crate::apply) fn delete_unlinked_login(&mut self, provider_id: &str) {
         let directories = self.state.scim.iter();
         let logins = directories.filter_map(|(_, it)| it.login(provider_id));
         for login in Vec::from_iter(logins.filter(|it| it.user_id == 0).cloned()) {

@@ -1,8 +1,8 @@
 use hydrascale_proto::state::v1::{CreateUser, DestroyUser, RefusalCode, ScimLoginRow};
 
-use crate::state::testing::scim::Status::{Active, Deleted, Inactive};
-use crate::state::testing::scim::{delete_group, group, login, new_group, user};
-use crate::state::testing::{World, refusal};
+use crate::testing::scim::Status::{Active, Deleted, Inactive};
+use crate::testing::scim::{delete_group, group, login, new_group, user};
+use crate::testing::{World, refusal};
 
 #[test]
 fn users_are_linked_by_subject_or_name_in_both_orders() {

@@ -1,11 +1,11 @@
 use hydrascale_proto::state::v1::{
     AdvertisedService, DeleteNode, OpenMapStream, RenameNode, SetNodeIpv4, SetNodeTags, UpdateNode,
 };
+use hydrascale_types::RegionId;
 
 use super::*;
-use crate::state::State;
-use crate::state::testing::{World, refusal};
-use crate::types::RegionId;
+use crate::State;
+use crate::testing::{World, refusal};
 
 fn put(name: &str, addresses: &[&str]) -> PutService {
     PutService {

@@ -3,13 +3,13 @@ use hydrascale_proto::state::v1::{
     Batch, Command, DecideSshCheck, DeleteNode, RefusalCode, SetNodeTags, SetPolicy, StartSshCheck,
     StartWebClientCheck,
 };
+use hydrascale_types::{NodeId, Timestamp};
 
 use super::MAX_SSH_CHECKS;
-use crate::state::SshLogin;
-use crate::state::query::SSH_APPROVAL_LIFE;
-use crate::state::ssh_login_limit::{CHECKS_PER_OWNER_MAX, CHECKS_PER_PAIR_MAX};
-use crate::state::testing::{World, refusal, registration};
-use crate::types::{NodeId, Timestamp};
+use crate::SshLogin;
+use crate::query::SSH_APPROVAL_LIFE;
+use crate::ssh_login_limit::{CHECKS_PER_OWNER_MAX, CHECKS_PER_PAIR_MAX};
+use crate::testing::{World, refusal, registration};
 
 /// Creates a tailnet with this number of nodes.
 fn world(nodes: u8) -> (World, Vec<NodeId>) {

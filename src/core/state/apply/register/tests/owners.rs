@@ -6,7 +6,7 @@ use hydrascale_proto::state::v1::{
 };
 
 use super::*;
-use crate::state::testing::Key;
+use crate::testing::Key;
 
 /// Returns a tailnet with a user, and a node with `tag:blue` that an administrator has equipped.
 fn blue_router() -> (World, Key, Node) {

@@ -101,7 +101,7 @@ fn a_policy_gives_tags_beyond_the_keys() {
     let user = world.create_user("alice");
     let own = world.auth_key(user);
     let tagged = tagged_key(&mut world, "tag:web");
-    let asking = |device, key: &crate::state::testing::Key, policy_version| RegisterNode {
+    let asking = |device, key: &crate::testing::Key, policy_version| RegisterNode {
         hostinfo_json: br#"{"RequestTags":["tag:db"]}"#.to_vec().into(),
         tag_grant: Some(TagGrant {
             tags: vec!["tag:db".into(), "tag:more".into()],

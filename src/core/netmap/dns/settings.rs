@@ -1,0 +1,50 @@
+//! DNS settings in effect: the settings of the configuration file, unless the API has replaced
+//! them.
+
+use hydrascale_proto::state::v1::{Nameserver, SplitDomain};
+use hydrascale_state::State;
+
+use super::config::DnsConfig;
+
+/// Values in effect of those fields of [`DnsConfig`] that the API can set.
+#[derive(Clone, Debug, PartialEq)]
+pub struct DnsSettings {
+    /// Resolvers for all domains.
+    pub global: Vec<Nameserver>,
+    /// Resolvers for specific domains.
+    pub split: Vec<SplitDomain>,
+    /// Search domains after the base domain.
+    pub search_domains: Vec<String>,
+    /// True if clients resolve names of the tailnet.
+    pub magic_dns: bool,
+    /// True if clients use `global` instead of their local resolvers.
+    pub override_local_dns: bool,
+}
+
+impl DnsSettings {
+    /// Combines the configuration with the overrides of a state.
+    pub fn of(config: &DnsConfig, state: &State) -> Self {
+        let set = state.dns_overrides().cloned().unwrap_or_default();
+        let split = config.split.iter().map(|(domain, addresses)| SplitDomain {
+            domain: domain.clone(),
+            servers: servers(addresses),
+        });
+        let global = set.global.map(|it| it.servers);
+        let search = set.search.map(|it| it.domains);
+        Self {
+            global: global.unwrap_or_else(|| servers(&config.global)),
+            split: set.split.map_or_else(|| split.collect(), |it| it.domains),
+            search_domains: search.unwrap_or_else(|| config.search_domains.clone()),
+            magic_dns: set.magic_dns.unwrap_or(config.magic_dns),
+            override_local_dns: set.override_local_dns.unwrap_or(config.override_local_dns),
+        }
+    }
+}
+
+fn servers(addresses: &[String]) -> Vec<Nameserver> {
+    let server = |address: &String| Nameserver {
+        address: address.clone(),
+        use_with_exit_node: false,
+    };
+    addresses.iter().map(server).collect()
+}

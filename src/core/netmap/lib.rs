@@ -1,0 +1,89 @@
+//! Full maps and deltas, computed as pure functions of the state.
+//!
+//! The *viewer* of a netmap is the node that receives it. Parts that are equal for many viewers are
+//! separate from the parts of a single viewer, and have a key of all values on which their bytes
+//! depend ([`Outline`], [`Page`]), so that the caller encodes each of them only once. Invariants
+//! and design decisions: `DESIGN.md`.
+
+mod basis;
+mod connectors;
+mod delta;
+mod dial_plan;
+pub mod dns;
+mod frame;
+mod full_map;
+mod funnel;
+mod message_builder;
+mod narrowing;
+mod node;
+mod outline;
+mod profile;
+mod routes;
+mod self_description;
+mod service_routes;
+mod text;
+mod visible_peers_diff;
+
+#[cfg(any(test, feature = "testing"))]
+pub mod testing;
+#[cfg(test)]
+mod tests;
+
+use std::time::Duration;
+
+use serde::Serialize;
+
+pub use self::basis::Basis;
+pub use self::delta::{Delta, DeltaFrames, Group};
+pub use self::frame::{Encoding, KeepAlive, encode};
+pub use self::full_map::{FullMapBuilder, Page};
+pub use self::message_builder::rebuild_message;
+pub use self::node::{logout_message, unknown_node_message};
+pub use self::outline::Outline;
+pub use self::profile::{TAGGED_DEVICES, user_profile};
+pub use self::routes::{RouteTable, exit_routes};
+pub use self::service_routes::Placement;
+
+use hydrascale_types::Release;
+
+use crate::dns::DnsConfig;
+
+/// Name of the only chunk of the packet filter (`tailcfg.MapResponse.PacketFilters`).
+const BASE_FILTER: &str = "base";
+
+/// Feature settings that are sent to clients, apart from the netmap proper.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
+pub struct FeatureConfig {
+    /// True if clients may upload logs (`logtail.enabled`).
+    pub logtail: bool,
+    /// True if nodes have the file-sharing capability (`taildrop.enabled`).
+    pub taildrop: bool,
+    /// Default of the clients' automatic updates (`auto_update.enabled`).
+    pub auto_update: bool,
+    /// Release below which clients cannot log in, and running ones get a warning
+    /// (`node.client_version.minimum`).
+    pub minimum_release: Option<Release>,
+    /// Release below which clients get a notice (`node.client_version.recommended`).
+    pub recommended_release: Option<Release>,
+    /// Time before the expiry of its key from which a node gets a warning (`node.expiry_warning`);
+    /// zero = never.
+    pub expiry_warning: Duration,
+}
+
+/// Configuration of netmaps; equal on all replicas.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct NetmapConfig {
+    /// Name of the tailnet that clients show (`tailcfg.MapResponse.Domain`): the host of
+    /// `server_url`, as in headscale since 0.24.
+    pub tailnet_name: String,
+    /// DNS configuration, including the base domain of the node names.
+    pub dns: DnsConfig,
+    /// Features that are announced to clients.
+    pub features: FeatureConfig,
+    /// True if clients reach the control plane at the public address of each replica, on the port
+    /// of `server_url`; only then do they get a dial plan (`tailcfg.MapResponse.ControlDialPlan`).
+    /// False behind a load balancer that listens on another port than the replicas.
+    pub replicas_serve_server_url: bool,
+    /// True if the replicas serve `server_url` only while they have a certificate by ACME.
+    pub needs_acme: bool,
+}

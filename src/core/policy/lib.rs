@@ -1,0 +1,80 @@
+//! The policy engine: compiles a policy file into peer visibility, packet filters, routes, SSH
+//! policies and node attributes.
+//!
+//! Pure code. Netmaps query [`Engine`]; without a policy every node may reach every other node. The
+//! stages of compilation: `hujson` parses the text, [`Document`] is the decoded file, `planner`
+//! converts it to a `plan` of rules over terms, `resolved_terms` and `visibility` resolve these for
+//! the nodes of a `node_table`, and `filter`, `routing`, `login`, `attributes` and `run_tests`
+//! answer queries. Invariants and decisions: `DESIGN.md`.
+
+mod address_scope;
+mod address_set;
+mod approved_routes;
+mod attribute_update;
+mod attributes;
+mod check;
+mod convert;
+mod difference;
+mod document;
+mod engine;
+mod error;
+pub mod explain;
+mod filter;
+mod funnel;
+mod hujson;
+mod login;
+mod node_set;
+mod node_table;
+mod normalized_rule;
+mod owner;
+mod parsed_policy;
+mod permissions;
+mod plan;
+mod planner;
+mod policy_node;
+mod policy_users;
+mod ports;
+mod posture;
+mod ranges;
+mod resolved_terms;
+mod resolver;
+mod routing;
+mod run_tests;
+mod selector;
+mod services;
+mod size;
+mod source_exclusion;
+mod sources;
+mod term;
+mod translate;
+mod visibility;
+mod yaml;
+
+#[cfg(test)]
+mod conformance;
+#[cfg(test)]
+mod follow_tests;
+#[cfg(test)]
+mod tests;
+
+pub use self::attribute_update::{InvalidAttribute, attribute_updates};
+pub use self::attributes::SUGGEST_EXIT_NODE;
+pub use self::check::{Warnings, check};
+pub use self::convert::{is_yaml, to_json, with_tests};
+pub use self::difference::{Difference, PeerChange};
+pub use self::document::{
+    Acl, AutoApprovers, DerpRegions, Document, Grant, IpEntry, Names, NodeAttr, SshRule, SshTest,
+    Test, Text, parse_derp_source,
+};
+pub use self::engine::Engine;
+pub use self::error::{PolicyError, PolicyErrors, Position};
+pub use self::funnel::{FUNNEL, FUNNEL_INGRESS, FunnelPorts};
+pub use self::login::{LoginDecision, SSH_CHECK_URL};
+pub use self::owner::Owner;
+pub use self::parsed_policy::ParsedPolicy;
+pub use self::permissions::Permissions;
+pub use self::policy_users::PolicyUsers;
+pub use self::posture::{Comparison, Condition, Literal, Posture, built_in_attributes};
+pub use self::selector::{Autogroup, LocatedSelector, Role, Selector};
+pub use self::services::{HostApproval, HostedService};
+pub use self::translate::Translation;

@@ -1,0 +1,112 @@
+//! State of the tailnet, and the pure function that changes it.
+//!
+//! [`State::apply`] takes a command and returns the rows to write, an outcome for the proposer and
+//! a [`Change`] for readers. [`State::load`] rebuilds the same state from the rows. No code here
+//! does IO, reads a clock or generates randomness. Invariants and design decisions:
+//! `DESIGN.md`.
+
+mod acme;
+mod allocate;
+mod apply;
+mod attributes;
+mod audit;
+mod authorization;
+mod change;
+mod cli_logins;
+mod convert;
+mod credentials;
+mod deadline;
+mod decode;
+mod derp_map;
+mod derp_sources;
+mod difference;
+mod dns_challenges;
+mod duplicates;
+mod event_types;
+mod hostinfo;
+mod imported_users;
+mod index;
+mod level;
+mod load;
+mod load_error;
+pub mod lock;
+mod lock_state;
+mod login_rules;
+mod model;
+mod names;
+mod oauth;
+mod origins;
+mod overrides;
+mod planted;
+mod provider;
+mod query;
+mod reason;
+mod refused_clients;
+mod retention;
+pub mod rights;
+mod routers;
+mod rows;
+mod schedule;
+mod scim;
+pub mod secret;
+mod services;
+mod sign_ins;
+mod ssh_login_limit;
+mod store;
+mod tailnet;
+mod webhooks;
+
+#[cfg(test)]
+mod golden;
+#[cfg(test)]
+mod properties;
+#[cfg(test)]
+mod refusal_tests;
+#[cfg(test)]
+mod testing;
+#[cfg(any(test, feature = "testing"))]
+mod unique;
+
+pub use self::apply::{
+    Applied, ApplyContext, ApplyError, EXTRA_RECORDS_MAX, ExpiryChange, IMPORTED_ID_MAX, KeyKind,
+    POLICY_BYTES_MAX, decode_outcome, encode_outcome, is_policy_changed, login_not_found,
+};
+pub use self::attributes::{AttributeError, AttributeKind, NodeAttributes};
+pub use self::audit::{AUDIT_TEXT_BYTES_MAX, AUDIT_TRIM_ACTION, AuditChain, AuditLog, audit_hash};
+pub use self::change::{Change, NodeChange};
+pub use self::cli_logins::CLI_LOGIN_LIFETIME;
+pub use self::convert::MAX_ENDPOINTS;
+pub use self::derp_sources::{DERP_SOURCE_BYTES_MAX, DERP_SOURCES_MAX, SourceRegions};
+pub use self::duplicates::Processes;
+pub use self::event_types::{event_name, subscribed_kinds, subscription_names};
+pub use self::hostinfo::{HostinfoSummary, MAX_HOSTINFO_BYTES};
+pub use self::level::required_level;
+pub use self::load::{DecodedRow, Loader};
+pub use self::load_error::LoadError;
+pub use self::lock_state::Lock;
+pub use self::model::{
+    ApiKey, Endpoint, ExtraRecords, MapStream, MapStreamNo, Node, PendingLogin, PolicyVersion,
+    PreAuthKey, RefreshDenial, RegisterMethod, Relay, Replica, Settings, SshApproval, SshCheck,
+    SshLogin, SuspendedBy, User, UserRole,
+};
+pub use self::names::{
+    Reserved, label_of, normal_domain, profile_text_problem, tag_problem, tags_not_permitted,
+};
+pub use self::oauth::OAUTH_TOKEN_LIFETIME;
+pub use self::origins::{LastIds, free_label, node_origin, storable_text};
+pub use self::provider::{USER_GROUPS_MAX, provider_group, provider_id};
+pub use self::query::MAX_PENDING_LOGINS;
+pub use self::reason::USER_SUSPENDED;
+pub use self::routers::{Availability, RouterRank};
+pub use self::rows::table_name;
+pub use self::scim::{Directories, Directory, ScimKey};
+pub use self::services::{
+    SERVICE_PREFIX, SERVICES_MAX, Service, Services, is_advertised_port, is_service_name,
+};
+pub use self::sign_ins::SIGN_IN_LIFE;
+pub use self::ssh_login_limit::SshLoginLimit;
+pub use self::store::State;
+pub use self::tailnet::Tailnet;
+#[cfg(any(test, feature = "testing"))]
+pub use self::unique::assert_unique;
+pub use self::webhooks::Webhooks;

@@ -1,0 +1,98 @@
+//! State of Tailnet Lock, and its queries.
+
+use std::sync::Arc;
+
+use hydrascale_proto::state::v1::DisabledLockRow;
+use hydrascale_types::tailcfg::TkaInfo;
+use hydrascale_types::{LockKey, NodeId};
+use imbl::OrdMap;
+
+use super::model::Node;
+use crate::lock::{Authority, KeySignature, UpdateHash};
+
+/// State of Tailnet Lock. Cloning is cheap.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct Lock {
+    /// Chain of the pending or enabled lock.
+    pub(super) chain: Option<Arc<Authority>>,
+    /// Node that started the lock, while it is pending.
+    pub(super) pending_by: Option<NodeId>,
+    pub(super) nodes: OrdMap<NodeId, NodeLock>,
+    pub(super) disabled: OrdMap<u64, Arc<DisabledLockRow>>,
+}
+
+/// Values of one node.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub(super) struct NodeLock {
+    pub(super) key: Option<LockKey>,
+    /// Newest signature. It stays when the node gets another key, so that the client can extend it.
+    pub(super) signature: Option<Arc<KeySignature>>,
+}
+
+impl Lock {
+    /// Returns the chain if the lock is enabled.
+    pub fn enabled(&self) -> Option<&Authority> {
+        self.chain.as_deref().filter(|_| self.pending_by.is_none())
+    }
+
+    /// Returns the chain of the pending lock, and the node that started it.
+    pub fn pending(&self) -> Option<(&Authority, NodeId)> {
+        self.chain.as_deref().zip(self.pending_by)
+    }
+
+    /// Returns the lock key that a node reported. The node has not proved that it owns the key.
+    pub fn key_of(&self, id: NodeId) -> Option<LockKey> {
+        self.nodes.get(&id)?.key
+    }
+
+    /// Returns the newest signature of a node if its signer is trusted. It may cover an earlier
+    /// node key.
+    pub fn last_signature(&self, id: NodeId) -> Option<&KeySignature> {
+        let authority = self.enabled()?;
+        let signature = self.nodes.get(&id)?.signature.as_deref();
+        signature.filter(|signature| authority.trusts(signature.signer()))
+    }
+
+    /// Returns the signature with which peers accept the node.
+    pub fn signature(&self, node: &Node) -> Option<&KeySignature> {
+        let last = self.last_signature(node.id);
+        last.filter(|signature| signature.node_key() == node.node_key)
+    }
+
+    /// Returns true if peers ignore the node because it has no valid signature.
+    pub fn locks_out(&self, node: &Node) -> bool {
+        self.enabled().is_some() && self.signature(node).is_none()
+    }
+
+    /// Returns true if the node is locked out, and would not be with this verified signature.
+    pub fn is_admitted_by(&self, node: &Node, signature: &KeySignature) -> bool {
+        self.locks_out(node)
+            && signature.node_key() == node.node_key
+            && self
+                .enabled()
+                .is_some_and(|it| it.trusts(signature.signer()))
+    }
+
+    /// Returns the secret of the disabled lock that had this update.
+    pub fn secret_for(&self, hash: UpdateHash) -> Option<&[u8]> {
+        let mut locks = self.disabled.values();
+        let lock = locks.find(|lock| lock.update_hashes.iter().any(|known| **known == hash.0))?;
+        Some(&lock.secret)
+    }
+
+    /// Returns the secret of the lock that was disabled last.
+    pub fn last_secret(&self) -> Option<&[u8]> {
+        self.disabled.get_max().map(|(_, lock)| &*lock.secret)
+    }
+
+    /// Returns the state for netmaps; `None` if the tailnet was never locked.
+    pub fn info(&self) -> Option<TkaInfo> {
+        match self.enabled() {
+            Some(authority) => Some(TkaInfo {
+                head: authority.head().to_string(),
+                disabled: false,
+            }),
+            None => self.last_secret().map(|_| TkaInfo::DISABLED),
+        }
+    }
+}

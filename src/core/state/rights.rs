@@ -1,0 +1,316 @@
+//! The table of permissions: people have [`Rights`] by their role, and API keys by their scopes.
+//!
+//! Roles and the names of scopes are the same as in Tailscale. Two more scopes are for the cluster.
+
+use std::fmt;
+
+use hydrascale_types::UserId;
+
+use crate::{ApiKey, State, User, UserRole};
+
+/// Part of the tailnet or the cluster that can be read or changed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Area {
+    /// Nodes, their logins and their approval.
+    Devices,
+    /// Approved routes.
+    Routes,
+    /// Posture attributes of nodes.
+    Posture,
+    /// Users, their roles and their suspension.
+    Users,
+    /// Pre-auth keys.
+    AuthKeys,
+    /// API keys.
+    ApiKeys,
+    /// The policy, and capabilities of single nodes.
+    Policy,
+    /// DNS records and settings.
+    Dns,
+    /// Settings of the tailnet, such as device approval.
+    Settings,
+    /// The audit log.
+    Audit,
+    /// Members, certificates and upgrades of the cluster.
+    Cluster,
+    /// Backups, join tokens and sealing; each can expose all data of the cluster.
+    Secrets,
+    /// OAuth clients.
+    OauthKeys,
+    /// Federated identities.
+    FederatedKeys,
+    /// Webhooks.
+    Webhooks,
+    /// Tailscale Services, and the approval of their hosts.
+    Services,
+}
+
+use Area::{
+    ApiKeys, Audit, AuthKeys, Cluster, Devices, Dns, FederatedKeys, OauthKeys, Policy, Posture,
+    Routes, Secrets, Services, Settings, Users, Webhooks,
+};
+
+/// Names of the scopes. The suffix `:read` limits a scope to reading.
+const SCOPES: [(&str, Area); 16] = [
+    ("devices:core", Devices),
+    ("devices:routes", Routes),
+    ("devices:posture_attributes", Posture),
+    ("users", Users),
+    ("auth_keys", AuthKeys),
+    ("api_access_tokens", ApiKeys),
+    ("policy_file", Policy),
+    ("dns", Dns),
+    ("feature_settings", Settings),
+    ("logs:configuration", Audit),
+    ("cluster", Cluster),
+    ("cluster:secrets", Secrets),
+    ("oauth_keys", OauthKeys),
+    ("federated_keys", FederatedKeys),
+    ("webhooks", Webhooks),
+    ("services", Services),
+];
+
+/// Set of permissions. It is displayed as a list of scopes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Rights {
+    /// One bit per [`Area`].
+    read: u32,
+    write: u32,
+}
+
+impl Rights {
+    /// No permission.
+    pub const NONE: Self = Self { read: 0, write: 0 };
+    /// Every permission: the rights of the local socket and of owners.
+    pub const UNLIMITED: Self = Self::both((1 << SCOPES.len()) - 1);
+    /// The scope `all`, which excludes [`Area::Secrets`]: also the rights of a key without scopes.
+    pub const ALL: Self = Self::UNLIMITED.without(Self::write(Secrets));
+
+    /// Returns the rights of a role.
+    pub fn of_role(role: UserRole) -> Self {
+        let writes: &[Area] = match role {
+            UserRole::Owner => return Self::UNLIMITED,
+            UserRole::Admin => return Self::ALL,
+            UserRole::NetworkAdmin => &[Policy, Dns, Routes, AuthKeys, ApiKeys, Webhooks, Services],
+            UserRole::ItAdmin => &[
+                Users, Devices, Posture, Settings, AuthKeys, ApiKeys, Webhooks,
+            ],
+            UserRole::Auditor | UserRole::BillingAdmin => &[],
+            UserRole::Member => return Self::NONE,
+        };
+        let writes = writes.iter().copied().map(Self::write);
+        writes.fold(Self::ALL.read_only(), Self::with)
+    }
+
+    /// Returns the rights of a user; one who is suspended or in a grace period has none.
+    pub fn of_user(user: &User) -> Self {
+        if user.is_suspended() || user.must_log_in_by().is_some() {
+            return Self::NONE;
+        }
+        Self::of_role(user.role)
+    }
+
+    /// Returns the rights of a key: its scopes, limited to the current rights of its user.
+    pub fn of_key(key: &ApiKey, state: &State) -> Self {
+        let user = key.user_id.map_or(Self::UNLIMITED, |id| {
+            state
+                .user(id)
+                .map_or(Self::NONE, |user| Self::of_user(user))
+        });
+        if key.scopes.is_empty() {
+            return Self::ALL.within(user);
+        }
+        Self::of_scopes(&key.scopes).within(user)
+    }
+
+    /// Returns the names of the scopes of single areas.
+    pub fn scope_names() -> impl Iterator<Item = &'static str> {
+        SCOPES.iter().map(|(name, _)| *name)
+    }
+
+    /// Returns the rights of stored scopes. An unknown scope grants nothing.
+    pub fn of_scopes(names: &[String]) -> Self {
+        let scopes = names.iter().filter_map(|name| Self::of_scope(name).ok());
+        scopes.fold(Self::NONE, Self::with)
+    }
+
+    /// Returns the rights of a scope.
+    ///
+    /// # Errors
+    /// There is no scope with this name.
+    pub fn of_scope(name: &str) -> Result<Self, UnknownScope> {
+        let base = name.strip_suffix(":read").unwrap_or(name);
+        let rights = match SCOPES.iter().find(|(known, _)| *known == base) {
+            Some((_, area)) => Self::write(*area),
+            None if base == "all" => Self::ALL,
+            None => return Err(UnknownScope(name.chars().take(64).collect())),
+        };
+        Ok(if base == name {
+            rights
+        } else {
+            rights.read_only()
+        })
+    }
+
+    /// Returns the permission to read an area.
+    pub const fn read(area: Area) -> Self {
+        Self::write(area).read_only()
+    }
+
+    /// Returns the permissions to read and to change an area.
+    pub const fn write(area: Area) -> Self {
+        Self::both(1 << area as u32)
+    }
+
+    /// Returns true if these rights include all of `needed`.
+    pub fn covers(self, needed: Self) -> bool {
+        needed.without(self) == Self::NONE
+    }
+
+    /// Returns the permissions that `other` lacks.
+    pub const fn without(self, other: Self) -> Self {
+        Self {
+            read: self.read & !other.read,
+            write: self.write & !other.write,
+        }
+    }
+
+    /// Returns the permissions that `limit` has, too.
+    pub const fn within(self, limit: Self) -> Self {
+        self.without(self.without(limit))
+    }
+
+    /// Returns the shortest list of scopes that grants these rights.
+    pub fn scopes(self) -> Vec<String> {
+        let areas = SCOPES.map(|(name, area)| (name, Self::write(area)));
+        let (mut names, mut rest) = (Vec::new(), self);
+        for (name, scope) in [("all", Self::ALL)].into_iter().chain(areas) {
+            if rest.write & scope.write == scope.write {
+                names.push(name.to_owned());
+                rest = rest.without(scope);
+            } else if rest.covers(scope.read_only()) {
+                names.push(format!("{name}:read"));
+                rest = rest.without(scope.read_only());
+            }
+        }
+        names
+    }
+
+    const fn both(areas: u32) -> Self {
+        Self {
+            read: areas,
+            write: areas,
+        }
+    }
+
+    const fn read_only(self) -> Self {
+        Self { write: 0, ..self }
+    }
+
+    const fn with(self, other: Self) -> Self {
+        Self {
+            read: self.read | other.read,
+            write: self.write | other.write,
+        }
+    }
+}
+
+impl fmt::Display for Rights {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.scopes().join(", "))
+    }
+}
+
+/// Users and tags to whose nodes and pre-auth keys a credential is limited: an API key by its scopes
+/// `user:ID` and `tag:NAME`, or an OAuth client by its tags.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct OwnerLimit(Vec<String>);
+
+impl OwnerLimit {
+    /// Rights that such a key can have.
+    pub const RIGHTS: Rights = Rights::write(Devices).with(Rights::write(AuthKeys));
+
+    /// Creates the limit to these users and tags; an empty one includes nothing.
+    pub const fn new(owners: Vec<String>) -> Self {
+        Self(owners)
+    }
+
+    /// Returns the users and tags.
+    pub fn names(&self) -> &[String] {
+        &self.0
+    }
+
+    /// Returns true if the scope names a user or a tag instead of a permission.
+    pub fn is_owner(scope: &str) -> bool {
+        scope.starts_with("user:") || scope.starts_with("tag:")
+    }
+
+    /// Returns the limit of a key with these scopes; `None` if it has none.
+    pub fn of_scopes(scopes: &[String]) -> Option<Self> {
+        let owners = scopes.iter().filter(|scope| Self::is_owner(scope));
+        Some(Self(owners.cloned().collect())).filter(|limit| !limit.0.is_empty())
+    }
+
+    /// Returns true if the limit includes the user and all tags of an object that has an owner.
+    pub fn includes(&self, user: Option<UserId>, tags: &[String]) -> bool {
+        (user.is_some() || !tags.is_empty())
+            && user.is_none_or(|id| self.0.contains(&format!("user:{id}")))
+            && tags
+                .iter()
+                .all(|tag| tag.starts_with("tag:") && self.0.contains(tag))
+    }
+}
+
+impl fmt::Display for OwnerLimit {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.0.join(", "))
+    }
+}
+
+/// Error for a name that is not a scope.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error(
+    "invalid scope {0:?}: must be one of all, {names}; append :read to allow only reading",
+    names = SCOPES.map(|(name, _)| name).join(", ")
+)]
+pub struct UnknownScope(String);
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn roles_have_these_scopes() {
+        for (role, scopes) in [
+            (UserRole::Owner, "all, cluster:secrets"),
+            (UserRole::Admin, "all"),
+            (
+                UserRole::NetworkAdmin,
+                "all:read, devices:routes, auth_keys, api_access_tokens, policy_file, dns, \
+                 webhooks, services",
+            ),
+            (
+                UserRole::ItAdmin,
+                "all:read, devices:core, devices:posture_attributes, users, auth_keys, \
+                 api_access_tokens, feature_settings, webhooks",
+            ),
+            (UserRole::BillingAdmin, "all:read"),
+            (UserRole::Auditor, "all:read"),
+            (UserRole::Member, ""),
+        ] {
+            assert_eq!(Rights::of_role(role).to_string(), scopes);
+        }
+    }
+
+    #[test]
+    fn a_scope_grants_only_itself() {
+        for (name, _) in SCOPES {
+            for name in [name.to_owned(), format!("{name}:read")] {
+                assert_eq!(Rights::of_scope(&name).unwrap().scopes(), [name]);
+            }
+        }
+        for name in ["", ":read", "dns:read:read", "devices"] {
+            assert!(Rights::of_scope(name).is_err(), "{name}");
+        }
+    }
+}

@@ -1,0 +1,14 @@
+//! Types that every package shares: identifiers, keys and time, the messages of the control
+//! protocol ([`tailcfg`]), and YAML values with their positions ([`yaml`]).
+
+mod ids;
+mod keys;
+mod release;
+pub mod tailcfg;
+pub mod yaml;
+
+pub use hydrascale_machine::{ReplicaId, Timestamp, TimestampParseError};
+
+pub use self::ids::{NodeId, RegionId, UserId};
+pub use self::keys::{DiscoKey, KeyParseError, LockKey, MachineKey, MachinePrivateKey, NodeKey};
+pub use self::release::Release;
