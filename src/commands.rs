@@ -24,6 +24,7 @@ mod stun;
 mod tests;
 
 use std::ffi::OsString;
+use std::path::Path;
 
 use clap::error::ErrorKind;
 use clap::{CommandFactory, FromArgMatches};
@@ -32,11 +33,12 @@ use hydrascale_cli::{
     health, login, nodes, oauth_clients, oidc, policy, preauthkeys, routes, services, settings,
     users, webhooks,
 };
-use hydrascale_config::{ClientConfig, Config, Environment, OutputForm};
+use hydrascale_config::{ClientConfig, Config, Environment, FolderContent, OutputForm};
 use hydrascale_demo::DemoArgs;
 use hydrascale_doctor::Found;
 use hydrascale_ingress::IngressArgs;
 use hydrascale_net::version::VersionInfo;
+use hydrascale_raft::Replica;
 
 use crate::server::ServeError;
 
@@ -82,7 +84,10 @@ pub fn run(
         .try_get_matches_from_mut(&argv)
         .and_then(|mut matches| Cli::from_arg_matches_mut(&mut matches));
     match parsed {
-        Ok(cli) => finish(execute(cli, command, environment, hooks, out), out),
+        Ok(cli) => {
+            let environment = environment.clone().with_folders(folder_content);
+            finish(execute(cli, command, &environment, hooks, out), out)
+        }
         Err(error) => usage(&error, out),
     }
 }
@@ -133,6 +138,14 @@ fn exit_code(error: &anyhow::Error) -> u8 {
         Some(error) if error.needs_operator() => EXIT_NO_RESTART,
         Some(error) if error.is_disk_failure() => hydrascale_raft::EXIT_IO_ERROR,
         Some(_) | None => 1,
+    }
+}
+
+fn folder_content(folder: &Path) -> FolderContent {
+    match Replica::is_initialised(folder) {
+        Ok(true) => FolderContent::Replica,
+        Ok(false) => FolderContent::Nothing,
+        Err(_) => FolderContent::Unreadable,
     }
 }
 

@@ -22,7 +22,8 @@ pub use self::recover::{
 };
 pub use self::restore::{RestoreError, Restored, restore};
 pub use self::stream::BackupStream;
-use crate::fatal::chain;
+use hydrascale_runtime::chain;
+
 use crate::log::engine::{KeyRange, Read, Table};
 use crate::log::meta;
 use crate::log::records::{ClusterRecords, level_of};

@@ -8,6 +8,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::{fmt, io};
 
+use hydrascale_runtime::chain;
+
 /// Exit code for a failed disk (`EX_IOERR` in `sysexits.h`).
 pub const EXIT_IO_ERROR: u8 = 74;
 
@@ -70,16 +72,4 @@ fn exit_process() {
 /// Returns the error of every operation after a disk failure.
 pub(crate) fn stopped() -> io::Error {
     io::Error::other("the disk failed earlier; the replica is stopping")
-}
-
-/// Formats an error and its causes on one line.
-pub fn chain(error: &(dyn Error + 'static)) -> String {
-    let mut text = error.to_string();
-    let mut cause = error.source();
-    while let Some(error) = cause {
-        text.push_str(": ");
-        text.push_str(&error.to_string());
-        cause = error.source();
-    }
-    text
 }

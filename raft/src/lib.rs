@@ -39,7 +39,6 @@ pub mod simulation;
 mod status;
 #[cfg(test)]
 mod testing;
-pub mod timers;
 mod timing;
 mod trust;
 #[cfg(any(test, feature = "testing"))]
@@ -60,7 +59,7 @@ pub use self::cluster_time::{CLOCK_TOLERANCE, TimeState};
 pub use self::config::{Bootstrap, DialOverrides, DiskFailure, ReplicaConfig, WallClock};
 pub use self::counters::ReplicaMetrics;
 pub use self::error::{AdminError, Fatal, JoinError, ProposeError, ReadError, StartError};
-pub use self::fatal::{EXIT_IO_ERROR, chain};
+pub use self::fatal::EXIT_IO_ERROR;
 #[cfg(feature = "testing")]
 pub use self::fuzz::fuzz;
 pub use self::log::disk::FreeSpace;

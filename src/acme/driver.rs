@@ -6,7 +6,7 @@ use hydrascale_cluster::{AppliedChange, Cluster, ProposeError};
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{AcmeProgress, SetAcmeProgress};
 use hydrascale_raft::Role;
-use hydrascale_raft::timers::next_tick;
+use hydrascale_runtime::timers::next_tick;
 use hydrascale_state::State;
 use hydrascale_types::Timestamp;
 use tokio::time::{sleep, timeout_at};

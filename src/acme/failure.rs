@@ -2,7 +2,7 @@
 
 use std::error::Error;
 
-use hydrascale_raft::chain;
+use hydrascale_runtime::chain;
 
 /// Failure of a step, with a text for the operator.
 #[derive(Debug)]

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use hydrascale_raft::HEARTBEAT_INTERVAL;
-use hydrascale_raft::timers::ticks;
+use hydrascale_runtime::timers::ticks;
 use parking_lot::Mutex;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout};

@@ -6,7 +6,7 @@ use std::time::Duration;
 use hydrascale_proto::state::v1 as pb;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_raft::Role;
-use hydrascale_raft::timers::ticks;
+use hydrascale_runtime::timers::ticks;
 use hydrascale_types::ReplicaId;
 use tokio::task::JoinSet;
 use tokio::time::Instant;

@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use hydrascale_proto::state::v1 as pb;
 use hydrascale_proto::state::v1::command::Op;
-use hydrascale_raft::timers::ticks;
 use hydrascale_raft::{Role, Status};
+use hydrascale_runtime::timers::ticks;
 use hydrascale_types::ReplicaId;
 use tokio::task::JoinSet;
 use tokio::time::Instant;

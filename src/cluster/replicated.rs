@@ -10,8 +10,9 @@ use hydrascale_config::telemetry::traceparent;
 use hydrascale_proto::state::v1::RefusalCode;
 use hydrascale_raft::{
     AdminError, JoinTokenStatus, KeyId, ProposeError as RaftProposeError, Replica, SealingKeys,
-    Status, chain,
+    Status,
 };
+use hydrascale_runtime::chain;
 use hydrascale_types::{ReplicaId, Timestamp};
 
 use super::consensus::{BackupBytes, Consensus, MemberChange, SealingPlan};

@@ -13,7 +13,7 @@ use hydrascale_policy::Permissions;
 use hydrascale_proto::state::v1 as pb;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_raft::Role;
-use hydrascale_raft::timers::ticks;
+use hydrascale_runtime::timers::ticks;
 use hydrascale_state::{Node, NodeChange, State};
 use hydrascale_types::NodeId;
 use tokio::sync::broadcast::error::RecvError;

@@ -10,7 +10,7 @@ use hydrascale_cli::{Output, Value};
 use hydrascale_cluster::backup::AtomicFile;
 use hydrascale_config::{Config, Environment, find_config_file, migrate};
 use hydrascale_doctor::{ConfigCheck, check_collisions};
-use hydrascale_raft::chain;
+use hydrascale_runtime::chain;
 use serde_json::json;
 use tokio::runtime::{Builder, Runtime};
 

@@ -6,8 +6,6 @@
 
 use std::path::{Path, PathBuf};
 
-use hydrascale_raft::Replica;
-
 use super::reader::Reader;
 
 const KEY: &str = "cluster.data_dir";
@@ -19,7 +17,7 @@ const NAME: &str = "hydrascale";
 
 /// Content of a folder that may be the data folder.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Content {
+pub enum FolderContent {
     /// No replica.
     Nothing,
     /// Data of a replica.
@@ -46,8 +44,8 @@ pub(super) fn read(
     // The systemd unit makes all other folders read-only.
     let is_unit = reader.environment().variable("STATE_DIRECTORY") == Some(DEFAULT);
     match choose(
-        (default, inspect(default)),
-        (beside.as_path(), inspect(&beside)),
+        (default, reader.environment().content_of(default)),
+        (beside.as_path(), reader.environment().content_of(&beside)),
         explicit || is_unit,
     ) {
         Ok(chosen) => chosen.to_owned(),
@@ -58,31 +56,23 @@ pub(super) fn read(
     }
 }
 
-fn inspect(folder: &Path) -> Content {
-    match Replica::is_initialised(folder) {
-        Ok(true) => Content::Replica,
-        Ok(false) => Content::Nothing,
-        Err(_) => Content::Unreadable,
-    }
-}
-
 /// Chooses between the default folder and the one beside headscale's files.
 fn choose<'a>(
-    (default, in_default): (&'a Path, Content),
-    (beside, in_beside): (&'a Path, Content),
+    (default, in_default): (&'a Path, FolderContent),
+    (beside, in_beside): (&'a Path, FolderContent),
     prefers_default: bool,
 ) -> Result<&'a Path, TwoReplicas> {
     match (in_default, in_beside) {
-        (Content::Replica, Content::Replica) => Err(TwoReplicas {
+        (FolderContent::Replica, FolderContent::Replica) => Err(TwoReplicas {
             default: default.to_owned(),
             beside: beside.to_owned(),
         }),
-        (Content::Replica, _) => Ok(default),
-        (_, Content::Replica) => Ok(beside),
+        (FolderContent::Replica, _) => Ok(default),
+        (_, FolderContent::Replica) => Ok(beside),
         // It may contain a replica, which must not be replaced by an empty one.
-        (Content::Unreadable, _) => Ok(default),
-        (Content::Nothing, _) if prefers_default => Ok(default),
-        (Content::Nothing, _) => Ok(beside),
+        (FolderContent::Unreadable, _) => Ok(default),
+        (FolderContent::Nothing, _) if prefers_default => Ok(default),
+        (FolderContent::Nothing, _) => Ok(beside),
     }
 }
 
@@ -104,7 +94,7 @@ mod tests {
 
     #[test]
     fn data_is_found_where_it_was_written_and_new_data_goes_beside_headscales() {
-        use Content::{Nothing, Replica, Unreadable};
+        use FolderContent::{Nothing, Replica, Unreadable};
         let (default, beside) = (Path::new("/default"), Path::new("/lib/hydrascale"));
         for (in_default, in_beside, prefers_default, expected) in [
             (Nothing, Nothing, false, Some(beside)),

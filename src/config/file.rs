@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
+use super::data_folder::FolderContent;
 use super::error::{ConfigError, ConfigErrors, Origin};
 use super::tree::{Tree, first_document};
 
@@ -20,6 +21,7 @@ const FILE_BYTES_MAX: u64 = 1 << 20;
 pub struct Environment {
     variables: BTreeMap<String, String>,
     host_name: Option<String>,
+    inspect_folder: Option<fn(&Path) -> FolderContent>,
 }
 
 impl Environment {
@@ -31,7 +33,21 @@ impl Environment {
         Self {
             variables: variables.into_iter().collect(),
             host_name,
+            inspect_folder: None,
         }
+    }
+
+    /// Sets the function that tells if a folder contains a replica. The default of
+    /// `cluster.data_dir` depends on it; without the function, no folder contains one.
+    #[must_use]
+    pub fn with_folders(mut self, inspect: fn(&Path) -> FolderContent) -> Self {
+        self.inspect_folder = Some(inspect);
+        self
+    }
+
+    pub(crate) fn content_of(&self, folder: &Path) -> FolderContent {
+        let inspect = self.inspect_folder;
+        inspect.map_or(FolderContent::Nothing, |inspect| inspect(folder))
     }
 
     /// Returns the value of a variable; an empty one counts as unset, as in headscale.

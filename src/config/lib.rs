@@ -67,6 +67,7 @@ pub use self::backup::BackupConfig;
 pub use self::bootstrap::BootstrapConfig;
 pub use self::client::{ApiSecret, ClientConfig, OutputForm};
 pub use self::cluster::ClusterConfig;
+pub use self::data_folder::FolderContent;
 pub use self::debug_access::DebugAccess;
 pub use self::derp::{DerpConfig, PublicAddress, RelayCertificate, RelayPortKind};
 pub use self::derp_sources::{DerpLocation, DerpSource, DerpSourcesConfig};

@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use h2::{Ping, PingPong};
-use hydrascale_raft::timers::coarse_deadline;
+use hydrascale_runtime::timers::coarse_deadline;
 use tokio::time::{Instant, sleep_until, timeout};
 
 /// Time between two pings: below the idle limits of common load balancers. The

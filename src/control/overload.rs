@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use axum::http::StatusCode;
-use hydrascale_raft::timers::next_tick;
+use hydrascale_runtime::timers::next_tick;
 use tokio::time::Instant;
 
 use super::context::Control;

@@ -7,7 +7,8 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use hydrascale_cluster::backup;
 use hydrascale_config::BackupConfig;
-use hydrascale_raft::{FreeSpace, chain};
+use hydrascale_raft::FreeSpace;
+use hydrascale_runtime::chain;
 use hydrascale_types::Timestamp;
 
 use crate::report::{Check, Report};

@@ -11,7 +11,7 @@ use std::io::{self, BufReader, Read as _};
 use std::path::Path;
 
 use hydrascale_config::HeadscaleDatabase;
-use hydrascale_raft::chain;
+use hydrascale_runtime::chain;
 
 use self::sqlite_files::{Incomplete, MAGIC, has_log, log_path};
 use super::error::ImportError;

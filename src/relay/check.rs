@@ -13,7 +13,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join_all;
-use hydrascale_raft::timers::next_tick;
+use hydrascale_runtime::timers::next_tick;
 use hydrascale_state::{Relay, Replica, State};
 use hydrascale_types::ReplicaId;
 use tokio::time::Instant;

@@ -176,7 +176,7 @@ pub(super) fn bootstrap(config: &ClusterConfig) -> Result<Option<Bootstrap>, Boo
     let secret = match SealingKeys::read(&wanted.secret_file) {
         Ok(secret) => secret,
         Err(error) if Replica::is_initialised(&config.data_dir)? => {
-            let error = hydrascale_raft::chain(&error);
+            let error = hydrascale_runtime::chain(&error);
             tracing::warn!(
                 error,
                 "cannot read bootstrap secret; this replica admits no further replicas"

@@ -15,7 +15,7 @@ use hydrascale_net::reloadable::Reloadable;
 use hydrascale_proto::state::v1 as pb;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_raft::Role;
-use hydrascale_raft::timers::next_tick;
+use hydrascale_runtime::timers::next_tick;
 use hydrascale_state::{SourceRegions, State};
 use hydrascale_types::tailcfg::{DerpNode, DerpRegion};
 use prometheus_client::metrics::counter::Counter;

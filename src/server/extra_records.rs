@@ -17,7 +17,7 @@ use hydrascale_config::{Config, ExtraRecordsFile};
 use hydrascale_netmap::dns::ExtraRecord;
 use hydrascale_proto::state::v1 as pb;
 use hydrascale_proto::state::v1::command::Op;
-use hydrascale_raft::timers::next_tick;
+use hydrascale_runtime::timers::next_tick;
 use hydrascale_state::ExtraRecords;
 use tokio::task::JoinSet;
 use tokio::time::sleep;

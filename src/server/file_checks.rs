@@ -3,8 +3,9 @@
 use hydrascale_config::Config;
 use hydrascale_doctor::ConfigCheck;
 use hydrascale_identity::oidc;
-use hydrascale_raft::{Replica, chain};
+use hydrascale_raft::Replica;
 use hydrascale_relay::derp::RelayPrivateKey;
+use hydrascale_runtime::chain;
 
 use super::policy_file::PolicyFile;
 use super::{boot, derp_sources, extra_records, relay, sealing_source};

@@ -9,7 +9,7 @@ use hydrascale_net::reloadable::Reloadable;
 use hydrascale_proto::state::v1::DeletePreAuthKey;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_raft::Role;
-use hydrascale_raft::timers::coarse_deadline;
+use hydrascale_runtime::timers::coarse_deadline;
 use tokio::task::JoinSet;
 use tokio::time::sleep_until;
 

@@ -5,7 +5,8 @@ use hydrascale_config::{ClusterConfig, Config, HeadscaleDatabase, Notice};
 use hydrascale_identity::oidc;
 use hydrascale_migration::{ImportError, preflight};
 use hydrascale_net::clock::now;
-use hydrascale_raft::{Replica, StartError, chain};
+use hydrascale_raft::{Replica, StartError};
+use hydrascale_runtime::chain;
 
 use super::boot::{BootError, NewClusterRefused, read_join_token};
 use super::storage::Storage;

@@ -6,7 +6,8 @@ use std::sync::Arc;
 use std::{fs, io};
 
 use hydrascale_cluster::{Cluster, InitCheck, unseal_noise_key};
-use hydrascale_raft::{SealingKeys, chain};
+use hydrascale_raft::SealingKeys;
+use hydrascale_runtime::chain;
 use hydrascale_types::MachinePrivateKey;
 use tokio::task::JoinSet;
 

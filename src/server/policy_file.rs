@@ -18,7 +18,7 @@ use hydrascale_net::reloadable::Reloadable;
 use hydrascale_policy::{Document, PolicyErrors, PolicyUsers};
 use hydrascale_proto::state::v1::SetPolicy;
 use hydrascale_proto::state::v1::command::Op;
-use hydrascale_raft::timers::next_tick;
+use hydrascale_runtime::timers::next_tick;
 use hydrascale_state::{POLICY_BYTES_MAX, State};
 use tokio::io::AsyncReadExt;
 use tokio::sync::{Notify, oneshot};

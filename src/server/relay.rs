@@ -16,12 +16,12 @@ use hydrascale_net::certificate::CertificateFiles;
 use hydrascale_net::clock::now;
 use hydrascale_proto::state::v1 as pb;
 use hydrascale_raft::Keyring;
-use hydrascale_raft::timers::{next_tick, ticks};
 use hydrascale_relay::check;
 use hydrascale_relay::derp::{
     Admission, BootstrapDns, CertificateSource, DenyReason, OpenAdmission, RelayConfig,
     RelayHandle, RelayListener, RelayPrivateKey, RelayServer, RelayTls, Verdict,
 };
+use hydrascale_runtime::timers::{next_tick, ticks};
 use hydrascale_state::State;
 use hydrascale_types::{NodeKey, Timestamp};
 use tokio::sync::broadcast::error::RecvError;

@@ -9,8 +9,8 @@ use std::time::Duration;
 
 use hydrascale_cluster::Cluster;
 use hydrascale_config::{Config, PublicAddress, RelayPortKind};
-use hydrascale_raft::timers::next_tick;
 use hydrascale_relay::derp::{Hub, RelayHandle};
+use hydrascale_runtime::timers::next_tick;
 use tokio::task::JoinSet;
 
 /// Time without a leader after which the connections are closed: longer than an election, and than

@@ -6,7 +6,7 @@ use hydrascale_config::{Config, ConfigErrors};
 use hydrascale_net::certificate::CertificateError;
 use hydrascale_net::reloadable::Reloadable;
 use hydrascale_net::tasks::joined;
-use hydrascale_raft::chain;
+use hydrascale_runtime::chain;
 use tokio::sync::Notify;
 use tokio::task::spawn_blocking;
 

@@ -12,7 +12,7 @@ use hydrascale_netmap::dns::{DnsConfig, extra_records};
 use hydrascale_proto::state::v1::ReserveLabels;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_raft::Role;
-use hydrascale_raft::timers::next_tick;
+use hydrascale_runtime::timers::next_tick;
 use hydrascale_state::{EXTRA_RECORDS_MAX, State};
 use tokio::task::JoinSet;
 use tokio::time::timeout_at;

@@ -8,8 +8,8 @@ use hydrascale_cluster::{Cluster, NoiseKeyError, NoiseKeySource, unseal_noise_ke
 use hydrascale_config::SealingKeySource;
 use hydrascale_net::reloadable::Reloadable;
 use hydrascale_net::tasks::joined;
-use hydrascale_raft::timers::ticks;
 use hydrascale_raft::{KeyId, Keyring, UnsealError};
+use hydrascale_runtime::timers::ticks;
 use tokio::sync::{Notify, oneshot};
 use tokio::task::{JoinSet, spawn_blocking};
 
@@ -88,7 +88,7 @@ async fn reload_keys(source: Arc<Option<SealingKeySource>>, keyring: &Keyring, c
     let keys = match read {
         Ok(keys) => keys,
         Err(error) => {
-            let error = hydrascale_raft::chain(&error);
+            let error = hydrascale_runtime::chain(&error);
             return tracing::error!(error, "cannot reload sealing keys, keeping the old ones");
         }
     };

@@ -132,7 +132,7 @@ fn run(words: &[String], limit: Duration) -> io::Result<Zeroizing<String>> {
 
 #[cfg(test)]
 mod tests {
-    use hydrascale_raft::chain;
+    use hydrascale_runtime::chain;
 
     use super::*;
 

@@ -9,7 +9,8 @@ use hydrascale_cluster::Machine;
 use hydrascale_proto::state::v1 as pb;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_raft::simulation::is_name_recorded;
-use hydrascale_raft::{ReplicaConfig, StateMachine, chain, read_backup, restore};
+use hydrascale_raft::{ReplicaConfig, StateMachine, read_backup, restore};
+use hydrascale_runtime::chain;
 use hydrascale_types::ReplicaId;
 use tokio::time::sleep;
 

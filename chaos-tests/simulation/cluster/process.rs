@@ -11,9 +11,8 @@ use hydrascale_cluster::{
 use hydrascale_net::reloadable::Reloadable;
 use hydrascale_proto::state::v1 as pb;
 use hydrascale_raft::simulation::{self, Access, Inspection};
-use hydrascale_raft::{
-    Cause, DiskFailure, FEATURE_LEVELS, Replica, ReplicaConfig, WallClock, chain,
-};
+use hydrascale_raft::{Cause, DiskFailure, FEATURE_LEVELS, Replica, ReplicaConfig, WallClock};
+use hydrascale_runtime::chain;
 use tokio::runtime::Handle;
 use tokio::sync::watch;
 use tokio::task::JoinSet;

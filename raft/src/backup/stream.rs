@@ -9,13 +9,13 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::Stream;
+use hydrascale_runtime::chain;
 use tokio::runtime::Handle;
 use tokio::sync::mpsc;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
 use super::BackupError;
-use crate::fatal::chain;
 use crate::log::snapshot::SnapshotStore;
 
 /// Size of a chunk.

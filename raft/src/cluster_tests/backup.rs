@@ -230,7 +230,7 @@ async fn a_recovery_with_a_damaged_note_moves_nothing_and_names_the_correction()
         undo(&config, 1);
         fs::write(&note, invalid).unwrap();
         let refused = go_on_alone(&config).unwrap_err();
-        let text = crate::fatal::chain(&refused);
+        let text = hydrascale_runtime::chain(&refused);
         assert!(text.contains("write the name of a new folder"), "{text}");
         assert!(
             config.data_dir.join("db").exists() && !config.data_dir.join("identity.json").exists()
@@ -258,7 +258,7 @@ async fn a_recovery_that_is_refused_leaves_the_replica_as_it_was() {
         matches!(refused, RecoverError::Refused { .. }),
         "{refused:?}"
     );
-    let text = crate::fatal::chain(&refused);
+    let text = hydrascale_runtime::chain(&refused);
     assert!(text.ends_with("it would begin with 7"), "{text}");
     assert!(!is_recovery_interrupted(&config).unwrap());
     assert!(!config.data_dir.join("recovering").exists());

@@ -5,13 +5,14 @@ use std::fs;
 use std::path::Path;
 use std::sync::Arc;
 
+use hydrascale_runtime::chain;
 use tempfile::TempDir;
 use tokio::time::timeout;
 
 use super::harness::{POISON, Sums, TIMEOUT, TestCluster, TestReplica, add};
 use crate::log::engine::{Engine as _, Table, WriteBatch};
 use crate::log::storage;
-use crate::{Fatal, RecoverError, StateMachine, Status, chain, examine, recover};
+use crate::{Fatal, RecoverError, StateMachine, Status, examine, recover};
 
 fn copy(from: &Path, to: &Path) {
     fs::create_dir_all(to).unwrap();

@@ -36,7 +36,7 @@ pub(crate) async fn certify(core: Arc<Core>) {
         match core.keep_credentials().await {
             Ok(()) => logged.clear(),
             Err(error) => {
-                let error = crate::fatal::chain(&error);
+                let error = hydrascale_runtime::chain(&error);
                 // Once, not at every tick.
                 if error != logged {
                     tracing::error!(

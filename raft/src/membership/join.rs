@@ -5,13 +5,13 @@ use std::time::Duration;
 
 use hydrascale_proto::raft::v1 as pb;
 use hydrascale_rpc::join_client::JoinClient;
+use hydrascale_runtime::chain;
 use rustls::ClientConfig;
 use rustls_pki_types::CertificateDer;
 use subtle::ConstantTimeEq;
 use tonic::transport::{Endpoint, Uri};
 use tower::service_fn;
 
-use crate::fatal::chain;
 use crate::replication::network::connect;
 use crate::timing::Timing;
 use crate::trust::identity::{Folder, Identity, KnownPeer};

@@ -175,7 +175,7 @@ impl Core {
             Ok(Ok(None)) | Err(_) => return,
             Ok(Err(error)) => {
                 tracing::error!(
-                    error = crate::fatal::chain(&error),
+                    error = hydrascale_runtime::chain(&error),
                     "cannot record the new cluster"
                 );
                 return;

@@ -8,9 +8,8 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use hydrascale_budget::Interceptor;
+use hydrascale_runtime::timers::next_tick;
 use tokio::io::{AsyncRead, ReadBuf};
-
-use crate::timers::next_tick;
 
 /// Number of whole periods without bytes after which a connection is dead. They are counted, so
 /// that a freeze of this process is only one of them.

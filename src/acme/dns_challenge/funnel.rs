@@ -11,7 +11,7 @@ use hydrascale_netmap::Basis;
 use hydrascale_proto::state::v1::SetFunnelRecords;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_raft::Role;
-use hydrascale_raft::timers::next_tick;
+use hydrascale_runtime::timers::next_tick;
 use tokio::time::sleep;
 
 use super::metrics::DnsMetrics;

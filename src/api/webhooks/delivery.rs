@@ -12,7 +12,7 @@ use hydrascale_net::reloadable::Reloadable;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{DequeueEvents, WebhookProvider, WebhookRow};
 use hydrascale_raft::Role;
-use hydrascale_raft::timers::next_tick;
+use hydrascale_runtime::timers::next_tick;
 use hydrascale_state::State;
 use hydrascale_types::Timestamp;
 use reqwest::StatusCode;

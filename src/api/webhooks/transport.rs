@@ -6,7 +6,7 @@ use futures::FutureExt;
 use futures::future::BoxFuture;
 use hydrascale_identity::federation;
 use hydrascale_net::http_client;
-use hydrascale_raft::chain;
+use hydrascale_runtime::chain;
 use reqwest::dns::{Addrs, Name, Resolve, Resolving};
 use reqwest::header::CONTENT_TYPE;
 use reqwest::{Client, Method, RequestBuilder, StatusCode};

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use futures::future::BoxFuture;
 use hydrascale_net::http_client;
-use hydrascale_raft::chain;
+use hydrascale_runtime::chain;
 use openidconnect::url::form_urlencoded::{Serializer, byte_serialize};
 use openidconnect::{AsyncHttpClient, HttpRequest, HttpResponse};
 use reqwest::header::{CONTENT_TYPE, LOCATION};

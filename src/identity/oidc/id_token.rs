@@ -2,7 +2,7 @@
 
 use std::time::{Duration, SystemTime};
 
-use hydrascale_raft::chain;
+use hydrascale_runtime::chain;
 use hydrascale_types::Timestamp;
 use openidconnect::core::{
     CoreGenderClaim, CoreIdTokenVerifier, CoreJweContentEncryptionAlgorithm,

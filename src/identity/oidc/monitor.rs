@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::{join, join_all};
-use hydrascale_raft::timers::next_tick;
+use hydrascale_runtime::timers::next_tick;
 use tokio::time::Instant;
 
 use super::context::Sso;

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use hydrascale_config::{ClientSecret, PkceMethod, ProviderConfig};
-use hydrascale_raft::chain;
+use hydrascale_runtime::chain;
 use hydrascale_state::User;
 use openidconnect::core::{
     CoreAuthenticationFlow, CoreClient, CoreClientAuthMethod, CoreErrorResponseType,

@@ -11,7 +11,7 @@ use hydrascale_config::ProbeConfig;
 use hydrascale_proto::state::v1::SetRouterHealth;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_raft::Role;
-use hydrascale_raft::timers::ticks;
+use hydrascale_runtime::timers::ticks;
 use hydrascale_state::Node;
 use hydrascale_types::NodeId;
 use tokio::time::timeout;

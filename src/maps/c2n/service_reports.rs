@@ -13,7 +13,7 @@ use hydrascale_cluster::{AppliedChange, AuditEvent, Cluster, ProposeError};
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{AdvertisedService, ReportServices};
 use hydrascale_raft::Role;
-use hydrascale_raft::timers::ticks;
+use hydrascale_runtime::timers::ticks;
 use hydrascale_state::{Node, State};
 use hydrascale_types::NodeId;
 use hydrascale_types::tailcfg::{self, VipService, VipServicesResponse};

@@ -9,7 +9,7 @@ use bytes::Bytes;
 use hydrascale_cluster::Cluster;
 use hydrascale_net::reloadable::Reloadable;
 use hydrascale_netmap::{KeepAlive, NetmapConfig};
-use hydrascale_raft::timers::coarse_deadline;
+use hydrascale_runtime::timers::coarse_deadline;
 use hydrascale_state::State;
 use hydrascale_types::tailcfg::PingRequest;
 use rand::Rng;

@@ -10,7 +10,7 @@ use hydrascale_net::reloadable::Reloadable;
 use hydrascale_net::tasks::joined;
 use hydrascale_netmap::{Basis, Delta, NetmapConfig};
 use hydrascale_proto::state::v1::UpdateNode;
-use hydrascale_raft::timers::{coarse_deadline, next_tick};
+use hydrascale_runtime::timers::{coarse_deadline, next_tick};
 use hydrascale_state::{Change, State};
 use hydrascale_types::{NodeId, Timestamp};
 use tokio::sync::broadcast::error::RecvError;

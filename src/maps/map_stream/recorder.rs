@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use hydrascale_cluster::{Cluster, ProposeError};
 use hydrascale_net::tasks::joined;
-use hydrascale_raft::timers::ticks;
+use hydrascale_runtime::timers::ticks;
 use hydrascale_state::{MapStream, MapStreamNo, State};
 use hydrascale_types::{NodeId, ReplicaId};
 use tokio::task::JoinSet;

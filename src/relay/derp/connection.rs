@@ -359,5 +359,5 @@ fn report_failure(relay: &Relay, connection: &Connection, error: &ConnectError) 
             metrics.tls_handshake_errors.inc();
         }
     }
-    connection.report(&hydrascale_raft::chain(error));
+    connection.report(&hydrascale_runtime::chain(error));
 }

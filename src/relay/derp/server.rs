@@ -174,7 +174,7 @@ async fn refresh_certificate(relay: Arc<Relay>) {
                 relay.publish_cert_name();
             }
             Err(error) => {
-                let error = hydrascale_raft::chain(&error);
+                let error = hydrascale_runtime::chain(&error);
                 tracing::error!(error, "cannot renew relay certificate");
             }
         }

@@ -5,7 +5,7 @@ use std::time::Duration;
 use hydrascale_config::DerpLocation;
 use hydrascale_net::http_client;
 use hydrascale_policy::{PolicyErrors, parse_derp_source};
-use hydrascale_raft::chain;
+use hydrascale_runtime::chain;
 use hydrascale_state::SourceRegions;
 use reqwest::{StatusCode, Url};
 use tokio::task::{JoinError, spawn_blocking};

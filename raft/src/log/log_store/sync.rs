@@ -170,7 +170,7 @@ fn sync(engine: &dyn Engine, fatal: &IoErrorHandler) -> Result<(), Arc<io::Error
     }
     engine.sync().map_err(|error| {
         fatal.report("sync the log", &error);
-        Arc::new(io::Error::other(crate::fatal::chain(&error)))
+        Arc::new(io::Error::other(hydrascale_runtime::chain(&error)))
     })
 }
 

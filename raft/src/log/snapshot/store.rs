@@ -61,7 +61,7 @@ impl SnapshotStore {
                 // The state is also in the database: openraft requests a new snapshot when it needs
                 // one.
                 Err(error) => {
-                    let error = crate::fatal::chain(&error);
+                    let error = hydrascale_runtime::chain(&error);
                     tracing::warn!(snapshot = name, error, "cannot read current snapshot");
                 }
             }
@@ -112,7 +112,7 @@ impl SnapshotStore {
             *current = Some(file.clone());
         }
         if let Err(error) = self.delete_others(current.as_ref(), false) {
-            let error = crate::fatal::chain(&error);
+            let error = hydrascale_runtime::chain(&error);
             tracing::warn!(error, "cannot delete old snapshots");
         }
         Ok(())

@@ -231,7 +231,7 @@ async fn a_log_that_lost_what_was_synced_is_refused_and_stays_so() {
         for _ in 0..2 {
             let refused = RocksEngine::open(&copied)
                 .err()
-                .map(|error| crate::chain(&error));
+                .map(|error| hydrascale_runtime::chain(&error));
             let refused = refused.unwrap();
             assert!(refused.contains("replace this replica"), "{refused}");
         }

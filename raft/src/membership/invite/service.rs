@@ -228,7 +228,7 @@ fn denied(denied: AdminDenied) -> Denied {
 
 fn internal(error: AuthorityError) -> Denied {
     tracing::error!(
-        error = crate::fatal::chain(&error),
+        error = hydrascale_runtime::chain(&error),
         "cannot sign a certificate"
     );
     Denied::Unavailable("this replica cannot sign a certificate".to_owned())

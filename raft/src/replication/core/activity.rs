@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
+use hydrascale_runtime::timers::last_tick;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until};
 
-use crate::timers::last_tick;
 use crate::timing::Timing;
 
 /// Time of the last applied entry, change of role or sign of a failure.

@@ -5,11 +5,11 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use hydrascale_runtime::timers::ticks;
 use parking_lot::Mutex;
 
 use super::Core;
 use crate::log::disk::FreeSpace;
-use crate::timers::ticks;
 use crate::{Fatal, blocking};
 
 /// Interval between checks.

@@ -4,12 +4,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, OnceLock};
 
+use hydrascale_runtime::chain;
 use parking_lot::Mutex;
 
 use super::Core;
 use super::probe::{ProbeResult, levels_of};
 use crate::blocking;
-use crate::fatal::chain;
 use crate::log::digest::Digest;
 
 /// Version of this program. Only replicas of one version compare their digests, because another

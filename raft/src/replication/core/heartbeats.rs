@@ -5,11 +5,11 @@
 
 use std::sync::Arc;
 
+use hydrascale_runtime::timers::next_tick;
 use openraft::ServerState;
 use openraft::async_runtime::watch::WatchReceiver;
 
 use super::Core;
-use crate::timers::next_tick;
 use crate::timing::HEARTBEAT_INTERVAL;
 
 /// Sends or expects heartbeats, until consensus ends.

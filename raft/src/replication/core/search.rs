@@ -5,9 +5,9 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use futures::future::join_all;
+use hydrascale_runtime::timers::next_tick;
 
 use super::Core;
-use crate::timers::next_tick;
 
 /// Checks new addresses, and searches whenever there is no leader, until the replica stops. With a
 /// leader, the log provides all addresses.

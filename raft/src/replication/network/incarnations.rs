@@ -10,9 +10,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use hydrascale_runtime::chain;
 use parking_lot::Mutex;
 
-use crate::fatal::chain;
 use crate::fatal_slot::FatalSlot;
 use crate::log::starts::{Progress, Starts};
 use crate::{Fatal, ReplicaId};

@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use futures::{Stream, StreamExt, stream};
 use hydrascale_proto::raft::v1 as pb;
+use hydrascale_runtime::chain;
 use parking_lot::Mutex;
 use tokio::time::{Instant, timeout_at};
 use tonic::{Request, Status, Streaming};
@@ -17,7 +18,6 @@ use super::SNAPSHOT_CHUNK_BYTES;
 use super::lanes::{CallError, Lane, Lanes};
 use super::message::offer_from_proto;
 use crate::blocking;
-use crate::fatal::chain;
 use crate::log::codec::{Vote, log_id_to_proto, vote_to_proto};
 use crate::log::snapshot::{SnapshotError, SnapshotFile, SnapshotStore};
 

@@ -6,11 +6,9 @@
 //! the leader's heartbeat arrives. A wrong clock only costs further wake-ups.
 
 use std::sync::LazyLock;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use tokio::time::{Instant, Interval, MissedTickBehavior, Sleep, interval_at, sleep_until};
-
-use crate::WallClock;
 
 /// Waits for the next tick, which is at most `period` away.
 pub fn next_tick(period: Duration) -> Sleep {
@@ -36,14 +34,16 @@ pub fn last_tick(at: Instant, period: Duration) -> Instant {
     at - Duration::from_nanos(u64::try_from(rest).unwrap_or(0))
 }
 
-fn last_full_minute(clock: &WallClock) -> Instant {
-    let since = Duration::from_millis(clock.now_ms().rem_euclid(60_000).unsigned_abs());
+fn last_full_minute(wall: SystemTime) -> Instant {
+    let unix = wall.duration_since(SystemTime::UNIX_EPOCH);
+    let unix = unix.unwrap_or_default();
+    let since = Duration::new(unix.as_secs() % 60, unix.subsec_nanos());
     let now = Instant::now();
     now.checked_sub(since).unwrap_or(now)
 }
 
 fn epoch() -> Instant {
-    static EPOCH: LazyLock<Instant> = LazyLock::new(|| last_full_minute(&WallClock::default()));
+    static EPOCH: LazyLock<Instant> = LazyLock::new(|| last_full_minute(SystemTime::now()));
     // The ticks of a test with a paused clock must not depend on the tests before it.
     #[cfg(any(test, feature = "testing"))]
     {
@@ -79,9 +79,9 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn replicas_that_start_at_different_times_have_the_same_ticks() {
-        let at = |ms| WallClock::new(move || std::time::UNIX_EPOCH + Duration::from_millis(ms));
-        let first = last_full_minute(&at(121_100));
+        let at = |ms| SystemTime::UNIX_EPOCH + Duration::from_millis(ms);
+        let first = last_full_minute(at(121_100));
         sleep(Duration::from_millis(730)).await;
-        assert_eq!(last_full_minute(&at(121_830)), first);
+        assert_eq!(last_full_minute(at(121_830)), first);
     }
 }
