@@ -209,7 +209,7 @@ audit-kills:
 
 # TARGET="stun derp" chooses targets.
 fuzz: setup-build
-	@RUSTC_WORKSPACE_WRAPPER=$(CURDIR)/.ci/instrument $(STAGE) fuzz-build cargo build --locked --workspace --features hydrascale/fuzz --bin fuzz
+	@RUSTC_WORKSPACE_WRAPPER=$(CURDIR)/.ci/instrument $(STAGE) fuzz-build cargo build --locked --workspace --features hydrascale-fuzz/libfuzzer --bin fuzz
 	@$(STAGE) fuzz .ci/report .ci/fuzz $(CARGO_TARGET_DIR)/debug/fuzz $(or $(TIME),900) $(TARGET)
 
 advisories: setup-tools

@@ -1,4 +1,8 @@
 //! The `hydrascale` executable, which can also be installed under the name `headscale`.
+//!
+//! Three or more equal replicas replicate the tailnet's state in one Raft group; any replica
+//! terminates any client's Noise session and streams its netmap. `.github/CONTRIBUTING.md` has the
+//! diagram of all packages.
 
 use std::env;
 use std::io::{self, BufReader, IsTerminal, Write};
@@ -7,9 +11,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Context;
-use hydrascale::commands::{self, Hooks};
-use hydrascale::server;
 use hydrascale_cli::Output;
+use hydrascale_commands::Hooks;
 use hydrascale_config::{Config, Environment, LogConfig, LogFormat, telemetry};
 use hydrascale_demo::DemoArgs;
 use hydrascale_ingress::IngressArgs;
@@ -34,7 +37,7 @@ fn main() -> ExitCode {
         serve,
         demo: run_demo,
         ingress,
-        version: server::version(),
+        version: hydrascale_server::version(),
     };
     let (mut stdout, mut stderr) = (io::stdout(), io::stderr());
     // Not locked: the `backup` commands read standard input on another thread.
@@ -42,7 +45,12 @@ fn main() -> ExitCode {
     let (is_terminal, show_progress) = (stdout.is_terminal(), stderr.is_terminal());
     let mut out = Output::new(&mut stdout, &mut stderr, &mut stdin, is_terminal);
     out.set_show_progress(show_progress);
-    ExitCode::from(commands::run(&argv, &environment, &hooks, &mut out))
+    ExitCode::from(hydrascale_commands::run(
+        &argv,
+        &environment,
+        &hooks,
+        &mut out,
+    ))
 }
 
 /// Keeps the keys in memory from reaching a core file, or another process of the same user. Neither
@@ -78,7 +86,7 @@ fn serve(config: Config) -> anyhow::Result<()> {
         let stop = CancellationToken::new();
         let reload = Arc::new(Notify::new());
         let _guard = tokio::spawn(handle_signals(stop.clone(), reload.clone())?);
-        Ok(server::serve(config, stop, reload).await?)
+        Ok(hydrascale_server::serve(config, stop, reload).await?)
     };
     run_to_end(runtime()?, serving, SHUTDOWN_TIMEOUT)
 }
@@ -90,7 +98,7 @@ fn ingress(args: &IngressArgs) -> anyhow::Result<()> {
             format: LogFormat::Text,
         };
         let _telemetry = telemetry::init(&log, None, "ingress")?;
-        server::raise_open_files_limit();
+        hydrascale_server::raise_open_files_limit();
         let stop = CancellationToken::new();
         let _guard = tokio::spawn(handle_signals(stop.clone(), Arc::default())?);
         Ok(hydrascale_ingress::run(args, stop).await?)
@@ -132,7 +140,7 @@ fn handle_signals(
 
 fn run_demo(args: DemoArgs, _environment: &Environment) -> anyhow::Result<()> {
     let mut out = io::stdout();
-    let demo = hydrascale_demo::run(args, server::STOP_MAX, &mut out);
+    let demo = hydrascale_demo::run(args, hydrascale_server::STOP_MAX, &mut out);
     let outcome = run_to_end(runtime()?, demo, SHUTDOWN_TIMEOUT);
     out.flush()?;
     outcome

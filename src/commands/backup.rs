@@ -13,10 +13,10 @@ use hydrascale_cli::{ClientError, Context, Count, Progress, Value};
 use hydrascale_cluster::Machine;
 use hydrascale_cluster::backup::{AtomicFile, Contents, check, sealing_key};
 use hydrascale_raft::Restored;
+use hydrascale_server::raft_config;
 
 use super::data_owner::check_data_owner;
 use super::sealing::check_sealing_key;
-use crate::server::raft_config;
 
 #[derive(Debug, Subcommand)]
 pub(super) enum BackupCommand {

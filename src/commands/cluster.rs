@@ -9,11 +9,11 @@ use clap::{Args, Subcommand};
 use hydrascale_cli::{Context, Value, cluster};
 use hydrascale_config::ClusterConfig;
 use hydrascale_raft::{JoinToken, Replica};
+use hydrascale_server::{check_init, check_providers, decline_import, raft_config};
 
 use self::recover::RecoverArgs;
 use super::args::NewTailnetArgs;
 use super::data_owner::check_data_owner;
-use crate::server::{check_init, check_providers, decline_import, raft_config};
 
 #[derive(Debug, Subcommand)]
 pub(super) enum ClusterCommand {

@@ -11,10 +11,9 @@ use hydrascale_cluster::backup::AtomicFile;
 use hydrascale_config::{Config, Environment, find_config_file, migrate};
 use hydrascale_doctor::{ConfigCheck, check_collisions};
 use hydrascale_runtime::chain;
+use hydrascale_server::{check_files, check_move, check_reachability, check_start, check_tls};
 use serde_json::json;
 use tokio::runtime::{Builder, Runtime};
-
-use crate::server::{check_files, check_move, check_reachability, check_start, check_tls};
 
 #[derive(Debug, Subcommand)]
 pub(super) enum ConfigCommand {

@@ -15,8 +15,7 @@ use hydrascale_cli::{ApiClient, Context, Count, Value};
 use hydrascale_config::{Config, HeadscaleDatabase};
 use hydrascale_migration::{PolicySource, Source, preflight};
 use hydrascale_net::clock::Clock;
-
-use crate::server::check_providers;
+use hydrascale_server::check_providers;
 
 /// Lower limit of `cli.timeout` for these commands, above the replica's own limit for a request.
 const TIMEOUT_MIN: Duration = Duration::from_secs(60);

@@ -2,9 +2,10 @@
 //!
 //! `src/cli/testdata/transcript.txt` has commands and their output. Lines that begin with `$ ` are
 //! commands, with `?` in front if the command fails; `<` marks a line of standard input, `!` a line
-//! of the error stream. `UPDATE_GOLDENS=1 cargo test commands::` rewrites the file; review the
+//! of the error stream. `UPDATE_GOLDENS=1 cargo test -p hydrascale-commands` rewrites the file; review the
 //! difference.
 
+mod backup;
 mod forms;
 mod headscale;
 mod removal;
@@ -23,11 +24,11 @@ use hydrascale_net::version::{ToolchainInfo, VersionInfo};
 use hydrascale_proto::state::v1::SetPolicy;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_raft::Fatal;
+use hydrascale_server::ServeError;
 use hydrascale_types::ReplicaId;
 use tokio::net::UnixListener;
 
 use super::{DemoArgs, EXIT_NO_RESTART, Hooks, Output, exit_code, run};
-use crate::server::ServeError;
 
 /// Date of the in-memory log's clock; other times are from the host's clock and are masked.
 const LOG_DAY: &str = "2025-06-15";
@@ -81,7 +82,7 @@ fn split(line: &str) -> Vec<String> {
 
 #[test]
 fn the_transcript_is_reproduced() {
-    let path = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("src/cli/testdata/transcript.txt");
+    let path = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../cli/testdata/transcript.txt");
     let recorded = std::fs::read_to_string(&path).unwrap();
     let folder = tempfile::tempdir().unwrap();
     let socket = folder.path().join("replica.sock");

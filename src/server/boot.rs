@@ -147,7 +147,7 @@ pub struct NewClusterRefused {
 ///
 /// # Errors
 /// The sealing keys cannot be read.
-pub(crate) fn raft_config(config: &ClusterConfig) -> Result<ReplicaConfig, BootError> {
+pub fn raft_config(config: &ClusterConfig) -> Result<ReplicaConfig, BootError> {
     let mut raft = ReplicaConfig::new(
         &config.data_dir,
         &config.replica_name,

@@ -11,7 +11,7 @@ use super::policy_file::PolicyFile;
 use super::{boot, derp_sources, extra_records, relay, sealing_source};
 
 /// Checks all files except certificates and the Noise key, which have checks of their own.
-pub(crate) async fn check_files(config: &Config) -> ConfigCheck {
+pub async fn check_files(config: &Config) -> ConfigCheck {
     let cluster = &config.cluster;
     let errors = [
         PolicyFile::open(config)

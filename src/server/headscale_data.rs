@@ -27,7 +27,7 @@ pub(super) fn is_formed_by_several(config: &Config) -> bool {
 }
 
 /// Records in the data folder of a new cluster that its first start must not import.
-pub(crate) fn decline_import(config: &Config) -> io::Result<()> {
+pub fn decline_import(config: &Config) -> io::Result<()> {
     fs::write(config.cluster.data_dir.join(DECLINED), "")
 }
 

@@ -44,7 +44,7 @@ impl Source {
 ///
 /// # Errors
 /// The start would create a new cluster and is refused, or the data folder cannot be read.
-pub(crate) fn check_start(config: &Config) -> Result<Vec<Notice>, BootError> {
+pub fn check_start(config: &Config) -> Result<Vec<Notice>, BootError> {
     Ok(match Source::of(&config.cluster)? {
         Source::New => check_init(config)?,
         // With the keys of headscale, this replica may be about to join a cluster that has imported.
@@ -90,7 +90,7 @@ fn foreign_token(config: &ClusterConfig) -> Option<Notice> {
 ///
 /// # Errors
 /// The new cluster is refused, or the file of its Noise key cannot be used.
-pub(crate) fn check_init(config: &Config) -> Result<Vec<Notice>, BootError> {
+pub fn check_init(config: &Config) -> Result<Vec<Notice>, BootError> {
     let key = config.noise_key_import.as_deref().map(noise_key::read);
     let has_key = key.transpose()?.flatten().is_some();
     let mut warnings = storage_warnings(config);
@@ -154,7 +154,7 @@ fn refuse_public_http(config: &Config) -> Result<(), BootError> {
 
 /// Rehearses the import of a database file by a new cluster, and returns warnings. [`check_start`]
 /// reports a database that cannot be read. Blocks.
-pub(crate) fn check_move(config: &Config) -> Result<Vec<String>, ImportError> {
+pub fn check_move(config: &Config) -> Result<Vec<String>, ImportError> {
     let is_file = matches!(config.headscale_database, Some(HeadscaleDatabase::File(_)));
     let is_new = matches!(
         Source::of(&config.cluster),
@@ -180,7 +180,7 @@ pub(super) async fn check_providers_at_start(config: &Config) -> Result<(), Boot
 ///
 /// # Errors
 /// One of them does not answer, or its client secret cannot be read.
-pub(crate) async fn check_providers(config: &Config) -> Result<(), BootError> {
+pub async fn check_providers(config: &Config) -> Result<(), BootError> {
     if let (Some(HeadscaleDatabase::Postgres(_)), false) =
         (&config.headscale_database, config.new_tailnet)
     {

@@ -10,14 +10,14 @@ use hydrascale_cluster::backup::sealing_key_of;
 use hydrascale_raft::{
     Cause, ContactResult, Loss, LostMember, RecoverError, Recovered, ReplicaConfig, StateMachine,
 };
+use hydrascale_server::raft_config;
 use hydrascale_types::Timestamp;
 
 use super::super::data_owner::check_data_owner;
 use super::super::sealing::check_sealing_key;
-use crate::server::raft_config;
 
 #[derive(Debug, Args)]
-pub(in crate::commands) struct RecoverArgs {
+pub(crate) struct RecoverArgs {
     /// Accept that changes stored only on the lost replicas may be lost
     #[arg(long = "unsafe", required = true)]
     acknowledged: bool,

@@ -17,7 +17,7 @@ use tempfile::TempDir;
 use tokio::runtime::Runtime;
 
 use super::{call, environment, mask, serve, start_replica};
-use crate::commands::command::Cli;
+use crate::command::Cli;
 
 /// Groups of commands that have one form.
 const ONE_FORM: [&str; 19] = [
@@ -95,7 +95,7 @@ fn mask_seconds(text: &str) -> String {
 
 #[test]
 fn scripts_for_released_headscale_read_the_output_of_every_command() {
-    let path = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("src/cli/testdata/forms.txt");
+    let path = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../cli/testdata/forms.txt");
     let recorded = std::fs::read_to_string(&path).unwrap();
     let replicas = [(); 2].map(|()| Replica::start(start_replica));
     let mut replayed = String::new();

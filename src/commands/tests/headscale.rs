@@ -3,8 +3,8 @@
 use clap::CommandFactory as _;
 
 use super::{call, environment};
-use crate::commands::argv;
-use crate::commands::command::Cli;
+use crate::argv;
+use crate::command::Cli;
 
 /// Command lines of headscale from 0.22 to its main branch. `a|b` stands for one line with each
 /// alternative.

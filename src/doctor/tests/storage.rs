@@ -12,7 +12,7 @@ use crate::report::Report;
 use crate::report::Severity::{Error, Warning};
 use crate::storage::check_backups;
 
-const BACKUP: &[u8] = include_bytes!("../../server/testdata/level_3.backup");
+const BACKUP: &[u8] = include_bytes!("../../commands/tests/testdata/level_3.backup");
 const HOUR: Duration = Duration::from_secs(3600);
 
 /// Checks a folder at hour 100. The files are given with the hour in which they were written.

@@ -11,7 +11,7 @@ use reqwest::{StatusCode, Url};
 use tokio::task::{JoinError, spawn_blocking};
 use tokio::time::timeout;
 
-use crate::server::policy_file::{ReadTextError, read_text};
+use crate::policy_file::{ReadTextError, read_text};
 
 /// Time limit for reading one source. The other sources take effect only after it.
 const READ_TIMEOUT: Duration = Duration::from_secs(10);

@@ -39,8 +39,7 @@ use hydrascale_doctor::Found;
 use hydrascale_ingress::IngressArgs;
 use hydrascale_net::version::VersionInfo;
 use hydrascale_raft::Replica;
-
-use crate::server::ServeError;
+use hydrascale_server::ServeError;
 
 use self::args::NewTailnetArgs;
 use self::command::{Cli, Command};

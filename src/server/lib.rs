@@ -3,8 +3,6 @@
 
 mod acceptors;
 mod acme;
-#[cfg(test)]
-mod backup_tests;
 mod backups;
 mod boot;
 mod bootstrap_dns;
@@ -55,17 +53,17 @@ use tokio::net::TcpListener;
 use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
 
-pub(crate) use self::boot::raft_config;
+pub use self::boot::raft_config;
 pub use self::boot::{BootError, NewClusterRefused};
 pub use self::capacity::raise_open_files_limit;
 pub use self::error::ServeError;
-pub(crate) use self::file_checks::check_files;
-pub(crate) use self::headscale_data::decline_import;
+pub use self::file_checks::check_files;
+pub use self::headscale_data::decline_import;
 use self::listeners::{Listeners, listen};
-pub(crate) use self::new_cluster::{check_init, check_move, check_providers, check_start};
+pub use self::new_cluster::{check_init, check_move, check_providers, check_start};
 use self::policy_file::PolicyFile;
 pub use self::policy_file::PolicyFileError;
-pub(crate) use self::reachability::check_reachability;
+pub use self::reachability::check_reachability;
 pub use self::running::STOP_MAX;
 use self::running::{Reload, RunningReplica};
 pub use self::sealing_source::SealingSourceError;

@@ -24,7 +24,7 @@ use tempfile::TempDir;
 use tokio::net::TcpListener;
 use tokio::time::timeout;
 
-use crate::commands::{Hooks, run};
+use crate::{Hooks, run};
 
 /// Other tests run on the same host at the same time.
 const TIMING_MULTIPLIER: u32 = 3;

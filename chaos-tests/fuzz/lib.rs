@@ -2,7 +2,11 @@
 //! files that administrators bring. None may panic or hang on any input.
 //!
 //! `make fuzz` runs them under libFuzzer. The tests here run them on the corpora in
-//! `chaos-tests/fuzz`, and on random changes of these.
+//! `corpus`, and on random changes of these.
+
+// The targets need the feature `testing` of other packages, which must not reach a release build of the
+// whole workspace.
+#![cfg(any(test, feature = "libfuzzer"))]
 
 use hydrascale_config::{Config, Environment};
 use hydrascale_net::proxy_protocol;
@@ -67,10 +71,7 @@ mod tests {
     fn no_target_fails_on_its_corpus_or_on_changes_of_it() {
         let mut rng = StdRng::seed_from_u64(1);
         for (name, target) in TARGETS {
-            let path = format!(
-                "{}/chaos-tests/fuzz/{name}.base64",
-                env!("CARGO_MANIFEST_DIR")
-            );
+            let path = format!("{}/corpus/{name}.base64", env!("CARGO_MANIFEST_DIR"));
             let lines = std::fs::read_to_string(path).unwrap();
             let decode = |line: &str| BASE64.decode(line.as_bytes()).unwrap();
             let corpus: Vec<Vec<u8>> = lines.lines().map(decode).collect();

@@ -4,7 +4,7 @@
 
 use std::sync::LazyLock;
 
-use hydrascale::fuzz::{TARGETS, Target};
+use hydrascale_fuzz::{TARGETS, Target};
 
 static TARGET: LazyLock<Target> = LazyLock::new(|| {
     let name = std::env::var("HYDRASCALE_FUZZ_TARGET").unwrap_or_default();
