@@ -8,10 +8,10 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-/// Time within which a revoked key stops working on all replicas (`deploy/SECURITY.md`).
+/// Time within which a revoked key stops working on all replicas (`deploy/docs/SECURITY.md`).
 const KEY_BOUND: Duration = Duration::from_secs(1);
 /// Additional time for which a replica without a leader accepts keys for stale reads
-/// (`deploy/LOGINS.md`).
+/// (`deploy/docs/LOGINS.md`).
 const STALE_READS: Duration = Duration::from_secs(10);
 /// Time for which a replica without a leader starts map streams (`STALE_SERVICE_MAX` in `maps`).
 const STALE_MAPS: Duration = Duration::from_secs(15 * 60);

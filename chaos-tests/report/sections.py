@@ -103,7 +103,7 @@ def connections(measured):
     yield prose(
         """*Revoked* is the longest time for which a revoked connection still worked. The other columns are the longest
         time for which a permitted connection failed. Each cell has that time and its
-        [bound](../deploy/OPERATIONS.md#time-limits-for-connections) in seconds, and the number of samples."""
+        [bound](../deploy/docs/OPERATIONS.md#time-limits-for-connections) in seconds, and the number of samples."""
     )
     groups = defaultdict(list)
     for row in measured:
@@ -167,7 +167,7 @@ def attacks(results):
     verdict = f"RED: {'; '.join(figures['failures'])}" if figures["failures"] else "GREEN"
     yield prose(
         f"""An attack has a row if all requests were answered, no election happened, and memory and files stayed within
-        the bounds of [SECURITY.md](../deploy/SECURITY.md#limits). Attacks without a row: {len(figures['failures'])}.
+        the bounds of [SECURITY.md](../deploy/docs/SECURITY.md#limits). Attacks without a row: {len(figures['failures'])}.
         {verdict}"""
     )
     yield figures["table"].strip()

@@ -85,7 +85,7 @@ async fn first_cluster(context: Context) -> Result<()> {
     hosts.point("hs.example.com", hosts::address("lb")?)?;
     let _authority = start_lets_encrypt(&context, &mut hosts).await?;
     hosts.run("laptop", START_CLIENT).await?;
-    let mut reader = Reader::open(&context, "deploy/FIRST-CLUSTER.md", hosts)?;
+    let mut reader = Reader::open(&context, "deploy/docs/FIRST-CLUSTER.md", hosts)?;
     reader.finish().await?;
     expect_online(&reader.hosts, "r3").await?;
     let verify = "hydrascale backup create backup && hydrascale backup verify backup";
@@ -117,7 +117,7 @@ async fn from_headscale(context: Context) -> Result<()> {
     headscale::install(&mut hosts).await?;
     hosts.run("other", LINK_PROGRAM).await?;
     hosts.run("laptop", ALLOW_ONLY_443).await?;
-    let mut reader = Reader::open(&context, "deploy/HEADSCALE.md", hosts)?;
+    let mut reader = Reader::open(&context, "deploy/docs/HEADSCALE.md", hosts)?;
 
     reader.follow_to("From one replica to three").await?;
     for name in RELAYED {

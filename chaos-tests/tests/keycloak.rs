@@ -1,4 +1,4 @@
-//! Single sign-on with Keycloak, set up as in `deploy/LOGINS.md`: `make test-keycloak`.
+//! Single sign-on with Keycloak, set up as in `deploy/docs/LOGINS.md`: `make test-keycloak`.
 
 mod realm;
 mod site;

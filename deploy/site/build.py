@@ -86,11 +86,11 @@ class Book:
 
 
 def page_name(file):
-    """Returns `operations.md` for deploy/OPERATIONS.md, and `benches.md` for benches/README.md."""
+    """Returns `operations.md` for deploy/docs/OPERATIONS.md, and `benches.md` for benches/README.md."""
     if file == ROOT / ".github/SECURITY.md":
         return "security-policy.md"
     parts = file.relative_to(ROOT).with_suffix("").parts
-    return ("-".join(it for it in parts if it not in ("deploy", "site", ".github", "README")).lower() or "index") + ".md"
+    return ("-".join(it for it in parts if it not in ("deploy", "docs", "site", ".github", "README")).lower() or "index") + ".md"
 
 
 def replace_links(text, replace):

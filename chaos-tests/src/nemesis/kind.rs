@@ -66,7 +66,7 @@ pub enum Nemesis {
     SlowDisk,
 }
 
-/// Worst effect of a nemesis on clients: a row of the time limits in `deploy/OPERATIONS.md`.
+/// Worst effect of a nemesis on clients: a row of the time limits in `deploy/docs/OPERATIONS.md`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Failure {
     /// A replica keeps serving, or its connections are closed at once.

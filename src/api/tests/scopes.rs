@@ -17,7 +17,7 @@ use crate::Access;
 use crate::routes::SERVED;
 use crate::testing::TestTailnet;
 
-const TABLE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../deploy/SCOPES.md");
+const TABLE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../deploy/docs/SCOPES.md");
 const HEAD: &str = "# Scopes and routes
 
 For each route, the API keys that it accepts; it refuses all others with 403. `unscoped` is a key without scopes,

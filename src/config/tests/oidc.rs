@@ -101,7 +101,7 @@ fn a_leaver_does_not_keep_access_silently() {
         assert!(!warnings(with(keys)).contains("for ever"), "{keys}");
     }
     assert_eq!(warnings(with("") + "\nnode: {expiry: 30d}"), "");
-    let guide = include_str!("../../../deploy/LOGINS.md");
+    let guide = include_str!("../../../deploy/docs/LOGINS.md");
     let first_block = guide.split("\n\n").find(|it| it.starts_with("    oidc:"));
     let first_block = format!("\n{}", first_block.unwrap()).replace("\n    ", "\n");
     assert_eq!(warnings(format!("{MINIMAL}{first_block}")), "");

@@ -6,7 +6,10 @@ use hydrascale_types::{NodeId, NodeKey, UserId};
 use super::*;
 use crate::testing::{Key, Operation, World, registration};
 
-const GUIDE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../deploy/LOGINS.md");
+const GUIDE: &str = concat!(
+    env!("CARGO_MANIFEST_DIR"),
+    "/../../../deploy/docs/LOGINS.md"
+);
 const HEAD: &str = "| node of the device | credential | `--advertise-tags` | outcome |\n";
 const ANN: UserId = UserId(1);
 const BOB: UserId = UserId(2);
