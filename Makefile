@@ -59,7 +59,7 @@ ROCKSDB_KEY := $(shell cat .cargo/config.toml <(grep -A2 'name = "librocksdb-sys
 ROCKSDB_LIB_DIR ?= $(HYDRASCALE_TEST_CACHE)/rocksdb/$(ROCKSDB_KEY)
 export HYDRASCALE_TEST_CACHE CARGO_TARGET_DIR ROCKSDB_LIB_DIR
 
-STAGE := .ci/stage
+STAGE := deploy/build/stage
 CARGO_DENY := $(HYDRASCALE_TEST_CACHE)/tools/bin/cargo-deny
 SERVER := $(CARGO_TARGET_DIR)/debug/hydrascale
 GATE := $(CARGO_TARGET_DIR)/debug/cost-gate benches/gate/expected.json
@@ -91,8 +91,8 @@ help:
 
 check: setup-build setup-tools
 	@$(STAGE) format cargo fmt --all --check
-	@$(STAGE) console .ci/console check
-	@.ci/packages python
+	@$(STAGE) console deploy/build/console check
+	@deploy/build/packages python
 	@$(STAGE) links python3 -B deploy/site/links.py
 	@$(STAGE) architecture .ci/architecture
 	@$(STAGE) clippy cargo clippy --locked --workspace --all-targets -- -D warnings
@@ -101,12 +101,12 @@ check: setup-build setup-tools
 	@$(STAGE) deny $(CARGO_DENY) --locked check licenses bans sources
 
 console:
-	@.ci/console build
+	@deploy/build/console build
 
 # The reference is generated from the server. EXECUTABLE=file uses that file instead of a new build.
 SITE ?= $(HYDRASCALE_TEST_CACHE)/site
 docs: $(if $(EXECUTABLE),,build)
-	@.ci/packages python
+	@deploy/build/packages python
 	@mdbook=$$(.ci/mdbook) && $(STAGE) site python3 -B deploy/site/build.py "$$mdbook" $(or $(EXECUTABLE),$(SERVER)) $(SITE)
 
 # TEST=failover selects a group of scenarios (a module of chaos-tests/tests/main.rs).
@@ -128,7 +128,7 @@ integration: test-build
 
 # UPDATE=1 replaces the expected figures. PROFILES=folder keeps the profile of each workload, for callgrind_annotate.
 gate: setup-build
-	@.ci/packages valgrind
+	@deploy/build/packages valgrind
 	@$(STAGE) gate-build $(TEST_BUILD) --bin cost-gate
 	@$(STAGE) gate $(GATE) $(if $(UPDATE),--update) $(if $(PROFILES),--profiles $(PROFILES))
 
@@ -144,7 +144,7 @@ SIMULATE = $(if $(SELECTED),,.ci/report) env HYDRASCALE_SIM_SEED=$(SEED) HYDRASC
   HYDRASCALE_SIM_BUG=$(BUG) HYDRASCALE_SIM_SHRINK=$(SHRINK) $(SIMULATION) -- --ignored --nocapture --test-threads 1
 simulate: setup-build
 	$(if $(filter-out log cluster netmaps,$(TIER)),$(error TIER=$(TIER) is not a tier: use log, cluster or netmaps))
-	@.ci/packages python
+	@deploy/build/packages python
 	@$(STAGE) simulate-build $(SIMULATION) --no-run
 	@$(STAGE) simulate $(SIMULATE) chosen_seeds_of_the_$(TIER)
 
@@ -152,16 +152,16 @@ simulate: setup-build
 # Every build of the tests has the bugs. To plant one in real replicas:
 # HYDRASCALE_PLANTED_BUG=name chaos run --workload users,nodes --nemesis kill-leader,halves
 planted: test-build
-	@.ci/packages python
+	@deploy/build/packages python
 	@$(STAGE) simulate-build $(SIMULATION) --no-run
 	@$(STAGE) planted $(SIMULATE) planted::every_planted_bug
-	@.ci/packages namespace
+	@deploy/build/packages namespace
 	@CI=true HYDRASCALE_PLANTED_BUG=apply-panics \
 		$(STAGE) planted-faults $(CARGO_TEST) --test scenarios -- --ignored "faults::planted panic"
 
 # SEED=N repeats the runs of a seed.
 chaos: setup-build
-	@.ci/packages namespace faketime
+	@deploy/build/packages namespace faketime
 	@.ci/porcupine
 	@$(STAGE) chaos-build $(TEST_BUILD) --bin chaos
 	@$(STAGE) chaos .ci/chaos $(CARGO_TARGET_DIR)/debug/chaos $(SEED)
@@ -170,7 +170,7 @@ chaos: setup-build
 # The cache keeps the results of each commit and the histories that failed.
 chaos-long: SERIES_PROFILE = $(or $(PROFILE),checked)
 chaos-long: setup-build
-	@.ci/packages namespace faketime haproxy curl python
+	@deploy/build/packages namespace faketime haproxy curl python
 	@.ci/pebble
 	@.ci/tailscale
 	@.ci/porcupine
@@ -181,14 +181,14 @@ chaos-long: setup-build
 	  $(if $(JOBS),--jobs $(JOBS))
 
 soak: setup-build
-	@.ci/packages namespace haproxy curl python
+	@deploy/build/packages namespace haproxy curl python
 	@.ci/pebble
 	@$(STAGE) soak-build $(TEST_BUILD) --test simulation --bin chaos
 	@$(STAGE) year .ci/report $(CARGO_TEST) --test simulation -- --ignored --nocapture year::
 	@$(STAGE) soak .ci/report $(CARGO_TARGET_DIR)/debug/chaos soak $(if $(TIME),--time $(TIME))
 
 report:
-	@.ci/packages python
+	@deploy/build/packages python
 	@.ci/report
 
 frozen: test-build
@@ -199,7 +199,7 @@ frozen: test-build
 # `make simulate`. HYDRASCALE_BIN=file attacks that executable, such as the one of `make dist`.
 ATTACKED = $(if $(HYDRASCALE_BIN),-$(shell sha256sum "$(HYDRASCALE_BIN)" | cut -c1-16))
 attack: setup-build
-	@.ci/packages namespace
+	@deploy/build/packages namespace
 	@$(STAGE) attack-build $(PROFILE_BUILD) --bin hs-attack
 	@ulimit -Sn hard; $(STAGE) attack .ci/report $(CARGO_TARGET_DIR)/$(PROFILE_FOLDER)/hs-attack \
 	  $(HYDRASCALE_TEST_CACHE)/attack/$(shell git rev-parse --short HEAD)-$(PROFILE_FOLDER)$(ATTACKED)
@@ -219,9 +219,9 @@ advisories: setup-tools
 
 # RocksDB is compiled from source. SHARED=1 links the library of the tests instead, which halves the time.
 DIST ?= $(HYDRASCALE_TEST_CACHE)/dist
-BUILD_DIST := $(if $(SHARED),,env -u ROCKSDB_LIB_DIR) .ci/dist
+BUILD_DIST := $(if $(SHARED),,env -u ROCKSDB_LIB_DIR) deploy/build/dist
 dist: setup-build
-	@.ci/packages python
+	@deploy/build/packages python
 	@.ci/tools cargo-auditable cargo-cyclonedx
 	@$(STAGE) dist $(BUILD_DIST) $(DIST)
 
@@ -231,13 +231,13 @@ reproducible: dist
 
 # EXECUTABLE=file packages that file instead of a new release build.
 packages: $(if $(EXECUTABLE),,dist)
-	@.ci/packages packaging python
+	@deploy/build/packages packaging python
 	@.ci/tools cargo-deb cargo-generate-rpm
-	@$(STAGE) packages .ci/package $(or $(EXECUTABLE),$(DIST)/hydrascale) $(DIST)
+	@$(STAGE) packages deploy/build/package $(or $(EXECUTABLE),$(DIST)/hydrascale) $(DIST)
 
 # FILTER=text selects the tests whose names contain the text. They need root and micromamba.
 test-packages: packages
-	@.ci/packages installation
+	@deploy/build/packages installation
 	@$(STAGE) predecessor-build .ci/predecessor $(PREVIOUS_COMMIT)
 	@$(STAGE) kubernetes .ci/kubernetes
 	@HYDRASCALE_PREDECESSOR=$(PREVIOUS_SERVER) $(STAGE) installation .ci/installation $(DIST) $(FILTER)
@@ -275,7 +275,7 @@ crash-loop:
 # (`hs-bench --help`). Both versions of the server link the shared RocksDB library of the tests.
 BENCH := $(CARGO_TARGET_DIR)/release/hs-bench $(if $(RESULTS),--results $(RESULTS))
 bench: setup-build
-	@.ci/packages namespace etcd perf
+	@deploy/build/packages namespace etcd perf
 	@$(STAGE) derper .ci/tailscale derper
 	@$(STAGE) tailscale .ci/tailscale
 	@$(STAGE) bench-build $(RELEASE_BUILD) --bin hs-bench --bin hs-load --bin derp-load
@@ -289,12 +289,12 @@ bench-failover bench-snapshot: export ROCKSDB_STATIC = 1
 # FILTER="leader kills" chooses scenarios. DATA=/dev/shm puts the replicas' data in memory, which shows
 # the cost of faults without the cost of the disk.
 bench-failover: setup-build
-	@.ci/packages namespace etcd
+	@deploy/build/packages namespace etcd
 	@$(STAGE) bench-build $(RELEASE_BUILD) --bin hs-failover
 	@$(if $(DATA),TMPDIR=$(DATA)) $(STAGE) bench $(CARGO_TARGET_DIR)/release/hs-failover $(if $(FILTER),"$(FILTER)")
 
 bench-snapshot: setup-build
-	@.ci/packages namespace
+	@deploy/build/packages namespace
 	@$(STAGE) bench-build $(RELEASE_BUILD) --bin hs-snapshot
 	@$(STAGE) bench $(CARGO_TARGET_DIR)/release/hs-snapshot
 
@@ -311,13 +311,13 @@ PROFILE_FOLDER := release
 bench-logins bench-api: export ROCKSDB_STATIC = 1
 endif
 bench-logins: setup-build
-	@.ci/packages namespace haproxy
+	@deploy/build/packages namespace haproxy
 	@.ci/providers
 	@$(STAGE) bench-build $(PROFILE_BUILD) --bin hs-logins
 	@ulimit -Sn hard; $(STAGE) bench $(CARGO_TARGET_DIR)/$(PROFILE_FOLDER)/hs-logins
 
 bench-api: setup-build
-	@.ci/packages namespace
+	@deploy/build/packages namespace
 	@$(STAGE) bench-build $(PROFILE_BUILD) --bin hs-api
 	@ulimit -Sn hard; $(STAGE) bench $(CARGO_TARGET_DIR)/$(PROFILE_FOLDER)/hs-api
 
@@ -337,9 +337,9 @@ build: setup-build
 	@$(STAGE) build cargo build --locked --workspace --bin hydrascale --features $(TEST_FEATURES)
 
 setup-build:
-	@.ci/packages build
-	@$(STAGE) rocksdb .ci/rocksdb
-	@.ci/console bundle
+	@deploy/build/packages build
+	@$(STAGE) rocksdb deploy/build/rocksdb
+	@deploy/build/console bundle
 
 test-build: setup-build
 	@$(STAGE) test-build $(TEST_BUILD)

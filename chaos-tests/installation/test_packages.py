@@ -142,7 +142,7 @@ class Packages(Test):
     def previous_deb(self):
         """Returns a package with the executable of an earlier commit (PREVIOUS of the Makefile)."""
         script = f"""dpkg-deb --raw-extract {DIST}/hydrascale.deb previous
-            {DEPLOY}/../.ci/relocate $HYDRASCALE_PREDECESSOR previous/usr
+            {DEPLOY}/../deploy/build/relocate $HYDRASCALE_PREDECESSOR previous/usr
             sed -i 's/^Version: .*/Version: 0.0.1/' previous/DEBIAN/control
             dpkg-deb -Znone --build previous"""
         run("sh", "-ec", script, cwd=self.folder)
