@@ -50,9 +50,6 @@ pub(crate) fn profile(folder: &Path, index: usize) -> Result<String> {
 }
 
 /// Returns the number of instructions that the Rust functions of a profile have executed.
-///
-/// # Errors
-/// If a cost is not a number, or no Rust function has one.
 pub(crate) fn instructions(profile: &str) -> Result<u64> {
     let (mut total, mut is_rust) = (0, false);
     let mut lines = profile.lines();

@@ -29,9 +29,6 @@ pub(crate) fn exponent_max(workload: &str) -> f64 {
 }
 
 /// Runs all workloads.
-///
-/// # Errors
-/// If a workload has a wrong result.
 pub(crate) fn run() -> Result<Vec<Section>> {
     let mut sections = vec![runtime::run(noise::seal()).context("noise")?];
     for nodes in SIZES {

@@ -36,25 +36,16 @@ pub struct Balancer {
 
 impl Balancer {
     /// Starts HAProxy with the shipped configuration and waits until it listens.
-    ///
-    /// # Errors
-    /// Returns an error if HAProxy rejects the configuration.
     pub async fn start(context: &Context) -> Result<Self> {
         Self::start_with(context, Tls::Off).await
     }
 
     /// Like [`Self::start`], with TLS set up as the comments of the configuration describe.
-    ///
-    /// # Errors
-    /// Returns an error if HAProxy rejects the configuration.
     pub async fn start_with(context: &Context, tls: Tls) -> Result<Self> {
         Self::launch(context, tls, REPLICAS.len()).await
     }
 
     /// Like [`Self::start`], for three or more replicas.
-    ///
-    /// # Errors
-    /// Returns an error if HAProxy rejects the configuration.
     pub async fn start_for(context: &Context, replicas: usize) -> Result<Self> {
         Self::launch(context, Tls::Off, replicas).await
     }
@@ -111,9 +102,6 @@ impl Balancer {
     }
 
     /// Waits until every replica has passed a health check.
-    ///
-    /// # Errors
-    /// Returns an error with the last state if that takes too long.
     pub async fn wait_checked(&self) -> Result<()> {
         let mut last = String::new();
         let checked = wait::until(
@@ -132,9 +120,6 @@ impl Balancer {
     }
 
     /// Waits until a health check has shown that a replica is not ready, or does not answer.
-    ///
-    /// # Errors
-    /// Returns an error after `limit`.
     pub async fn wait_not_ready(&self, replica: usize, limit: Duration) -> Result<()> {
         let noticed = async || {
             let states = self.admin("show servers state ready").await.ok()?;
@@ -148,9 +133,6 @@ impl Balancer {
 
     /// Sends new connections only to replicas for which `takes` returns true. Open connections
     /// stay.
-    ///
-    /// # Errors
-    /// Returns an error if HAProxy rejects the command.
     pub async fn route_to(&self, takes: impl Fn(usize) -> bool) -> Result<()> {
         for (index, server) in ["a", "b", "c"].into_iter().enumerate() {
             let state = if takes(index) { "ready" } else { "drain" };
@@ -162,9 +144,6 @@ impl Balancer {
     }
 
     /// Opens or closes port 80, through which an authority fetches HTTP-01 challenges.
-    ///
-    /// # Errors
-    /// Returns an error if HAProxy refuses the command.
     pub async fn set_redirect_open(&self, is_open: bool) -> Result<()> {
         let verb = if is_open { "enable" } else { "disable" };
         let error = self.admin(&format!("{verb} frontend redirect")).await?;
@@ -183,9 +162,6 @@ impl Balancer {
 
     /// Checks that port 80 responds at once to a client that tries plain HTTP before TLS. If it did
     /// not, each reconnect would take 500 ms longer.
-    ///
-    /// # Errors
-    /// Returns an error if there is no redirect within 500 ms.
     pub async fn check_redirect(&self) -> Result<()> {
         let exchange = async {
             let mut client = TcpStream::connect((BALANCER_IP, REDIRECT_PORT)).await?;
@@ -208,9 +184,6 @@ impl Balancer {
     }
 
     /// Checks that HAProxy is still running.
-    ///
-    /// # Errors
-    /// Returns an error if HAProxy has exited.
     pub fn check(&mut self) -> Result<()> {
         let ended = self.process.try_status();
         ensure!(

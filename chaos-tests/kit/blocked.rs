@@ -20,9 +20,6 @@ pub struct Blocked {
 
 impl Blocked {
     /// Drops all packets from and to `host` silently, also on open connections.
-    ///
-    /// # Errors
-    /// Returns an error if the kernel rejects a rule.
     pub fn drop_packets(&mut self, host: Ipv4Addr) -> Result<()> {
         ip(&format!(
             "neighbour replace {ABSENT_ROUTER} lladdr 02:00:00:00:00:01 dev a0"
@@ -36,9 +33,6 @@ impl Blocked {
     }
 
     /// Makes connections and datagrams to `address` fail at once.
-    ///
-    /// # Errors
-    /// Returns an error if the kernel rejects the rule.
     pub fn refuse(&mut self, address: SocketAddr) -> Result<()> {
         let (host, port) = (address.ip(), address.port());
         self.add(&format!("to {host} dport {port} unreachable"))

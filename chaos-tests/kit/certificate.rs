@@ -18,9 +18,6 @@ const KEY: &str = "tls.key";
 const BOTH: &str = "tls.pem";
 
 /// Creates a certificate for `name`, an IP address or host name, in files below `scratch`.
-///
-/// # Errors
-/// Returns an error if a file cannot be written.
 pub fn make(scratch: &Path, name: &str) -> Result<()> {
     write(scratch, vec![name.to_owned(), HOSTED_NAME.to_owned()])
 }

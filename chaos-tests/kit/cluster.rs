@@ -52,25 +52,16 @@ pub struct Cluster {
 impl Cluster {
     /// Starts a cluster of `size` replicas: the first by `cluster init`, the others with join
     /// tokens.
-    ///
-    /// # Errors
-    /// Returns an error if a replica does not start or join.
     pub async fn start(context: &Context, size: usize) -> Result<Self> {
         Self::start_with(context, size, Options::default()).await
     }
 
     /// Like [`Cluster::start`], with the given options.
-    ///
-    /// # Errors
-    /// Returns an error if a replica does not start or join.
     pub async fn start_with(context: &Context, size: usize, options: Options) -> Result<Self> {
         Self::start_executable(context, &Program::Server.path(), size, options).await
     }
 
     /// Like [`Cluster::start_with`], with the given executable instead of the one under test.
-    ///
-    /// # Errors
-    /// Returns an error if a replica does not start or join.
     pub async fn start_executable(
         context: &Context,
         executable: &Path,
@@ -145,9 +136,6 @@ impl Cluster {
     }
 
     /// Returns replica `index`.
-    ///
-    /// # Errors
-    /// Returns an error if there is no such replica.
     pub fn replica(&self, index: usize) -> Result<&Replica> {
         self.replicas
             .get(index)
@@ -175,9 +163,6 @@ impl Cluster {
     }
 
     /// Starts a replica and waits until it is ready. Returns the time that this took.
-    ///
-    /// # Errors
-    /// Returns an error if it does not become ready in time.
     pub async fn up(&mut self, index: usize) -> Result<Duration> {
         let replica = self.replica_mut(index)?;
         replica.start()?;
@@ -185,9 +170,6 @@ impl Cluster {
     }
 
     /// Kills a replica with SIGKILL.
-    ///
-    /// # Errors
-    /// Returns an error if it is not running.
     pub async fn kill(&mut self, index: usize) -> Result<()> {
         self.context.step(&format!(
             "kill -9 of replica {}",
@@ -197,25 +179,16 @@ impl Cluster {
     }
 
     /// Starts a replica without waiting for readiness.
-    ///
-    /// # Errors
-    /// Returns an error if it is already running.
     pub fn start_replica(&mut self, index: usize) -> Result<()> {
         self.replica_mut(index)?.start()
     }
 
     /// Waits until a started replica is ready. Returns the time that this took.
-    ///
-    /// # Errors
-    /// Returns an error if it does not become ready in time.
     pub async fn wait_ready(&mut self, index: usize) -> Result<Duration> {
         self.replica_mut(index)?.wait_ready().await
     }
 
     /// Stops a replica with SIGTERM and waits until it has drained and exited.
-    ///
-    /// # Errors
-    /// Returns an error if it does not exit in time or exits with an error.
     pub async fn terminate(&mut self, index: usize) -> Result<()> {
         self.replica_mut(index)?.terminate().await
     }
@@ -227,17 +200,11 @@ impl Cluster {
     }
 
     /// Returns the output of `cluster status` on a replica.
-    ///
-    /// # Errors
-    /// Returns an error if the replica does not answer.
     pub async fn status(&self, index: usize) -> Result<Value> {
         self.replica(index)?.command(&["cluster", "status"]).await
     }
 
     /// Returns the index of the leader, according to its own status.
-    ///
-    /// # Errors
-    /// Returns an error if no leader is known in time.
     pub async fn leader(&self) -> Result<usize> {
         let known = async || {
             for (index, _) in self.running() {
@@ -261,9 +228,6 @@ impl Cluster {
     }
 
     /// Returns the current Raft term of the leader.
-    ///
-    /// # Errors
-    /// Returns an error if no replica answers.
     pub async fn term(&self) -> Result<u64> {
         let status = self.status(self.leader().await?).await?;
         status["term"]
@@ -273,9 +237,6 @@ impl Cluster {
 
     /// Compares the term with the last one noted. Reports elections that the test did not cause as
     /// a figure; they are not a failure.
-    ///
-    /// # Errors
-    /// Returns an error if no replica answers.
     pub async fn note_term(&mut self, asked_for: bool) -> Result<()> {
         let term = self.term().await?;
         if term != self.term && !asked_for {
@@ -290,9 +251,6 @@ impl Cluster {
     }
 
     /// Creates a user and a reusable pre-auth key for it. Returns the key.
-    ///
-    /// # Errors
-    /// Returns an error if a command fails.
     pub async fn create_auth_key(&self, user: &str) -> Result<String> {
         let (_, replica) = self.running().next().context("no replica runs")?;
         let made = replica.command(&["users", "create", user]).await?;
@@ -316,9 +274,6 @@ impl Cluster {
     }
 
     /// Creates an API key and returns it.
-    ///
-    /// # Errors
-    /// Returns an error if the command fails.
     pub async fn create_api_key(&self) -> Result<String> {
         let (_, replica) = self.running().next().context("no replica runs")?;
         let made = replica.command(&["apikeys", "create"]).await?;
@@ -329,9 +284,6 @@ impl Cluster {
     /// Runs a command on one replica and repeats it until it succeeds. On a slow test machine, a
     /// replica may miss a probe, or there may be no leader at the moment. The command must be
     /// repeatable.
-    ///
-    /// # Errors
-    /// Returns the last error of the command after 45 s.
     pub async fn retry_command(&self, index: usize, words: &[&str]) -> Result<Value> {
         let begin = Instant::now();
         loop {
@@ -347,9 +299,6 @@ impl Cluster {
     }
 
     /// Waits until all running replicas have the same state. Returns the list of nodes.
-    ///
-    /// # Errors
-    /// Returns an error if replicas still differ after `limit`, or one does not answer.
     pub async fn wait_equal(&self, limit: Duration) -> Result<Vec<Node>> {
         let begin = Instant::now();
         loop {
@@ -373,9 +322,6 @@ impl Cluster {
     }
 
     /// Checks that no replica has exited by itself.
-    ///
-    /// # Errors
-    /// Returns an error with the name of a replica that has exited.
     pub fn check_alive(&mut self) -> Result<()> {
         for replica in self.replicas.iter_mut().filter(|replica| replica.is_up()) {
             ensure!(

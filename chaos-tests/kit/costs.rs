@@ -46,9 +46,6 @@ pub struct SmallTailnet {
 
 impl SmallTailnet {
     /// Joins `size` nodes to an empty cluster that terminates TLS, and prepares `joins` more.
-    ///
-    /// # Errors
-    /// Returns an error if a node cannot join.
     pub async fn start(cluster: &Cluster, size: usize, joins: usize) -> Result<Self> {
         let plan = fleet::prepare(cluster, Policy::AllowAll, size + joins).await?;
         let mut parts = vec![Fleet::part(plan.clone(), 0..size).await?];
@@ -62,9 +59,6 @@ impl SmallTailnet {
     }
 
     /// Like [`Self::run`], and returns the cost of all events for each replica.
-    ///
-    /// # Errors
-    /// As [`Self::run`], or a replica does not answer.
     pub async fn cost(
         &mut self,
         cluster: &Cluster,
@@ -82,9 +76,6 @@ impl SmallTailnet {
     }
 
     /// Causes `count` events, and waits after each until all netmaps equal the model.
-    ///
-    /// # Errors
-    /// Returns an error if a stream is lost or a netmap stays wrong.
     pub async fn run(&mut self, event: Event, count: usize) -> Result<()> {
         for turn in 0..count {
             match event {

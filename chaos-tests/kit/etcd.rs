@@ -40,9 +40,6 @@ pub struct Etcd {
 
 impl Etcd {
     /// Starts all members and waits for a leader.
-    ///
-    /// # Errors
-    /// Returns an error if a member does not start or there is no leader in time.
     pub async fn start(context: &Context) -> Result<Self> {
         let mut etcd = Self {
             scratch: context.scratch().to_owned(),
@@ -66,9 +63,6 @@ impl Etcd {
     }
 
     /// Starts a stopped member.
-    ///
-    /// # Errors
-    /// Returns an error if the process cannot be started.
     pub fn up(&mut self, index: usize) -> Result<()> {
         let name = |index: usize| format!("etcd-{index}");
         let peer = |index: usize| format!("http://{}:{PEER_PORT}", replica_ip(index));
@@ -93,9 +87,6 @@ impl Etcd {
     }
 
     /// Kills a member with SIGKILL.
-    ///
-    /// # Errors
-    /// Returns an error if it is not running.
     pub async fn kill(&mut self, index: usize) -> Result<()> {
         let running = self.member(index)?.take();
         running
@@ -105,9 +96,6 @@ impl Etcd {
     }
 
     /// Returns the index of the leader, according to its own status.
-    ///
-    /// # Errors
-    /// Returns an error if there is no leader in time.
     pub async fn leader(&self) -> Result<usize> {
         let known = async || {
             for index in 0..MEMBERS {
@@ -122,9 +110,6 @@ impl Etcd {
     }
 
     /// Waits until a member knows the leader.
-    ///
-    /// # Errors
-    /// Returns an error if it does not in time.
     pub async fn wait_ready(&self, index: usize) -> Result<()> {
         let follows = async || {
             let status = Self::status(index).await.ok()?;

@@ -128,18 +128,12 @@ pub struct Fleet {
 
 impl Fleet {
     /// Generates the nodes, and fetches the server's key once for all of them.
-    ///
-    /// # Errors
-    /// The plan is incomplete, or its first server is not a control server.
     pub async fn new(plan: Plan) -> Result<Self> {
         let numbers = 0..plan.size;
         Self::part(plan, numbers).await
     }
 
     /// Like [`Fleet::new`], for some nodes of the plan. Use [`Fleet::converge_with`] to check them.
-    ///
-    /// # Errors
-    /// As [`Fleet::new`].
     pub async fn part(plan: Plan, numbers: Range<usize>) -> Result<Self> {
         let first = plan.servers.first().context("no server address given")?;
         let (needed, given) = (plan.policy.auth_keys(plan.size), plan.auth_keys.len());
@@ -178,9 +172,6 @@ impl Fleet {
     }
 
     /// Registers all nodes and reports their endpoints. No connection stays open.
-    ///
-    /// # Errors
-    /// A registration is refused, or fails for longer than the time limit.
     pub async fn register(&self) -> Result<()> {
         let servers = self.plan.servers.iter().cycle();
         stream::iter(self.numbers.clone().zip(self.clients.iter().zip(servers)))
@@ -217,9 +208,6 @@ impl Fleet {
 
     /// Waits until every client has a full map that arrived after `since`. Returns the time at which
     /// the last one arrived.
-    ///
-    /// # Errors
-    /// A client fails, or the time limit passes.
     pub async fn full_maps(&mut self, since: Instant) -> Result<Instant> {
         self.until_all(|_, status| {
             ensure!(status.full_map_at > Some(since), "it has no full map");
@@ -230,18 +218,12 @@ impl Fleet {
     }
 
     /// Waits until the netmap of every client equals the model. Returns the time of the last message.
-    ///
-    /// # Errors
-    /// A client fails, or a netmap still differs after the time limit.
     pub async fn converge(&mut self) -> Result<Instant> {
         let nodes = self.nodes().await?;
         self.converge_with(&[nodes]).await
     }
 
     /// Waits until every client knows its addresses, and returns the nodes.
-    ///
-    /// # Errors
-    /// A client fails, or the time limit passes.
     pub async fn nodes(&mut self) -> Result<Nodes> {
         let mut addresses = vec![Vec::new(); self.clients.len()];
         self.until_all(|index, status| {
@@ -258,9 +240,6 @@ impl Fleet {
     }
 
     /// Like [`Fleet::converge`], with the nodes of all connected parts in the order of their numbers.
-    ///
-    /// # Errors
-    /// As [`Fleet::converge`].
     pub async fn converge_with(&mut self, parts: &[Nodes]) -> Result<Instant> {
         let nodes: Vec<_> = parts.iter().flat_map(|part| &part.0).cloned().collect();
         ensure!(
@@ -274,18 +253,12 @@ impl Fleet {
     }
 
     /// Changes an endpoint of the client at `index`, and reports it.
-    ///
-    /// # Errors
-    /// There is no such client, or the report fails.
     pub async fn change_endpoint(&self, index: usize) -> Result<()> {
         let client = self.clients.get(index).context("the fleet is too small")?;
         client.change_endpoint().await.map(drop)
     }
 
     /// Lets the clients read their streams for `duration`.
-    ///
-    /// # Errors
-    /// A client fails.
     pub async fn hold(&mut self, duration: Duration) -> Result<()> {
         tokio::select! {
             biased;

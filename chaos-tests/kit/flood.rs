@@ -28,9 +28,6 @@ pub struct Flood {
 
 impl Flood {
     /// Opens `count` connections.
-    ///
-    /// # Errors
-    /// Returns an error if an attempt fails.
     pub async fn start(to: SocketAddr, count: usize) -> Result<Self> {
         let mut connections = Vec::new();
         for _ in 0..count {
@@ -40,9 +37,6 @@ impl Flood {
     }
 
     /// Waits until all connections are lost. Each one reconnects once, immediately.
-    ///
-    /// # Errors
-    /// Returns an error if a connection is still open after `limit`.
     pub async fn reconnect(self, limit: Duration) -> Result<Reconnects> {
         let to = self.to;
         let reconnect = async |mut connection: TcpStream| {

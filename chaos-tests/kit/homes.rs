@@ -13,9 +13,6 @@ use crate::{
 
 /// Pins the client of `user` to the relay of replica `home`, out of `replicas`: STUN to all others
 /// is unreachable.
-///
-/// # Errors
-/// Returns an error if the kernel rejects a rule.
 pub fn pin(user: u32, home: usize, replicas: usize) -> Result<()> {
     remove_rules(user, replicas);
     for other in (0..replicas).filter(|other| *other != home) {
@@ -25,19 +22,12 @@ pub fn pin(user: u32, home: usize, replicas: usize) -> Result<()> {
 }
 
 /// Undoes [`pin`]. The client keeps its home region until another one is better.
-///
-/// # Errors
-/// Returns an error if the kernel rejects the removal, for example because the client was not
-/// pinned.
 pub fn unpin(user: u32, home: usize, replicas: usize) -> Result<()> {
     let mut others = (0..replicas).filter(|other| *other != home);
     others.try_for_each(|other| allow(user, other))
 }
 
 /// Lets a pinned client also choose the relay of `replica`.
-///
-/// # Errors
-/// As [`unpin`].
 pub fn allow(user: u32, replica: usize) -> Result<()> {
     ip(&format!("rule del {}", unreachable_stun(user, replica)))
 }
@@ -68,9 +58,6 @@ fn udp_forbidden(user: u32) -> String {
 ///
 /// The official client's own setting for this, `TS_DEBUG_ALWAYS_USE_DERP`, also disables STUN,
 /// which makes the choice of the home region unpredictable.
-///
-/// # Errors
-/// Returns an error if the kernel rejects a rule.
 pub fn forbid_direct_paths(user: u32) -> Result<()> {
     ip(&format!("rule add {}", stun_allowed(user)))?;
     ip(&format!("rule add {}", udp_forbidden(user)))
@@ -78,9 +65,6 @@ pub fn forbid_direct_paths(user: u32) -> Result<()> {
 
 /// Blocks the UDP of the client of `user` to the addresses of replicas. Its peers announce every
 /// address of the namespace, and a direct path to such an address would fail with that replica's host.
-///
-/// # Errors
-/// Returns an error if the kernel rejects a rule.
 pub fn avoid_replica_addresses(user: u32) -> Result<()> {
     (0..REPLICAS_MAX).map(replica_ip).try_for_each(|address| {
         ip(&format!(
@@ -90,9 +74,6 @@ pub fn avoid_replica_addresses(user: u32) -> Result<()> {
 }
 
 /// Blocks all traffic of the client of `user` except TCP to `port`.
-///
-/// # Errors
-/// Returns an error if the kernel rejects a rule.
 pub fn allow_only_port(user: u32, port: u16) -> Result<()> {
     let rule = |rest: &str| ip(&format!("rule add uidrange {user}-{user} {rest}"));
     rule(&format!("pref 20 ipproto tcp dport {port} lookup local"))?;

@@ -33,9 +33,6 @@ pub enum Endpoint {
 
 impl Endpoint {
     /// Prepares a request whose complete response must arrive within `limit`.
-    ///
-    /// # Errors
-    /// Returns an error if the client cannot be built.
     pub fn request(
         &self,
         method: Method,
@@ -62,9 +59,6 @@ impl Endpoint {
 }
 
 /// Sends a request and reads the whole response.
-///
-/// # Errors
-/// Returns an error if the response is missing or incomplete.
 pub async fn send(request: RequestBuilder) -> reqwest::Result<Answer> {
     let response = request.send().await?;
     Ok(Answer {
@@ -74,26 +68,17 @@ pub async fn send(request: RequestBuilder) -> reqwest::Result<Answer> {
 }
 
 /// Sends one GET request.
-///
-/// # Errors
-/// Returns an error if there is no complete response within `limit`.
 pub async fn get(server: SocketAddr, path: &str, limit: Duration) -> Result<Answer> {
     Ok(send(Endpoint::Tcp(server).request(Method::GET, path, limit)?).await?)
 }
 
 /// Sends one GET request to a Unix socket.
-///
-/// # Errors
-/// Returns an error if there is no complete response within `limit`.
 pub async fn get_local(socket: &Path, path: &str, limit: Duration) -> Result<Answer> {
     let to = Endpoint::Local(socket.to_owned());
     Ok(send(to.request(Method::GET, path, limit)?).await?)
 }
 
 /// Sends one POST request with a JSON body.
-///
-/// # Errors
-/// Returns an error if there is no complete response within `limit`.
 pub async fn post(to: &Endpoint, path: &str, body: &str, limit: Duration) -> Result<Answer> {
     let request = to.request(Method::POST, path, limit)?;
     let request = request.header(CONTENT_TYPE, "application/json");

@@ -48,9 +48,6 @@ impl Load {
     }
 
     /// Stops and returns the node keys of the acknowledged registrations.
-    ///
-    /// # Errors
-    /// Returns an error if a valid pre-auth key was refused.
     pub async fn finish(self) -> Result<Vec<String>> {
         self.stop.store(true, Ordering::Relaxed);
         self.task.await?
@@ -101,9 +98,6 @@ async fn register_all(
 }
 
 /// Checks that each acknowledged node key is among the nodes.
-///
-/// # Errors
-/// Returns an error that names a missing node key.
 pub fn check_kept(acknowledged: &[String], nodes: &[Node]) -> Result<()> {
     let listed: BTreeSet<&str> = nodes.iter().map(|node| node.node_key.as_str()).collect();
     for key in acknowledged {

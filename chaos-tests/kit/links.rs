@@ -35,9 +35,6 @@ pub struct Links {
 
 impl Links {
     /// Starts the proxies between `size` replicas, and between clients and each replica.
-    ///
-    /// # Errors
-    /// Returns an error if a proxy cannot listen on its address.
     pub async fn start(size: usize) -> Result<Self> {
         let mut proxies = BTreeMap::new();
         for (from, to) in pairs(size) {
@@ -126,9 +123,6 @@ fn proxy_address(from: usize, to: usize) -> Result<Ipv4Addr> {
 }
 
 /// Returns the address of the proxy between clients and a replica.
-///
-/// # Errors
-/// Returns an error if there are too many replicas.
 pub fn client_link_address(to: usize) -> Result<SocketAddr> {
     let number = u8::try_from(to + 1).context("too many replicas for the proxy addresses")?;
     Ok(SocketAddr::from((
@@ -143,9 +137,6 @@ pub fn host_name(name: &str) -> String {
 }
 
 /// Returns the hosts file of replica `own` in a cluster with these replica names.
-///
-/// # Errors
-/// Returns an error if there are too many replicas.
 pub fn hosts(own: usize, names: &[&str]) -> Result<String> {
     let mut text = "127.0.0.1 localhost\n".to_owned();
     for (index, name) in names.iter().enumerate() {

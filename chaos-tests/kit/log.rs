@@ -63,9 +63,6 @@ impl Log {
     }
 
     /// Reads `stream` to its end in a background task.
-    ///
-    /// # Errors
-    /// Returns an error if the file cannot be opened.
     pub fn follow(&self, stream: impl AsyncRead + Unpin + Send + 'static) -> Result<()> {
         let file = std::fs::File::options()
             .create(true)
@@ -125,9 +122,6 @@ impl Log {
     }
 
     /// Waits for a line after `mark` for which `holds` returns true.
-    ///
-    /// # Errors
-    /// Returns an error after `limit`, with `what` and the path of the log.
     pub async fn wait_for(
         &self,
         what: &str,

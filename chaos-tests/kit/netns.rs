@@ -41,9 +41,6 @@ pub fn is_inside() -> bool {
 }
 
 /// Checks that a namespace can be created.
-///
-/// # Errors
-/// Returns an error if `unshare` or `ip` is missing or not permitted.
 pub fn check_available() -> Result<()> {
     let made = unshare()
         .args(["ip", "link", "set", "lo", "up"])
@@ -60,9 +57,6 @@ pub fn check_available() -> Result<()> {
 
 /// Runs this executable again inside the namespace, with the same arguments, and returns its exit
 /// code.
-///
-/// # Errors
-/// Returns an error if it cannot be started.
 pub fn run_inside() -> Result<ExitCode> {
     // The process inside the namespace handles Ctrl-C. This one must outlive it, because the kernel
     // kills the namespace together with this process.
@@ -111,9 +105,6 @@ fn unshare() -> Command {
 
 /// Sets up the network inside the namespace. `scratch` takes the name server configuration;
 /// `clients` is mounted at [`CLIENTS`].
-///
-/// # Errors
-/// Returns an error if a step fails.
 pub fn set_up(scratch: &Path, clients: &Path) -> Result<()> {
     ip("link set lo up")?;
     // Without a non-loopback address the Go clients assume that they are offline.
@@ -142,18 +133,12 @@ pub fn set_up(scratch: &Path, clients: &Path) -> Result<()> {
 
 /// Makes closed TCP connections release their port at once. A load that opens thousands of
 /// connections per second would otherwise run out of ports.
-///
-/// # Errors
-/// Returns an error outside the namespace, or if the kernel refuses the setting.
 pub fn skip_time_wait() -> Result<()> {
     ensure!(is_inside(), "this process is outside the namespace");
     fs::write("/proc/sys/net/ipv4/tcp_max_tw_buckets", "0").context("disable TIME_WAIT")
 }
 
 /// Adds a user account inside the namespace.
-///
-/// # Errors
-/// Returns an error if the file of accounts cannot be written or mounted.
 pub fn add_account(name: &str, user: u32, home: &Path) -> Result<()> {
     let file = home.join("passwd");
     let account = format!("{name}:x:{user}:{user}::{}:/bin/sh", home.display());
@@ -162,9 +147,6 @@ pub fn add_account(name: &str, user: u32, home: &Path) -> Result<()> {
 }
 
 /// Makes `name` resolve to `address` inside the namespace, and no longer to `old`.
-///
-/// # Errors
-/// As [`add_host`].
 pub fn move_host(name: &str, old: &str, address: &str) -> Result<()> {
     ensure!(is_inside(), "this process is outside the namespace");
     let known = fs::read_to_string(HOSTS)?;
@@ -173,9 +155,6 @@ pub fn move_host(name: &str, old: &str, address: &str) -> Result<()> {
 }
 
 /// Makes `name` resolve to `address` inside the namespace.
-///
-/// # Errors
-/// Returns an error outside the namespace, or if the hosts file cannot be written.
 pub fn add_host(name: &str, address: &str) -> Result<()> {
     ensure!(is_inside(), "this process is outside the namespace");
     let known = fs::read_to_string(HOSTS)?;
@@ -187,9 +166,6 @@ fn bind(what: &Path, here: &Path) -> Result<()> {
 }
 
 /// Mounts an in-memory disk of `mib` MiB. It is removed with the namespace.
-///
-/// # Errors
-/// Returns an error if the kernel refuses it.
 pub fn mount_small(here: &Path, mib: u32) -> Result<()> {
     let size = format!("size={mib}m");
     run(Command::new("mount")
@@ -198,9 +174,6 @@ pub fn mount_small(here: &Path, mib: u32) -> Result<()> {
 }
 
 /// Runs `ip` with these arguments.
-///
-/// # Errors
-/// Returns an error with the error output of `ip`.
 pub fn ip(words: &str) -> Result<()> {
     run(Command::new("ip").args(words.split_whitespace()))
 }

@@ -73,9 +73,6 @@ pub struct Observer {
 impl Observer {
     /// Registers a node through the first of `servers` and opens a map stream there. When the
     /// stream breaks, it opens a new one at the next server, without registering again.
-    ///
-    /// # Errors
-    /// Returns an error if the registration or the first map stream fails.
     pub async fn start(hostname: &str, servers: &[SocketAddr], auth_key: &str) -> Result<Self> {
         let first = *servers
             .first()
@@ -156,9 +153,6 @@ impl Observer {
     }
 
     /// Waits until `holds` returns true for the peers. Returns the time that this took.
-    ///
-    /// # Errors
-    /// Returns an error after `limit`, with `what` and the peers.
     pub async fn wait_for(
         &self,
         what: &str,
@@ -174,9 +168,6 @@ impl Observer {
     }
 
     /// Waits until all these peers are online. Returns the time that this took.
-    ///
-    /// # Errors
-    /// Returns an error after `limit`, with the peers.
     pub async fn wait_online(&self, names: &[&str], limit: Duration) -> Result<Duration> {
         let what = format!("{} are online", names.join(" and "));
         self.wait_for(&what, limit, |peers| are_online(peers, names))

@@ -48,9 +48,6 @@ pub struct Process {
 
 impl Process {
     /// Starts `command` and writes its output to `log_file`.
-    ///
-    /// # Errors
-    /// Returns an error if it cannot be started.
     pub fn start(name: &str, mut command: Command, log_file: &Path) -> Result<Self> {
         command
             .stdin(Stdio::piped())
@@ -98,9 +95,6 @@ impl Process {
     }
 
     /// Sends a signal to the process.
-    ///
-    /// # Errors
-    /// Returns an error if the process no longer exists.
     pub async fn signal(&self, signal: Signal) -> Result<()> {
         let sent = Command::new("kill")
             .arg(signal.option())
@@ -119,9 +113,6 @@ impl Process {
     }
 
     /// Kills the process with SIGKILL and waits for its exit.
-    ///
-    /// # Errors
-    /// Returns an error if waiting for it fails.
     pub async fn kill(&mut self) -> Result<()> {
         // `Child::kill` also waits for the exit, and succeeds if the child has already exited.
         self.child
@@ -131,9 +122,6 @@ impl Process {
     }
 
     /// Sends SIGTERM and waits for the exit. Returns the exit status.
-    ///
-    /// # Errors
-    /// Returns an error if it has not exited after `limit`.
     pub async fn terminate(&mut self, limit: Duration) -> Result<ExitStatus> {
         self.signal(Signal::Term).await?;
         match tokio::time::timeout(limit, self.child.wait()).await {

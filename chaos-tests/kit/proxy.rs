@@ -27,9 +27,6 @@ pub struct Proxy {
 
 impl Proxy {
     /// Listens on `address` and forwards all connections to `target`, without faults at first.
-    ///
-    /// # Errors
-    /// Returns an error if it cannot listen on the address.
     pub async fn start(address: SocketAddr, target: SocketAddr) -> Result<Self> {
         let listener = TcpListener::bind(address).await;
         let listener = listener.with_context(|| format!("proxy cannot listen on {address}"))?;

@@ -91,9 +91,6 @@ impl RequestLoop {
     }
 
     /// Stops, waits for open requests and returns all samples in the order in which they were sent.
-    ///
-    /// # Errors
-    /// Returns an error if the task of the loop failed.
     pub async fn finish(mut self) -> Result<Samples> {
         self.stop.store(true, Ordering::Relaxed);
         let ended = self

@@ -23,9 +23,6 @@ pub struct Rest {
 
 impl Rest {
     /// Creates an API key and a client for it.
-    ///
-    /// # Errors
-    /// Returns an error if the key cannot be created.
     pub async fn new(cluster: &Cluster) -> Result<Self> {
         let http = reqwest::Client::builder().pool_max_idle_per_host(0);
         Self::with_client(cluster, "http", http).await
@@ -33,9 +30,6 @@ impl Rest {
 
     /// Like [`Self::new`], for replicas that serve TLS with the scenario's certificate.
     /// This client keeps its connections open.
-    ///
-    /// # Errors
-    /// Returns an error if the certificate cannot be read or the key cannot be created.
     pub async fn with_tls(cluster: &Cluster) -> Result<Self> {
         let trusted = reqwest::Certificate::from_pem(&fs::read(cluster.certificate())?)?;
         let http = reqwest::Client::builder()
@@ -65,9 +59,6 @@ impl Rest {
     }
 
     /// Sends a request for a path below `/api/v1`, and returns the status and the body.
-    ///
-    /// # Errors
-    /// Returns an error if there is no response in JSON.
     pub async fn call(
         &self,
         method: &str,
@@ -85,9 +76,6 @@ impl Rest {
     }
 
     /// Like [`Self::call`], for a request that must succeed.
-    ///
-    /// # Errors
-    /// Returns an error unless the status is 200.
     pub async fn ok(&self, method: &str, path: &str, body: Value) -> Result<Value> {
         let (status, answer) = self.call(method, path, Some(body)).await?;
         ensure!(status == 200, "{method} {path}: {answer}");
@@ -95,9 +83,6 @@ impl Rest {
     }
 
     /// Creates a user and a pre-auth key with the fields of `key`. Returns the key's text.
-    ///
-    /// # Errors
-    /// Returns an error if a request fails.
     pub async fn user_with_key(&self, name: &str, mut key: Value) -> Result<String> {
         let mut made = self.ok("POST", "/user", json!({"name": name})).await?;
         key["user"] = made["user"]["id"].take();
@@ -110,9 +95,6 @@ impl Rest {
     }
 
     /// Registers a node as a client does.
-    ///
-    /// # Errors
-    /// Returns an error if the registration is refused.
     pub async fn register(&self, auth_key: &str, hostname: &str, routes: &[&str]) -> Result<()> {
         let server = self.next_server();
         let key = fetch_server_key(server).await?;

@@ -26,9 +26,6 @@ pub enum ReverseProxy {
 
 impl ReverseProxy {
     /// Starts the proxy for a cluster with [`Tls::Balancer`], without waiting until it listens.
-    ///
-    /// # Errors
-    /// Returns an error if the configuration cannot be written or the program cannot be started.
     pub fn start(self, context: &Context) -> Result<Process> {
         let folder = &context.scratch().to_string_lossy();
         let command = match self {

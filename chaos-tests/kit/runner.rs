@@ -169,9 +169,6 @@ impl Context {
     }
 
     /// Returns a context whose scratch folder is a new subfolder of this one.
-    ///
-    /// # Errors
-    /// Returns an error if the folder cannot be created.
     pub fn in_subfolder(&self, name: &str) -> Result<Self> {
         let scratch = self.scratch.join(name);
         fs::create_dir(&scratch).with_context(|| format!("create {}", scratch.display()))?;
@@ -287,9 +284,6 @@ fn block_on<T>(work: impl Future<Output = Result<T>>) -> Result<T> {
 }
 
 /// Waits until all killed processes have exited and released their addresses.
-///
-/// # Errors
-/// Returns an error if another process keeps running in the namespace.
 pub async fn wait_until_alone() -> Result<()> {
     let alone = async || is_alone().then_some(());
     wait::until("all killed processes have exited", END_LIMIT, alone).await?;

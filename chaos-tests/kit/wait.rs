@@ -8,10 +8,6 @@ use anyhow::{Result, bail};
 const LOOK_EVERY: Duration = Duration::from_millis(10);
 
 /// Calls `look` until it returns a value. Returns the value and the time that this took.
-///
-/// # Errors
-/// Returns an error after `limit`. `what` is a clause that describes the condition, such as "the
-/// replica is ready".
 pub async fn until<T>(
     what: &str,
     limit: Duration,

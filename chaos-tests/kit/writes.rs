@@ -76,9 +76,6 @@ impl Writer {
     }
 
     /// Stops, waits for open writes and returns all results in the order in which they were sent.
-    ///
-    /// # Errors
-    /// Returns an error if the task of the writer failed.
     pub async fn finish(self) -> Result<Writes> {
         self.stop.store(true, Ordering::Relaxed);
         Ok(Writes(self.task.await?))
@@ -102,9 +99,6 @@ pub struct Writes(pub Vec<Write>);
 impl Writes {
     /// Returns the time from `fault` to the first acknowledgement of a write that was sent after
     /// it.
-    ///
-    /// # Errors
-    /// Returns an error if no write was acknowledged.
     pub fn first_after(&self, fault: Instant) -> Result<Duration> {
         let after = self.0.iter().filter(|write| write.sent >= fault);
         let first = after.filter_map(|write| write.acknowledged).min();
@@ -119,9 +113,6 @@ impl Writes {
     }
 
     /// Returns the duration of the slowest acknowledged write.
-    ///
-    /// # Errors
-    /// Returns an error if no write was acknowledged.
     pub fn slowest(&self) -> Result<Duration> {
         let slowest = self.0.iter().filter_map(Write::took).max();
         slowest.context("no write was acknowledged")

@@ -98,18 +98,12 @@ impl Resources {
 }
 
 /// Makes the public addresses of attackers and clients local.
-///
-/// # Errors
-/// Returns an error if the kernel refuses a setting.
 pub fn set_up_sources() -> Result<()> {
     netns::skip_time_wait()?;
     netns::ip(&format!("route replace local {SOURCES} dev lo"))
 }
 
 /// Runs an attack on a new cluster, for `duration` in each of the two runs.
-///
-/// # Errors
-/// Returns an error if a client's request fails, the leader changes, or the replica exceeds a bound.
 pub async fn run(
     context: &Context,
     attack: &'static Attack,

@@ -29,9 +29,6 @@ enum Found {
 
 /// Checks a history file with all checkers and with Porcupine. If Porcupine finds a violation, its
 /// picture is written beside the file.
-///
-/// # Errors
-/// Returns an error if the file is not a valid history, or if Porcupine is missing and `CI` is set.
 pub fn summarize(file: &Path) -> Result<Summary> {
     let history =
         history::read(file).with_context(|| format!("read history {}", file.display()))?;

@@ -9,9 +9,6 @@ use serde::Serialize;
 const FOLDER: &str = "HYDRASCALE_RESULTS";
 
 /// Replaces the figures with this name. Does nothing unless the command runs under `.ci/report`.
-///
-/// # Errors
-/// Returns an error if the file cannot be written.
 pub fn write(name: &str, figures: &impl Serialize) -> Result<()> {
     let Some(folder) = env::var_os(FOLDER) else {
         return Ok(());

@@ -110,9 +110,6 @@ impl Plan {
 }
 
 /// Performs a run and writes its history, without checking it.
-///
-/// # Errors
-/// Returns an error if the harness fails. Errors of the cluster are recorded in the history.
 pub async fn run(context: &Context, plan: &Plan, history: &Path) -> Result<()> {
     let mut random = StdRng::seed_from_u64(plan.seed);
     // One more for the additional replica of the nemesis `churn`.

@@ -56,9 +56,6 @@ audit: {max_size_mib: 1}
 };
 
 /// Performs a soak, prints its figures and returns its conclusion.
-///
-/// # Errors
-/// Returns an error if the cluster does not start.
 pub async fn run(context: &Context, time: Duration) -> Result<Conclusion> {
     let needs = [Program::Haproxy, Program::Pebble, Program::Curl];
     let missing: Vec<String> = needs.iter().filter_map(|it| it.missing()).collect();

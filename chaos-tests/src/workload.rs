@@ -184,9 +184,6 @@ pub struct Clients {
 
 impl Clients {
     /// Prepares the data of the workloads, on a cluster without faults, and starts the clients.
-    ///
-    /// # Errors
-    /// Returns an error if the preparation fails.
     pub async fn start(
         context: &Context,
         workloads: &[Workload],
@@ -258,9 +255,6 @@ impl Clients {
     }
 
     /// Stops the clients and waits until each has finished its last operation and its final reads.
-    ///
-    /// # Errors
-    /// Returns an error if a client failed.
     pub async fn finish(mut self) -> Result<()> {
         self.stop.store(true, Ordering::Relaxed);
         while let Some(ended) = self.tasks.join_next().await {
@@ -270,9 +264,6 @@ impl Clients {
     }
 
     /// Checks that no client has failed.
-    ///
-    /// # Errors
-    /// Returns an error with the reason if a client has failed.
     pub fn check(&mut self) -> Result<()> {
         while let Some(ended) = self.tasks.try_join_next() {
             ended??;

@@ -97,9 +97,6 @@ impl Arguments {
     }
 
     /// Returns the executable of a side; for [`Side::Floor`] it is `hs-load`.
-    ///
-    /// # Errors
-    /// The file does not exist.
     pub(crate) fn executable(&self, side: Side) -> Result<PathBuf> {
         let file = match side {
             Side::Current => match &self.server {

@@ -178,9 +178,6 @@ impl Bench {
     }
 
     /// Returns the executable of a side; for [`Side::Floor`] it is `hs-load`.
-    ///
-    /// # Errors
-    /// The file does not exist.
     pub(crate) fn executable(&self, side: Side) -> Result<PathBuf> {
         self.arguments.executable(side)
     }

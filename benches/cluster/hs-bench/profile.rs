@@ -24,9 +24,6 @@ pub(crate) struct Profile {
 
 impl Profile {
     /// Starts to sample the processes into a new file in `folder`.
-    ///
-    /// # Errors
-    /// `perf` is not installed or cannot attach.
     pub(crate) async fn start(
         context: &Context,
         folder: &Path,
@@ -54,9 +51,6 @@ impl Profile {
     }
 
     /// Stops sampling. Returns a table of the functions with the most time of their own.
-    ///
-    /// # Errors
-    /// `perf` fails.
     pub(crate) async fn finish(mut self) -> Result<String> {
         self.perf.terminate(END_LIMIT).await?;
         let mut command = Command::new("perf");

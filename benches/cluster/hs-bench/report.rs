@@ -14,9 +14,6 @@ use crate::results::{self, Results};
 
 /// Prints the tables of `file`, or else of this commit's results, and writes the plots into the
 /// folder of the results.
-///
-/// # Errors
-/// There are no results, or a plot cannot be written.
 pub(crate) fn run(folder: Option<&Path>, file: Option<&Path>) -> Result<()> {
     let results = Results::open(folder)?;
     let file = file.map_or_else(|| results.file(), Path::to_owned);

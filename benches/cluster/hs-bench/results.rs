@@ -47,9 +47,6 @@ pub(crate) struct Results {
 
 impl Results {
     /// Reads the existing results in `folder`, or else in the default folder.
-    ///
-    /// # Errors
-    /// The working directory is not in a checkout, or the file is invalid.
     pub(crate) fn open(folder: Option<&Path>) -> Result<Self> {
         let folder = match folder {
             Some(folder) => folder.to_owned(),
@@ -92,9 +89,6 @@ impl Results {
     }
 
     /// Appends the samples of one pair with one write.
-    ///
-    /// # Errors
-    /// A value is not finite, or the file cannot be written.
     pub(crate) fn append(&self, pair: usize, samples: &[Sample], trial: bool) -> Result<()> {
         let date = OffsetDateTime::now_utc().format(&Rfc3339)?;
         let load_average = load_average()?;
@@ -124,9 +118,6 @@ impl Results {
 }
 
 /// Returns the valid records of a file; none if it does not exist.
-///
-/// # Errors
-/// The file cannot be read, or a line is not a record.
 pub(crate) fn read(file: &Path) -> Result<Vec<Record>> {
     let text = match fs::read_to_string(file) {
         Err(error) if error.kind() == ErrorKind::NotFound => String::new(),

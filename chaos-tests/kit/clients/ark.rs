@@ -28,9 +28,6 @@ pub struct Ark {
 
 impl Ark {
     /// Starts the client and waits until it has joined the tailnet.
-    ///
-    /// # Errors
-    /// Returns an error if it does not join in time.
     pub async fn start(options: &ClientOptions) -> Result<Self> {
         let home = options.make_home()?;
         let driver = home.join("driver.py");
@@ -76,9 +73,6 @@ impl Ark {
     }
 
     /// Returns a local address that forwards to `peer`'s HTTP server.
-    ///
-    /// # Errors
-    /// Returns an error if the client does not learn of the peer in time.
     pub async fn forward(&mut self, peer: &str) -> Result<SocketAddr> {
         let begin = std::time::Instant::now();
         loop {
@@ -121,9 +115,6 @@ impl Ark {
 
     /// Sends requests to `peer` through the tailnet until one is answered. Returns the time that
     /// this took.
-    ///
-    /// # Errors
-    /// Returns an error if no request is answered within `limit`.
     pub async fn reach(&mut self, peer: &str, limit: Duration) -> Result<Duration> {
         let address = self.forward(peer).await?;
         caddy::reach(&self.hostname, address, peer, limit).await

@@ -40,9 +40,6 @@ pub struct Caddy {
 impl Caddy {
     /// Starts the client. Each entry of `dials` is a peer, as `name` or `name:port` (default port
     /// 80), and the local port that is proxied to its HTTP server.
-    ///
-    /// # Errors
-    /// Returns an error if the process cannot be started.
     pub fn start(options: &ClientOptions, dials: &[(&str, u16)]) -> Result<Self> {
         let home = options.make_home()?;
         let config = home.join("Caddyfile");
@@ -65,9 +62,6 @@ impl Caddy {
     }
 
     /// Waits until the node has joined the tailnet.
-    ///
-    /// # Errors
-    /// Returns an error if it does not join in time.
     pub async fn wait_up(&self) -> Result<()> {
         let running = |line: &str| line.contains("-> Running");
         self.log()
@@ -97,9 +91,6 @@ impl Caddy {
     }
 
     /// Returns the local address that is proxied to `peer`'s HTTP server.
-    ///
-    /// # Errors
-    /// Returns an error if the client was started without `peer` in `dials`.
     pub fn address_of(&self, peer: &str) -> Result<SocketAddr> {
         let port = self
             .ports
@@ -114,9 +105,6 @@ impl Caddy {
 
     /// Sends requests to `peer` through the tailnet until one is answered. Returns the time that
     /// this took.
-    ///
-    /// # Errors
-    /// Returns an error if no request is answered within `limit`.
     pub async fn reach(&self, peer: &str, limit: Duration) -> Result<Duration> {
         reach(self.hostname(), self.address_of(peer)?, peer, limit).await
     }

@@ -30,9 +30,6 @@ pub struct Forwarder {
 impl Forwarder {
     /// Starts the client and forwards the local `port` to `peer`. `program` selects the client
     /// version.
-    ///
-    /// # Errors
-    /// Returns an error if it does not accept its start command.
     pub async fn start(
         program: Program,
         options: &ClientOptions,
@@ -76,9 +73,6 @@ impl Forwarder {
     }
 
     /// Restarts the same node to forward to `peer`. A process accepts only one start command.
-    ///
-    /// # Errors
-    /// Returns an error if it does not exit or does not accept its start command.
     pub async fn switch_peer(mut self, peer: &str) -> Result<Self> {
         self.process.kill().await?;
         Self::start(self.program, &self.options, peer, self.port).await
@@ -106,9 +100,6 @@ impl Forwarder {
 
     /// Sends requests to the peer through the tailnet until one is answered. Returns the time that
     /// this took.
-    ///
-    /// # Errors
-    /// Returns an error if no request is answered within `limit`.
     pub async fn reach(&self, limit: Duration) -> Result<Duration> {
         caddy::reach(self.hostname(), self.address(), &self.peer, limit).await
     }

@@ -43,17 +43,11 @@ pub struct Tailscaled {
 
 impl Tailscaled {
     /// Starts the daemon of the version that `program` selects, without logging it in.
-    ///
-    /// # Errors
-    /// Returns an error if it does not answer commands.
     pub async fn start(program: Program, options: &ClientOptions) -> Result<Self> {
         Self::start_with(program, options, &[]).await
     }
 
     /// Like [`Self::start`], with these environment variables.
-    ///
-    /// # Errors
-    /// As [`Self::start`].
     pub async fn start_with(
         program: Program,
         options: &ClientOptions,
@@ -83,18 +77,12 @@ impl Tailscaled {
     }
 
     /// Kills the daemon and starts `program` with the same state.
-    ///
-    /// # Errors
-    /// As [`Self::start`].
     pub async fn restart(mut self, program: Program) -> Result<Self> {
         self.process.kill().await?;
         Self::start(program, &self.options).await
     }
 
     /// Runs `tailscale up` with the control URL, the host name and these flags.
-    ///
-    /// # Errors
-    /// Returns an error if the client is not logged in.
     pub async fn up(&self, flags: &str) -> Result<()> {
         let ClientOptions {
             hostname,
@@ -106,9 +94,6 @@ impl Tailscaled {
     }
 
     /// Starts a login without a key and returns its link. The daemon completes the login by itself.
-    ///
-    /// # Errors
-    /// Returns an error if the client gets no link.
     pub async fn begin_login(&self, flags: &str) -> Result<String> {
         let status: Value = tokio::select! {
             ended = self.up(flags) => bail!("`tailscale up` ended without a login: {ended:?}"),
@@ -118,26 +103,17 @@ impl Tailscaled {
     }
 
     /// Waits until the client is in this state (`ipn.State`), such as `Running`.
-    ///
-    /// # Errors
-    /// As [`Self::expect`].
     pub async fn expect_state(&self, state: &str) -> Result<()> {
         let field = format!("\"BackendState\": \"{state}\"");
         self.expect("status --json", &field).await.map(drop)
     }
 
     /// Runs `tailscale` with the words of `line` and returns its output.
-    ///
-    /// # Errors
-    /// Returns an error with the output if the command fails.
     pub async fn run(&self, line: &str) -> Result<String> {
         self.run_within(line, COMMAND_LIMIT).await
     }
 
     /// Repeats a command until it succeeds and its output contains `text`. Returns the output.
-    ///
-    /// # Errors
-    /// Returns an error with the last output after a minute.
     pub async fn expect(&self, line: &str, text: &str) -> Result<String> {
         let deadline = Instant::now() + COMMAND_LIMIT;
         loop {
@@ -181,17 +157,11 @@ impl Tailscaled {
     }
 
     /// Returns the output of `tailscale status --json` (`ipnstate.Status`).
-    ///
-    /// # Errors
-    /// Returns an error if the command fails.
     pub async fn status(&self) -> Result<Value> {
         Ok(serde_json::from_str(&self.run("status --json").await?)?)
     }
 
     /// Returns how often the client has rebuilt its whole netmap instead of applying a delta.
-    ///
-    /// # Errors
-    /// Returns an error if the client has no netmap, or is too old to count rebuilds.
     pub async fn rebuilds(&self) -> Result<f64> {
         let rebuilds = sum_of(&self.run("debug metrics").await?, REBUILDS);
         // The full map counts too.
@@ -200,9 +170,6 @@ impl Tailscaled {
     }
 
     /// Waits until `peer` answers a ping through the WireGuard tunnel.
-    ///
-    /// # Errors
-    /// As [`Self::expect`].
     pub async fn reach(&self, peer: &str) -> Result<()> {
         let ping = format!("ping --tsmp --c=1 --timeout=1s {peer}");
         self.expect(&ping, "pong from").await.map(drop)
@@ -224,9 +191,6 @@ impl Tailscaled {
     }
 
     /// Waits until the client's resolver answers `name` with `address`.
-    ///
-    /// # Errors
-    /// As [`Self::expect`].
     pub async fn resolve(&self, name: &str, address: &str) -> Result<()> {
         let kind = if address.contains(':') { "AAAA" } else { "A" };
         self.expect(&format!("dns query {name} {kind}"), address.trim())
@@ -235,9 +199,6 @@ impl Tailscaled {
     }
 
     /// Returns the id of the node.
-    ///
-    /// # Errors
-    /// Returns an error if the client is not logged in.
     pub async fn id(&self) -> Result<String> {
         let status = self.status().await?;
         Ok(status["Self"]["ID"]

@@ -55,9 +55,6 @@ impl Skew {
 impl Cluster {
     /// Creates a user through a replica. Returns by how many ms its creation time, which is the
     /// replicated time, is ahead of the system clock.
-    ///
-    /// # Errors
-    /// Returns an error if the user cannot be created.
     pub async fn replicated_ahead_ms(&self, index: usize) -> Result<i64> {
         let name = format!("time-{}", rand::random::<u32>());
         let asked = OffsetDateTime::now_utc();
@@ -69,9 +66,6 @@ impl Cluster {
 }
 
 /// Parses a time in the output of a replica.
-///
-/// # Errors
-/// Returns an error if the value is not a time in RFC 3339.
 pub fn time_of(value: &Value) -> Result<OffsetDateTime> {
     let time = OffsetDateTime::parse(value.as_str().unwrap_or_default(), &Rfc3339);
     time.with_context(|| format!("{value} is not a time"))

@@ -29,9 +29,6 @@ pub struct FolderCopy {
 
 impl Cluster {
     /// Copies the data folder of a running replica, and waits until the replica is ready again.
-    ///
-    /// # Errors
-    /// Returns an error if the folder cannot be copied or the replica does not become ready.
     pub async fn copy_folder(&mut self, index: usize, of: CopyOf) -> Result<FolderCopy> {
         let folder = tempfile::tempdir_in(self.context.scratch())?;
         let replica = self.replica(index)?;
@@ -56,9 +53,6 @@ impl Cluster {
     }
 
     /// Replaces the data folder of a stopped replica by its copy.
-    ///
-    /// # Errors
-    /// Returns an error if the replica is running or the folder cannot be copied.
     pub async fn put_back(&self, copy: &FolderCopy) -> Result<()> {
         let replica = self.replica(copy.index)?;
         ensure!(!replica.is_up(), "replica {} is running", replica.name());

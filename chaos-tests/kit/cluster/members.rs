@@ -46,9 +46,6 @@ impl Exit {
     pub const NEEDS_OPERATOR: i32 = 78;
 
     /// Returns the first log line that contains `text`.
-    ///
-    /// # Errors
-    /// Returns an error if there is no such line.
     pub async fn line_with(&self, text: &str) -> Result<String> {
         let what = format!("the replica logs {text:?}");
         let has_text = |line: &str| line.contains(text);
@@ -57,9 +54,6 @@ impl Exit {
     }
 
     /// Checks the exit code, and that the log contains each of `texts`.
-    ///
-    /// # Errors
-    /// Returns an error with the path of the log.
     pub async fn check(&self, code: i32, texts: &[&str]) -> Result<()> {
         ensure!(
             self.code == Some(code),
@@ -76,9 +70,6 @@ impl Exit {
 
 impl Cluster {
     /// Starts `size` empty replicas at once, which form a cluster by themselves.
-    ///
-    /// # Errors
-    /// Returns an error if they do not form a cluster.
     pub async fn form(context: &Context, size: usize) -> Result<Self> {
         let options = Options {
             expect: Some(size),
@@ -100,18 +91,12 @@ impl Cluster {
     }
 
     /// Adds the next replica and waits until it votes. Returns its index.
-    ///
-    /// # Errors
-    /// Returns an error if it does not join.
     pub async fn grow(&mut self) -> Result<usize> {
         self.grow_with(self.options).await
     }
 
     /// Adds the next replica as non-voting, without the cluster's own [`Options::cluster_lines`].
     /// Returns its index.
-    ///
-    /// # Errors
-    /// Returns an error if it does not join.
     pub async fn grow_non_voting(&mut self) -> Result<usize> {
         let options = Options {
             cluster_lines: NON_VOTING,
@@ -137,9 +122,6 @@ impl Cluster {
 
     /// Replaces the executable of a stopped replica by the one under test. Replicas that are added
     /// later use it as well.
-    ///
-    /// # Errors
-    /// Returns an error if the replica is running or the executable cannot be copied.
     pub fn upgrade_executable(&mut self, index: usize) -> Result<()> {
         let replica = self.replica(index)?;
         ensure!(!replica.is_up(), "replica {} is running", replica.name());
@@ -155,9 +137,6 @@ impl Cluster {
 
     /// Starts replica `index` without data and with a join token, as a new replica with the same
     /// name and address. `index` may be the next free one.
-    ///
-    /// # Errors
-    /// Returns an error if it is running or does not become ready.
     pub async fn start_new(&mut self, index: usize, token: &str) -> Result<()> {
         if index == self.replicas.len() {
             let options = self.options;
@@ -171,9 +150,6 @@ impl Cluster {
     }
 
     /// Empties the data folder of a stopped replica and starts it without waiting for readiness.
-    ///
-    /// # Errors
-    /// Returns an error if it is running.
     pub fn start_empty(&mut self, index: usize) -> Result<()> {
         let replica = self.replica(index)?;
         ensure!(!replica.is_up(), "replica {} is running", replica.name());
@@ -182,17 +158,11 @@ impl Cluster {
     }
 
     /// Returns true if the process of a replica has exited by itself.
-    ///
-    /// # Errors
-    /// Returns an error if there is no such replica.
     pub fn has_exited(&mut self, index: usize) -> Result<bool> {
         Ok(self.replica_mut(index)?.has_exited())
     }
 
     /// Marks a replica as stopped after it has exited by itself, as expected.
-    ///
-    /// # Errors
-    /// Returns an error if there is no such replica.
     pub fn mark_stopped(&mut self, index: usize) -> Result<()> {
         self.replica_mut(index)?.mark_stopped();
         Ok(())
@@ -200,9 +170,6 @@ impl Cluster {
 
     /// Restores a backup into the emptied data folder of a stopped replica and starts it as the
     /// first replica of a new cluster.
-    ///
-    /// # Errors
-    /// Returns an error if it is running, the backup is refused, or it does not become ready.
     pub async fn restore(&mut self, index: usize, backup: &Path) -> Result<()> {
         let replica = self.replica(index)?;
         ensure!(!replica.is_up(), "replica {} is running", replica.name());
@@ -214,9 +181,6 @@ impl Cluster {
 
     /// Empties the data folder of a stopped replica and joins it to the running cluster as a new
     /// replica.
-    ///
-    /// # Errors
-    /// Returns an error if it is running or does not join.
     pub async fn rejoin(&mut self, index: usize) -> Result<()> {
         let (_, asked) = self.running().next().context("no replica runs")?;
         let made = asked.command(&["cluster", "join-token", "create"]).await?;
@@ -228,9 +192,6 @@ impl Cluster {
     }
 
     /// Rewrites the configuration of a stopped replica with other [`Options::cluster_lines`].
-    ///
-    /// # Errors
-    /// Returns an error if it is running or the file cannot be written.
     pub fn configure(&mut self, index: usize, cluster_lines: &'static str) -> Result<()> {
         let options = Options {
             cluster_lines,
@@ -242,9 +203,6 @@ impl Cluster {
     }
 
     /// Waits until a replica may be restarted, according to `cluster upgrade check` on another one.
-    ///
-    /// # Errors
-    /// Returns an error with the reason if it may not be restarted.
     pub async fn wait_restartable(&self, index: usize) -> Result<()> {
         let mut others = self.running().filter(|(other, _)| *other != index);
         let (_, asked) = others.next().context("no other replica runs")?;
@@ -254,9 +212,6 @@ impl Cluster {
 
     /// Raises the feature level to the highest one that all replicas support, through replica
     /// `asked`. Returns the new level.
-    ///
-    /// # Errors
-    /// Returns an error with the reason if the command is refused.
     pub async fn finalize_upgrade(&self, asked: usize) -> Result<u64> {
         let words = ["cluster", "upgrade", "finalize"];
         let raised = self.retry_command(asked, &words).await?;
@@ -266,9 +221,6 @@ impl Cluster {
 
     /// Starts a replica that must exit by itself, with a reason in its log: a line for which
     /// `holds` returns true.
-    ///
-    /// # Errors
-    /// Returns an error if it keeps running or does not log the reason.
     pub async fn start_expecting_exit(
         &mut self,
         index: usize,
@@ -287,9 +239,6 @@ impl Cluster {
     }
 
     /// Waits until a replica has exited by itself, and marks it as stopped.
-    ///
-    /// # Errors
-    /// Returns an error if it still runs after `limit`.
     pub async fn wait_exit(&mut self, index: usize, limit: Duration) -> Result<Exit> {
         let replica = self.replica_mut(index)?;
         let what = format!("replica {} exits", replica.name());
@@ -303,17 +252,11 @@ impl Cluster {
     }
 
     /// Waits until a removed replica has exited by itself.
-    ///
-    /// # Errors
-    /// Returns an error if it keeps running.
     pub async fn wait_removed(&mut self, index: usize) -> Result<()> {
         self.wait_exit(index, END_LIMIT).await.map(drop)
     }
 
     /// Returns the replica id of a running replica.
-    ///
-    /// # Errors
-    /// Returns an error if it does not answer.
     pub async fn id_of(&self, index: usize) -> Result<String> {
         let status = self.status(index).await?;
         Ok(status["replicaId"].to_string())
@@ -321,9 +264,6 @@ impl Cluster {
 
     /// Waits until a replica reports exactly `count` members, all of them voters, and no membership
     /// change in progress.
-    ///
-    /// # Errors
-    /// Returns an error if it does not within `limit`.
     pub async fn wait_voters(&self, index: usize, count: usize, limit: Duration) -> Result<()> {
         let settled = async || {
             let (voters, members) = self.members(index).await?;

@@ -149,9 +149,6 @@ impl Replica {
 
     /// Sets the replica's wall clock, also for later starts. A running process has the new time
     /// after [`CLOCK_DELAY`](super::CLOCK_DELAY).
-    ///
-    /// # Errors
-    /// Returns an error if the replica uses the system clock.
     pub fn set_clock(&self, skew: Skew) -> Result<()> {
         let file = self
             .clock
@@ -164,9 +161,6 @@ impl Replica {
     }
 
     /// Returns the delay of the replica's syncs.
-    ///
-    /// # Errors
-    /// Returns an error without [`Options::slow_sync`].
     pub fn slow_sync(&self) -> Result<&SlowSync> {
         self.slow_sync.as_ref().context("set `Options::slow_sync`")
     }
@@ -205,9 +199,6 @@ impl Replica {
     }
 
     /// Returns the last log line of the current process that contains an error.
-    ///
-    /// # Errors
-    /// Returns an error if there is no log.
     pub fn last_error_line(&self) -> Result<Option<String>> {
         let is_error = |line: &str| {
             ["error", "ERROR", "Error", "panicked at"]
@@ -261,9 +252,6 @@ impl Replica {
     }
 
     /// Starts the process without waiting for readiness.
-    ///
-    /// # Errors
-    /// Returns an error if it is already running or cannot be started.
     pub fn start(&mut self) -> Result<()> {
         ensure!(
             self.process.is_none(),
@@ -322,9 +310,6 @@ impl Replica {
     }
 
     /// Waits until the replica reports readiness. Returns the time that this took.
-    ///
-    /// # Errors
-    /// Returns an error if the process exits or does not become ready in time.
     pub async fn wait_ready(&mut self) -> Result<Duration> {
         // The local socket works whether the client port uses TLS or not.
         let socket = self.socket();
@@ -352,26 +337,17 @@ impl Replica {
     }
 
     /// Returns the response to `/health/ready`.
-    ///
-    /// # Errors
-    /// Returns an error if the replica does not answer.
     pub async fn readiness(&self) -> Result<http::Answer> {
         http::get_local(&self.socket(), "/health/ready", PROBE_LIMIT).await
     }
 
     /// Kills the process with SIGKILL.
-    ///
-    /// # Errors
-    /// Returns an error if it is not running.
     pub async fn kill(&mut self) -> Result<()> {
         let mut process = self.process.take().context("the replica is not running")?;
         process.kill().await
     }
 
     /// Stops the process with SIGTERM and waits until it has drained and exited.
-    ///
-    /// # Errors
-    /// Returns an error if it does not exit in time or exits with an error.
     pub async fn terminate(&mut self) -> Result<()> {
         let mut process = self.process.take().context("the replica is not running")?;
         let status = process.terminate(DRAIN_LIMIT).await?;
@@ -384,9 +360,6 @@ impl Replica {
     }
 
     /// Sends a signal to the process.
-    ///
-    /// # Errors
-    /// Returns an error if it is not running.
     pub async fn signal(&self, signal: Signal) -> Result<()> {
         self.process
             .as_ref()
@@ -396,9 +369,6 @@ impl Replica {
     }
 
     /// Returns the log of the running process.
-    ///
-    /// # Errors
-    /// Returns an error if it is not running.
     pub fn log(&self) -> Result<&Log> {
         Ok(self
             .process
@@ -416,9 +386,6 @@ impl Replica {
     }
 
     /// Runs a command line against this replica and returns its JSON output.
-    ///
-    /// # Errors
-    /// Returns an error with the command's error output if it fails.
     pub async fn command(&self, words: &[&str]) -> Result<Value> {
         let mut command = Command::new(&self.executable);
         command
@@ -444,9 +411,6 @@ impl Replica {
     }
 
     /// Returns a size from `/proc/PID/status`, such as `VmRSS`, in bytes.
-    ///
-    /// # Errors
-    /// Returns an error if the replica is not running.
     pub fn memory(&self, field: &str) -> Result<u64> {
         let pid = self.pid().context("the replica is not running")?;
         let status = fs::read_to_string(format!("/proc/{pid}/status"))?;
@@ -457,9 +421,6 @@ impl Replica {
     }
 
     /// Returns all metrics as text.
-    ///
-    /// # Errors
-    /// Returns an error if the replica does not answer.
     pub async fn metrics(&self) -> Result<String> {
         let address = self.metrics_address();
         Ok(http::get(address, "/metrics", PROBE_LIMIT).await?.body)
@@ -471,9 +432,6 @@ impl Replica {
     }
 
     /// Returns the sum of a metric over its labels; 0 if the metric is absent.
-    ///
-    /// # Errors
-    /// Returns an error if the replica does not answer.
     pub async fn metric(&self, name: &str) -> Result<f64> {
         Ok(sum_of(&self.metrics().await?, name))
     }

@@ -37,9 +37,6 @@ impl SlowSync {
     }
 
     /// Delays all further syncs, and waits until the replica has begun one.
-    ///
-    /// # Errors
-    /// Returns an error if the library delays no sync.
     pub async fn begin(&self, delay: Duration) -> Result<()> {
         fs::write(&self.file, format!("{}\n", delay.as_millis()))?;
         let delayed = async || self.count().ok().filter(|count| *count > 0);
@@ -48,9 +45,6 @@ impl SlowSync {
     }
 
     /// Ends the delay. Returns the number of delayed syncs.
-    ///
-    /// # Errors
-    /// Returns an error if there is no delay.
     pub fn end(&self) -> Result<usize> {
         let count = self.count()?;
         fs::remove_file(&self.file)?;

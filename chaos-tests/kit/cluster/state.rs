@@ -71,9 +71,6 @@ pub(super) async fn dump(replica: &Replica) -> Result<Dump> {
 }
 
 /// Parses the output of `nodes list`.
-///
-/// # Errors
-/// Returns an error if a field is missing.
 pub fn nodes_of(listed: &Value) -> Result<Vec<Node>> {
     listed
         .as_array()
@@ -112,9 +109,6 @@ fn node_of(listed: &Value) -> Result<Node> {
 }
 
 /// Checks that every node has an IPv4 and an IPv6 address, and that no two nodes share one.
-///
-/// # Errors
-/// Returns an error that names the nodes concerned.
 pub fn check_addresses(nodes: &[Node]) -> Result<()> {
     let mut owners: BTreeMap<IpAddr, &Node> = BTreeMap::new();
     for node in nodes {

@@ -44,9 +44,6 @@ pub struct Throughput {
 
 impl Load {
     /// Connects all clients, one after another.
-    ///
-    /// # Errors
-    /// The server does not speak DERP, stays silent or refuses a client.
     pub async fn connect(&self) -> Result<Pairs> {
         let mut pairs = Vec::new();
         for nodes in &self.nodes {
@@ -59,9 +56,6 @@ impl Load {
 
 impl Pairs {
     /// Sends packets for `duration` and waits for the last of them.
-    ///
-    /// # Errors
-    /// A connection ends or stays silent, a packet is wrong, or more than 0.1 % are lost.
     pub async fn run(&mut self, duration: Duration) -> Result<Throughput> {
         let begin = Instant::now();
         let mut running = JoinSet::new();

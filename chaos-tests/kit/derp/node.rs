@@ -23,9 +23,6 @@ impl Node {
     }
 
     /// Registers the node with a control server, for a relay that admits only registered nodes.
-    ///
-    /// # Errors
-    /// The registration fails or is refused.
     pub async fn register(&self, server: SocketAddr, auth_key: &str) -> Result<()> {
         let identity = Identity::generate(&mut rand::rng()).with_node_key(self.key());
         let server_key = within(DIAL_LIMIT, fetch_server_key(server)).await?;

@@ -65,9 +65,6 @@ impl Packets {
     }
 
     /// Checks a packet that arrived at `now`.
-    ///
-    /// # Errors
-    /// The packet was changed, duplicated, reordered or never sent.
     pub(super) fn receive(&mut self, packet: &[u8], now: Instant) -> Result<Arrival> {
         let (number, body) = packet.split_first_chunk().context("packet is truncated")?;
         let number = u64::from_be_bytes(*number);

@@ -13,9 +13,6 @@ use tokio_rustls::server::TlsStream;
 const BUFFER_BYTES: usize = 64 * 1024;
 
 /// Joins every two consecutive connections of `listener`, and copies bytes between them.
-///
-/// # Errors
-/// A connection cannot be accepted.
 pub async fn serve_proxy(listener: TcpListener) -> Result<()> {
     let acceptor = self_signed_acceptor()?;
     loop {

@@ -30,9 +30,6 @@ impl Backoff {
 
     /// Waits until the next attempt is due. Unless the server sets the delay, it grows with the
     /// square of the number of failures, and varies by half.
-    ///
-    /// # Errors
-    /// Returns `failure` if the next attempt would start after the time limit.
     pub(super) async fn wait(&mut self, failure: Error) -> Result<()> {
         let overload = failure.downcast_ref::<Overload>();
         let delay = overload.and_then(|it| it.retry_after).unwrap_or_else(|| {

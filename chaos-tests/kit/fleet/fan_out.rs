@@ -51,9 +51,6 @@ impl Fleet {
     /// Reports `count` changed endpoints, two per second and without waiting for responses, and
     /// waits until the netmaps equal the model. The origin rotates over the first nodes, which all
     /// others see.
-    ///
-    /// # Errors
-    /// A report fails, or a client does not get a change as a delta.
     pub async fn fan_out(&mut self, count: u32) -> Result<FanOut> {
         ensure!(
             count > 0 && self.plan.size > 1,

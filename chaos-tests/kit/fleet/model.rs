@@ -28,9 +28,6 @@ pub(super) struct Model {
 
 impl Model {
     /// Creates the model from each node and its addresses, in the order of the nodes' numbers.
-    ///
-    /// # Errors
-    /// A node has no address or an invalid one, or two nodes have the same.
     pub(super) fn new(policy: Policy, fleet: &[(StandardNode, Vec<String>)]) -> Result<Self> {
         let (mut nodes, mut addresses, mut owners) = (Vec::new(), Vec::new(), Vec::new());
         for (number, (node, prefixes)) in fleet.iter().enumerate() {
@@ -58,9 +55,6 @@ impl Model {
     }
 
     /// Compares the netmap of node `viewer` with the model.
-    ///
-    /// # Errors
-    /// The first difference.
     pub(super) fn check(&self, viewer: usize, netmap: &Netmap) -> Result<()> {
         let own = netmap.node.as_ref().context("it has no full map")?;
         let expected = &self.nodes[viewer];

@@ -22,9 +22,6 @@ const TAG_OWNER: &str = "operator";
 
 /// Prepares an empty cluster with [`Tls::Replicas`] for `size` nodes under `policy`. The clients of
 /// the returned plan connect to the replicas directly.
-///
-/// # Errors
-/// Returns an error if a request fails.
 pub async fn prepare(cluster: &Cluster, policy: Policy, size: usize) -> Result<Plan> {
     let auth_keys = match policy {
         Policy::AllowAll => vec![cluster.create_auth_key("people").await?],
@@ -40,9 +37,6 @@ pub async fn prepare(cluster: &Cluster, policy: Policy, size: usize) -> Result<P
 }
 
 /// Returns the replicas at `addresses`, which have the balancer's certificate.
-///
-/// # Errors
-/// Returns an error if the certificate cannot be read.
 pub async fn servers(certificate: &Path, addresses: &[SocketAddr]) -> Result<Vec<Server>> {
     let balancer = Server::resolve(&Tls::Replicas.url(), Some(certificate)).await?;
     Ok(addresses.iter().map(|it| balancer.at(*it)).collect())

@@ -23,9 +23,6 @@ pub struct Rate {
 }
 
 /// Runs all requests in order, `clients` at a time: each response starts the next request.
-///
-/// # Errors
-/// A request fails or gets no response: a rate that includes failures is meaningless.
 pub async fn closed_loop(
     clients: usize,
     requests: impl IntoIterator<Item = impl Future<Output = Result<()>>>,

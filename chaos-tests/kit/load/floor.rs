@@ -24,9 +24,6 @@ pub const DELTA_BYTES: usize = 200;
 
 /// Measures all limits: the disk of `folder` for the duration `seconds`, the other limits for
 /// about a second in total. `hs_load` is the executable for [`write_loop`].
-///
-/// # Errors
-/// A measurement fails.
 pub fn measure_all(hs_load: &Path, folder: &Path, seconds: Duration) -> Result<Vec<Figure>> {
     let disk = sync_rate(folder, seconds)?;
     let write = write_loop(hs_load, SOCKETS as usize, DELTA_BYTES)?.cpu / SOCKETS;

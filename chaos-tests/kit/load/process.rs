@@ -12,18 +12,12 @@ const TICK: Duration = Duration::from_millis(10);
 /// Returns the user and system time that the processes have used, also in threads that
 /// have exited. The kernel rounds both parts down to 10 ms, so a measured interval should contain
 /// about a second of CPU time.
-///
-/// # Errors
-/// A process does not exist.
 pub fn cpu_time(pids: &[u32]) -> Result<Duration> {
     let ticks = |pid: &u32| read(&format!("/proc/{pid}/stat"), cpu_ticks);
     Ok(TICK * pids.iter().map(ticks).sum::<Result<u32>>()?)
 }
 
 /// Returns the CPU time that the calling thread has used, in nanosecond resolution.
-///
-/// # Errors
-/// The kernel has no scheduler statistics.
 pub fn thread_cpu_time() -> Result<Duration> {
     // The kernel updates the figure only when it runs the scheduler.
     std::thread::yield_now();
@@ -32,9 +26,6 @@ pub fn thread_cpu_time() -> Result<Duration> {
 }
 
 /// Returns the total resident memory of the processes in bytes.
-///
-/// # Errors
-/// A process does not exist.
 pub fn resident_bytes(pids: &[u32]) -> Result<u64> {
     let kib = |pid: &u32| read(&format!("/proc/{pid}/status"), resident_kib);
     Ok(1024 * pids.iter().map(kib).sum::<Result<u64>>()?)
@@ -42,25 +33,16 @@ pub fn resident_bytes(pids: &[u32]) -> Result<u64> {
 
 /// Returns the highest resident memory of this process in bytes, since its start or the last
 /// [`reset_peak_resident_bytes`].
-///
-/// # Errors
-/// `/proc` is not readable.
 pub fn peak_resident_bytes() -> Result<u64> {
     Ok(1024 * read("/proc/self/status", |status| kib_of(status, "\nVmHWM:"))?)
 }
 
 /// Lowers the peak of this process's resident memory to the current value.
-///
-/// # Errors
-/// `/proc` is not writable.
 pub fn reset_peak_resident_bytes() -> Result<()> {
     fs::write("/proc/self/clear_refs", "5").context("reset the peak of resident memory")
 }
 
 /// Raises the soft limit of open files to the hard limit. Child processes inherit it.
-///
-/// # Errors
-/// The kernel refuses the limit.
 pub fn raise_open_files_limit() -> Result<()> {
     let Rlimit { maximum, .. } = getrlimit(Resource::Nofile);
     let current = maximum;

@@ -55,9 +55,6 @@ impl Registrations {
     }
 
     /// Registers all nodes, each over a connection that is opened just before and closed after.
-    ///
-    /// # Errors
-    /// A connection or a registration fails.
     pub async fn run(&self) -> Result<Rate> {
         let key = &self.server_key().await?;
         let requests = self.nodes().map(|node| async move {
@@ -68,9 +65,6 @@ impl Registrations {
     }
 
     /// Opens the connections of all nodes, so that a measurement does not include handshakes.
-    ///
-    /// # Errors
-    /// A connection fails.
     pub async fn connect(&self) -> Result<Connected> {
         let key = self.server_key().await?;
         let handshakes = stream::iter(self.nodes()).map(|node| node.connect(&key));
@@ -105,9 +99,6 @@ impl Registrations {
 
 impl Connected {
     /// Registers all nodes.
-    ///
-    /// # Errors
-    /// A registration fails or is refused.
     pub async fn register(&mut self) -> Result<Rate> {
         let nodes = self.nodes.iter_mut();
         let requests = nodes.map(|(connection, registration)| register(connection, registration));

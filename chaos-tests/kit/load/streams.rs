@@ -21,9 +21,6 @@ pub struct Streams {
 
 impl Streams {
     /// Runs the test, and returns each figure with the name of its phase.
-    ///
-    /// # Errors
-    /// A registration is refused, a map stream is lost, or a netmap differs from the model.
     pub async fn run(self) -> Result<Vec<(&'static str, Figure)>> {
         let (size, pids) = (self.plan.size, self.pids.as_slice());
         let mut fleet = Fleet::new(self.plan).await?;

@@ -25,9 +25,6 @@ pub struct Activity {
 
 impl Activity {
     /// Runs `work`, and returns the activity of each process meanwhile.
-    ///
-    /// # Errors
-    /// `work` fails, or a process does not exist.
     pub async fn during(pids: &[u32], work: impl Future<Output = Result<()>>) -> Result<Vec<Self>> {
         let mut processes: Vec<Threads> = pids.iter().map(|_| Threads::default()).collect();
         let mut read = || -> Result<Vec<_>> {

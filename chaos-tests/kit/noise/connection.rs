@@ -31,9 +31,6 @@ const HTTP1_BYTES_MAX: u64 = 64 * 1024;
 const ANSWER_BYTES_MAX: usize = 1024 * 1024;
 
 /// Requests the server's Noise key from `/key`.
-///
-/// # Errors
-/// The server does not respond with status 200 and a key.
 pub async fn fetch_server_key(server: impl Into<Server>) -> Result<[u8; 32]> {
     let server = server.into();
     let mut wire = server.connect().await?;
@@ -94,9 +91,6 @@ pub struct Connection {
 
 impl Connection {
     /// Connects to a replica or to a load balancer.
-    ///
-    /// # Errors
-    /// The server rejects the upgrade or the handshake.
     pub async fn open(
         server: impl Into<Server>,
         server_key: &[u8; 32],
@@ -149,10 +143,6 @@ impl Connection {
     }
 
     /// Registers the node: `POST /machine/register`.
-    ///
-    /// # Errors
-    /// The server does not respond with status 200. A refusal is not an error: see
-    /// [`Registered::error`].
     pub async fn register(&mut self, registration: &Registration) -> Result<Registered> {
         let hostinfo = offering(&registration.hostname, &registration.routes);
         self.register_with(registration, hostinfo).await
@@ -203,9 +193,6 @@ impl Connection {
     }
 
     /// Reports endpoints and the home relay: `POST /machine/map` without a stream.
-    ///
-    /// # Errors
-    /// The server does not respond with status 200.
     pub async fn update(
         &mut self,
         hostname: &str,
@@ -226,17 +213,11 @@ impl Connection {
     }
 
     /// Opens the map stream: `POST /machine/map` with `Stream`.
-    ///
-    /// # Errors
-    /// The server does not respond with status 200.
     pub async fn stream(&mut self, hostname: &str) -> Result<MapStream> {
         self.stream_offering(hostname, &[]).await
     }
 
     /// Like [`Connection::stream`], for a node that advertises subnet routes.
-    ///
-    /// # Errors
-    /// The server does not respond with status 200.
     pub async fn stream_offering(
         &mut self,
         hostname: &str,

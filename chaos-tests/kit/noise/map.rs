@@ -32,9 +32,6 @@ impl MapStream {
     /// Returns the next message that is not a keep-alive; `None` after the server has ended the
     /// stream.
     ///
-    /// # Errors
-    /// The connection fails, or a message cannot be decoded.
-    ///
     /// # Cancel safety
     /// Cancel safe: received data stays in the buffer.
     pub async fn next(&mut self) -> Result<Option<Value>> {
@@ -64,9 +61,6 @@ impl MapStream {
     }
 
     /// Reads messages until `holds` returns true for one, and returns that message.
-    ///
-    /// # Errors
-    /// As [`MapStream::next`], or the stream ends first.
     pub async fn until(&mut self, mut holds: impl FnMut(&Value) -> bool) -> Result<Value> {
         while let Some(message) = self.next().await? {
             if holds(&message) {

@@ -40,9 +40,6 @@ pub struct Server {
 impl Server {
     /// Resolves the host of an `http://` or `https://` URL; a URL without a scheme means `http://`.
     /// TLS trusts the certificates in the PEM file `ca_file`, or else the system's certificates.
-    ///
-    /// # Errors
-    /// The URL is invalid, its host is unknown, or there is no certificate to trust.
     pub async fn resolve(url: &str, ca_file: Option<&Path>) -> Result<Self> {
         let invalid = || format!("invalid server URL {url:?}; use https://HOST[:PORT]");
         let uri: Uri = url.parse().with_context(invalid)?;
@@ -109,9 +106,6 @@ impl Server {
     }
 
     /// Opens a connection.
-    ///
-    /// # Errors
-    /// The server refuses it, or the TLS handshake fails.
     pub async fn connect(&self) -> Result<Box<dyn Wire>> {
         let tcp = self.dial().await;
         let tcp = tcp.with_context(|| format!("dial {}", self.address))?;

@@ -178,17 +178,11 @@ pub enum ReadError {
 }
 
 /// Reads a file written by a [`super::Recorder`]. Ignores an incomplete last line.
-///
-/// # Errors
-/// Returns an error if the file is not a valid history.
 pub fn read(path: &Path) -> Result<History, ReadError> {
     read_lines(BufReader::new(File::open(path).map_err(ReadError::Io)?))
 }
 
 /// Like [`read`], from any reader.
-///
-/// # Errors
-/// Returns an error if the lines are not a valid history.
 pub fn read_lines(mut lines: impl BufRead) -> Result<History, ReadError> {
     let mut assembly = Assembly::default();
     let mut text = String::new();

@@ -33,9 +33,6 @@ struct Inner {
 
 impl Recorder {
     /// Creates a history in a new file.
-    ///
-    /// # Errors
-    /// Returns an error if the file already exists or cannot be written.
     pub fn create(path: &Path, run: &Run) -> Result<Self> {
         let file = File::options().write(true).create_new(true).open(path);
         let file = file.with_context(|| format!("create history file {}", path.display()))?;
@@ -162,9 +159,6 @@ impl Recorder {
     }
 
     /// Writes the last line and flushes the file.
-    ///
-    /// # Errors
-    /// Returns an error if any line could not be written.
     pub fn finish(&self) -> Result<()> {
         self.record(|at, _| Event::End { at });
         let mut inner = self.lock();

@@ -53,9 +53,6 @@ impl<'a> Executor<'a> {
     }
 
     /// Injects a fault. Faults that consist of steps are performed by [`Self::sustain`].
-    ///
-    /// # Errors
-    /// Returns an error if it cannot be injected, which makes the run invalid.
     pub async fn inject(&mut self, fault: &Fault) -> Result<()> {
         for part in fault.parts() {
             match part {
@@ -94,10 +91,6 @@ impl<'a> Executor<'a> {
 
     /// Keeps a fault active for `duration`, or performs its steps. Returns a note for the history,
     /// if any.
-    ///
-    /// # Errors
-    /// Returns an error if the cluster fails to do something that it must be able to do during the
-    /// fault.
     pub async fn sustain(&mut self, fault: &Fault, duration: Duration) -> Result<Option<String>> {
         let end = Instant::now() + duration;
         let mut note = None;
@@ -129,9 +122,6 @@ impl<'a> Executor<'a> {
 
     /// Removes a fault and waits until killed replicas are ready again. Returns a note for the
     /// history, if any.
-    ///
-    /// # Errors
-    /// Returns an error if a replica does not become ready or has exited by itself.
     pub async fn heal(&mut self, fault: &Fault) -> Result<Option<String>> {
         let mut note = None;
         for part in fault.parts() {
@@ -177,9 +167,6 @@ impl<'a> Executor<'a> {
 
     /// Checks that no replica has exited by itself. A replica with damaged files may exit if it
     /// logs the reason; it is then replaced.
-    ///
-    /// # Errors
-    /// Returns an error with the name of the replica.
     pub async fn check_replicas(&mut self) -> Result<()> {
         let damaged: Vec<usize> = self.damaged.keys().copied().collect();
         for index in damaged {

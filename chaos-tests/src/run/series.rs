@@ -54,9 +54,6 @@ pub struct Series {
 
 impl Series {
     /// Performs all runs that have no result yet. Returns true if all runs are green.
-    ///
-    /// # Errors
-    /// Returns an error if a run writes no history, or a file cannot be written.
     pub fn run(&self) -> Result<bool> {
         fs::create_dir_all(&self.folder)?;
         let commit = env::var(COMMIT).unwrap_or_else(|_| UNKNOWN.to_owned());

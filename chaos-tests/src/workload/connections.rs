@@ -107,9 +107,6 @@ impl Connections {
 
     /// Returns the index of the replica that has the map stream of the server, which enforces the
     /// policy.
-    ///
-    /// # Errors
-    /// Returns an error if replica `asked` knows no such stream.
     pub async fn serving(&self, cluster: &Cluster, asked: usize) -> Result<usize> {
         let metrics = cluster.replica(asked)?.metrics_address();
         let page = http::get(metrics, "/debug/batcher", ANSWER_LIMIT)

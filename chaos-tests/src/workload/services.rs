@@ -41,9 +41,6 @@ pub struct Services {
 
 impl Services {
     /// Starts what must exist before the first replica.
-    ///
-    /// # Errors
-    /// Returns an error if a program is missing or does not start.
     pub async fn start(context: &Context, workloads: &[Workload]) -> Result<Self> {
         let mut services = Self {
             workloads: workloads.to_vec(),
@@ -72,9 +69,6 @@ impl Services {
     }
 
     /// Prepares a new cluster, before its first user is created.
-    ///
-    /// # Errors
-    /// Returns an error if a request fails.
     pub async fn prepare(&mut self, cluster: &Cluster, recorder: &Recorder) -> Result<()> {
         if let Some(authority) = &self.authority {
             authority.prepare(cluster).await?;
@@ -89,9 +83,6 @@ impl Services {
     }
 
     /// Records the last observations, after the clients have ended and the replicas are equal.
-    ///
-    /// # Errors
-    /// Returns an error if a request fails.
     pub async fn finish(mut self, cluster: &Cluster, recorder: &Recorder) -> Result<()> {
         if let Some(authority) = &self.authority {
             recorder.fact(authority.finish(cluster).await?);

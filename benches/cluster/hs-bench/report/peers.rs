@@ -49,9 +49,6 @@ struct Bar {
 }
 
 /// Returns the SVG, with each figure at its largest size.
-///
-/// # Errors
-/// The library cannot draw an element.
 pub(super) fn build(workloads: &BTreeMap<String, Metrics>) -> Result<String> {
     let bars = bars(workloads);
     let longest = bars

@@ -32,9 +32,6 @@ const X_MARGIN: f64 = 1.3;
 const Y_MARGIN: f64 = 2.0;
 
 /// Returns the SVG, with the panels of those workloads that have results.
-///
-/// # Errors
-/// The library cannot lay out a panel.
 pub(super) fn build(workloads: &BTreeMap<String, Metrics>) -> Result<String> {
     let panels = PANELS.iter().filter_map(|(workload, metric, size)| {
         let series = workloads.get(*workload)?.get(*metric)?;

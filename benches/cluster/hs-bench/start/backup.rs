@@ -20,9 +20,6 @@ const STATE: u8 = 1;
 const NODES: u8 = 0x30;
 
 /// Returns the rows of all nodes of a backup.
-///
-/// # Errors
-/// The file cannot be read or has another format.
 pub(super) fn decode_nodes(backup: &Path) -> Result<Vec<NodeRow>> {
     let file = fs::read(backup).with_context(|| format!("read {}", backup.display()))?;
     let mut file = Bytes::from(file);

@@ -22,9 +22,6 @@ const SIGNED_BYTES: usize = 130;
 
 /// Returns the CPU time of the server's public-key operations for one connection: as the responder
 /// of Noise IK, and for TLS 1.3 with X25519 and a P-256 certificate.
-///
-/// # Errors
-/// The library fails.
 pub fn handshake_cpu() -> Result<Duration> {
     let client = PrivateKey::generate(&X25519)?.compute_public_key()?;
     let exchange = |own: &PrivateKey| {
@@ -51,9 +48,6 @@ pub fn handshake_cpu() -> Result<Duration> {
 
 /// Returns the CPU seconds per byte that is sealed twice, in full records: by Noise with
 /// ChaCha20-Poly1305, and by TLS with AES-128-GCM.
-///
-/// # Errors
-/// The library fails.
 pub fn seal_cpu_per_byte() -> Result<f64> {
     let noise = cpu_per_byte(&CHACHA20_POLY1305, NOISE_RECORD_BYTES)?;
     Ok(noise + cpu_per_byte(&AES_128_GCM, TLS_RECORD_BYTES)?)

@@ -25,9 +25,6 @@ pub struct SyncRate {
 
 /// Appends to a file in `folder` and calls `fdatasync` after each append, for the duration
 /// `seconds`.
-///
-/// # Errors
-/// The folder cannot be written.
 pub fn sync_rate(folder: &Path, seconds: Duration) -> Result<SyncRate> {
     let path = folder.join("hs-load.sync");
     let mut file = File::create(&path).with_context(|| format!("create {}", path.display()))?;

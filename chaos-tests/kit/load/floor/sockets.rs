@@ -34,9 +34,6 @@ pub struct WriteLoop {
 
 /// Writes `bytes` once to each of `sockets` TCP connections, whose readers wait in the executable
 /// `hs_load`. Returns the medians of several rounds.
-///
-/// # Errors
-/// The sockets cannot be opened, or the readers do not receive all bytes.
 pub fn write_loop(hs_load: &Path, sockets: usize, bytes: usize) -> Result<WriteLoop> {
     ensure!(sockets > 0 && bytes > 0, "the write loop is empty");
     let mut readers = Command::new(hs_load)
@@ -82,9 +79,6 @@ fn write_rounds(readers: ChildStdout, sockets: usize, bytes: usize) -> Result<Wr
 }
 
 /// Runs the readers of [`write_loop`] until all connections are closed.
-///
-/// # Errors
-/// A socket or standard output fails.
 pub async fn drain(sockets: usize, bytes: usize) -> Result<()> {
     let listener = TcpSocket::new_v4()?;
     listener.bind((Ipv4Addr::LOCALHOST, 0).into())?;
