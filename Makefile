@@ -162,7 +162,6 @@ planted: test-build
 # SEED=N repeats the runs of a seed.
 chaos: setup-build
 	@deploy/build/packages namespace faketime
-	@.ci/porcupine
 	@$(STAGE) chaos-build $(TEST_BUILD) --bin chaos
 	@$(STAGE) chaos .ci/chaos $(CARGO_TARGET_DIR)/debug/chaos $(SEED)
 
@@ -173,7 +172,6 @@ chaos-long: setup-build
 	@deploy/build/packages namespace faketime haproxy curl python
 	@.ci/pebble
 	@.ci/tailscale
-	@.ci/porcupine
 	@$(STAGE) chaos-build cargo build --locked --workspace --profile $(SERIES_PROFILE) --test simulation \
 	  --bin hydrascale --bin chaos
 	@$(STAGE) chaos-long .ci/report $(SERIES_FOLDER)/chaos long \

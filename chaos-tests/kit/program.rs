@@ -37,8 +37,6 @@ pub enum Program {
     Kdig,
     /// ACME server for tests.
     Pebble,
-    /// Checker of linearizability, built from `porcupine/`.
-    Porcupine,
     /// Python library that verifies identity tokens.
     PyJwt,
     /// Folder with the programs of PostgreSQL.
@@ -109,7 +107,6 @@ impl Program {
             Self::Traefik => clients.join("traefik-3.7.1/traefik"),
             Self::Promtool => clients.join("promtool"),
             Self::Pebble => clients.join("pebble-2.10.3/pebble"),
-            Self::Porcupine => clients.join("porcupine/porcupine"),
             Self::Haproxy => in_path("haproxy").unwrap_or_else(|| PathBuf::from("haproxy")),
             Self::Ssh => in_path("ssh").unwrap_or_else(|| PathBuf::from("ssh")),
             Self::Postgres => {
@@ -184,7 +181,6 @@ impl Program {
             Self::Promtool => ".ci/promtool",
             Self::Schemathesis => ".ci/schemathesis",
             Self::Pebble => ".ci/pebble",
-            Self::Porcupine => ".ci/porcupine",
             Self::Tailscale => ".ci/tailscale",
             Self::TailscaleOldest => ".ci/tailscale oldest",
             Self::Derper => ".ci/tailscale derper",

@@ -14,7 +14,6 @@ pub mod coverage;
 pub mod history;
 pub mod nemesis;
 pub mod outcome;
-pub mod porcupine;
 pub mod results;
 pub mod run;
 pub mod soak;

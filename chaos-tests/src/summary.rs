@@ -16,7 +16,6 @@ use crate::{
     history::{FaultPeriod, History, Run},
     nemesis::Nemesis,
     outcome::Outcome,
-    porcupine,
     workload::Workload,
 };
 
@@ -86,26 +85,6 @@ impl Summary {
         }
     }
 
-    /// Adds the verdict of Porcupine. It is a violation if Porcupine and the checker `linearizable`
-    /// both hold for different numbers of operations: one of them has then misread the history.
-    #[must_use]
-    pub fn with_porcupine(mut self, verdict: Verdict) -> Self {
-        let checked = |verdict: &Verdict| match verdict {
-            Verdict::Holds(count) => Some(*count),
-            Verdict::NothingSeen => Some(0),
-            Verdict::Violated(_) | Verdict::GaveUp(_) => None,
-        };
-        let own = self.verdicts.iter().find(|one| one.0 == "linearizable");
-        let verdict = match (checked(&verdict), own.and_then(|one| checked(&one.1))) {
-            (Some(its), Some(own)) if its != own => {
-                Verdict::Violated(format!("it checked {its} operations instead of {own}"))
-            }
-            (_, _) => verdict,
-        };
-        self.verdicts.push((porcupine::NAME, verdict));
-        self
-    }
-
     /// Returns the conclusion.
     pub fn conclusion(&self) -> Conclusion {
         let mut all = self.verdicts.iter();
@@ -115,9 +94,8 @@ impl Summary {
         if let Some(missing) = self.missing() {
             return Conclusion::Void(missing);
         }
-        // Porcupine has a time limit, so its giving up depends on the machine.
-        let mut own = self.verdicts.iter().filter(|one| one.0 != porcupine::NAME);
-        if own.any(|(_, one)| matches!(one, Verdict::GaveUp(_))) {
+        let mut all = self.verdicts.iter();
+        if all.any(|(_, one)| matches!(one, Verdict::GaveUp(_))) {
             return Conclusion::Unclear;
         }
         Conclusion::Green
@@ -389,16 +367,6 @@ mod tests {
              linearizable holds (30), backup holds (1), one-leader holds (2), \
              cluster-time holds (1), replicas-equal holds (3) | GREEN"
         );
-    }
-
-    #[test]
-    fn a_disagreement_with_porcupine_is_red_and_its_time_limit_is_not() {
-        let with = |verdict| Summary::of(&good()).with_porcupine(verdict).conclusion();
-        assert_eq!(with(Verdict::Holds(30)), Conclusion::Green);
-        assert_eq!(with(Verdict::GaveUp(String::new())), Conclusion::Green);
-        assert_eq!(with(Verdict::Violated(String::new())), Conclusion::Red);
-        assert_eq!(with(Verdict::Holds(29)), Conclusion::Red);
-        assert_eq!(with(Verdict::NothingSeen), Conclusion::Red);
     }
 
     #[test]

@@ -12,15 +12,15 @@ use std::{
     time::Duration,
 };
 
-use anyhow::{Result, ensure};
+use anyhow::{Context as _, Result, ensure};
 use clap::{Args, Parser, Subcommand};
 use futures::FutureExt as _;
 use hydrascale_chaos_tests::{
+    history,
     nemesis::Nemesis,
-    porcupine,
     run::{self, Plan, series::Series},
     soak,
-    summary::Conclusion,
+    summary::{Conclusion, Summary},
     workload::Workload,
 };
 use hydrascale_kit::runner;
@@ -166,7 +166,8 @@ fn soak(time: Duration) -> ExitCode {
 }
 
 fn check_history(file: &Path) -> Result<ExitCode> {
-    let summary = porcupine::summarize(file)?;
+    let read = history::read(file).with_context(|| format!("read history {}", file.display()))?;
+    let summary = Summary::of(&read);
     for row in summary.connections() {
         println!(
             "     {}, {:?}: longest {} ms, limit {} ms",

@@ -21,7 +21,7 @@ use parking_lot::Mutex;
 use rand::{SeedableRng as _, rngs::StdRng, seq::SliceRandom as _};
 use serde_json::json;
 
-use crate::{nemesis::Nemesis, porcupine, results};
+use crate::{history, nemesis::Nemesis, results, summary::Summary};
 use result::{RunParameters, RunResult};
 
 /// Duration of fault injection per run in seconds, unless one turn of each nemesis takes longer.
@@ -166,15 +166,16 @@ impl Series {
             .args(["--voters", &draw.voters.to_string(), "--history"])
             .arg(&history)
             .status()?;
-        let read = porcupine::summarize(&history);
+        let read = history::read(&history);
         let read = read.with_context(|| {
             format!(
                 "read the history of the run with seed {} ({status})",
                 draw.seed
             )
         })?;
-        let mut done = RunResult::of(draw, &read, commit.clone());
-        if !status.success() && !read.is_complete() {
+        let summary = Summary::of(&read);
+        let mut done = RunResult::of(draw, &summary, commit.clone());
+        if !status.success() && !summary.is_complete() {
             done.mark_aborted();
         }
         if done.is_green() {

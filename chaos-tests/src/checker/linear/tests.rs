@@ -1,6 +1,7 @@
 use proptest::prelude::*;
 
 use super::super::register::{Register, Step};
+use super::super::testing::brute_force;
 use super::*;
 
 const STATES: usize = 100_000;
@@ -15,31 +16,6 @@ fn linearizable(operations: &[Interval<Step>]) -> bool {
         Search::Impossible { .. } => false,
         Search::GaveUp { states } => panic!("search gave up after {states} states"),
     }
-}
-
-/// Tries every order of every subset of the operations without an end.
-fn brute_force(operations: &[Interval<Step>], taken: &mut Vec<usize>, state: u64) -> bool {
-    let is_left = |index: &usize| !taken.contains(index);
-    let left: Vec<usize> = (0..operations.len()).filter(is_left).collect();
-    if left.iter().all(|index| operations[*index].end.is_none()) {
-        return true;
-    }
-    let ends = left.iter().filter_map(|index| operations[*index].end);
-    let first_end = ends.min().unwrap();
-    for index in left {
-        if operations[index].call > first_end {
-            continue;
-        }
-        if let Some(after) = Register.apply(&state, &operations[index].step) {
-            taken.push(index);
-            let found = brute_force(operations, taken, after);
-            taken.pop();
-            if found {
-                return true;
-            }
-        }
-    }
-    false
 }
 
 fn any_step() -> impl Strategy<Value = Step> {

@@ -1,6 +1,7 @@
 use proptest::prelude::*;
+use rand::{Rng as _, SeedableRng as _, rngs::StdRng};
 
-use super::super::testing::{done, failed, history, unknown};
+use super::super::testing::{brute_force, done, failed, history, unknown};
 use super::*;
 
 fn key(number: u8) -> String {
@@ -179,6 +180,70 @@ proptest! {
         let settled = verdict(settled);
         prop_assert!(settled.is_none() || plain.is_none() || plain == settled);
     }
+}
+
+/// Returns a random operation that writes `id` if it writes, and the interval that it stands for.
+fn random_operation(random: &mut StdRng, id: u64) -> (Operation, Interval<Step>) {
+    let (key, from, value) = (key(0), random.random_range(0..id), id);
+    let times = (2 * id, 2 * id + random.random_range(0..6));
+    let (op, step) = match random.random_range(0..6) {
+        0 => (Op::Read { key }, Step::Read(from)),
+        1 | 2 => (Op::Write { key, value }, Step::Write(value)),
+        3 => (Op::Swap { key, from, to: id }, Step::Swap(from, id)),
+        _ => (Op::Swap { key, from, to: id }, Step::Mismatch(from)),
+    };
+    let operation = match step {
+        Step::Read(value) => done(id, op, times, Answer::Value { value }),
+        Step::Mismatch(_) => failed(done(id, op, times, Answer::Mismatch)),
+        Step::Write(_) | Step::Swap(..) => match random.random_ratio(2, 3) {
+            true => unknown(done(id, op, times, Answer::Nothing)),
+            false => done(id, op, times, Answer::Nothing),
+        },
+    };
+    let (call, end) = (operation.call, operation.end);
+    (operation, Interval { step, call, end })
+}
+
+/// Most writes have an unknown outcome and many swaps are refused, so every shortcut is used.
+#[test]
+fn the_checker_agrees_with_trying_every_order() {
+    let mut random = StdRng::seed_from_u64(1);
+    let mut valid = 0;
+    for _ in 0..20_000 {
+        let pairs = (1..=8).map(|id| random_operation(&mut random, id));
+        let (operations, intervals): (Vec<_>, Vec<_>) = pairs.unzip();
+        let verdict = check(&history(operations));
+        if brute_force(&intervals, &mut Vec::new(), 0) {
+            assert_eq!(verdict, Verdict::Holds(8), "{intervals:?}");
+            valid += 1;
+        } else {
+            assert!(matches!(verdict, Verdict::Violated(_)), "{intervals:?}");
+        }
+    }
+    assert!((2000..18_000).contains(&valid), "{valid} valid histories");
+}
+
+#[test]
+fn only_operations_without_effect_and_result_are_left_out() {
+    let write = |value| {
+        done(
+            value,
+            Op::Write { key: key(0), value },
+            (0, 1),
+            Answer::Nothing,
+        )
+    };
+    let read = |value| done(9, Op::Read { key: key(0) }, (2, 3), Answer::Value { value });
+    let with = |last| {
+        check(&history(vec![
+            unknown(write(5)),
+            failed(write(6)),
+            unknown(read(7)),
+            last,
+        ]))
+    };
+    assert_eq!(with(read(5)), Verdict::Holds(2));
+    assert!(matches!(with(read(6)), Verdict::Violated(_)));
 }
 
 #[test]
