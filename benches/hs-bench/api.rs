@@ -36,7 +36,7 @@ const LONG_PAUSE: Duration = Duration::from_secs(1);
 
 fn main() -> ExitCode {
     let scenarios = scenarios! { LIMIT, &[Program::Server]; "the list of nodes" => measure, };
-    runner::main([Group::new("api").alone(scenarios)])
+    runner::main([Group::new("api").ci(scenarios)])
 }
 
 async fn measure(context: Context) -> Result<()> {

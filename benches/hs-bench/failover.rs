@@ -7,13 +7,14 @@
     reason = "the program writes its measurements to standard output"
 )]
 
+mod etcd;
+
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
 use futures::FutureExt as _;
 use hydrascale_kit::cluster::{Cluster, Options};
-use hydrascale_kit::etcd::{self, Etcd};
 use hydrascale_kit::http::Endpoint;
 use hydrascale_kit::load::{millis, quantile};
 use hydrascale_kit::process::Signal;
@@ -21,6 +22,8 @@ use hydrascale_kit::program::Program;
 use hydrascale_kit::writes::{Api, Writer};
 use hydrascale_kit::{Context, Group, Scenario, runner, wait};
 use tokio::time::sleep;
+
+use self::etcd::Etcd;
 
 const LIMIT: Duration = Duration::from_secs(1800);
 /// Number of faults of each kind, except follower kills.
@@ -68,7 +71,7 @@ fn main() -> ExitCode {
             steady(context).boxed_local()
         }),
     ];
-    runner::main([Group::new("failover").alone(scenarios)])
+    runner::main([Group::new("failover").ci(scenarios)])
 }
 
 async fn leader_kills(context: Context) -> Result<()> {

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use anyhow::Result;
-use hydrascale_kit::load::floor::measure_all;
+use hydrascale_benches::floor::measure_all;
 use tokio::task::spawn_blocking;
 
 use crate::bench::{Bench, Sample, Side};

@@ -10,8 +10,9 @@ use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
+use hydrascale_benches::floor;
 use hydrascale_kit::fleet::{Fleet, Policy, Start};
-use hydrascale_kit::load::{Figure, cpu_time, floor};
+use hydrascale_kit::load::{Figure, cpu_time};
 use hydrascale_kit::{fleet, runner};
 
 use self::memory::Memory;

@@ -12,6 +12,7 @@ mod bench;
 mod budget;
 mod burst;
 mod client;
+mod etcd;
 mod floor;
 mod isolated;
 mod profile;

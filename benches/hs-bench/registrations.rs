@@ -7,8 +7,9 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
+use hydrascale_benches::{Rate, Registrations};
 use hydrascale_kit::cluster::{Cluster, Options, nodes_of};
-use hydrascale_kit::load::{Rate, Registrations, cpu_time};
+use hydrascale_kit::load::cpu_time;
 
 use crate::bench::{Bench, Sample, Side};
 

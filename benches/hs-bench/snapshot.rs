@@ -14,8 +14,8 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
 use futures::FutureExt as _;
+use hydrascale_benches::Registrations;
 use hydrascale_kit::cluster::{Cluster, Options};
-use hydrascale_kit::load::Registrations;
 use hydrascale_kit::log::Mark;
 use hydrascale_kit::program::Program;
 use hydrascale_kit::{Context, Group, Scenario, netns, runner};
@@ -38,7 +38,7 @@ fn main() -> ExitCode {
         &[Program::Server],
         |context| snapshot(context).boxed_local(),
     )];
-    runner::main([Group::new("snapshot").alone(scenarios)])
+    runner::main([Group::new("snapshot").ci(scenarios)])
 }
 
 async fn snapshot(context: Context) -> Result<()> {

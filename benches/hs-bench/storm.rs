@@ -3,9 +3,10 @@
 use std::time::Instant;
 
 use anyhow::Result;
+use hydrascale_benches::floor;
 use hydrascale_kit::cluster::{Options, Tls};
 use hydrascale_kit::fleet::{Fleet, Policy, Start, Traffic};
-use hydrascale_kit::load::{Figure, cpu_time, floor};
+use hydrascale_kit::load::{Figure, cpu_time};
 use hydrascale_kit::{fleet, runner};
 
 use crate::bench::{Bench, Sample, Side};

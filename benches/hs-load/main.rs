@@ -10,8 +10,9 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result};
 use clap::{Args, Parser, Subcommand};
+use hydrascale_benches::{Registrations, floor};
 use hydrascale_kit::fleet::{Plan, Policy};
-use hydrascale_kit::load::{Registrations, Streams, floor, millis, raise_open_files_limit};
+use hydrascale_kit::load::{Streams, millis, raise_open_files_limit};
 use hydrascale_kit::noise::Server;
 
 #[derive(Parser)]

@@ -1,21 +1,13 @@
-//! Load generator for DERP relays, and the TLS proxy that they are compared with.
+//! Simulated client of a DERP relay.
 //!
-//! [`Load::connect`] opens pairs of clients; [`Pairs::run`] sends packets from one client of each
-//! pair to the other and checks them. The wire format follows `derp/` in tailscale/tailscale,
-//! protocol version 2.
+//! [`Target::dial`] connects to a relay, and [`open`] performs the handshake. The wire format
+//! follows `derp/` in tailscale/tailscale, protocol version 2.
 
 mod client;
-mod frame;
-mod load;
+pub mod frame;
 mod node;
-mod packets;
-mod pair;
-mod proxy;
 mod target;
-#[cfg(test)]
-mod tests;
 
-pub use load::{Load, Pairs, Throughput};
+pub use client::{MAGIC, open};
 pub use node::Node;
-pub use proxy::serve_proxy;
-pub use target::{Scheme, Target};
+pub use target::{Scheme, Target, Transport};

@@ -6,12 +6,12 @@ use anyhow::{Context as _, Result};
 use tokio::time::timeout;
 
 /// Time limit for opening a connection, as in the official client.
-pub(crate) const DIAL_LIMIT: Duration = Duration::from_secs(10);
+pub const DIAL_LIMIT: Duration = Duration::from_secs(10);
 /// Time limit for a response and for the next message of a stream, as in the official client.
-pub(crate) const SILENCE_LIMIT: Duration = Duration::from_secs(120);
+pub const SILENCE_LIMIT: Duration = Duration::from_secs(120);
 
 /// Runs `work`, and fails if it takes longer than `limit`.
-pub(crate) async fn within<T>(limit: Duration, work: impl Future<Output = Result<T>>) -> Result<T> {
+pub async fn within<T>(limit: Duration, work: impl Future<Output = Result<T>>) -> Result<T> {
     let done = timeout(limit, work).await.ok();
     done.with_context(|| format!("no response within {limit:?}"))?
 }

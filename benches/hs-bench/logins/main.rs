@@ -39,7 +39,7 @@ const SINK_SOURCE: &str = "const [host, port] = process.argv[1].split(':');
 
 fn main() -> ExitCode {
     let scenarios = scenarios! { LIMIT, NEEDS; "500 logins at once" => measure, };
-    runner::main([Group::new("logins").alone(scenarios)])
+    runner::main([Group::new("logins").ci(scenarios)])
 }
 
 async fn measure(context: Context) -> Result<()> {

@@ -6,8 +6,7 @@ use std::time::Duration;
 use anyhow::{Context as _, Result, ensure};
 use bytes::{BufMut as _, Bytes};
 use h2::client::SendRequest;
-use hydrascale_kit::etcd::Etcd;
-use hydrascale_kit::load::closed_loop;
+use hydrascale_benches::closed_loop;
 use hydrascale_kit::{http::post, runner};
 use prost::Message as _;
 use serde_json::Value;
@@ -16,6 +15,7 @@ use tokio::task::JoinSet;
 
 use super::{Load, Measured, measure};
 use crate::bench::{Bench, Side};
+use crate::etcd::Etcd;
 
 /// Size of the command that registers a simulated node: two keys, the Hostinfo and the proof of the
 /// pre-auth key.

@@ -11,16 +11,12 @@ use super::node::Node;
 use super::target::Transport;
 
 /// Start of a `ServerKey` payload.
-pub(super) const MAGIC: &[u8] = "DERP\u{1f511}".as_bytes();
+pub const MAGIC: &[u8] = "DERP\u{1f511}".as_bytes();
 /// Maximum size of the response to the upgrade request, in bytes.
 const RESPONSE_BYTES_MAX: usize = 16 * 1024;
 
 /// Upgrades `io`, a connection to `address`, to DERP and waits until the relay admits `node`.
-pub(super) async fn open<S: Transport>(
-    mut io: S,
-    address: SocketAddr,
-    node: &Node,
-) -> Result<Frames<S>> {
+pub async fn open<S: Transport>(mut io: S, address: SocketAddr, node: &Node) -> Result<Frames<S>> {
     let upgraded = upgrade(&mut io, address).await;
     upgraded.context("the server does not speak DERP")?;
     let mut frames = Frames::new(io);

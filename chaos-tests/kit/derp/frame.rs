@@ -4,11 +4,16 @@ use anyhow::{Context as _, Result, ensure};
 use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 
-pub(super) const SERVER_KEY: u8 = 0x01;
-pub(super) const CLIENT_INFO: u8 = 0x02;
-pub(super) const SERVER_INFO: u8 = 0x03;
-pub(super) const SEND_PACKET: u8 = 0x04;
-pub(super) const RECV_PACKET: u8 = 0x05;
+/// Type of the first frame, with the relay's public key.
+pub const SERVER_KEY: u8 = 0x01;
+/// Type of the frame with which a client authenticates.
+pub const CLIENT_INFO: u8 = 0x02;
+/// Type of the frame that admits a client.
+pub const SERVER_INFO: u8 = 0x03;
+/// Type of a packet from a client.
+pub const SEND_PACKET: u8 = 0x04;
+/// Type of a packet to a client.
+pub const RECV_PACKET: u8 = 0x05;
 
 const HEADER_BYTES: usize = 5;
 /// Maximum length of a payload that official clients accept.
@@ -18,20 +23,23 @@ const READ_BYTES: usize = 16 * 1024;
 
 /// Received frame.
 #[derive(Debug)]
-pub(super) struct Frame {
-    pub(super) kind: u8,
-    pub(super) payload: Bytes,
+pub struct Frame {
+    /// Type of the frame.
+    pub kind: u8,
+    /// Bytes after the header.
+    pub payload: Bytes,
 }
 
 /// Connection that transfers frames.
-pub(super) struct Frames<S> {
+pub struct Frames<S> {
     io: S,
     incoming: BytesMut,
     outgoing: Vec<u8>,
 }
 
 impl<S: AsyncRead + AsyncWrite + Unpin> Frames<S> {
-    pub(super) fn new(io: S) -> Self {
+    /// Wraps a connection that is at the start of a frame.
+    pub fn new(io: S) -> Self {
         Self {
             io,
             incoming: BytesMut::new(),
@@ -41,7 +49,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Frames<S> {
 
     /// Sends a frame with the concatenation of `parts` as its payload. Like an official client, it
     /// uses one TLS record and one system call.
-    pub(super) async fn send(&mut self, kind: u8, parts: &[&[u8]]) -> Result<()> {
+    pub async fn send(&mut self, kind: u8, parts: &[&[u8]]) -> Result<()> {
         let length: usize = parts.iter().map(|part| part.len()).sum();
         self.outgoing.clear();
         self.outgoing.put_u8(kind);
@@ -57,7 +65,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Frames<S> {
     }
 
     /// Waits for the next frame.
-    pub(super) async fn receive(&mut self) -> Result<Frame> {
+    pub async fn receive(&mut self) -> Result<Frame> {
         loop {
             if let Some(frame) = self.buffered()? {
                 return Ok(frame);
@@ -70,7 +78,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Frames<S> {
     }
 
     /// Returns the next frame if it was read completely.
-    pub(super) fn buffered(&mut self) -> Result<Option<Frame>> {
+    pub fn buffered(&mut self) -> Result<Option<Frame>> {
         let Some(&[kind, a, b, c, d]) = self.incoming.first_chunk() else {
             return Ok(None);
         };

@@ -30,7 +30,7 @@ impl Node {
         let mut connection = within(DIAL_LIMIT, opening).await?;
         let registration = Registration {
             auth_key: auth_key.to_owned(),
-            hostname: format!("derp-load-{:x}", rand::random::<u64>()),
+            hostname: format!("relay-client-{:x}", rand::random::<u64>()),
             ..Registration::default()
         };
         let answer = within(SILENCE_LIMIT, connection.register(&registration)).await?;
@@ -39,12 +39,12 @@ impl Node {
     }
 
     /// Returns the public node key.
-    pub(super) fn key(&self) -> [u8; 32] {
+    pub fn key(&self) -> [u8; 32] {
         self.secret.public_key().to_bytes()
     }
 
     /// Returns the NaCl box between this node and the owner of `key`.
-    pub(super) fn shared_box(&self, key: [u8; 32]) -> SalsaBox {
+    pub fn shared_box(&self, key: [u8; 32]) -> SalsaBox {
         SalsaBox::new(&key.into(), &self.secret)
     }
 }

@@ -36,18 +36,18 @@ pub enum Scheme {
     Http,
     /// `https`: DERP inside TLS.
     Https,
-    /// `proxy`: TLS to [`super::serve_proxy`], which has no handshake and changes no frame.
+    /// `proxy`: TLS to `hs-load proxy`, which has no handshake and changes no frame.
     Proxy,
 }
 
 /// Byte stream to a server.
-pub(super) trait Transport: AsyncRead + AsyncWrite + Send + Unpin {}
+pub trait Transport: AsyncRead + AsyncWrite + Send + Unpin {}
 
 impl<S: AsyncRead + AsyncWrite + Send + Unpin> Transport for S {}
 
 impl Target {
     /// Opens a connection, with TLS if the scheme has it.
-    pub(super) async fn dial(self) -> Result<Box<dyn Transport>> {
+    pub async fn dial(self) -> Result<Box<dyn Transport>> {
         let address = self.address;
         let tcp = TcpStream::connect(address).await;
         let tcp = tcp.with_context(|| format!("cannot connect to {address}"))?;

@@ -4,18 +4,14 @@
 use std::{net::SocketAddr, path::PathBuf, time::Duration};
 
 use anyhow::{Context as _, Result};
+use hydrascale_kit::address::replica_ip;
+use hydrascale_kit::http::{self, Endpoint};
+use hydrascale_kit::process::Process;
+use hydrascale_kit::program::Program;
+use hydrascale_kit::writes::Api;
+use hydrascale_kit::{Context, wait};
 use serde_json::Value;
 use tokio::process::Command;
-
-use crate::{
-    address::replica_ip,
-    http::{self, Endpoint},
-    process::Process,
-    program::Program,
-    runner::Context,
-    wait,
-    writes::Api,
-};
 
 const MEMBERS: usize = 3;
 const CLIENT_PORT: u16 = 2379;
@@ -24,7 +20,7 @@ const ASK_LIMIT: Duration = Duration::from_secs(1);
 const LEADER_LIMIT: Duration = Duration::from_secs(30);
 
 /// Request that puts one key through etcd's JSON API.
-pub const PUT: Api = Api {
+pub(crate) const PUT: Api = Api {
     path: "/v3/kv/put",
     body: |number| {
         let key = data_encoding::BASE64.encode(format!("key-{number}").as_bytes());
@@ -33,14 +29,14 @@ pub const PUT: Api = Api {
 };
 
 /// The members of the etcd cluster. Their processes are killed when it is dropped.
-pub struct Etcd {
+pub(crate) struct Etcd {
     scratch: PathBuf,
     members: Vec<Option<Process>>,
 }
 
 impl Etcd {
     /// Starts all members and waits for a leader.
-    pub async fn start(context: &Context) -> Result<Self> {
+    pub(crate) async fn start(context: &Context) -> Result<Self> {
         let mut etcd = Self {
             scratch: context.scratch().to_owned(),
             members: (0..MEMBERS).map(|_| None).collect(),
@@ -53,17 +49,17 @@ impl Etcd {
     }
 
     /// Returns the number of members.
-    pub const fn size(&self) -> usize {
+    pub(crate) const fn size(&self) -> usize {
         self.members.len()
     }
 
     /// Returns the process ids of the running members.
-    pub fn pids(&self) -> Vec<u32> {
+    pub(crate) fn pids(&self) -> Vec<u32> {
         self.members.iter().flatten().map(Process::pid).collect()
     }
 
     /// Starts a stopped member.
-    pub fn up(&mut self, index: usize) -> Result<()> {
+    pub(crate) fn up(&mut self, index: usize) -> Result<()> {
         let name = |index: usize| format!("etcd-{index}");
         let peer = |index: usize| format!("http://{}:{PEER_PORT}", replica_ip(index));
         let all: Vec<String> = (0..MEMBERS)
@@ -87,7 +83,7 @@ impl Etcd {
     }
 
     /// Kills a member with SIGKILL.
-    pub async fn kill(&mut self, index: usize) -> Result<()> {
+    pub(crate) async fn kill(&mut self, index: usize) -> Result<()> {
         let running = self.member(index)?.take();
         running
             .context("the etcd member is not running")?
@@ -96,7 +92,7 @@ impl Etcd {
     }
 
     /// Returns the index of the leader, according to its own status.
-    pub async fn leader(&self) -> Result<usize> {
+    pub(crate) async fn leader(&self) -> Result<usize> {
         let known = async || {
             for index in 0..MEMBERS {
                 if Self::is_leader(index).await.unwrap_or(false) {
@@ -110,7 +106,7 @@ impl Etcd {
     }
 
     /// Waits until a member knows the leader.
-    pub async fn wait_ready(&self, index: usize) -> Result<()> {
+    pub(crate) async fn wait_ready(&self, index: usize) -> Result<()> {
         let follows = async || {
             let status = Self::status(index).await.ok()?;
             status["leader"].as_str().filter(|id| *id != "0").map(drop)
@@ -120,12 +116,12 @@ impl Etcd {
     }
 
     /// Returns the client endpoint of a member.
-    pub fn endpoint(index: usize) -> Endpoint {
+    pub(crate) fn endpoint(index: usize) -> Endpoint {
         Endpoint::Tcp(Self::address(index))
     }
 
     /// Returns the client address of a member.
-    pub fn address(index: usize) -> SocketAddr {
+    pub(crate) fn address(index: usize) -> SocketAddr {
         SocketAddr::new(std::net::IpAddr::V4(replica_ip(index)), CLIENT_PORT)
     }
 

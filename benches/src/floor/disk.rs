@@ -6,8 +6,7 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result};
-
-use crate::load::quantile;
+use hydrascale_kit::load::quantile;
 
 /// Approximate number of bytes that one registration writes to the log.
 const RECORD_BYTES: usize = 1024;

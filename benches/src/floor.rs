@@ -10,8 +10,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use anyhow::Result;
-
-use super::{Figure, thread_cpu_time};
+use hydrascale_kit::load::{Figure, thread_cpu_time};
 
 pub use crypto::{handshake_cpu, seal_cpu_per_byte};
 pub use disk::{SyncRate, sync_rate};

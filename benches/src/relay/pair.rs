@@ -3,13 +3,11 @@
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result};
+use hydrascale_kit::derp::frame::{Frame, Frames, RECV_PACKET, SEND_PACKET};
+use hydrascale_kit::derp::{self, Node, Scheme, Target, Transport};
 use tokio::time::timeout;
 
-use super::client;
-use super::frame::{Frame, Frames, RECV_PACKET, SEND_PACKET};
-use super::node::Node;
 use super::packets::Packets;
-use super::target::{Scheme, Target, Transport};
 
 /// Time without progress after which a server counts as failed.
 const SILENCE_LIMIT: Duration = Duration::from_secs(10);
@@ -41,7 +39,7 @@ impl Pair {
         mut dial: impl AsyncFnMut() -> Result<Box<dyn Transport>>,
     ) -> Result<Self> {
         let mut open = async |node| match target.scheme {
-            Scheme::Http | Scheme::Https => client::open(dial().await?, target.address, node).await,
+            Scheme::Http | Scheme::Https => derp::open(dial().await?, target.address, node).await,
             Scheme::Proxy => Ok(Frames::new(dial().await?)),
         };
         Ok(Self {

@@ -13,11 +13,10 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
+use hydrascale_kit::load::{quantile, thread_cpu_time};
 use tokio::io::AsyncReadExt as _;
 use tokio::net::TcpSocket;
 use tokio::task::JoinSet;
-
-use crate::load::{quantile, thread_cpu_time};
 
 const ROUNDS: usize = 9;
 const BACKLOG: u32 = 4096;

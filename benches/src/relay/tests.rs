@@ -3,13 +3,11 @@
 use std::time::{Duration, Instant};
 
 use crypto_box::aead::Aead as _;
+use hydrascale_kit::derp::frame::{Frames, RECV_PACKET, SERVER_INFO, SERVER_KEY};
+use hydrascale_kit::derp::{MAGIC, Transport};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, DuplexStream, duplex};
 use tokio::net::TcpListener;
 
-use super::client::MAGIC;
-use super::frame::{Frames, RECV_PACKET, SERVER_INFO, SERVER_KEY};
-use super::pair::{Pair, Tally};
-use super::target::Transport;
 use super::*;
 
 const UPGRADED: &[u8] = b"HTTP/1.1 101 Switching Protocols\r\n\r\n";

@@ -4,9 +4,8 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
+use hydrascale_kit::load::quantile;
 use tokio::time::timeout;
-
-use super::statistics::quantile;
 
 /// Time limit of one request.
 const ANSWER_LIMIT: Duration = Duration::from_secs(60);

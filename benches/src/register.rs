@@ -8,12 +8,12 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
+use hydrascale_kit::limit::{DIAL_LIMIT, SILENCE_LIMIT, within};
+use hydrascale_kit::noise::{CAPVER, Connection, Identity, Registration, fetch_server_key};
 use rand::SeedableRng as _;
 use rand::rngs::StdRng;
 
-use super::closed_loop::{Rate, closed_loop};
-use crate::limit::{DIAL_LIMIT, SILENCE_LIMIT, within};
-use crate::noise::{CAPVER, Connection, Identity, Registration, fetch_server_key};
+use crate::closed_loop::{Rate, closed_loop};
 
 /// Number of concurrent handshakes of [`Registrations::connect`].
 const HANDSHAKES: usize = 64;

@@ -1,14 +1,23 @@
-//! Load test of a relay with many pairs of clients.
+//! Load test of a DERP relay, and the TLS proxy that relays are compared with.
+//!
+//! [`Load::connect`] opens pairs of clients; [`Pairs::run`] sends packets from one client of each
+//! pair to the other and checks them.
+
+mod packets;
+mod pair;
+mod proxy;
+#[cfg(test)]
+mod tests;
 
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
+use hydrascale_kit::derp::{Node, Target};
+use hydrascale_kit::load::quantile;
 use tokio::task::JoinSet;
 
-use super::node::Node;
-use super::pair::{Pair, Tally};
-use super::target::Target;
-use crate::load::quantile;
+use self::pair::{Pair, Tally};
+pub use self::proxy::serve_proxy;
 
 /// Maximum share of lost packets in a valid run.
 const LOSS_MAX: f64 = 0.001;
@@ -74,7 +83,7 @@ impl Pairs {
 
 impl Throughput {
     #[expect(clippy::cast_precision_loss, reason = "counts below 2^52")]
-    pub(super) fn of(tallies: Vec<Tally>, elapsed: Duration) -> Result<Self> {
+    fn of(tallies: Vec<Tally>, elapsed: Duration) -> Result<Self> {
         let lost: u64 = tallies.iter().map(|tally| tally.lost).sum();
         let mut latencies: Vec<_> = tallies.into_iter().flat_map(|it| it.latencies).collect();
         latencies.sort_unstable();
