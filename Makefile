@@ -17,7 +17,7 @@
 # make chaos-long      inject faults for hours; resumes after an interruption and writes the report
 # make planted         prove that the tests detect known bugs
 # make soak            keep three replicas under churn for TIME seconds (an hour), and the state for a simulated year
-# make report          generate chaos-tests/REPORT.md from the newest results; the long commands also do this
+# make report          write the report into the cache from the newest results; the long commands also do this
 # make crash-loop      kill replicas for CRASH_ROUNDS rounds and check that no registration is lost
 # make audit-kills     check the audit log over 100 kills of the leader
 # make frozen          measure a frozen replica and a dead host behind each balancer; resumes; needs micromamba

@@ -22,10 +22,7 @@ def prose(text):
 
 
 def simulation(results):
-    yield prose(
-        """Results of `make simulate` for [logs](simulation/log/DESIGN.md) and
-        [clusters](simulation/cluster/DESIGN.md) with [clients](simulation/netmaps/DESIGN.md)."""
-    )
+    yield "Results of `make simulate`."
     for name, tier in results.items():
         failures, void = tier["failures"], tier["void"]
         verdict = "RED" if failures else f"VOID: {'; '.join(void)}" if void else "GREEN"
@@ -102,8 +99,8 @@ def connections(measured):
     yield "### Connections of official clients"
     yield prose(
         """*Revoked* is the longest time for which a revoked connection still worked. The other columns are the longest
-        time for which a permitted connection failed. Each cell has that time and its
-        [bound](../deploy/docs/OPERATIONS.md#time-limits-for-connections) in seconds, and the number of samples."""
+        time for which a permitted connection failed. Each cell has that time and its limit from
+        `deploy/docs/OPERATIONS.md` in seconds, and the number of samples."""
     )
     groups = defaultdict(list)
     for row in measured:
@@ -125,7 +122,7 @@ def soak(results):
     yield "![Resources during the soak and during the simulated year](soak.svg)"
     if real := results.get("soak"):
         yield prose(
-            f"""`make soak` kept three replicas of the test build, with `timing_multiplier: 3`, under [churn](DESIGN.md#the-soak) for
+            f"""`make soak` kept three replicas of the test build, with `timing_multiplier: 3`, under churn for
             {real['seconds'] / 60:g} minutes: {real['rounds']:,} rounds, of which {real['failed_rounds']} failed.
             {real['conclusion']}"""
         )
@@ -167,10 +164,19 @@ def attacks(results):
     verdict = f"RED: {'; '.join(figures['failures'])}" if figures["failures"] else "GREEN"
     yield prose(
         f"""An attack has a row if all requests were answered, no election happened, and memory and files stayed within
-        the bounds of [SECURITY.md](../deploy/docs/SECURITY.md#limits). Attacks without a row: {len(figures['failures'])}.
+        the bounds of `deploy/docs/SECURITY.md`. Attacks without a row: {len(figures['failures'])}.
         {verdict}"""
     )
     yield figures["table"].strip()
+
+
+def fuzzing(results):
+    yield "Results of `make fuzz`. *Edges* are the branches of the code that the inputs have reached."
+    rows = [
+        (name, it["seconds"] / 60, it["executions"], it["edges"], it["faults"], (it["seconds"] - it["grew_at"]) / 60)
+        for name, it in sorted(results["fuzz"].items())
+    ]
+    yield table(["target", "CPU minutes", "executions", "edges", "faults", "minutes since the last new edge"], rows)
 
 
 # For each title: the prefixes of the names of its results, and its function.
@@ -181,4 +187,5 @@ ALL = {
     "Long runs": (("long-runs",), long_runs),
     "Soak": (("soak", "year"), soak),
     "Attacks": (("attacks",), attacks),
+    "Fuzzing": (("fuzz",), fuzzing),
 }

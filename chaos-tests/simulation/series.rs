@@ -265,7 +265,7 @@ pub(crate) fn workers() -> usize {
     usize::try_from(number("HYDRASCALE_SIM_JOBS", processors as u64)).unwrap_or(1)
 }
 
-/// Writes figures for `chaos-tests/REPORT.md`, if `.ci/report` asks for them.
+/// Writes figures for the report, if `.ci/report` asks for them.
 pub(crate) fn write_results(name: &str, figures: &Value) {
     if let Some(folder) = setting("HYDRASCALE_RESULTS") {
         let path = PathBuf::from(folder).join(format!("{name}.json"));
