@@ -31,7 +31,7 @@ pub use state::{Node, check_addresses, nodes_of};
 use crate::{address::BALANCER_IP, certificate, program::Program, runner::Context, wait};
 use replica::READY_LIMIT;
 
-/// Name of the copied executable in the scenario's folder.
+/// Name of the executable in the scenario's folder.
 const EXECUTABLE: &str = "hydrascale";
 /// Time limit for repeating a command, and interval between two attempts.
 const RETRY_LIMIT: Duration = Duration::from_secs(45);
@@ -88,7 +88,7 @@ impl Cluster {
         options: Options,
     ) -> Result<Self> {
         let copy = context.scratch().join(EXECUTABLE);
-        copy_executable(executable, &copy)?;
+        link_executable(executable, &copy)?;
         if matches!(options.tls, Tls::Replicas | Tls::Balancer) {
             certificate::make(context.scratch(), &BALANCER_IP.to_string())?;
         }
@@ -199,9 +199,9 @@ impl Cluster {
             .with_context(|| format!("no replica {index}"))
     }
 
-    /// Returns the output of `cluster status` on a replica.
+    /// Returns the status of the cluster as a replica reports it, like `cluster status`.
     pub async fn status(&self, index: usize) -> Result<Value> {
-        self.replica(index)?.command(&["cluster", "status"]).await
+        self.replica(index)?.get("/cluster/status").await
     }
 
     /// Returns the index of the leader, according to its own status.
@@ -334,9 +334,12 @@ impl Cluster {
     }
 }
 
-/// Copies an executable, so that a build in the meantime does not change what is tested.
-fn copy_executable(from: &Path, to: &Path) -> Result<()> {
-    fs::copy(from, to).with_context(|| format!("copy executable {}", from.display()))?;
-    // Synced now, so that replicas do not wait for the same disk later.
-    Ok(fs::File::open(to)?.sync_all()?)
+/// Gives an executable a second name, so that a build in the meantime does not change what is
+/// tested. A copy, of hundreds of megabytes, is made only on another file system.
+fn link_executable(from: &Path, to: &Path) -> Result<()> {
+    // A copy onto an earlier link would empty the original.
+    let _ = fs::remove_file(to);
+    let from = fs::canonicalize(from).with_context(|| format!("find {}", from.display()))?;
+    let linked = fs::hard_link(&from, to).or_else(|_| fs::copy(&from, to).map(drop));
+    linked.with_context(|| format!("copy executable {}", from.display()))
 }

@@ -4,8 +4,10 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Result, bail};
 
-/// Poll interval. Short compared with everything that is measured with it.
-const LOOK_EVERY: Duration = Duration::from_millis(10);
+/// The pause between two looks is a twentieth of the time waited so far, within these bounds. A long
+/// wait thus costs little CPU time, and a measured time is at most 5 % too long.
+const PAUSE_MIN: Duration = Duration::from_millis(10);
+const PAUSE_MAX: Duration = Duration::from_millis(250);
 
 /// Calls `look` until it returns a value. Returns the value and the time that this took.
 pub async fn until<T>(
@@ -21,6 +23,6 @@ pub async fn until<T>(
         if begin.elapsed() >= limit {
             bail!("condition not met within {limit:?}: {what}");
         }
-        tokio::time::sleep(LOOK_EVERY).await;
+        tokio::time::sleep((begin.elapsed() / 20).clamp(PAUSE_MIN, PAUSE_MAX)).await;
     }
 }

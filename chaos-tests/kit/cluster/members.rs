@@ -8,7 +8,7 @@ use serde_json::Value;
 use super::{
     Cluster,
     config::{BOOTSTRAP_KEY, Options},
-    copy_executable,
+    link_executable,
     replica::Replica,
 };
 use crate::{
@@ -128,7 +128,7 @@ impl Cluster {
         let upgraded = self.context.scratch().join(UPGRADED);
         // Replicas that were upgraded before run this copy.
         if self.executable != upgraded {
-            copy_executable(&Program::Server.path(), &upgraded)?;
+            link_executable(&Program::Server.path(), &upgraded)?;
             self.executable.clone_from(&upgraded);
         }
         self.replica_mut(index)?.set_executable(&upgraded);

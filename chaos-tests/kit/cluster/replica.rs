@@ -34,6 +34,8 @@ pub(super) const READY_LIMIT: Duration = Duration::from_secs(60);
 const DRAIN_LIMIT: Duration = Duration::from_secs(30);
 /// Time limit for one command, including the start of its process.
 const COMMAND_LIMIT: Duration = Duration::from_secs(60);
+/// Time limit for one request to the API, the same as the command line's.
+const REQUEST_LIMIT: Duration = Duration::from_secs(20);
 /// Time limit for one probe request.
 const PROBE_LIMIT: Duration = Duration::from_secs(2);
 
@@ -383,6 +385,17 @@ impl Replica {
         self.process
             .as_ref()
             .map_or(0, |process| process.log().lines_since(mark, holds).len())
+    }
+
+    /// Returns the response to a GET request below `/api/v1` on the local socket. Unlike
+    /// [`Self::command`] it starts no process, so it suits a wait.
+    pub async fn get(&self, path: &str) -> Result<Value> {
+        let what = || format!("GET {path} on replica {}", self.name);
+        let (socket, path) = (self.socket(), format!("/api/v1{path}"));
+        let answer = http::get_local(&socket, &path, REQUEST_LIMIT).await;
+        let answer = answer.with_context(what)?;
+        ensure!(answer.status == 200, "{}: {answer:?}", what());
+        serde_json::from_str(&answer.body).with_context(what)
     }
 
     /// Runs a command line against this replica and returns its JSON output.

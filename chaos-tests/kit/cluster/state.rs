@@ -55,7 +55,7 @@ impl Dump {
 }
 
 pub(super) async fn dump(replica: &Replica) -> Result<Dump> {
-    let mut nodes = replica.command(&["nodes", "list"]).await?;
+    let mut nodes = replica.get("/node").await?["nodes"].take();
     // For a connected node this is the time of the request. The digest covers the stored value.
     for node in nodes.as_array_mut().into_iter().flatten() {
         if node["online"] == true {
@@ -64,9 +64,9 @@ pub(super) async fn dump(replica: &Replica) -> Result<Dump> {
     }
     Ok(Dump {
         nodes,
-        users: replica.command(&["users", "list"]).await?,
-        keys: replica.command(&["preauthkeys", "list"]).await?,
-        digest: replica.command(&["cluster", "digest"]).await?,
+        users: replica.get("/user").await?["users"].take(),
+        keys: replica.get("/preauthkey").await?["preAuthKeys"].take(),
+        digest: replica.get("/cluster/digest").await?,
     })
 }
 
