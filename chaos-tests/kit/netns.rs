@@ -2,7 +2,8 @@
 //!
 //! The official clients contact servers on the internet; in the namespace there is no route out.
 //! The harness restarts itself with `unshare` and is process 1 of its namespace, so the kernel ends
-//! everything that it started when it ends, for whatever reason.
+//! everything that it started when it ends, for whatever reason. For a user other than root, a user
+//! namespace provides the rights.
 //!
 //! ```text
 //! lo   127.0.0.1                                   name server (does not answer)
@@ -50,7 +51,9 @@ pub fn check_available() -> Result<()> {
     let complaint = String::from_utf8_lossy(&made.stderr).trim().to_owned();
     ensure!(
         made.status.success(),
-        "cannot create a network namespace: {complaint}; run as root"
+        "cannot create a network namespace: {}; run as root, or install the package uidmap and \
+         give your user a range in /etc/subuid and /etc/subgid",
+        complaint.replace('\n', "; ")
     );
     Ok(())
 }
@@ -92,6 +95,13 @@ pub(crate) fn killed_with_parent(program: impl AsRef<OsStr>) -> Command {
 
 fn unshare() -> Command {
     let mut command = killed_with_parent("unshare");
+    if !rustix::process::geteuid().is_root() {
+        // Clients run as separate users, so the namespace needs the subordinate ids too.
+        command.args(["--map-root-user", "--map-auto"]);
+    }
+    // On Debian, only root's search path has the programs of servers.
+    let path = env::var("PATH").unwrap_or_default();
+    command.env("PATH", format!("{path}:/usr/sbin:/sbin"));
     command.args([
         "--net",
         "--mount",
@@ -101,6 +111,13 @@ fn unshare() -> Command {
         "--mount-proc",
     ]);
     command
+}
+
+/// Removes a folder with files of the users of a namespace, which only root of a namespace may do.
+pub(crate) fn remove_folder(folder: &Path) {
+    if let Err(error) = run(unshare().args(["rm", "-rf", "--"]).arg(folder)) {
+        println!("cannot remove {}: {error:#}", folder.display());
+    }
 }
 
 /// Sets up the network inside the namespace. `scratch` takes the name server configuration;
