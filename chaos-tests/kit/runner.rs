@@ -1,23 +1,21 @@
 //! Runner of scenarios. Each scenario is a process in its own namespace.
 
+mod scenario;
 mod suite;
 
 use std::{
     env, fs,
     path::{Path, PathBuf},
     process::ExitCode,
-    time::Duration,
+    time::{Duration, Instant},
 };
 
 use anyhow::{Context as _, Result, anyhow, ensure};
 use futures::future::LocalBoxFuture;
 use tempfile::TempDir;
 
-use crate::{
-    netns,
-    program::{Program, client_folder},
-    wait,
-};
+pub use self::scenario::{Group, Scenario};
+use crate::{netns, program::client_folder, wait};
 
 /// Exit code of a program that has no verdict, because its input is invalid or the harness failed.
 pub const HARNESS_FAILED: u8 = 4;
@@ -32,128 +30,6 @@ const KEEP: &str = "HYDRASCALE_CHAOS_KEEP";
 const SCENARIO: &str = "HYDRASCALE_CHAOS_SCENARIO";
 /// Environment variable that tells the process in the namespace its scratch folder.
 const SCRATCH: &str = "HYDRASCALE_CHAOS_SCRATCH";
-/// Start of an output line with a measured value.
-const MEASURED: &str = "measured ";
-
-/// Claim about the product, and the test that proves it.
-#[derive(Clone, Copy)]
-pub struct Scenario {
-    claim: &'static str,
-    limit: Duration,
-    needs: &'static [Program],
-    input: Option<&'static str>,
-    run: fn(Context) -> LocalBoxFuture<'static, Result<()>>,
-}
-
-impl Scenario {
-    /// Creates a scenario that needs these programs and must finish within `limit`.
-    pub const fn new(
-        claim: &'static str,
-        limit: Duration,
-        needs: &'static [Program],
-        run: fn(Context) -> LocalBoxFuture<'static, Result<()>>,
-    ) -> Self {
-        Self {
-            claim,
-            limit,
-            needs,
-            input: None,
-            run,
-        }
-    }
-
-    /// Names the environment variable of an input that is not part of the repository. Without that
-    /// variable the scenario is reported as skipped, and CI passes.
-    #[must_use]
-    pub const fn with_input(mut self, variable: &'static str) -> Self {
-        self.input = Some(variable);
-        self
-    }
-
-    fn missing_input(&self) -> Option<&'static str> {
-        self.input.filter(|name| suite::variable(name).is_none())
-    }
-
-    fn check_runnable(&self) -> Result<()> {
-        let missing: Vec<String> = self.needs.iter().filter_map(|it| it.missing()).collect();
-        ensure!(missing.is_empty(), "missing: {}", missing.join(", "));
-        netns::check_available()
-    }
-}
-
-/// Scenarios with a common subject. The name of a test is `group::claim`.
-pub struct Group {
-    name: &'static str,
-    entries: Vec<Entry>,
-}
-
-/// Scenario of a group.
-#[derive(Clone, Copy)]
-struct Entry {
-    group: &'static str,
-    mode: Mode,
-    scenario: Scenario,
-}
-
-/// How a scenario is scheduled, in the order of a run.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Mode {
-    Parallel,
-    Alone,
-    Ignored,
-}
-
-impl Entry {
-    fn name(&self) -> String {
-        format!("{}::{}", self.group, self.scenario.claim)
-    }
-}
-
-impl Group {
-    /// Creates an empty group.
-    pub const fn new(name: &'static str) -> Self {
-        Self {
-            name,
-            entries: Vec::new(),
-        }
-    }
-
-    /// Adds scenarios that mostly wait and have generous time limits. They run beside each other.
-    #[must_use]
-    pub fn parallel(self, scenarios: impl IntoIterator<Item = Scenario>) -> Self {
-        self.with(Mode::Parallel, scenarios)
-    }
-
-    /// Adds scenarios that check durations or load the CPU. No other scenario runs meanwhile.
-    #[must_use]
-    pub fn alone(self, scenarios: impl IntoIterator<Item = Scenario>) -> Self {
-        self.with(Mode::Alone, scenarios)
-    }
-
-    /// Adds variants and slow scenarios. They need `--ignored` or `--include-ignored`, and run alone.
-    #[must_use]
-    pub fn ignored(self, scenarios: impl IntoIterator<Item = Scenario>) -> Self {
-        self.with(Mode::Ignored, scenarios)
-    }
-
-    fn with(mut self, mode: Mode, scenarios: impl IntoIterator<Item = Scenario>) -> Self {
-        let entries = scenarios.into_iter().map(|scenario| Entry {
-            group: self.name,
-            mode,
-            scenario,
-        });
-        self.entries.extend(entries);
-        self
-    }
-}
-
-/// Creates a list of [`Scenario`]s that have the same time limit and need the same programs.
-#[macro_export]
-macro_rules! scenarios {
-    ($limit:expr, $needs:expr; $($claim:literal => $run:path,)*) => {
-        Vec::from([$($crate::Scenario::new($claim, $limit, $needs, |context| Box::pin($run(context)))),*])
-    };
-}
 
 /// Context of a running scenario.
 #[derive(Clone)]
@@ -188,9 +64,9 @@ impl Context {
         println!("     {what}");
     }
 
-    /// Prints a measured value, now and again at the end of the run.
+    /// Prints a measured value.
     pub fn measured(&self, what: &str, value: impl std::fmt::Display) {
-        println!("     {MEASURED}{what}: {value}");
+        println!("     measured {what}: {value}");
     }
 }
 
@@ -219,10 +95,32 @@ fn inside(groups: &[Group]) -> Result<()> {
     };
     netns::set_up(context.scratch(), &client_folder()).context("set up the namespace")?;
     let context = context.in_subfolder("run")?;
-    block_on(async {
+    let begin = Instant::now();
+    let done = block_on(async {
         let done = tokio::time::timeout(scenario.limit, (scenario.run)(context)).await;
         done.map_err(|_| anyhow!("did not finish within {:?}", scenario.limit))?
-    })
+    });
+    let (wall, cpu) = (begin.elapsed().as_secs_f64(), cpu_seconds());
+    suite::record("times.tsv", &format!("{wall:.1}\t{cpu:.1}\t{name}"))?;
+    done
+}
+
+/// Returns the CPU time of all processes of the namespace, and of the children that they have reaped.
+fn cpu_seconds() -> f64 {
+    /// Unit of the times in `/proc/PID/stat` (`USER_HZ`).
+    const TICKS_PER_SECOND: f64 = 100.0;
+    let ticks = process_ids().filter_map(|pid| {
+        let stat = fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;
+        // utime, stime, cutime and cstime are fields 14 to 17; the name in field 2 may have spaces.
+        let times = stat.rsplit_once(") ")?.1.split(' ').skip(11).take(4);
+        times.map(|it| it.parse::<f64>().ok()).sum::<Option<f64>>()
+    });
+    ticks.sum::<f64>() / TICKS_PER_SECOND
+}
+
+fn process_ids() -> impl Iterator<Item = u32> {
+    let entries = fs::read_dir("/proc").into_iter().flatten();
+    entries.filter_map(|entry| entry.ok()?.file_name().to_str()?.parse().ok())
 }
 
 /// Entry point of a program that performs one task inside a namespace, with a given seed. Keeps the
@@ -292,12 +190,7 @@ pub async fn wait_until_alone() -> Result<()> {
 
 /// Returns true if no other process runs in the namespace.
 fn is_alone() -> bool {
-    let own = std::process::id();
-    let Ok(entries) = fs::read_dir("/proc") else {
-        return true;
-    };
-    let names = entries.filter_map(|entry| entry.ok()?.file_name().into_string().ok());
-    let mut others = names.filter(|name| name.parse().is_ok_and(|pid: u32| pid != own));
+    let mut others = process_ids().filter(|pid| *pid != std::process::id());
     others.all(|pid| {
         let status = fs::read_to_string(format!("/proc/{pid}/status"));
         status.map_or(true, |status| has_exited(&status))
@@ -330,6 +223,8 @@ fn make_traversable(folder: &Path) -> Result<()> {
 fn keep_unless(succeeded: bool, scratch: TempDir) {
     if !succeeded || env::var_os(KEEP).is_some() {
         println!("data and logs are kept in {}", scratch.keep().display());
+    } else if fs::remove_dir_all(scratch.path()).is_err() {
+        netns::remove_folder(scratch.path());
     }
 }
 

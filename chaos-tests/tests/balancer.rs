@@ -18,7 +18,7 @@ const NEEDS: &[Program] = &[Program::Server, Program::Haproxy, Program::Caddy];
 const USER: u32 = 2001;
 
 pub(crate) fn group() -> Group {
-    Group::new("balancer").parallel([
+    Group::new("balancer").ci([
         Scenario::new(
             "a client joins over plain HTTP with the shipped configuration",
             LIMIT,

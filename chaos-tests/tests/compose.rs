@@ -100,7 +100,7 @@ exec chroot "$root" sh -c "$links"' && exec "$@"' sh "$@"
 "#;
 
 pub(crate) fn group() -> Group {
-    Group::new("compose").parallel([Scenario::new(
+    Group::new("compose").ci([Scenario::new(
         "a tailnet survives `down` and `up` of headscale's compose file",
         LIMIT,
         &[Program::Server],

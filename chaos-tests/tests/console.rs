@@ -54,7 +54,7 @@ pub(crate) fn group() -> Group {
             Box::pin(run(it, "lighthouse", Tls::Balancer))
         }),
     ];
-    Group::new("console").alone(short).ignored(ignored)
+    Group::new("console").ci(short).on_request(ignored)
 }
 
 /// Line of the script. Replicas count from 0.

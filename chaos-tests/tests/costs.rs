@@ -25,11 +25,11 @@ const SETTLE: Duration = Duration::from_secs(3);
 pub(crate) fn group() -> Group {
     // A client also rebuilds its netmap if a delta waits for two seconds, so both run alone.
     Group::new("costs")
-        .alone(scenarios! {
+        .ci(scenarios! {
             LIMIT, &[Program::Server];
             "a join takes few log entries, and idle replicas rarely wake up" => replicas,
         })
-        .alone(scenarios! {
+        .ci(scenarios! {
             LIMIT, &[Program::Server, Program::Haproxy, Program::Tailscale];
             "a client does not rebuild its netmap when a peer joins or restarts" => client,
         })

@@ -41,7 +41,7 @@ const REGISTERED_PER_ROUND_MIN: usize = 3;
 
 pub(crate) fn group() -> Group {
     let limit = ROUND_LIMIT * u32::try_from(rounds().unwrap_or(ROUNDS_DEFAULT)).unwrap_or(u32::MAX);
-    Group::new("crash").alone([Scenario::new(
+    Group::new("crash").ci([Scenario::new(
         "no acknowledged registration is lost when replicas are killed",
         limit,
         &[Program::Server],

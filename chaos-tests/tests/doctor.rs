@@ -23,7 +23,7 @@ const LIMIT: Duration = Duration::from_secs(240);
 const TOO_FAR: Duration = Duration::from_millis(175);
 
 pub(crate) fn group() -> Group {
-    Group::new("doctor").alone([Scenario::new(
+    Group::new("doctor").ci([Scenario::new(
         "doctor is silent on a sound cluster and names each fault",
         LIMIT,
         &[Program::Server, Program::Haproxy, Program::Faketime],

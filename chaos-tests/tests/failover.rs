@@ -57,7 +57,7 @@ const LAST_LOG_INDEX: &str = "hydrascale_raft_last_log_index";
 const PURGED_INDEX: &str = "hydrascale_raft_purged_index";
 
 pub(crate) fn group() -> Group {
-    Group::new("failover").alone([
+    Group::new("failover").ci([
         Scenario::new(
             "killing replicas one after another under traffic interrupts no client",
             LIMIT,

@@ -22,8 +22,8 @@ const LONG_LIMIT: Duration = Duration::from_secs(900);
 
 pub(crate) fn group() -> Group {
     Group::new("faults")
-        .alone(short_scenarios())
-        .ignored(ignored_scenarios())
+        .ci(short_scenarios())
+        .release(ignored_scenarios())
 }
 
 fn short_scenarios() -> Vec<Scenario> {

@@ -35,8 +35,8 @@ macro_rules! table {
 
 pub(crate) fn group() -> Group {
     Group::new("frozen")
-        .alone(short_scenarios())
-        .ignored(ignored_scenarios())
+        .ci(short_scenarios())
+        .release(ignored_scenarios())
 }
 
 fn short_scenarios() -> Vec<Scenario> {

@@ -32,7 +32,7 @@ const ALLOW_ONLY_443: &str = "
 const RELAYED: [&str; 2] = ["left", "right"];
 
 pub(crate) fn group() -> Group {
-    Group::new("guides").parallel(scenarios![
+    Group::new("guides").ci(scenarios![
         LIMIT, &[Server, Tailscale, Haproxy, Pebble, Postgres, Python, Curl];
         "README: the demo survives the printed commands" => readme,
         "FIRST-CLUSTER.md leads to three sealed replicas with a certificate" => first_cluster,

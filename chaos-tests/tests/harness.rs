@@ -18,7 +18,7 @@ const LIMIT: Duration = Duration::from_secs(60);
 const USER: u32 = 2001;
 
 pub(crate) fn group() -> Group {
-    Group::new("harness").parallel([
+    Group::new("harness").ci([
         Scenario::new(
             "the namespace has no route to the internet",
             LIMIT,

@@ -28,7 +28,7 @@ pub(crate) fn group() -> Group {
         LIMIT, NEEDS;
         "access follows Keycloak, and each fault names its cause" => all,
     };
-    Group::new("keycloak").ignored(ignored)
+    Group::new("keycloak").release(ignored)
 }
 
 /// The steps share one Keycloak, whose start takes a minute.

@@ -36,7 +36,7 @@ const OBSERVERS: [&str; 3] = ["watcher0", "watcher1", "watcher2"];
 const REGISTERED_MIN: usize = 50;
 
 pub(crate) fn group() -> Group {
-    Group::new("membership").alone([
+    Group::new("membership").ci([
         Scenario::new(
             "a cluster grows, shrinks, replaces a dead replica and drains under load",
             LIMIT,

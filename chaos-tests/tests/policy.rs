@@ -45,7 +45,7 @@ const FAILS_ITS_TEST: &str = r#"{
 }"#;
 
 pub(crate) fn group() -> Group {
-    Group::new("policy").alone([
+    Group::new("policy").ci([
         Scenario::new(
             "a policy set on one replica opens and closes a port between nodes on the others",
             LIMIT,

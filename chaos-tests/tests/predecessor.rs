@@ -60,7 +60,7 @@ pub(crate) fn group() -> Group {
         &[Program::Server],
         |context| drill(context).boxed_local(),
     );
-    Group::new("predecessor").alone([scenario.with_input(PREDECESSOR)])
+    Group::new("predecessor").release([scenario.with_input(PREDECESSOR)])
 }
 
 async fn drill(context: Context) -> Result<()> {

@@ -38,7 +38,7 @@ pub(crate) fn group() -> Group {
         LIMIT, NEEDS_TRAEFIK;
         "clients join through Traefik" => through_traefik,
     };
-    Group::new("proxies").parallel(short).ignored(ignored)
+    Group::new("proxies").ci(short).release(ignored)
 }
 
 async fn through_nginx(context: Context) -> Result<()> {

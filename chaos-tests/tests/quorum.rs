@@ -42,7 +42,7 @@ const STUN_ANSWERS: &str = "stun_addrfamily_total";
 const SURVIVOR: usize = 2;
 
 pub(crate) fn group() -> Group {
-    Group::new("quorum").alone([Scenario::new(
+    Group::new("quorum").ci([Scenario::new(
         "the last of three replicas still relays and answers STUN, and refuses changes",
         LIMIT,
         NEEDED,

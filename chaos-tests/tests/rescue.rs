@@ -21,7 +21,7 @@ const BACKUPS_FAILED: &str = "hydrascale_backups_failed_total";
 
 pub(crate) fn group() -> Group {
     let scenario = |name, run| Scenario::new(name, LIMIT, &[Program::Server], run);
-    Group::new("rescue").parallel([
+    Group::new("rescue").ci([
         scenario("a lost cluster is restored from its backup", |context| {
             restored(context).boxed_local()
         }),

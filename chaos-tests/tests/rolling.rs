@@ -49,7 +49,7 @@ const CLIENTS: f64 = 4.0;
 const FIRST_USER: u32 = 2001;
 
 pub(crate) fn group() -> Group {
-    Group::new("rolling").alone([Scenario::new(
+    Group::new("rolling").ci([Scenario::new(
         "a rolling drain and a rolling upgrade interrupt no client",
         LIMIT,
         PROGRAMS,

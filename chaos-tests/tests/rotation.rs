@@ -24,7 +24,7 @@ const KEY_FILE: &str = "sealing.key";
 const WRITES_MIN: usize = 20;
 
 pub(crate) fn group() -> Group {
-    Group::new("rotation").alone([Scenario::new(
+    Group::new("rotation").ci([Scenario::new(
         "sealing key, certificates and authority rotate under writes",
         LIMIT,
         &[Program::Server],

@@ -31,7 +31,7 @@ const WRITERS: usize = 4;
 const WRITE_PAUSE: Duration = Duration::from_millis(60);
 
 pub(crate) fn group() -> Group {
-    Group::new("security").alone([
+    Group::new("security").ci([
         Scenario::new(
             "registered clients are served during a flood of half-open handshakes",
             LIMIT,

@@ -30,8 +30,8 @@ const NEEDS: &[Program] = &[
 
 pub(crate) fn group() -> Group {
     Group::new("sso")
-        .alone(short_scenarios())
-        .ignored(ignored_scenarios())
+        .ci(short_scenarios())
+        .release(ignored_scenarios())
 }
 
 /// Returns one scenario of each kind.

@@ -40,7 +40,7 @@ const FIRST_USER: u32 = 2001;
 
 pub(crate) fn group() -> Group {
     Group::new("tailnet")
-        .parallel([
+        .ci([
             Scenario::new(
                 "every pair of clients of which one has an HTTP server communicates directly",
                 LIMIT,
@@ -72,7 +72,7 @@ pub(crate) fn group() -> Group {
                 |context| too_old(context).boxed_local(),
             ),
         ])
-        .alone([Scenario::new(
+        .ci([Scenario::new(
             "a node that joins through one replica is visible at the others within a second",
             LIMIT,
             &[Program::Server],

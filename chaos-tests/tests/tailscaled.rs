@@ -47,14 +47,14 @@ const NEEDS: &[Program] = &[
 
 pub(crate) fn group() -> Group {
     Group::new("tailscaled")
-        .parallel(short_scenarios())
-        .alone(timed_scenarios())
-        .ignored(ignored_scenarios())
+        .ci(short_scenarios())
+        .ci(timed_scenarios())
+        .release(ignored_scenarios())
 }
 
 /// Returns the measurements, which `make scenarios` does not repeat with each client version.
 pub(crate) fn measurements() -> Group {
-    Group::new("funnel").ignored(scenarios! {
+    Group::new("funnel").on_request(scenarios! {
         2 * LIMIT, NEEDS;
         "measure the ingress beside a TCP forwarder" => funnel::throughput::compare,
     })

@@ -23,7 +23,7 @@ const OLD: &str = "\n  auto_upgrade: false\n  feature_level_max: 3";
 const NEW: &str = "\n  auto_upgrade: false";
 
 pub(crate) fn group() -> Group {
-    Group::new("upgrade").alone([Scenario::new(
+    Group::new("upgrade").ci([Scenario::new(
         "replicas are upgraded one by one under load, and one is downgraded in between",
         LIMIT,
         &[Program::Server],
