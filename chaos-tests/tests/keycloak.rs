@@ -1,4 +1,4 @@
-//! Single sign-on with Keycloak, set up as in `deploy/docs/LOGINS.md`: `make test-keycloak`.
+//! Single sign-on with Keycloak, set up as in `deploy/docs/LOGINS.md`: `make test FILTER=Keycloak`.
 
 mod realm;
 mod site;

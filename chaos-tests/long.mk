@@ -1,0 +1,123 @@
+# Commands that take too long for CI. `make release-check` runs all of them, and the scenarios of the tier `release`.
+#
+# make scenarios      run the client scenarios with all versions of the official client
+# make test-upgrade   upgrade a cluster that runs the previous release, or the revision PREVIOUS
+# make crash-loop     kill replicas for CRASH_ROUNDS rounds, and check that no registration is lost
+# make audit-kills    check the audit log over 100 kills of the leader
+# make attack         attack every port of a replica from many addresses
+# make chaos-long     inject faults for hours
+# make soak           keep three replicas under churn for TIME seconds (an hour), and the state for a simulated year
+# make test-packages  install and run the packages, the image, the compose file, cloud-init and the Helm chart
+# make advisories     check the dependencies for known vulnerabilities; needs access to RustSec's database
+# make simulate       run every command under 2,000 seeds of simulated faults
+# make planted        prove that the tests detect known bugs
+# make fuzz           fuzz every parser until it has had TIME seconds of CPU in all
+# make reproducible   build the release twice in different folders, and compare the files
+#
+# Not steps of release-check:
+# make frozen         print the table of a frozen replica and a dead host behind each balancer
+# make report         generate the report from the newest results; the long commands also do this
+
+.PHONY: release-check scenarios test-upgrade crash-loop audit-kills attack chaos-long soak test-packages advisories \
+  simulate planted fuzz reproducible frozen report
+
+CRASH_ROUNDS ?= 200
+# The revision that upgrade tests start from: the newest release before this commit, or BASELINE if there is none.
+PREVIOUS ?= $(shell git describe --tags --abbrev=0 --match 'v[0-9]*' HEAD^ 2>/dev/null || echo "$(BASELINE)")
+PREVIOUS_COMMIT = $(shell git rev-parse --short --verify --quiet "$(PREVIOUS)^{commit}" || echo "$(PREVIOUS)")
+PREVIOUS_SERVER = $(HYDRASCALE_TEST_CACHE)/predecessor/$(PREVIOUS_COMMIT)/hydrascale
+
+release-check: test-build
+	@.ci/release-check $(if $(LIST),--list,"$(STEP)")
+
+scenarios: test-build
+	@$(STAGE) scenarios .ci/scenarios
+
+test-upgrade: setup-build
+	@$(STAGE) predecessor-build .ci/predecessor $(PREVIOUS_COMMIT)
+	@HYDRASCALE_PREDECESSOR=$(PREVIOUS_SERVER) $(MAKE) --no-print-directory test TEST=predecessor FILTER=upgrade
+
+crash-loop:
+	@HYDRASCALE_CRASH_ROUNDS=$(CRASH_ROUNDS) $(MAKE) --no-print-directory test TEST=crash
+
+audit-kills:
+	@HYDRASCALE_AUDIT_KILLS=100 $(MAKE) --no-print-directory test TEST=security FILTER="leader kills"
+
+# The cache keeps the rows of each commit. PROFILE=dev uses the build of the tests, and PROFILE=checked the build of
+# `make simulate`. HYDRASCALE_BIN=file attacks that executable, such as the one of `make dist`.
+ATTACKED = $(if $(HYDRASCALE_BIN),-$(shell sha256sum "$(HYDRASCALE_BIN)" | cut -c1-16))
+attack: setup-build
+	@.ci/tools namespace
+	@$(STAGE) attack-build $(PROFILE_BUILD) --bin hs-attack
+	@ulimit -Sn hard; $(STAGE) attack .ci/report $(CARGO_TARGET_DIR)/$(PROFILE_FOLDER)/hs-attack \
+	  $(HYDRASCALE_TEST_CACHE)/attack/$(shell git rev-parse --short HEAD)-$(PROFILE_FOLDER)$(ATTACKED)
+
+# RUNS=N SEED=N choose the runs, and JOBS=N performs N at once.
+# The cache keeps the results of each commit and the histories that failed.
+chaos-long: SERIES_PROFILE = $(or $(PROFILE),checked)
+chaos-long: setup-build
+	@.ci/tools namespace faketime haproxy curl python pebble tailscale
+	@$(STAGE) chaos-build cargo build --locked --workspace --profile $(SERIES_PROFILE) --test simulation \
+	  --bin hydrascale --bin chaos
+	@$(STAGE) chaos-long .ci/report $(SERIES_FOLDER)/chaos long \
+	  --folder $(HYDRASCALE_TEST_CACHE)/chaos-long $(if $(RUNS),--runs $(RUNS)) $(if $(SEED),--seed $(SEED)) \
+	  $(if $(JOBS),--jobs $(JOBS))
+
+soak: setup-build
+	@.ci/tools namespace haproxy curl python pebble
+	@$(STAGE) soak-build $(TEST_BUILD) --test simulation --bin chaos
+	@$(STAGE) year .ci/report $(CARGO_TEST) --test simulation -- --ignored --nocapture year::
+	@$(STAGE) soak .ci/report $(CARGO_TARGET_DIR)/debug/chaos soak $(if $(TIME),--time $(TIME))
+
+# FILTER=text selects the tests whose names contain the text. They need root and micromamba.
+test-packages: packages
+	@.ci/tools installation kubernetes
+	@$(STAGE) predecessor-build .ci/predecessor $(PREVIOUS_COMMIT)
+	@HYDRASCALE_PREDECESSOR=$(PREVIOUS_SERVER) $(STAGE) installation .ci/installation $(DIST) $(FILTER)
+
+advisories:
+	@$(CARGO_DENY) --locked fetch db || { \
+	  echo "cannot fetch https://github.com/RustSec/advisory-db, so no dependency was checked; run this with access to it" >&2; exit 1; }
+	@$(STAGE) advisories $(CARGO_DENY) --locked --offline check advisories
+
+# SEED=N SEEDS=1 repeats one seed, TIER=log, cluster or netmaps selects one tier, and SHRINK=1 reduces the first failure.
+# BUG=name plants a known bug (raft/machine/src/planted.rs), and the run must fail.
+# Only a run without SEED, SEEDS, TIER and BUG resumes and writes the report. Such a run uses the optimised profile
+# `checked`, as planted and chaos-long do; PROFILE=dev uses the build of the tests instead.
+SELECTED = $(SEED)$(SEEDS)$(TIER)$(BUG)
+SERIES_PROFILE = $(or $(PROFILE),$(if $(SELECTED),dev,checked))
+SERIES_FOLDER = $(CARGO_TARGET_DIR)/$(SERIES_PROFILE:dev=debug)
+SIMULATION = $(CARGO_TEST) --profile $(SERIES_PROFILE) --test simulation
+SIMULATE = $(if $(SELECTED),,.ci/report) env HYDRASCALE_SIM_SEED=$(SEED) HYDRASCALE_SIM_SEEDS=$(SEEDS) \
+  HYDRASCALE_SIM_BUG=$(BUG) HYDRASCALE_SIM_SHRINK=$(SHRINK) $(SIMULATION) -- --ignored --nocapture --test-threads 1
+simulate: setup-build
+	$(if $(filter-out log cluster netmaps,$(TIER)),$(error TIER=$(TIER) is not a tier: use log, cluster or netmaps))
+	@.ci/tools python
+	@$(STAGE) simulate-build $(SIMULATION) --no-run
+	@$(STAGE) simulate $(SIMULATE) chosen_seeds_of_the_$(TIER)
+
+# Prints after how many seeds the simulation finds each planted bug; fails if one is missed. BUG=name selects one.
+# Every build of the tests has the bugs. To plant one in real replicas:
+# HYDRASCALE_PLANTED_BUG=name chaos run --workload users,nodes --nemesis kill-leader,halves
+planted: test-build
+	@.ci/tools python
+	@$(STAGE) simulate-build $(SIMULATION) --no-run
+	@$(STAGE) planted $(SIMULATE) planted::every_planted_bug
+	@CI=true HYDRASCALE_PLANTED_BUG=apply-panics $(STAGE) planted-faults .ci/test on-request faults "planted panic"
+
+# TARGET="stun derp" chooses targets.
+fuzz: setup-build
+	@RUSTC_WORKSPACE_WRAPPER=$(CURDIR)/.ci/instrument $(STAGE) fuzz-build cargo build --locked --workspace --features hydrascale-fuzz/libfuzzer --bin fuzz
+	@$(STAGE) fuzz .ci/report .ci/fuzz $(CARGO_TARGET_DIR)/debug/fuzz $(or $(TIME),900) $(TARGET)
+
+reproducible: dist
+	@$(STAGE) dist-again $(BUILD_DIST) $(DIST)/again
+	@diff $(DIST)/SHA256SUMS $(DIST)/again/SHA256SUMS && echo "the two builds are identical"
+
+frozen: test-build
+	@.ci/tools namespace tailscale haproxy nginx caddy traefik
+	@$(STAGE) frozen .ci/frozen
+
+report:
+	@.ci/tools python
+	@.ci/report
