@@ -17,7 +17,7 @@ jobs:
   ci:
     runs-on: ubuntu-24.04
     timeout-minutes: 90
-    # The pictures of the console are taken with Debian's Chromium. The scenarios need root, to create namespaces.
+    # The tests use Debian's packages. A container needs privileges to create namespaces.
     container:
       image: rust:1.95.0-bookworm
       options: --privileged
@@ -32,9 +32,19 @@ jobs:
       - uses: actions/setup-node@v5
         with:
           node-version: "20"
+      - uses: actions/cache@v4
+        with:
+          # Tools, clients and built dependencies.
+          path: |
+            ~/.cache/hydrascale
+            /usr/local/cargo/registry
+          key: ci-${{ hashFiles('Cargo.lock', 'Cargo.toml', '.cargo/config.toml', 'chaos-tests/tools.toml') }}
+          restore-keys: ci-
       - run: rustup component add clippy rustfmt
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - run: .ci/run
         env:
           # A client may need a newer Go than the installed one.
           GOTOOLCHAIN: auto
+          # Incremental files would not fit into the cache of a repository.
+          CARGO_INCREMENTAL: "0"
