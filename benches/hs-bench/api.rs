@@ -1,26 +1,28 @@
-//! Measurement for `benches/README.md`: `GET /api/v1/node` on a follower, compared with a copy.
+//! Row `api`: `GET /api/v1/node` on a follower, compared with a copy.
 //!
-//! The copy comes from a thread that answers each request with one write of the same bytes, on the
-//! same address. The same client reads both over open connections, in turns, and discards the bytes.
+//! The copy, which is the floor, comes from a thread that answers each request with one write of the same
+//! bytes, on the same address. The same client reads both over open connections, in turns, and
+//! discards the bytes.
 
 use std::io::{BufRead as _, BufReader, Write as _};
 use std::net::{IpAddr, SocketAddr, TcpListener, TcpStream};
-use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
 use futures::future::try_join_all;
-use hydrascale_kit::cluster::{Cluster, Options};
+use hydrascale_kit::cluster::Options;
 use hydrascale_kit::fleet::{Fleet, Plan, Policy, Start};
-use hydrascale_kit::load::{millis, quantile};
-use hydrascale_kit::program::Program;
+use hydrascale_kit::limit::within;
+use hydrascale_kit::load::Figure;
 use hydrascale_kit::rest::Rest;
-use hydrascale_kit::{Context, Group, runner, scenarios};
 use serde_json::{Value, json};
 use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _};
 use tokio::time::sleep;
 
+use crate::bench::{Bench, Sample, Side, quantiles};
+
+const WORKLOAD: &str = "api";
 const LIMIT: Duration = Duration::from_secs(1800);
 const NODES: usize = 10_000;
 const NODES_PER_USER: usize = 50;
@@ -34,52 +36,67 @@ const SHORT_PAUSE: Duration = Duration::from_millis(50);
 /// Pause after which `lastSeen` of all connected nodes has changed.
 const LONG_PAUSE: Duration = Duration::from_secs(1);
 
-fn main() -> ExitCode {
-    let scenarios = scenarios! { LIMIT, &[Program::Server]; "the list of nodes" => measure, };
-    runner::main([Group::new("api").ci(scenarios)])
-}
+/// Metrics of the parallel readers, without and with changes of nodes.
+const PARALLEL: [(&str, f64); 2] = [("64 readers, p50", 0.5), ("64 readers, p99", 0.99)];
+const CHANGING: [(&str, f64); 2] = [
+    ("64 readers beside changes, p50", 0.5),
+    ("64 readers beside changes, p99", 0.99),
+];
 
-async fn measure(context: Context) -> Result<()> {
-    let options = Options {
-        log_level: "info",
-        ..Options::default()
-    };
-    let cluster = Cluster::start_with(&context, 3, options).await?;
-    let rest = Rest::new(&cluster).await?;
-    let _streams = fill(&context, &rest).await?;
-    let api = rest.servers[(cluster.leader().await? + 1) % cluster.size()];
-    let first = Reader::open(api, &rest).await?.get(|_| {}).await?;
-    let mut body = Vec::new();
-    Reader::open(api, &rest)
-        .await?
-        .get(|bytes| body.extend_from_slice(bytes))
-        .await?;
-    context.measured("list", describe(&body)?);
-    context.measured("first request of a replica", millis(first));
-    let copy = serve_copies(api.ip(), &body)?;
-    for (what, changes, pause) in [
-        ("unchanged", 0, SHORT_PAUSE),
-        ("in a new second", 0, LONG_PAUSE),
-        ("first after a change of 1 node", 1, SHORT_PAUSE),
-        ("first after changes of 20 nodes", 20, SHORT_PAUSE),
-    ] {
-        context.measured(what, in_turns(&rest, [api, copy], changes, pause).await?);
-    }
-    context.measured("64 readers of the copy", in_parallel(&rest, copy).await?);
-    context.measured("64 readers", in_parallel(&rest, api).await?);
-    tokio::select! {
-        figure = in_parallel(&rest, api) => context.measured("64 readers beside changes", figure?),
-        failed = keep_changing(&rest) => failed?,
+pub(crate) async fn run(bench: &Bench) -> Result<()> {
+    for n in bench.sizes(&[NODES]) {
+        let n = n.next_multiple_of(NODES_PER_USER);
+        for pair in bench.missing_pairs(WORKLOAD, n, 1) {
+            let [list, copy] = within(LIMIT, Box::pin(measure(bench, n))).await?;
+            let mut samples = Sample::all(WORKLOAD, n, Side::Current, &list);
+            samples.extend(Sample::all(WORKLOAD, n, Side::Floor, &copy));
+            bench.record(pair, &samples)?;
+        }
     }
     Ok(())
 }
 
+/// Returns the figures of the list and of the copy.
+async fn measure(bench: &Bench, n: usize) -> Result<[Vec<Figure>; 2]> {
+    let options = Options {
+        log_level: "info",
+        ..Options::default()
+    };
+    let cluster = bench.cluster(Side::Current, 3, options).await?;
+    let rest = Rest::new(&cluster).await?;
+    let _streams = fill(&rest, n).await?;
+    let api = rest.servers[(cluster.leader().await? + 1) % cluster.size()];
+    let (mut reader, mut body) = (Reader::open(api, &rest).await?, Vec::new());
+    let first = Figure::millis("first request", reader.get(|_| {}).await?);
+    reader.get(|bytes| body.extend_from_slice(bytes)).await?;
+    let mut of_list = vec![first];
+    of_list.extend(describe(&body, n)?);
+    let (copy, mut of_copy) = (serve_copies(api.ip(), &body)?, Vec::new());
+    for (metric, changes, pause) in [
+        ("unchanged", 0, SHORT_PAUSE),
+        ("in a new second", 0, LONG_PAUSE),
+        ("after 1 change", 1, SHORT_PAUSE),
+        ("after 20 changes", 20, SHORT_PAUSE),
+    ] {
+        let [list, copy] = in_turns(&rest, n, [api, copy], changes, pause).await?;
+        of_list.extend(quantiles(list, &[(metric, 0.5)]));
+        of_copy.extend(quantiles(copy, &[(metric, 0.5)]));
+    }
+    of_copy.extend(quantiles(in_parallel(&rest, copy).await?, &PARALLEL));
+    of_list.extend(quantiles(in_parallel(&rest, api).await?, &PARALLEL));
+    tokio::select! {
+        times = in_parallel(&rest, api) => of_list.extend(quantiles(times?, &CHANGING)),
+        failed = keep_changing(&rest, n) => failed?,
+    }
+    Ok([of_list, of_copy])
+}
+
 /// Registers the nodes. The policy gives them no peers, so that the load generator stays idle.
-async fn fill(context: &Context, rest: &Rest) -> Result<Vec<Fleet>> {
+async fn fill(rest: &Rest, n: usize) -> Result<Vec<Fleet>> {
     rest.ok("PUT", "/policy", json!({"policy": r#"{"acls": []}"#}))
         .await?;
     let mut streams = Vec::new();
-    for user in 0..NODES / NODES_PER_USER {
+    for user in 0..n / NODES_PER_USER {
         let key = rest
             .user_with_key(&format!("user{user}"), json!({"reusable": true}))
             .await?;
@@ -89,9 +106,6 @@ async fn fill(context: &Context, rest: &Rest) -> Result<Vec<Fleet>> {
         };
         try_join_all((CONNECTED_PER_USER..NODES_PER_USER).map(&register)).await?;
         streams.push(connect(rest, key).await?);
-        if streams.len().is_multiple_of(20) {
-            context.step(&format!("{} nodes", streams.len() * NODES_PER_USER));
-        }
     }
     Ok(streams)
 }
@@ -111,57 +125,51 @@ async fn connect(rest: &Rest, auth_key: String) -> Result<Fleet> {
     Ok(fleet)
 }
 
-fn describe(body: &[u8]) -> Result<String> {
+fn describe(body: &[u8], n: usize) -> Result<[Figure; 2]> {
     let list: Value = serde_json::from_slice(body)?;
     let nodes = list["nodes"].as_array().context("no list of nodes")?;
-    ensure!(nodes.len() == NODES, "{} nodes are listed", nodes.len());
+    ensure!(nodes.len() == n, "{} nodes are listed", nodes.len());
     let connected = nodes.iter().filter(|node| node["online"] == true).count();
-    Ok(format!(
-        "{NODES} nodes, {connected} connected, {} bytes",
-        body.len()
-    ))
+    Ok([
+        Figure::new("connected", connected as f64, "nodes"),
+        Figure::new("size", body.len() as f64, "B"),
+    ])
 }
 
-async fn rename_a_node(rest: &Rest) -> Result<()> {
-    let (id, name) = (rand::random_range(1..=NODES), rand::random::<u64>());
+async fn rename_a_node(rest: &Rest, n: usize) -> Result<()> {
+    let (id, name) = (rand::random_range(1..=n), rand::random::<u64>());
     rest.ok("POST", &format!("/node/{id}/rename/n{name:x}"), json!({}))
         .await
         .map(drop)
 }
 
-async fn keep_changing(rest: &Rest) -> Result<()> {
+async fn keep_changing(rest: &Rest, n: usize) -> Result<()> {
     loop {
-        rename_a_node(rest).await?;
+        rename_a_node(rest, n).await?;
         sleep(SHORT_PAUSE).await;
     }
 }
 
 async fn in_turns(
     rest: &Rest,
+    n: usize,
     servers: [SocketAddr; 2],
     changes: usize,
     pause: Duration,
-) -> Result<String> {
+) -> Result<[Vec<Duration>; 2]> {
     let mut readers = try_join_all(servers.map(|server| Reader::open(server, rest))).await?;
     let mut times = [Vec::new(), Vec::new()];
     for _ in 0..ROUNDS {
-        try_join_all((0..changes).map(|_| rename_a_node(rest))).await?;
+        try_join_all((0..changes).map(|_| rename_a_node(rest, n))).await?;
         for (reader, times) in readers.iter_mut().zip(&mut times) {
             sleep(pause).await;
             times.push(reader.get(|_| {}).await?);
         }
     }
-    let [api, copy] = times.map(|mut times| {
-        times.sort();
-        quantile(&times, 0.5)
-    });
-    let (ratio, api, copy) = (api.div_duration_f64(copy), millis(api), millis(copy));
-    Ok(format!(
-        "median {api}, copy {copy}, ratio {ratio:.2} (goal 2)"
-    ))
+    Ok(times)
 }
 
-async fn in_parallel(rest: &Rest, server: SocketAddr) -> Result<String> {
+async fn in_parallel(rest: &Rest, server: SocketAddr) -> Result<Vec<Duration>> {
     let mut tasks = tokio::task::JoinSet::new();
     for mut reader in try_join_all((0..READERS).map(|_| Reader::open(server, rest))).await? {
         tasks.spawn(async move {
@@ -176,10 +184,7 @@ async fn in_parallel(rest: &Rest, server: SocketAddr) -> Result<String> {
     while let Some(done) = tasks.join_next().await {
         times.extend(done??);
     }
-    times.sort();
-    let (p50, p99) = (quantile(&times, 0.5), quantile(&times, 0.99));
-    let (ratio, p50, p99) = (p99.div_duration_f64(p50), millis(p50), millis(p99));
-    Ok(format!("p50 {p50}, p99 {p99}, ratio {ratio:.2} (goal 4)"))
+    Ok(times)
 }
 
 struct Reader {

@@ -5,27 +5,12 @@ use std::num::{NonZeroU64, NonZeroUsize};
 use std::path::{self, PathBuf};
 
 use anyhow::{Context as _, Result, bail, ensure};
+use clap::builder::PossibleValuesParser;
 use clap::{Parser, Subcommand};
 use hydrascale_kit::program::Program;
 
 use crate::bench::Side;
-
-const ROWS: [&str; 14] = [
-    "floor",
-    "small",
-    "budget",
-    "registrations",
-    "storm",
-    "burst",
-    "client",
-    "fan-out",
-    "reconnect",
-    "memory",
-    "idle",
-    "relay",
-    "start",
-    "scale",
-];
+use crate::rows::{self, Rows};
 
 /// Measure the server beside an earlier version, its peers and the limits of the machine
 #[derive(Parser)]
@@ -33,9 +18,10 @@ const ROWS: [&str; 14] = [
 pub(crate) struct Arguments {
     #[command(subcommand)]
     pub(crate) command: Option<Command>,
-    /// Rows to measure [default: all]
-    #[arg(value_parser = ROWS)]
-    pub(crate) rows: Vec<String>,
+    /// Rows to measure
+    #[arg(value_parser = PossibleValuesParser::new(rows::names()))]
+    #[arg(default_values = rows::default_names())]
+    rows: Vec<String>,
     /// Server executable under test [default: the one beside this program]
     #[arg(long, value_name = "FILE")]
     pub(crate) server: Option<PathBuf>,
@@ -45,7 +31,7 @@ pub(crate) struct Arguments {
     /// Measure only these sides [default: all]
     #[arg(long, value_delimiter = ',')]
     pub(crate) sides: Vec<Side>,
-    /// Numbers of nodes, streams or clients [default: depends on the row]
+    /// Numbers of nodes, streams, clients or faults [default: depends on the row]
     #[arg(long, value_delimiter = ',')]
     pub(crate) sizes: Vec<NonZeroUsize>,
     /// Duration of one run in seconds [default: depends on the row]
@@ -77,7 +63,13 @@ pub(crate) enum Command {
 impl Arguments {
     /// Returns true if the row is selected.
     pub(crate) fn wants(&self, row: &str) -> bool {
-        self.rows.is_empty() || self.rows.iter().any(|selected| selected == row)
+        self.rows.iter().any(|selected| selected == row)
+    }
+
+    /// Returns the entries of the table that have a selected row.
+    pub(crate) fn selected(&self) -> Vec<&'static Rows> {
+        let is_selected = |rows: &&Rows| rows.names.iter().any(|row| self.wants(row));
+        rows::all().filter(is_selected).collect()
     }
 
     /// Returns true if the side is selected.
@@ -87,10 +79,9 @@ impl Arguments {
 
     /// Checks that the selected servers exist, so that a run does not fail after minutes.
     pub(crate) fn check(&self) -> Result<()> {
-        let needs_server = self.rows != ["floor"];
-        for side in [Side::Current, Side::Baseline] {
-            if needs_server && self.wants_side(side) {
-                self.executable(side)?;
+        for side in self.selected().into_iter().flat_map(|rows| rows.servers) {
+            if self.wants_side(*side) {
+                self.executable(*side)?;
             }
         }
         Ok(())

@@ -8,11 +8,12 @@ use std::{fmt, fs};
 use anyhow::{Context as _, Result};
 use clap::ValueEnum;
 use hydrascale_kit::cluster::{Cluster, Options};
-use hydrascale_kit::load::Figure;
+use hydrascale_kit::load::{Figure, quantile};
 use hydrascale_kit::{Context, runner};
 use serde::{Deserialize, Serialize};
 
 use crate::arguments::Arguments;
+use crate::etcd::Etcd;
 use crate::profile::Profile;
 use crate::results::Results;
 
@@ -75,6 +76,13 @@ impl Sample {
         };
         figures.iter().map(sample).collect()
     }
+}
+
+/// Returns quantiles of `times` in milliseconds, for pairs of a metric and a share from 0 to 1.
+pub(crate) fn quantiles(mut times: Vec<Duration>, metrics: &[(&'static str, f64)]) -> Vec<Figure> {
+    times.sort_unstable();
+    let figure = |&(metric, share)| Figure::millis(metric, quantile(&times, share));
+    metrics.iter().map(figure).collect()
 }
 
 /// One run of the program.
@@ -160,6 +168,20 @@ impl Bench {
         Ok(())
     }
 
+    /// Records one run of the current server for each size, by default for `size`.
+    pub(crate) async fn once(
+        &self,
+        workload: &'static str,
+        size: usize,
+        measure: impl AsyncFn(usize) -> Result<Vec<Figure>>,
+    ) -> Result<()> {
+        for n in self.sizes(&[size]) {
+            let one = async |_| measure(n).await;
+            self.compare(workload, n, 1, &[Side::Current], one).await?;
+        }
+        Ok(())
+    }
+
     /// Returns true if the run is not a regular measurement of a commit.
     fn is_trial(&self) -> bool {
         self.results.is_dirty()
@@ -193,6 +215,12 @@ impl Bench {
         Ok(context)
     }
 
+    /// Returns a fresh context, after all earlier processes have exited.
+    pub(crate) async fn context_alone(&self) -> Result<Context> {
+        runner::wait_until_alone().await?;
+        self.fresh_context()
+    }
+
     /// Keeps the current scratch folder, for its logs.
     pub(crate) fn keep_folder(&self) {
         self.last_folder.take();
@@ -205,9 +233,14 @@ impl Bench {
         size: usize,
         options: Options,
     ) -> Result<Cluster> {
-        runner::wait_until_alone().await?;
         let executable = self.executable(side)?;
-        Cluster::start_executable(&self.fresh_context()?, &executable, size, options).await
+        Cluster::start_executable(&self.context_alone().await?, &executable, size, options).await
+    }
+
+    /// Starts etcd in a fresh context, after all earlier processes have exited.
+    pub(crate) async fn etcd(&self) -> Result<Etcd> {
+        self.executable(Side::Etcd)?;
+        Etcd::start(&self.context_alone().await?).await
     }
 
     /// Returns true if `--profile` is given.

@@ -19,15 +19,13 @@ const SCRAPE_LIMIT: Duration = Duration::from_secs(10);
 const REASONS: [&str; 4] = ["map_ends", "mapresponse_ended", "bound_hits", "raft_term"];
 
 pub(crate) async fn run(bench: &Bench) -> Result<()> {
-    for n in bench.sizes(&[NODES]) {
-        let one = async |side| measure(bench, side, n).await;
-        bench.compare(WORKLOAD, n, 1, &[Side::Current], one).await?;
-    }
-    Ok(())
+    bench
+        .once(WORKLOAD, NODES, async |n| measure(bench, n).await)
+        .await
 }
 
-async fn measure(bench: &Bench, side: Side, n: usize) -> Result<Vec<Figure>> {
-    let cluster = bench.cluster(side, 3, OPTIONS).await?;
+async fn measure(bench: &Bench, n: usize) -> Result<Vec<Figure>> {
+    let cluster = bench.cluster(Side::Current, 3, OPTIONS).await?;
     let load = Streams {
         plan: fleet::prepare(&cluster, Policy::AllowAll, n).await?,
         at_once: true,

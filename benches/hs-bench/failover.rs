@@ -1,31 +1,20 @@
-//! Write latency after the kill or freeze of a leader, a planned leadership transfer and the kill
-//! of a follower, with production timers, compared with etcd and its default timers. Also checks that
-//! no election happens without a fault.
+//! Rows `failover`, `transfer`, `follower` and `steady`: the delay of writes by a fault, with
+//! production timers. The size of a workload is its number of faults.
 
-#![allow(
-    clippy::print_stdout,
-    reason = "the program writes its measurements to standard output"
-)]
-
-mod etcd;
-
-use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
-use futures::FutureExt as _;
 use hydrascale_kit::cluster::{Cluster, Options};
 use hydrascale_kit::http::Endpoint;
-use hydrascale_kit::load::{millis, quantile};
+use hydrascale_kit::load::Figure;
 use hydrascale_kit::process::Signal;
-use hydrascale_kit::program::Program;
-use hydrascale_kit::writes::{Api, Writer};
-use hydrascale_kit::{Context, Group, Scenario, runner, wait};
+use hydrascale_kit::wait;
+use hydrascale_kit::writes::{Api, Writer, Writes};
 use tokio::time::sleep;
 
-use self::etcd::Etcd;
+use crate::bench::{Bench, Side, VERSIONS, quantiles};
+use crate::etcd::{self, Etcd};
 
-const LIMIT: Duration = Duration::from_secs(1800);
 /// Number of faults of each kind, except follower kills.
 const FAULTS: usize = 30;
 /// Number of follower kills. Their effect is so short that, with fewer samples, one slow disk sync
@@ -50,80 +39,111 @@ const USER: Api = Api {
     body: |number| format!(r#"{{"name":"user-{number}"}}"#),
 };
 
-fn main() -> ExitCode {
-    let scenarios = [
-        Scenario::new("leader kills", LIMIT, &[Program::Server], |context| {
-            leader_kills(context).boxed_local()
-        }),
-        Scenario::new("leader kills of etcd", LIMIT, &[Program::Etcd], |context| {
-            leader_kills_of_etcd(context).boxed_local()
-        }),
-        Scenario::new("leader freezes", LIMIT, &[Program::Server], |context| {
-            leader_freezes(context).boxed_local()
-        }),
-        Scenario::new("planned transfers", LIMIT, &[Program::Server], |context| {
-            transfers(context).boxed_local()
-        }),
-        Scenario::new("follower kills", LIMIT, &[Program::Server], |context| {
-            follower_kills(context).boxed_local()
-        }),
-        Scenario::new("steady load", LIMIT, &[Program::Server], |context| {
-            steady(context).boxed_local()
-        }),
-    ];
-    runner::main([Group::new("failover").ci(scenarios)])
+/// Metrics of the delays after faults, and of the slowest writes without a fault.
+const DELAY: [(&str, f64); 3] = [("p50", 0.5), ("p99", 0.99), ("slowest", 1.0)];
+const CALM: [(&str, f64); 3] = [
+    ("p50 without a fault", 0.5),
+    ("p99 without a fault", 0.99),
+    ("slowest without a fault", 1.0),
+];
+
+/// Measures the time from the kill or freeze of the leader to the next acknowledged write.
+pub(crate) async fn leader(bench: &Bench) -> Result<()> {
+    for n in bench.sizes(&[FAULTS]) {
+        let sides = [Side::Current, Side::Baseline, Side::Etcd];
+        let kills = async |side| match side == Side::Etcd {
+            true => kill_leaders_of_etcd(bench.etcd().await?, n).await,
+            false => kill_leaders(start(bench, side).await?, n).await,
+        };
+        bench.compare("leader-kill", n, 1, &sides, kills).await?;
+        let freezes = async |side| freeze_leaders(start(bench, side).await?, n).await;
+        bench
+            .compare("leader-freeze", n, 1, &VERSIONS, freezes)
+            .await?;
+    }
+    Ok(())
 }
 
-async fn leader_kills(context: Context) -> Result<()> {
-    let mut cluster = Cluster::start_with(&context, 3, Options::PRODUCTION).await?;
-    let mut gaps = Vec::new();
-    for fault in 0..FAULTS {
-        let leader = cluster.leader().await?;
-        let survivor = (leader + 1) % cluster.size();
-        let load = Writer::start(local(&cluster, survivor)?, USER, fault * NUMBERS, EVERY);
-        sleep(BEFORE).await;
-        let killed = Instant::now();
-        cluster.kill(leader).await?;
-        sleep(AFTER).await;
-        gaps.push(load.finish().await?.first_after(killed)?);
-        cluster.up(leader).await?;
-    }
-    report(
-        &context,
-        "time from kill -9 of the leader to the next acknowledged write",
-        gaps,
+/// Measures the slowest write after a planned leadership transfer.
+pub(crate) async fn transfer(bench: &Bench) -> Result<()> {
+    let measure = async |n| transfer_leadership(start(bench, Side::Current).await?, n).await;
+    bench.once("transfer", FAULTS, measure).await
+}
+
+/// Measures the slowest write after the kill of a follower.
+pub(crate) async fn follower(bench: &Bench) -> Result<()> {
+    let measure = async |n| kill_followers(start(bench, Side::Current).await?, n).await;
+    bench.once("follower", FOLLOWER_KILLS, measure).await
+}
+
+/// Checks that no election happens without a fault.
+pub(crate) async fn steady(bench: &Bench) -> Result<()> {
+    let measure = async |side| {
+        let cluster = start(bench, side).await?;
+        let term = cluster.term().await?;
+        let load = Writer::start(local(&cluster, 0)?, USER, 0, EVERY);
+        sleep(bench.seconds(STEADY)).await;
+        let writes = load.finish().await?;
+        check_no_election(&cluster, term).await?;
+        Ok(vec![
+            Figure::new("writes", writes.0.len() as f64, "writes"),
+            Figure::new("failed", writes.failed() as f64, "writes"),
+            Figure::millis("slowest", writes.slowest()?),
+        ])
+    };
+    bench
+        .compare("steady", 1, 1, &[Side::Current], measure)
+        .await
+}
+
+/// Fails unless the cluster is still in this term.
+pub(crate) async fn check_no_election(cluster: &Cluster, term: u64) -> Result<()> {
+    let elections = cluster.term().await? - term;
+    ensure!(
+        elections == 0,
+        "{elections} elections happened without a fault"
     );
     Ok(())
 }
 
-async fn leader_kills_of_etcd(context: Context) -> Result<()> {
-    let mut etcd = Etcd::start(&context).await?;
+async fn start(bench: &Bench, side: Side) -> Result<Cluster> {
+    bench.cluster(side, 3, Options::PRODUCTION).await
+}
+
+async fn kill_leaders(mut cluster: Cluster, faults: usize) -> Result<Vec<Figure>> {
     let mut gaps = Vec::new();
-    for fault in 0..FAULTS {
+    for fault in 0..faults {
+        let leader = cluster.leader().await?;
+        let load = Writer::start(local(&cluster, leader + 1)?, USER, fault * NUMBERS, EVERY);
+        let (killed, writes) = around(load, cluster.kill(leader), AFTER).await?;
+        gaps.push(writes.first_after(killed)?);
+        cluster.up(leader).await?;
+    }
+    Ok(quantiles(gaps, &DELAY))
+}
+
+async fn kill_leaders_of_etcd(mut etcd: Etcd, faults: usize) -> Result<Vec<Figure>> {
+    let mut gaps = Vec::new();
+    for fault in 0..faults {
         let leader = etcd.leader().await?;
         let survivor = Etcd::endpoint((leader + 1) % etcd.size());
         let load = Writer::start(survivor, etcd::PUT, fault * NUMBERS, EVERY);
-        sleep(BEFORE).await;
-        let killed = Instant::now();
-        etcd.kill(leader).await?;
-        sleep(AFTER).await;
-        gaps.push(load.finish().await?.first_after(killed)?);
+        let (killed, writes) = around(load, etcd.kill(leader), AFTER).await?;
+        gaps.push(writes.first_after(killed)?);
         etcd.up(leader)?;
         etcd.wait_ready(leader).await?;
     }
-    report(&context, "the same for etcd with default settings", gaps);
-    Ok(())
+    Ok(quantiles(gaps, &DELAY))
 }
 
-async fn leader_freezes(context: Context) -> Result<()> {
-    let mut cluster = Cluster::start_with(&context, 3, Options::PRODUCTION).await?;
+async fn freeze_leaders(mut cluster: Cluster, faults: usize) -> Result<Vec<Figure>> {
     let (mut gaps, mut failed) = (Vec::new(), 0);
-    for fault in 0..FAULTS {
+    for fault in 0..faults {
         let leader = cluster.leader().await?;
-        let survivor = (leader + 1) % cluster.size();
-        let load = Writer::start(local(&cluster, survivor)?, USER, fault * NUMBERS, EVERY);
+        let load = Writer::start(local(&cluster, leader + 1)?, USER, fault * NUMBERS, EVERY);
         sleep(BEFORE).await;
         cluster.replica(leader)?.signal(Signal::Stop).await?;
+        // Taken after the signal, because the leader acknowledges writes until it arrives.
         let frozen = Instant::now();
         sleep(AFTER).await;
         let writes = load.finish().await?;
@@ -135,19 +155,14 @@ async fn leader_freezes(context: Context) -> Result<()> {
         wait::until("the old leader follows", AFTER * 5, follows).await?;
         cluster.wait_ready(leader).await?;
     }
-    report(
-        &context,
-        "time from SIGSTOP of the leader to the next acknowledged write",
-        gaps,
-    );
-    context.measured("writes that failed during these freezes", failed);
-    Ok(())
+    let mut figures = quantiles(gaps, &DELAY);
+    figures.push(Figure::new("failed", failed as f64, "writes"));
+    Ok(figures)
 }
 
-async fn transfers(context: Context) -> Result<()> {
-    let cluster = Cluster::start_with(&context, 3, Options::PRODUCTION).await?;
+async fn transfer_leadership(cluster: Cluster, faults: usize) -> Result<Vec<Figure>> {
     let mut windows = Windows::default();
-    for _ in 0..FAULTS {
+    for _ in 0..faults {
         let leader = cluster.leader().await?;
         let (asked, to) = ((leader + 1) % cluster.size(), (leader + 2) % cluster.size());
         let id = cluster.id_of(to).await?;
@@ -156,24 +171,20 @@ async fn transfers(context: Context) -> Result<()> {
         let transfer = async { asked.command(&words).await.map(drop) };
         windows.measure(&load, transfer).await?;
     }
-    windows.report(&context, "a planned transfer");
-    Ok(())
+    Ok(windows.figures())
 }
 
-async fn follower_kills(context: Context) -> Result<()> {
-    let mut cluster = Cluster::start_with(&context, 3, Options::PRODUCTION).await?;
+async fn kill_followers(mut cluster: Cluster, faults: usize) -> Result<Vec<Figure>> {
     let mut windows = Windows::default();
-    for _ in 0..FOLLOWER_KILLS {
+    for _ in 0..faults {
         let leader = cluster.leader().await?;
-        let (asked, follower) = ((leader + 1) % cluster.size(), (leader + 2) % cluster.size());
-        let load = local(&cluster, asked)?;
+        let (load, follower) = (local(&cluster, leader + 1)?, (leader + 2) % cluster.size());
         windows.measure(&load, cluster.kill(follower)).await?;
         cluster.up(follower).await?;
         // The replica must have caught up before the next window starts.
         sleep(AFTER).await;
     }
-    windows.report(&context, "the kill of a follower");
-    Ok(())
+    Ok(windows.figures())
 }
 
 /// Slowest write after each fault, and slowest write in an equally long window without a fault. The
@@ -198,14 +209,8 @@ impl Windows {
         Ok(())
     }
 
-    fn report(self, context: &Context, fault: &str) {
-        let what = format!("slowest write within {AFTER_SMALL:?} after {fault}");
-        report(context, &what, self.faulty);
-        report(
-            context,
-            "slowest write in an equally long window without a fault",
-            self.calm,
-        );
+    fn figures(self) -> Vec<Figure> {
+        [quantiles(self.faulty, &DELAY), quantiles(self.calm, &CALM)].concat()
     }
 }
 
@@ -215,11 +220,7 @@ async fn slowest_since(
     fault: impl Future<Output = Result<()>>,
 ) -> Result<Duration> {
     let load = Writer::start(to.clone(), USER, first, EVERY);
-    sleep(BEFORE).await;
-    let begin = Instant::now();
-    fault.await?;
-    sleep(AFTER_SMALL).await;
-    let writes = load.finish().await?;
+    let (begin, writes) = around(load, fault, AFTER_SMALL).await?;
     ensure!(
         writes.failed() == 0,
         "{} writes failed in a measurement window",
@@ -228,36 +229,21 @@ async fn slowest_since(
     writes.since(begin).slowest()
 }
 
-async fn steady(context: Context) -> Result<()> {
-    let cluster = Cluster::start_with(&context, 3, Options::PRODUCTION).await?;
-    let before = cluster.term().await?;
-    let load = Writer::start(local(&cluster, 0)?, USER, 0, EVERY);
-    sleep(STEADY).await;
-    let writes = load.finish().await?;
-    let elections = cluster.term().await? - before;
-    context.measured(
-        &format!("elections in {STEADY:?} of steady load"),
-        format!(
-            "{elections}, {} writes, {} failed, slowest {:.0?}",
-            writes.0.len(),
-            writes.failed(),
-            writes.slowest()?
-        ),
-    );
-    ensure!(
-        elections == 0,
-        "{elections} elections happened without a fault"
-    );
-    Ok(())
+/// Runs `load` before and `after` a fault. Returns the start of the fault and the writes.
+async fn around(
+    load: Writer,
+    fault: impl Future<Output = Result<()>>,
+    after: Duration,
+) -> Result<(Instant, Writes)> {
+    sleep(BEFORE).await;
+    let begin = Instant::now();
+    fault.await?;
+    sleep(after).await;
+    Ok((begin, load.finish().await?))
 }
 
+/// Returns the socket of the replica with this index, modulo the number of replicas.
 fn local(cluster: &Cluster, index: usize) -> Result<Endpoint> {
-    Ok(Endpoint::Local(cluster.replica(index)?.socket()))
-}
-
-fn report(context: &Context, what: &str, mut found: Vec<Duration>) {
-    found.sort_unstable();
-    let [p50, p99, slowest] = [0.5, 0.99, 1.0].map(|share| millis(quantile(&found, share)));
-    let figure = format!("p50 {p50}, p99 {p99}, slowest {slowest} of {}", found.len());
-    context.measured(what, figure);
+    let replica = cluster.replica(index % cluster.size())?;
+    Ok(Endpoint::Local(replica.socket()))
 }

@@ -18,15 +18,7 @@ pub(crate) async fn run(bench: &Bench) -> Result<()> {
         let hs_load = bench.executable(Side::Floor)?;
         let (folder, seconds) = (bench.context().scratch().to_owned(), bench.seconds(SECONDS));
         let figures = spawn_blocking(move || measure_all(&hs_load, &folder, seconds)).await??;
-        let samples = figures.iter().map(|figure| Sample {
-            workload: WORKLOAD,
-            n: 1,
-            side: Side::Floor,
-            metric: figure.metric,
-            value: figure.value,
-            unit: figure.unit,
-        });
-        bench.record(pair, &samples.collect::<Vec<_>>())?;
+        bench.record(pair, &Sample::all(WORKLOAD, 1, Side::Floor, &figures))?;
     }
     Ok(())
 }

@@ -7,21 +7,26 @@
     reason = "the program writes its measurements to standard output"
 )]
 
+mod api;
 mod arguments;
 mod bench;
 mod budget;
 mod burst;
 mod client;
 mod etcd;
+mod failover;
 mod floor;
 mod isolated;
+mod logins;
 mod profile;
 mod registrations;
 mod relay;
 mod report;
 mod results;
+mod rows;
 mod scale;
 mod small;
+mod snapshot;
 mod start;
 mod storm;
 
@@ -30,32 +35,11 @@ use std::process::ExitCode;
 use anyhow::{Result, bail};
 use clap::Parser as _;
 use futures::FutureExt as _;
-use futures::future::LocalBoxFuture;
 use hydrascale_kit::load::raise_open_files_limit;
 use hydrascale_kit::{Context, netns, runner};
 
 use self::arguments::{Arguments, Command};
 use self::bench::Bench;
-
-/// Function that measures the selected ones of a module's rows.
-type Run = for<'a> fn(&'a Bench) -> LocalBoxFuture<'a, Result<()>>;
-
-/// The rows of each module, in the order in which they run.
-const MODULES: &[(&[&str], Run)] = &[
-    (&["floor"], |bench| floor::run(bench).boxed_local()),
-    (&["small"], |bench| small::run(bench).boxed_local()),
-    (&["budget"], |bench| budget::run(bench).boxed_local()),
-    (&["registrations"], |bench| {
-        registrations::run(bench).boxed_local()
-    }),
-    (&["storm"], |bench| storm::run(bench).boxed_local()),
-    (&["burst"], |bench| burst::run(bench).boxed_local()),
-    (&["client"], |bench| client::run(bench).boxed_local()),
-    (&isolated::ROWS, |bench| isolated::run(bench).boxed_local()),
-    (&["relay"], |bench| relay::run(bench).boxed_local()),
-    (&["start"], |bench| start::run(bench).boxed_local()),
-    (&["scale"], |bench| scale::run(bench).boxed_local()),
-];
 
 fn main() -> ExitCode {
     run(Arguments::parse()).unwrap_or_else(|error| {
@@ -82,15 +66,13 @@ fn run(arguments: Arguments) -> Result<ExitCode> {
 async fn measure(context: Context, arguments: Arguments) -> Result<ExitCode> {
     raise_open_files_limit()?;
     netns::skip_time_wait()?;
+    let selected = arguments.selected();
     let bench = Bench::new(context, arguments)?;
     let mut failed = Vec::new();
-    for (rows, run) in MODULES {
-        if !rows.iter().any(|row| bench.wants(row)) {
-            continue;
-        }
-        let name = rows.join(", ");
+    for rows in selected {
+        let name = rows.names.join(", ");
         println!("---- {name}");
-        if let Err(error) = run(&bench).await {
+        if let Err(error) = (rows.run)(&bench).await {
             println!("FAIL {name}: {error:#}");
             bench.keep_folder();
             failed.push(name);

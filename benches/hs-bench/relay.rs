@@ -1,7 +1,6 @@
 //! Row `relay`: packets per CPU-second and latency of the relay, of `derper` and of a TLS proxy.
 
 use std::net::SocketAddr;
-use std::path::PathBuf;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail, ensure};
@@ -9,7 +8,7 @@ use hydrascale_kit::address::{RELAY_PORT, replica_ip};
 use hydrascale_kit::cluster::Options;
 use hydrascale_kit::load::Figure;
 use hydrascale_kit::process::Process;
-use hydrascale_kit::{runner, wait};
+use hydrascale_kit::wait;
 use serde::Deserialize;
 use tokio::net::TcpStream;
 use tokio::process::Command;
@@ -29,7 +28,7 @@ const SECONDS: Duration = Duration::from_secs(3);
 /// Time limit until `derper` or the proxy listens.
 const START_LIMIT: Duration = Duration::from_secs(20);
 
-/// Output of `derp-load run`, which has checked every packet.
+/// Output of `hs-load relay`, which has checked every packet.
 #[derive(Deserialize)]
 struct Figures {
     packets_per_cpu_s: f64,
@@ -53,10 +52,10 @@ pub(crate) async fn run(bench: &Bench) -> Result<()> {
 
 async fn measure(bench: &Bench, side: Side, n: usize, window: usize) -> Result<Figures> {
     let address = SocketAddr::from((replica_ip(0), RELAY_PORT));
-    let mut load = Command::new(derp_load(bench)?);
+    let mut load = Command::new(bench.executable(Side::Floor)?);
     let seconds = bench.seconds(SECONDS).as_secs_f64();
     load.args([
-        "run",
+        "relay",
         &format!("--pairs={n}"),
         &format!("--window={window}"),
         &format!("--seconds={seconds}"),
@@ -96,7 +95,7 @@ async fn start_derper(bench: &Bench, address: SocketAddr) -> Result<Process> {
 }
 
 async fn start_proxy(bench: &Bench, address: SocketAddr) -> Result<Process> {
-    let mut command = Command::new(derp_load(bench)?);
+    let mut command = Command::new(bench.executable(Side::Floor)?);
     command.args(["proxy", &address.to_string()]);
     start(bench, "proxy", command, address).await
 }
@@ -108,8 +107,7 @@ async fn start(
     mut command: Command,
     address: SocketAddr,
 ) -> Result<Process> {
-    runner::wait_until_alone().await?;
-    let context = bench.fresh_context()?;
+    let context = bench.context_alone().await?;
     command.current_dir(context.scratch()).env_clear();
     let log = context.scratch().join(format!("{name}.log"));
     let server = Process::start(name, command, &log)?;
@@ -123,17 +121,13 @@ async fn drive(bench: &Bench, mut load: Command, pid: u32) -> Result<Figures> {
     load.arg(format!("--pids={pid}")).kill_on_drop(true);
     let loading = async { load.output().await };
     let output = bench.profiled(WORKLOAD, &[pid], loading).await?;
-    let output = output.context("cannot start derp-load")?;
+    let output = output.context("cannot start hs-load")?;
     ensure!(
         output.status.success(),
-        "derp-load failed: {}",
+        "hs-load failed: {}",
         String::from_utf8_lossy(&output.stderr).trim()
     );
     Ok(serde_json::from_slice(&output.stdout)?)
-}
-
-fn derp_load(bench: &Bench) -> Result<PathBuf> {
-    Ok(bench.executable(Side::Floor)?.with_file_name("derp-load"))
 }
 
 impl Figures {

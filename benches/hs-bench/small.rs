@@ -58,3 +58,14 @@ pub(crate) fn mean_size(
     let mean = sum as f64 / cluster.size() as f64;
     Ok(Figure::new(metric, mean / MIB, "MiB"))
 }
+
+/// Returns the maximum of a number of bytes over the replicas.
+pub(crate) fn largest_size(
+    metric: &'static str,
+    cluster: &Cluster,
+    bytes: impl Fn(&Replica) -> Result<u64>,
+) -> Result<Figure> {
+    let all: Result<Vec<u64>> = cluster.replicas().iter().map(bytes).collect();
+    let largest = all?.into_iter().max().unwrap_or_default();
+    Ok(Figure::new(metric, largest as f64 / MIB, "MiB"))
+}

@@ -2,6 +2,8 @@
 
 #![allow(clippy::print_stdout, reason = "results go to standard output")]
 
+mod relay;
+
 use std::fs;
 use std::net::SocketAddr;
 use std::num::NonZeroUsize;
@@ -14,11 +16,12 @@ use hydrascale_benches::{Registrations, floor};
 use hydrascale_kit::fleet::{Plan, Policy};
 use hydrascale_kit::load::{Streams, millis, raise_open_files_limit};
 use hydrascale_kit::noise::Server;
+use tokio::runtime::Builder;
 
 #[derive(Parser)]
 #[command(
     name = "hs-load",
-    about = "Loads a control server with simulated nodes"
+    about = "Load a control server or a DERP relay with simulated nodes"
 )]
 struct Arguments {
     #[command(subcommand)]
@@ -50,6 +53,13 @@ enum Command {
     },
     /// Join nodes to any control server, check their netmaps, and print figures as JSON lines
     Streams(StreamsArguments),
+    /// Send packets through any DERP relay, and print the result as a line of JSON
+    Relay(relay::Arguments),
+    /// Serve a TLS proxy that only copies bytes, for comparison with relays
+    Proxy {
+        /// Address to listen on, IP:PORT
+        listen: SocketAddr,
+    },
 }
 
 #[derive(Args)]
@@ -99,10 +109,19 @@ struct Target {
     auth_key: String,
 }
 
-#[tokio::main]
-async fn main() -> Result<()> {
+fn main() -> Result<()> {
     raise_open_files_limit()?;
-    match Arguments::parse().command {
+    let command = Arguments::parse().command;
+    // The load of a relay has one thread, so that the other cores are left to the server.
+    let mut runtime = match matches!(command, Command::Relay(_)) {
+        true => Builder::new_current_thread(),
+        false => Builder::new_multi_thread(),
+    };
+    runtime.enable_all().build()?.block_on(run(command))
+}
+
+async fn run(command: Command) -> Result<()> {
+    match command {
         Command::Floor { folder, seconds } => {
             let seconds = Duration::from_secs(seconds);
             for figure in floor::measure_all(&std::env::current_exe()?, &folder, seconds)? {
@@ -117,6 +136,8 @@ async fn main() -> Result<()> {
             count,
         } => register(target, &clients, count).await,
         Command::Streams(arguments) => streams(arguments).await,
+        Command::Relay(arguments) => relay::run(arguments).await,
+        Command::Proxy { listen } => relay::proxy(listen).await,
     }
 }
 

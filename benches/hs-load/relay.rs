@@ -1,43 +1,22 @@
-//! Load generator `derp-load`.
-
-#![allow(clippy::print_stdout, reason = "results go to standard output")]
+//! Subcommands `relay` and `proxy`.
 
 use std::net::SocketAddr;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
+use clap::Args;
 use clap::builder::RangedU64ValueParser;
-use clap::{Args, Parser, Subcommand};
 use hydrascale_benches::relay::{Load, serve_proxy};
 use hydrascale_kit::derp::{Node, Target};
 use hydrascale_kit::load::cpu_time;
 use serde_json::json;
 use tokio::net::TcpListener;
-use tokio::runtime::{Builder, Runtime};
 
 /// Duration of the traffic before the measurement, in which buffers and TCP windows grow.
 const WARM_UP: Duration = Duration::from_millis(300);
 
-#[derive(Parser)]
-#[command(name = "derp-load", about = "Loads a DERP relay with packets")]
-struct Arguments {
-    #[command(subcommand)]
-    command: Command,
-}
-
-#[derive(Subcommand)]
-enum Command {
-    /// Send packets through a relay and print the result as a line of JSON
-    Run(Run),
-    /// Serve a TLS proxy that only copies bytes, for comparison with relays
-    Proxy {
-        /// Address to listen on, IP:PORT
-        listen: SocketAddr,
-    },
-}
-
 #[derive(Args)]
-struct Run {
+pub(crate) struct Arguments {
     /// Server to load: https://IP:PORT or http://IP:PORT for a relay, proxy://IP:PORT for the proxy
     target: Target,
     /// Number of pairs of a sender and a receiver
@@ -68,18 +47,7 @@ fn seconds(text: &str) -> Result<Duration> {
     Ok(Duration::try_from_secs_f64(text.parse()?)?)
 }
 
-fn main() -> Result<()> {
-    match Arguments::parse().command {
-        Command::Run(arguments) => {
-            // One thread, so that the other cores are left to the server.
-            let runtime = Builder::new_current_thread().enable_all().build()?;
-            runtime.block_on(run(arguments))
-        }
-        Command::Proxy { listen } => Runtime::new()?.block_on(proxy(listen)),
-    }
-}
-
-async fn run(arguments: Run) -> Result<()> {
+pub(crate) async fn run(arguments: Arguments) -> Result<()> {
     let pair = |_| [Node::generate(), Node::generate()];
     let load = Load {
         target: arguments.target,
@@ -116,7 +84,7 @@ async fn run(arguments: Run) -> Result<()> {
     Ok(())
 }
 
-async fn proxy(listen: SocketAddr) -> Result<()> {
+pub(crate) async fn proxy(listen: SocketAddr) -> Result<()> {
     let listener = TcpListener::bind(listen).await;
     let listener = listener.with_context(|| format!("cannot listen on {listen}"))?;
     println!("listening on {}", listener.local_addr()?);

@@ -7,14 +7,14 @@ use anyhow::{Context as _, Result, ensure};
 use bytes::{BufMut as _, Bytes};
 use h2::client::SendRequest;
 use hydrascale_benches::closed_loop;
-use hydrascale_kit::{http::post, runner};
+use hydrascale_kit::http::post;
 use prost::Message as _;
 use serde_json::Value;
 use tokio::net::TcpStream;
 use tokio::task::JoinSet;
 
 use super::{Load, Measured, measure};
-use crate::bench::{Bench, Side};
+use crate::bench::Bench;
 use crate::etcd::Etcd;
 
 /// Size of the command that registers a simulated node: two keys, the Hostinfo and the proof of the
@@ -34,9 +34,7 @@ struct PutRequest {
 
 /// Measures the puts on a new cluster. They use the members in turn, as the registrations do.
 pub(super) async fn put(bench: &Bench, load: Load) -> Result<Measured> {
-    bench.executable(Side::Etcd)?;
-    runner::wait_until_alone().await?;
-    let etcd = Etcd::start(&bench.fresh_context()?).await?;
+    let etcd = bench.etcd().await?;
     let mut tasks = JoinSet::new();
     let mut connections = Vec::new();
     for member in 0..etcd.size() {

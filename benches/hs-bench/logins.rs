@@ -1,97 +1,137 @@
-//! Measurement for `benches/README.md`: 500 logins at once at a slow provider, and logins by key
-//! beside them.
+//! Row `logins`: many logins at once at a slow provider, and logins by key beside them. In the
+//! floor, the requests for the server go to a process that discards them.
 
 mod user;
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::pin::pin;
-use std::process::ExitCode;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
 use hydrascale_kit::balancer::Balancer;
 use hydrascale_kit::cluster::{Cluster, Options};
-use hydrascale_kit::load::{millis, quantile};
+use hydrascale_kit::limit::within;
+use hydrascale_kit::load::Figure;
 use hydrascale_kit::noise::{CAPVER, Connection, Identity, Registration, fetch_server_key};
 use hydrascale_kit::process::Process;
 use hydrascale_kit::program::Program;
 use hydrascale_kit::sso::Provider;
-use hydrascale_kit::{Context, Group, runner, scenarios, wait};
+use hydrascale_kit::{Context, wait};
 use tokio::net::TcpStream;
 use tokio::process::Command;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, interval, sleep};
 
-use user::{SINK, User};
+use self::user::{SINK, User};
+use crate::arguments::installed;
+use crate::bench::{Bench, Sample, Side, quantiles};
+use crate::small::largest_size;
 
+const WORKLOAD: &str = "logins";
 const LIMIT: Duration = Duration::from_secs(600);
-const NEEDS: &[Program] = &[Program::Server, Program::Haproxy, Program::NodePackages];
 const LOGINS: usize = 500;
 const PROVIDER_DELAY: Duration = Duration::from_millis(300);
 const KEY_LOGIN_EVERY: Duration = Duration::from_millis(20);
 const IDLE: Duration = Duration::from_secs(5);
-/// Allowed growth of a replica's resident memory: 256 KiB per login.
-const GROWTH_BYTES_MAX: u64 = LOGINS as u64 * 256 * 1024;
+/// Allowed growth of a replica's resident memory per login, for at least [`LOGINS`] logins.
+const GROWTH_BYTES_MAX: u64 = 256 * 1024;
 const SINK_SOURCE: &str = "const [host, port] = process.argv[1].split(':');
     http.createServer((request, response) => request.resume().on('end', () => response.end()))
         .listen({ host, port, backlog: 4096 })";
 
-fn main() -> ExitCode {
-    let scenarios = scenarios! { LIMIT, NEEDS; "500 logins at once" => measure, };
-    runner::main([Group::new("logins").ci(scenarios)])
+/// Metrics of the logins by key, beside the other logins and without them.
+const LOADED: [(&str, f64); 2] = [("login by key, p50", 0.5), ("login by key, p99", 0.99)];
+const ALONE: [(&str, f64); 2] = [
+    ("login by key without load, p50", 0.5),
+    ("login by key without load, p99", 0.99),
+];
+
+pub(crate) async fn run(bench: &Bench) -> Result<()> {
+    installed(Program::Haproxy)?;
+    installed(Program::NodePackages)?;
+    for n in bench.sizes(&[LOGINS]) {
+        for pair in bench.missing_pairs(WORKLOAD, n, 1) {
+            let [served, discarded] = within(LIMIT, Box::pin(measure(bench, n))).await?;
+            let mut samples = Sample::all(WORKLOAD, n, Side::Current, &served);
+            samples.extend(Sample::all(WORKLOAD, n, Side::Floor, &discarded));
+            bench.record(pair, &samples)?;
+        }
+    }
+    Ok(())
 }
 
-async fn measure(context: Context) -> Result<()> {
+/// Returns the figures of the real logins and of the discarded ones.
+async fn measure(bench: &Bench, n: usize) -> Result<[Vec<Figure>; 2]> {
+    let context = bench.context_alone().await?;
     let _provider = Provider::start(&context, PROVIDER_DELAY).await?;
     let _sink = start_sink(&context).await?;
     let options = Options {
         blocks: Provider::config("").leak(),
         ..Options::PRODUCTION
     };
-    let mut cluster = Cluster::start_with(&context, 3, options).await?;
+    let server = bench.executable(Side::Current)?;
+    let mut cluster = Cluster::start_executable(&context, &server, 3, options).await?;
     let balancer = Balancer::start(&context).await?;
     balancer.wait_checked().await?;
     let devices = Devices::new(&cluster).await?;
+    let ((), mut served) = devices.beside(sleep(IDLE), &ALONE).await?;
+
+    let before = memory(&cluster, "VmRSS")?;
+    served.push(largest_size("memory before", &cluster, |it| {
+        it.memory("VmRSS")
+    })?);
+    let (users, figures) = log_in_all(&devices, n).await?;
+    served.extend(figures);
+    served.push(largest_size("peak memory", &cluster, |it| {
+        it.memory("VmHWM")
+    })?);
+    for (before, peak) in before.into_iter().zip(memory(&cluster, "VmHWM")?) {
+        ensure!(
+            peak <= before + n.max(LOGINS) as u64 * GROWTH_BYTES_MAX,
+            "the memory of a replica grew from {before} to {peak} bytes"
+        );
+    }
+    check_owners(&cluster, n).await?;
+
+    let discarded = repeat_all(&devices, users).await?;
+    cluster.note_term(false).await?;
+    Ok([served, discarded])
+}
+
+/// Logs in `n` users at once. A lost login is an error.
+async fn log_in_all(devices: &Devices, n: usize) -> Result<(Vec<User>, Vec<Figure>)> {
     let http = reqwest::Client::builder()
         .no_proxy()
         .redirect(reqwest::redirect::Policy::none())
         .pool_idle_timeout(Duration::from_secs(2))
         .build()?;
-    devices
-        .beside(&context, "no other load", sleep(IDLE))
-        .await?;
-
-    let before = memory(&cluster, "VmRSS")?;
     let user = |number| User::new(format!("user{number}"), http.clone());
-    let logins: JoinSet<_> = (0..LOGINS)
+    let logins: JoinSet<_> = (0..n)
         .map(|number| devices.clone().log_in(number, user(number)))
         .collect();
-    let users = devices
-        .beside(&context, "the logins", logins.join_all())
-        .await?;
-    let lost = users.iter().filter(|user| user.is_err()).count();
-    context.measured("lost logins", format!("{lost} of {LOGINS}"));
-    let users = users.into_iter().collect::<Result<Vec<_>>>()?;
-    for (before, peak) in before.into_iter().zip(memory(&cluster, "VmHWM")?) {
-        context.measured(
-            "memory of a replica",
-            format!("{} MiB before, peak {} MiB", before >> 20, peak >> 20),
-        );
-        ensure!(
-            peak <= before + GROWTH_BYTES_MAX,
-            "a replica needs too much memory"
-        );
-    }
-    check_owners(&cluster).await?;
+    let ((users, wall), mut figures) = devices.beside(join_all(logins), &LOADED).await?;
+    figures.push(wall);
+    Ok((users?, figures))
+}
 
+/// Repeats the logins with the sink in place of the server.
+async fn repeat_all(devices: &Devices, users: Vec<User>) -> Result<Vec<Figure>> {
     let repeat = |mut user: User| async move { user.repeat_with_sink().await };
-    let repeated: JoinSet<_> = users.into_iter().map(repeat).collect();
-    let results = devices
-        .beside(&context, "the discarded logins", repeated.join_all())
-        .await?;
-    cluster.note_term(false).await?;
-    results.into_iter().collect()
+    let logins: JoinSet<_> = users.into_iter().map(repeat).collect();
+    let ((done, wall), mut figures) = devices.beside(join_all(logins), &LOADED).await?;
+    figures.push(wall);
+    done.map(|_| figures)
+}
+
+/// Waits for all logins. Returns their results and the time that this took.
+async fn join_all<T: 'static>(logins: JoinSet<Result<T>>) -> (Result<Vec<T>>, Figure) {
+    let (begin, count) = (Instant::now(), logins.len());
+    let results = logins.join_all().await;
+    let lost = results.iter().filter(|result| result.is_err()).count();
+    let results: Result<Vec<T>> = results.into_iter().collect();
+    let results = results.with_context(|| format!("{lost} of {count} logins were lost"));
+    (results, Figure::seconds("wall", begin.elapsed()))
 }
 
 /// Source of simulated devices, which connect to the replicas in turn.
@@ -105,11 +145,7 @@ struct Devices {
 impl Devices {
     async fn new(cluster: &Cluster) -> Result<Self> {
         Ok(Self {
-            servers: cluster
-                .replicas()
-                .iter()
-                .map(|one| one.client_address())
-                .collect(),
+            servers: cluster.client_addresses(),
             server_key: fetch_server_key(cluster.replica(0)?.client_address()).await?,
             auth_key: cluster.create_auth_key("machines").await?,
         })
@@ -154,14 +190,14 @@ impl Devices {
         Ok(due.elapsed())
     }
 
-    /// Starts logins by key at a fixed rate until `load` ends, and reports their latency.
+    /// Starts logins by key at a fixed rate until `load` ends. Returns the output of `load` and
+    /// these quantiles of their latency.
     async fn beside<T>(
         &self,
-        context: &Context,
-        what: &str,
         load: impl Future<Output = T>,
-    ) -> Result<T> {
-        let (begin, mut load) = (Instant::now(), pin!(load));
+        metrics: &[(&'static str, f64)],
+    ) -> Result<(T, Vec<Figure>)> {
+        let mut load = pin!(load);
         let (mut ticks, mut logins) = (interval(KEY_LOGIN_EVERY), JoinSet::new());
         let output = loop {
             tokio::select! {
@@ -169,19 +205,9 @@ impl Devices {
                 due = ticks.tick() => logins.spawn(self.clone().log_in_by_key(logins.len(), due)),
             };
         };
-        let elapsed = begin.elapsed();
         let took: Result<Vec<_>> = logins.join_all().await.into_iter().collect();
-        let mut took = took.with_context(|| format!("a login by key failed beside {what}"))?;
-        took.sort();
-        let [median, p99] = [0.5, 0.99].map(|share| millis(quantile(&took, share)));
-        context.measured(
-            &format!("logins by key beside {what}"),
-            format!(
-                "{} in {elapsed:.1?}, median {median}, p99 {p99}",
-                took.len()
-            ),
-        );
-        Ok(output)
+        let took = took.context("a login by key failed")?;
+        Ok((output, quantiles(took, metrics)))
     }
 }
 
@@ -205,14 +231,14 @@ fn memory(cluster: &Cluster, field: &str) -> Result<Vec<u64>> {
 }
 
 /// Checks that every replica has the device of every user.
-async fn check_owners(cluster: &Cluster) -> Result<()> {
+async fn check_owners(cluster: &Cluster, n: usize) -> Result<()> {
     for replica in cluster.replicas() {
         let nodes = replica.command(&["nodes", "list"]).await?;
         let nodes = nodes.as_array().into_iter().flatten();
         let owned = nodes.filter(|node| node["name"] == node["user"]["name"]);
         let count = BTreeSet::from_iter(owned.map(|node| node["name"].as_str())).len();
         ensure!(
-            count == LOGINS,
+            count == n,
             "replica {} has {count} devices with the right owner",
             replica.name()
         );
