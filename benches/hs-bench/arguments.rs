@@ -58,6 +58,12 @@ pub(crate) enum Command {
     /// Run a part of the fleet of the row `scale`
     #[command(hide = true)]
     Part,
+    /// Perform one operation of the row `policy`, for callgrind
+    #[command(hide = true)]
+    PolicyOnce { operation: String, nodes: usize },
+    /// Print the memory of one engine of the row `policy`
+    #[command(hide = true)]
+    PolicyMemory { nodes: usize },
 }
 
 impl Arguments {

@@ -168,14 +168,14 @@ impl Bench {
         Ok(())
     }
 
-    /// Records one run of the current server for each size, by default for `size`.
+    /// Records one run of the current server for each size, by default for `sizes`.
     pub(crate) async fn once(
         &self,
         workload: &'static str,
-        size: usize,
+        sizes: &[usize],
         measure: impl AsyncFn(usize) -> Result<Vec<Figure>>,
     ) -> Result<()> {
-        for n in self.sizes(&[size]) {
+        for n in self.sizes(sizes) {
             let one = async |_| measure(n).await;
             self.compare(workload, n, 1, &[Side::Current], one).await?;
         }

@@ -20,7 +20,7 @@ const REASONS: [&str; 4] = ["map_ends", "mapresponse_ended", "bound_hits", "raft
 
 pub(crate) async fn run(bench: &Bench) -> Result<()> {
     bench
-        .once(WORKLOAD, NODES, async |n| measure(bench, n).await)
+        .once(WORKLOAD, &[NODES], async |n| measure(bench, n).await)
         .await
 }
 

@@ -67,13 +67,13 @@ pub(crate) async fn leader(bench: &Bench) -> Result<()> {
 /// Measures the slowest write after a planned leadership transfer.
 pub(crate) async fn transfer(bench: &Bench) -> Result<()> {
     let measure = async |n| transfer_leadership(start(bench, Side::Current).await?, n).await;
-    bench.once("transfer", FAULTS, measure).await
+    bench.once("transfer", &[FAULTS], measure).await
 }
 
 /// Measures the slowest write after the kill of a follower.
 pub(crate) async fn follower(bench: &Bench) -> Result<()> {
     let measure = async |n| kill_followers(start(bench, Side::Current).await?, n).await;
-    bench.once("follower", FOLLOWER_KILLS, measure).await
+    bench.once("follower", &[FOLLOWER_KILLS], measure).await
 }
 
 /// Checks that no election happens without a fault.

@@ -18,6 +18,7 @@ mod failover;
 mod floor;
 mod isolated;
 mod logins;
+mod policy;
 mod profile;
 mod registrations;
 mod relay;
@@ -53,6 +54,8 @@ fn run(arguments: Arguments) -> Result<ExitCode> {
         match command {
             Command::Report { file } => report::run(arguments.results.as_deref(), file.as_deref())?,
             Command::Part => scale::serve_part()?,
+            Command::PolicyOnce { operation, nodes } => policy::perform_once(operation, *nodes)?,
+            Command::PolicyMemory { nodes } => policy::print_memory(*nodes)?,
         }
         return Ok(ExitCode::SUCCESS);
     }

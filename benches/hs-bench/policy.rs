@@ -1,199 +1,196 @@
-//! Benchmarks of the policy engine: compilation of a policy and incremental changes, compared with
-//! a lower bound (`floor.rs`). Run them with `make bench-policy`; `DESIGN.md` explains the figures.
-//!
-//! ```text
-//! cargo bench                criterion: times
-//! policy --count NAME N      runs benchmark NAME once for N nodes, inside `counted`, for callgrind
-//! policy --memory N          prints the memory use of an engine for N nodes
-//! ```
-
-#![expect(clippy::print_stdout, reason = "a program that prints figures")]
-#![expect(missing_docs, reason = "criterion's macros make undocumented items")]
+//! Row `policy`: time, instructions and memory of the policy engine, without a server.
 
 mod floor;
 mod team;
 
+use std::any::Any;
+use std::env;
 use std::hint::black_box;
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 
-use anyhow::{Context, bail};
-use criterion::{BenchmarkId, Criterion};
+use anyhow::{Context as _, Result, bail, ensure};
+use hydrascale_kit::load::{Figure, resident_bytes};
 use hydrascale_policy::{Difference, Document, Engine, PolicyUsers};
-use hydrascale_state::{Change, State};
+use hydrascale_state::Change;
+use tokio::process::Command;
 
 use self::team::Team;
-
-/// Same allocator as in the server.
-#[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+use crate::bench::{Bench, Side};
 
 const SIZES: [usize; 3] = [1_000, 10_000, 100_000];
+const SIDES: [Side; 2] = [Side::Current, Side::Floor];
+const PAIRS: usize = 3;
+/// Time for which each operation is repeated.
+const SECONDS: Duration = Duration::from_secs(1);
+const OPERATIONS: [&str; 8] = [
+    "parse",
+    "full",
+    "rule",
+    "tag",
+    "node",
+    "router",
+    "difference",
+    "filter",
+];
 /// Number of engines created to measure the memory of one.
 const HELD: u64 = 8;
 
-/// Change of the state, with the engine before it and the state after it.
-struct Followed {
-    before: Arc<Engine>,
-    state: State,
-    change: Change,
+/// Prepared operation. It returns its result, so that the caller decides when that is freed.
+type Work = Box<dyn FnMut() -> Box<dyn Any>>;
+
+pub(crate) async fn run(bench: &Bench) -> Result<()> {
+    for n in bench.sizes(&SIZES) {
+        let time = async |side| times(side, n, bench.seconds(SECONDS));
+        bench.compare("policy", n, PAIRS, &SIDES, time).await?;
+    }
+    bench.once("policy-memory", &SIZES, memory).await?;
+    for n in bench.sizes(&SIZES) {
+        let count = async |side| instructions(side, n).await;
+        bench
+            .compare("policy-instructions", n, 1, &SIDES, count)
+            .await?;
+    }
+    Ok(())
 }
 
-impl Followed {
-    fn of(
-        nodes: usize,
-        what: impl Fn(&mut Team) -> anyhow::Result<Change>,
-    ) -> anyhow::Result<Self> {
-        let mut team = Team::new(nodes)?;
-        let before = Arc::new(Engine::of(&team.state));
-        let change = what(&mut team)?;
-        Ok(Self {
-            before,
-            state: team.state,
-            change,
-        })
-    }
-
-    fn follow(&self) -> Arc<Engine> {
-        self.before.follow(&self.state, &self.change)
-    }
-}
-
-/// Prepares the change with this name.
-fn change(name: &str, nodes: usize) -> anyhow::Result<Followed> {
-    match name {
-        "rule" => Followed::of(nodes, |team| team.set_policy(Some(501))),
-        "tag" => Followed::of(nodes, |team| team.retag(nodes / 6 * 3 + 2)),
-        "node" => Followed::of(nodes, |team| team.add_node(nodes)),
-        "router" => Followed::of(nodes, |team| team.add_node(nodes + 20)),
-        _ => bail!("unknown benchmark {name}"),
+/// Returns the metrics of a side, each with its operation.
+fn metrics(side: Side) -> Vec<(&'static str, &'static str)> {
+    match side == Side::Floor {
+        true => vec![("full", "floor")],
+        false => OPERATIONS.map(|name| (name, name)).into(),
     }
 }
 
-fn measure(criterion: &mut Criterion) -> anyhow::Result<()> {
-    for nodes in SIZES {
-        let sets = floor::sets(nodes);
-        criterion.bench_with_input(
-            BenchmarkId::new("floor", nodes),
-            &nodes,
-            |bencher, nodes| {
-                bencher.iter(|| floor::classes(*nodes, &sets));
-            },
-        );
-        let team = Team::new(nodes)?;
-        let text = team::policy(nodes, None);
-        let id = BenchmarkId::new("parse", nodes);
-        criterion.bench_with_input(id, &text, |bencher, text| {
-            bencher.iter(|| Document::parse(text, &PolicyUsers::default()));
-        });
-        let document = Document::parse(&text, &PolicyUsers::default())?;
-        let document = Arc::new(document);
-        let id = BenchmarkId::new("full", nodes);
-        criterion.bench_with_input(id, &team.state, |bencher, state| {
-            bencher.iter(|| Engine::new(Arc::clone(&document), state));
-        });
-        for name in ["rule", "tag", "node", "router"] {
-            let followed = change(name, nodes)?;
-            let id = BenchmarkId::new(name, nodes);
-            criterion.bench_with_input(id, &followed, |bencher, followed| {
-                bencher.iter(|| followed.follow());
-            });
+/// Returns the mean time of each operation.
+fn times(side: Side, n: usize, duration: Duration) -> Result<Vec<Figure>> {
+    let (team, mut figures) = (Team::new(n)?, Vec::new());
+    for (metric, operation) in metrics(side) {
+        let mut work = prepare(operation, team.clone())?;
+        let (begin, mut calls) = (Instant::now(), 0);
+        while calls == 0 || begin.elapsed() < duration {
+            black_box(work());
+            calls += 1;
         }
-        let followed = change("rule", nodes)?;
-        let after = followed.follow();
-        criterion.bench_function(&format!("difference/{nodes}"), |bencher| {
-            bencher.iter(|| Difference::of(&followed.before, &after));
-        });
-        let engine = Engine::of(&team.state);
-        let ids: Vec<_> = team.state.nodes().map(|node| node.id).collect();
-        let mut next = ids.iter().cycle();
-        criterion.bench_function(&format!("filter/{nodes}"), |bencher| {
-            bencher.iter(|| next.next().map(|id| engine.filter(*id)));
-        });
+        figures.push(Figure::millis(metric, begin.elapsed() / calls));
     }
+    Ok(figures)
+}
+
+/// Counts the instructions of each operation in a child process under callgrind.
+async fn instructions(side: Side, n: usize) -> Result<Vec<Figure>> {
+    let mut figures = Vec::new();
+    for (metric, operation) in metrics(side) {
+        let mut child = Command::new("valgrind");
+        child.args(["--tool=callgrind", "--callgrind-out-file=/dev/null"]);
+        child.args(["--toggle-collect=hs_bench::policy::counted", "--log-fd=1"]);
+        child.arg(env::current_exe()?);
+        let log = stdout(child.args(["policy-once", operation, &n.to_string()])).await?;
+        let count = log.lines().find_map(|line| line.split_once("Collected : "));
+        let count: f64 = count.context("callgrind printed no count")?.1.parse()?;
+        ensure!(count > 0.0, "callgrind did not find the function `counted`");
+        figures.push(Figure::new(metric, count / 1e6, "million"));
+    }
+    Ok(figures)
+}
+
+/// Measures the memory in a child process, which has no freed memory of other runs to reuse.
+async fn memory(n: usize) -> Result<Vec<Figure>> {
+    let mut child = Command::new(env::current_exe()?);
+    let output = stdout(child.args(["policy-memory", &n.to_string()])).await?;
+    let [bytes, classes]: [f64; 2] = serde_json::from_str(&output)?;
+    Ok(vec![
+        Figure::new("engine", bytes, "B"),
+        Figure::new("per node", bytes / n as f64, "B"),
+        Figure::new("classes", classes, "classes"),
+        Figure::new("per class", bytes / classes, "B"),
+    ])
+}
+
+async fn stdout(command: &mut Command) -> Result<String> {
+    let program = command.as_std().get_program().display().to_string();
+    let output = command.kill_on_drop(true).output().await;
+    let output = output.with_context(|| format!("cannot start {program}"))?;
+    let errors = String::from_utf8_lossy(&output.stderr);
+    ensure!(output.status.success(), "{program} failed: {errors}");
+    Ok(String::from_utf8(output.stdout)?)
+}
+
+/// Performs an operation once, inside [`counted`].
+pub(crate) fn perform_once(operation: &str, n: usize) -> Result<()> {
+    counted(&mut prepare(operation, Team::new(n)?)?);
     Ok(())
 }
 
 /// Function whose instructions callgrind counts.
 #[inline(never)]
-fn counted<T>(work: impl FnOnce() -> T) -> T {
+fn counted(work: &mut Work) -> Box<dyn Any> {
     black_box(work())
 }
 
-fn count(what: &str, nodes: usize) -> anyhow::Result<()> {
-    match what {
+/// Prints the bytes and the classes of one engine as a JSON array.
+pub(crate) fn print_memory(n: usize) -> Result<()> {
+    let (team, document) = (Team::new(n)?, document(n)?);
+    let engine = || Engine::new(Arc::clone(&document), &team.state);
+    let (first, own) = (engine(), [std::process::id()]);
+    let before = resident_bytes(&own)?;
+    let held: Vec<Engine> = (0..HELD).map(|_| engine()).collect();
+    let bytes = resident_bytes(&own)?.saturating_sub(before) / HELD;
+    println!("[{bytes}, {}]", first.class_count());
+    black_box(held);
+    Ok(())
+}
+
+fn prepare(operation: &str, mut team: Team) -> Result<Work> {
+    let n = team.nodes;
+    let before = Arc::new(Engine::of(&team.state));
+    Ok(match operation {
         "floor" => {
-            let sets = floor::sets(nodes);
-            black_box(counted(|| floor::classes(nodes, &sets)));
+            let sets = floor::sets(n);
+            work(move || floor::classes(n, &sets))
         }
         "parse" => {
-            let text = team::policy(nodes, None);
-            black_box(counted(|| Document::parse(&text, &PolicyUsers::default())))?;
+            let text = team::policy(n, None);
+            work(move || Document::parse(&text, &PolicyUsers::default()))
         }
         "full" => {
-            let team = Team::new(nodes)?;
-            let document = Document::parse(&team::policy(nodes, None), &PolicyUsers::default())?;
-            let document = Arc::new(document);
-            black_box(counted(|| Engine::new(document, &team.state)));
+            let document = document(n)?;
+            work(move || Engine::new(Arc::clone(&document), &team.state))
         }
         "difference" => {
-            let followed = change("rule", nodes)?;
-            let after = followed.follow();
-            black_box(counted(|| Difference::of(&followed.before, &after)));
+            let change = change("rule", &mut team)?;
+            let after = before.follow(&team.state, &change);
+            work(move || Difference::of(&before, &after))
+        }
+        "filter" => {
+            let ids: Vec<_> = team.state.nodes().map(|node| node.id).collect();
+            let mut ids = ids.into_iter().cycle();
+            work(move || ids.next().map(|id| before.filter(id)))
         }
         name => {
-            let followed = change(name, nodes)?;
-            black_box(counted(|| followed.follow()));
+            let change = change(name, &mut team)?;
+            work(move || before.follow(&team.state, &change))
         }
-    }
-    Ok(())
+    })
 }
 
-fn memory(nodes: usize) -> anyhow::Result<()> {
-    let team = Team::new(nodes)?;
-    let document = Document::parse(&team::policy(nodes, None), &PolicyUsers::default())?;
-    let document = Arc::new(document);
-    let mut held = vec![Engine::new(Arc::clone(&document), &team.state)];
-    let classes = held.first().context("no engine")?.class_count() as u64;
-    let before = resident_bytes()?;
-    for _ in 0..HELD {
-        held.push(Engine::new(Arc::clone(&document), &team.state));
-    }
-    let engine = resident_bytes()?.saturating_sub(before) / HELD;
-    println!(
-        "{nodes} nodes: {engine} bytes per engine, {} bytes per node, {classes} classes, {} bytes \
-         per class",
-        engine / nodes as u64,
-        engine / classes.max(1)
-    );
-    drop(held);
-    Ok(())
+fn work<T: Any>(mut operation: impl FnMut() -> T + 'static) -> Work {
+    Box::new(move || Box::new(operation()))
 }
 
-fn resident_bytes() -> anyhow::Result<u64> {
-    let status = std::fs::read_to_string("/proc/self/status")?;
-    let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:"));
-    let kib: u64 = line
-        .context("no VmRSS")?
-        .trim()
-        .trim_end_matches(" kB")
-        .parse()?;
-    Ok(kib * 1024)
+/// Applies the change with this name.
+fn change(name: &str, team: &mut Team) -> Result<Change> {
+    let n = team.nodes;
+    match name {
+        "rule" => team.set_policy(Some(501)),
+        "tag" => team.retag(n / 6 * 3 + 2),
+        "node" => team.add_node(n),
+        "router" => team.add_node(n + 20),
+        _ => bail!("unknown operation {name}"),
+    }
 }
 
-fn main() -> anyhow::Result<()> {
-    let arguments: Vec<String> = std::env::args().collect();
-    let arguments = arguments.iter().skip(1).map(String::as_str);
-    let arguments: Vec<&str> = arguments
-        .filter(|argument| *argument != "--bench")
-        .collect();
-    match arguments.as_slice() {
-        ["--count", what, nodes] => count(what, nodes.parse()?),
-        ["--memory", nodes] => memory(nodes.parse()?),
-        _ => {
-            let mut criterion = Criterion::default().configure_from_args();
-            measure(&mut criterion)?;
-            criterion.final_summary();
-            Ok(())
-        }
-    }
+fn document(n: usize) -> Result<Arc<Document>> {
+    let text = team::policy(n, None);
+    Ok(Arc::new(Document::parse(&text, &PolicyUsers::default())?))
 }

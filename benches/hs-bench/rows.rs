@@ -5,8 +5,8 @@ use futures::future::LocalBoxFuture;
 
 use crate::bench::{Bench, Side, VERSIONS};
 use crate::{
-    api, budget, burst, client, failover, floor, isolated, logins, registrations, relay, scale,
-    small, snapshot, start, storm,
+    api, budget, burst, client, failover, floor, isolated, logins, policy, registrations, relay,
+    scale, small, snapshot, start, storm,
 };
 
 /// Rows that one function measures.
@@ -49,6 +49,7 @@ const OPTIONAL: &[Rows] = rows! {
     ["snapshot"], CURRENT => snapshot::run;
     ["logins"], CURRENT => logins::run;
     ["api"], CURRENT => api::run;
+    ["policy"], [] => policy::run;
 };
 
 /// Returns all rows, in the order in which they run.

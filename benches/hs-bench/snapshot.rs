@@ -25,7 +25,7 @@ const BUILT: &str = "snapshot built";
 
 pub(crate) async fn run(bench: &Bench) -> Result<()> {
     bench
-        .once("snapshot", NODES, async |n| measure(bench, n).await)
+        .once("snapshot", &[NODES], async |n| measure(bench, n).await)
         .await
 }
 

@@ -7,10 +7,10 @@ use std::collections::HashMap;
 use super::team::{Dst, Kind, kind, rules};
 
 /// Set of nodes.
-pub type Bits = Vec<u64>;
+pub(super) type Bits = Vec<u64>;
 
 /// Returns the source and destination nodes of each rule.
-pub fn sets(nodes: usize) -> Vec<(Bits, Bits)> {
+pub(super) fn sets(nodes: usize) -> Vec<(Bits, Bits)> {
     let bits = |belongs: &dyn Fn(&Kind) -> bool| {
         let mut bits = vec![0; nodes.div_ceil(64)];
         for node in (0..nodes).filter(|node| belongs(&kind(*node, nodes))) {
@@ -39,7 +39,7 @@ pub fn sets(nodes: usize) -> Vec<(Bits, Bits)> {
 }
 
 /// Returns the peers of each class of nodes.
-pub fn classes(nodes: usize, rules: &[(Bits, Bits)]) -> Vec<Bits> {
+pub(super) fn classes(nodes: usize, rules: &[(Bits, Bits)]) -> Vec<Bits> {
     let mut signatures = vec![0_u64; nodes];
     for (number, (src, dst)) in rules.iter().enumerate() {
         sign(&mut signatures, src, number as u64 * 2 + 1);

@@ -9,10 +9,10 @@
 use std::fmt::Write as _;
 
 use anyhow::{Context, bail};
-use hydrascale_state::{ApplyContext, Change, State};
-use hydrascale_types::Timestamp;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{self, Command, outcome};
+use hydrascale_state::{ApplyContext, Change, State};
+use hydrascale_types::Timestamp;
 
 const GROUPS: usize = 40;
 const TAGS: usize = 25;
@@ -21,31 +21,32 @@ const RULES: usize = 1_000;
 const USERS_MAX: usize = 2_000;
 
 /// Rule of the policy, with the numbers of its groups and tag.
-pub struct TeamRule {
-    pub groups: [usize; 2],
-    pub dst: Dst,
+pub(super) struct TeamRule {
+    pub(super) groups: [usize; 2],
+    pub(super) dst: Dst,
 }
 
 /// Destination of a rule.
-pub enum Dst {
+pub(super) enum Dst {
     Tag(usize),
     Cidr(usize),
 }
 
 /// Kind of a node.
-pub enum Kind {
+pub(super) enum Kind {
     Person { groups: [usize; 2] },
     Server { tags: [usize; 2] },
 }
 
 /// Simulated tailnet.
-pub struct Team {
-    pub state: State,
-    pub nodes: usize,
+#[derive(Clone)]
+pub(super) struct Team {
+    pub(super) state: State,
+    pub(super) nodes: usize,
     index: u64,
 }
 
-pub fn rules() -> Vec<TeamRule> {
+pub(super) fn rules() -> Vec<TeamRule> {
     let rule = |rule: usize| TeamRule {
         groups: [rule * 7 % GROUPS, (rule * 11 + rule / GROUPS) % GROUPS],
         dst: if rule % 10 == 3 {
@@ -58,14 +59,14 @@ pub fn rules() -> Vec<TeamRule> {
 }
 
 fn users(nodes: usize) -> usize {
-    (nodes / 10).min(USERS_MAX)
+    (nodes / 10).clamp(1, USERS_MAX)
 }
 
 fn groups_of(user: usize) -> [usize; 2] {
     [user % GROUPS, (user / GROUPS * 3 + user) % GROUPS]
 }
 
-pub fn kind(node: usize, nodes: usize) -> Kind {
+pub(super) fn kind(node: usize, nodes: usize) -> Kind {
     if node % 3 == 2 {
         let server = node / 3;
         let tags = [server % TAGS, (server / TAGS * 7 + server) % TAGS];
@@ -77,7 +78,7 @@ pub fn kind(node: usize, nodes: usize) -> Kind {
 }
 
 /// Returns the policy text. Rule `moved` has another destination tag than usual.
-pub fn policy(nodes: usize, moved: Option<usize>) -> String {
+pub(super) fn policy(nodes: usize, moved: Option<usize>) -> String {
     let mut text = String::from("{\"groups\": {\n");
     for group in 0..GROUPS {
         let members = (0..users(nodes)).filter(|user| groups_of(*user).contains(&group));
@@ -116,7 +117,7 @@ pub fn policy(nodes: usize, moved: Option<usize>) -> String {
 
 impl Team {
     /// Creates a tailnet with this number of nodes.
-    pub fn new(nodes: usize) -> anyhow::Result<Self> {
+    pub(super) fn new(nodes: usize) -> anyhow::Result<Self> {
         let mut team = Self {
             state: State::default(),
             nodes,
@@ -165,7 +166,7 @@ impl Team {
     }
 
     /// Adds the node with this number.
-    pub fn add_node(&mut self, node: usize) -> anyhow::Result<Change> {
+    pub(super) fn add_node(&mut self, node: usize) -> anyhow::Result<Change> {
         let (key, _) = self.auth_key(node)?;
         let mut machine = [0; 32];
         for (byte, value) in machine.iter_mut().zip((node as u64 + 1).to_be_bytes()) {
@@ -228,7 +229,7 @@ impl Team {
     }
 
     /// Sets the policy. Rule `moved` has another destination than usual.
-    pub fn set_policy(&mut self, moved: Option<usize>) -> anyhow::Result<Change> {
+    pub(super) fn set_policy(&mut self, moved: Option<usize>) -> anyhow::Result<Change> {
         let text = policy(self.nodes, moved);
         let (_, change) = self.apply(Op::SetPolicy(v1::SetPolicy {
             text,
@@ -239,7 +240,7 @@ impl Team {
     }
 
     /// Changes the tags of a server.
-    pub fn retag(&mut self, node: usize) -> anyhow::Result<Change> {
+    pub(super) fn retag(&mut self, node: usize) -> anyhow::Result<Change> {
         let node = self.state.nodes().nth(node).context("no such node")?;
         let op = Op::SetNodeTags(v1::SetNodeTags {
             node_id: node.id.0,
