@@ -48,7 +48,7 @@ fn main() -> Result<()> {
     let measured = if callgrind::is_installed() {
         measure(arguments.profiles.as_deref())?
     } else {
-        let missing = "valgrind is missing: run `deploy/build/packages valgrind` to install it";
+        let missing = "valgrind is missing: run `.ci/tools valgrind` to install it";
         let on_ci = env::var("CI").is_ok_and(|ci| ci == "true");
         ensure!(!on_ci && !arguments.update, missing);
         println!("instructions SKIPPED: {missing}");

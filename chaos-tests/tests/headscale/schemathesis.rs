@@ -11,7 +11,12 @@ use hydrascale_kit::{Context, Scenario, scenarios};
 use serde_json::json;
 use tokio::process::Command;
 
-const NEEDS: &[Program] = &[Program::Server, Program::Haproxy, Program::Schemathesis];
+const NEEDS: &[Program] = &[
+    Program::Server,
+    Program::Haproxy,
+    Program::Python,
+    Program::Schemathesis,
+];
 const HOOKS: &str = include_str!("../../schemathesis/hooks.py");
 /// Checks of the responses. Checks of acceptance are absent: the API also takes the forms of older
 /// versions, and refuses values for reasons that a schema cannot express.
@@ -61,13 +66,14 @@ async fn run(context: &Context, arguments: &str) -> Result<()> {
     let balancer = Balancer::start(context).await?;
     balancer.wait_checked().await?;
     std::fs::write(context.scratch().join("hooks.py"), HOOKS)?;
-    let status = Command::new(Program::Schemathesis.path())
+    let status = Command::new(Program::Python.path())
         .args(["-m", "schemathesis.cli", "run", "--no-color", "--no-shrink"])
         .args(["--checks", CHECKS, "--suppress-health-check", "all"])
         .args(["--warnings", "off"])
         .args(arguments.split(' '))
         .arg(format!("{}/api/v1/openapi.yaml", options.tls.url()))
         .env_clear()
+        .env("PYTHONPATH", Program::Schemathesis.path())
         .env("SCHEMATHESIS_HOOKS", "hooks")
         .env("LOCAL_SOCKET", cluster.replica(0)?.socket())
         .current_dir(context.scratch())
