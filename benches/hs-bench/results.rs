@@ -7,14 +7,15 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use anyhow::{Context as _, Result, ensure};
+use hydrascale_kit::program::cache_folder;
 use serde::{Deserialize, Serialize};
 use time::OffsetDateTime;
 use time::format_description::well_known::Rfc3339;
 
 use crate::bench::{Sample, Side};
 
-/// Default folder, relative to the root of the checkout.
-const FOLDER: &str = "benches/results";
+/// Default folder, below the cache folder.
+const FOLDER: &str = "bench";
 /// Suffix of the commit if the work tree differs from it.
 const DIRTY: &str = "-dirty";
 
@@ -48,14 +49,10 @@ pub(crate) struct Results {
 impl Results {
     /// Reads the existing results in `folder`, or else in the default folder.
     pub(crate) fn open(folder: Option<&Path>) -> Result<Self> {
-        let folder = match folder {
-            Some(folder) => folder.to_owned(),
-            None => Path::new(&git(&["rev-parse", "--show-toplevel"])?).join(FOLDER),
-        };
+        let folder = folder.map_or_else(|| cache_folder().join(FOLDER), Path::to_owned);
         fs::create_dir_all(&folder).with_context(|| format!("create {}", folder.display()))?;
         let mut commit = git(&["rev-parse", "--short=7", "HEAD"])?;
-        let not_results = format!(":(top,exclude){FOLDER}");
-        if !git(&["status", "--porcelain", "--", ":/", &not_results])?.is_empty() {
+        if !git(&["status", "--porcelain"])?.is_empty() {
             commit += DIRTY;
         }
         let mut results = Self {
