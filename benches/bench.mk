@@ -1,0 +1,31 @@
+# make bench ROW="fan-out memory" ARGS="--pairs 1"
+#
+# ROW selects rows, and ARGS passes options; benches/README.md lists both. PROFILE=dev measures the build of the tests,
+# and RESULTS=folder replaces the folder `bench` of the cache.
+# Both versions of the server link the shared RocksDB library of the tests.
+
+BENCH = $(CARGO_TARGET_DIR)/$(PROFILE_FOLDER)/hs-bench $(if $(RESULTS),--results $(RESULTS))
+BENCH_BASELINE_PROFILE = $(if $(filter debug,$(PROFILE_FOLDER)),dev,release)
+BENCH_BASELINE = $(BASELINE_SERVER)$(if $(filter release,$(BENCH_BASELINE_PROFILE)),-release)
+BENCH_WITHOUT_BASELINE := floor burst scale transfer follower steady snapshot logins api policy
+BENCH_NEEDS_BASELINE = $(if $(ROW),$(filter-out $(BENCH_WITHOUT_BASELINE),$(ROW)),yes)
+
+# Tools of the default rows, and of single rows.
+BENCH_TOOLS_default := perf etcd tailscale derper
+BENCH_TOOLS_budget := perf
+BENCH_TOOLS_registrations := etcd
+BENCH_TOOLS_client := tailscale
+BENCH_TOOLS_relay := derper
+BENCH_TOOLS_failover := etcd
+BENCH_TOOLS_logins := haproxy node-packages
+BENCH_TOOLS_policy := valgrind
+BENCH_IS_PROFILED = $(filter --profile,$(ARGS))
+BENCH_TOOLS = namespace $(foreach row,$(or $(ROW),default),$(BENCH_TOOLS_$(row))) $(if $(BENCH_IS_PROFILED),perf)
+
+.PHONY: bench
+bench: setup-build
+	@$(STAGE) tools .ci/tools $(sort $(BENCH_TOOLS))
+	@$(STAGE) bench-build $(PROFILE_BUILD) --bin hs-bench --bin hs-load
+	@$(if $(BENCH_NEEDS_BASELINE),$(STAGE) predecessor-build .ci/predecessor $(BASELINE_COMMIT) $(BENCH_BASELINE_PROFILE))
+	@$(STAGE) bench $(BENCH) $(ROW) $(ARGS) --baseline $(BENCH_BASELINE)
+	@$(if $(BENCH_IS_PROFILED),,$(BENCH) report)
