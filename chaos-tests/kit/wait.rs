@@ -26,3 +26,17 @@ pub async fn until<T>(
         tokio::time::sleep((begin.elapsed() / 20).clamp(PAUSE_MIN, PAUSE_MAX)).await;
     }
 }
+
+/// Calls `attempt` until it succeeds. After the time limit, the error includes the last one.
+pub async fn until_ok<T>(
+    what: &str,
+    limit: Duration,
+    mut attempt: impl AsyncFnMut() -> Result<T>,
+) -> Result<T> {
+    let mut last = String::new();
+    let look = async || attempt().await.map_err(|it| last = format!("{it:#}")).ok();
+    match until(what, limit, look).await {
+        Ok((found, _)) => Ok(found),
+        Err(error) => bail!("{error}: {last}"),
+    }
+}

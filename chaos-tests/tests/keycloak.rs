@@ -107,7 +107,7 @@ async fn disabled(site: &Site, phone: &Tailscaled) -> Result<()> {
     const REASON: &str = "the account is disabled at the identity provider";
     site.realm.set_enabled("bob", false).await?;
     phone.expect("status", REASON).await?;
-    phone.expect("status --json", "\"Peer\": null").await?;
+    phone.expect_status("\"Peer\": null").await?;
     site.expect("nodes list --wide", REASON).await?;
     site.expect("audit list --target bob@example.com", "user.suspend")
         .await?;

@@ -1,6 +1,8 @@
-//! The official client: `tailscaled` in userspace mode, controlled by the `tailscale` command.
+//! The official client: `tailscaled` in userspace mode, controlled by the `tailscale` command and
+//! observed through its LocalAPI.
 
 use std::{
+    net::IpAddr,
     path::{Path, PathBuf},
     process::Stdio,
     time::Duration,
@@ -11,19 +13,15 @@ use reqwest::Method;
 use serde_json::Value;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::options::ClientOptions;
-use crate::{
-    address::ACME_ADDRESS,
-    cluster::sum_of,
-    http::{self, Endpoint},
-    process::Process,
-    program::Program,
-};
+use super::{local_api::LocalApi, options::ClientOptions};
+use crate::{address::ACME_ADDRESS, cluster::sum_of, process::Process, program::Program, wait};
 
 /// Time limit for a command that must succeed.
 const COMMAND_LIMIT: Duration = Duration::from_secs(60);
 /// Time limit for one attempt of a command that is repeated.
 const ATTEMPT_LIMIT: Duration = Duration::from_secs(10);
+/// Time limit for one ping that is repeated.
+const PING_LIMIT: Duration = Duration::from_secs(1);
 /// Pause between two attempts.
 const PAUSE: Duration = Duration::from_millis(200);
 /// Option for the socket of the daemon, relative to its home folder.
@@ -72,7 +70,7 @@ impl Tailscaled {
             options: options.clone(),
             home,
         };
-        client.expect("status --json", "BackendState").await?;
+        client.expect_status("BackendState").await?;
         Ok(client)
     }
 
@@ -97,7 +95,7 @@ impl Tailscaled {
     pub async fn begin_login(&self, flags: &str) -> Result<String> {
         let status: Value = tokio::select! {
             ended = self.up(flags) => bail!("`tailscale up` ended without a login: {ended:?}"),
-            status = self.expect("status --json", "\"AuthURL\": \"http") => serde_json::from_str(&status?)?,
+            status = self.expect_status("\"AuthURL\": \"http") => serde_json::from_str(&status?)?,
         };
         Ok(status["AuthURL"].as_str().unwrap_or_default().to_owned())
     }
@@ -105,7 +103,18 @@ impl Tailscaled {
     /// Waits until the client is in this state (`ipn.State`), such as `Running`.
     pub async fn expect_state(&self, state: &str) -> Result<()> {
         let field = format!("\"BackendState\": \"{state}\"");
-        self.expect("status --json", &field).await.map(drop)
+        self.expect_status(&field).await.map(drop)
+    }
+
+    /// Waits until the status, as `tailscale status --json` prints it, contains `text`. Returns it.
+    pub async fn expect_status(&self, text: &str) -> Result<String> {
+        let what = format!("the status of {} contains {text:?}", self.hostname());
+        wait::until_ok(&what, COMMAND_LIMIT, async || {
+            let status = format!("{:#}", self.status().await?);
+            ensure!(status.contains(text), "{status}");
+            Ok(status)
+        })
+        .await
     }
 
     /// Runs `tailscale` with the words of `line` and returns its output.
@@ -156,38 +165,66 @@ impl Tailscaled {
         Ok(output.into_owned())
     }
 
-    /// Returns the output of `tailscale status --json` (`ipnstate.Status`).
+    /// Returns the LocalAPI.
+    pub fn local_api(&self) -> LocalApi {
+        LocalApi(self.home.join("tailscaled.sock"))
+    }
+
+    async fn get(&self, path: &str) -> Result<String> {
+        let api = self.local_api();
+        api.call(Method::GET, path, "", COMMAND_LIMIT).await
+    }
+
+    /// Returns the status (`ipnstate.Status`).
     pub async fn status(&self) -> Result<Value> {
-        Ok(serde_json::from_str(&self.run("status --json").await?)?)
+        Ok(serde_json::from_str(&self.get("status").await?)?)
+    }
+
+    /// Returns the status of the peer whose DNS name starts with `name` (`ipnstate.PeerStatus`).
+    pub async fn peer(&self, name: &str) -> Result<Value> {
+        let status = self.status().await?;
+        let label = format!("{name}.");
+        let mut peers = status["Peer"].as_object().into_iter().flatten();
+        let has_name = |peer: &Value| Some(peer["DNSName"].as_str()?.starts_with(&label));
+        let found = peers.find(|(_, peer)| has_name(peer) == Some(true));
+        let (_, peer) = found.with_context(|| format!("{} has no peer {name}", self.hostname()))?;
+        Ok(peer.clone())
     }
 
     /// Returns how often the client has rebuilt its whole netmap instead of applying a delta.
     pub async fn rebuilds(&self) -> Result<f64> {
-        let rebuilds = sum_of(&self.run("debug metrics").await?, REBUILDS);
+        let rebuilds = sum_of(&self.get("metrics").await?, REBUILDS);
         // The full map counts too.
         ensure!(rebuilds > 0.0, "the client does not count {REBUILDS}");
         Ok(rebuilds)
     }
 
-    /// Waits until `peer` answers a ping through the WireGuard tunnel.
+    /// Waits until `peer`, a name or an address, answers a ping through the WireGuard tunnel.
     pub async fn reach(&self, peer: &str) -> Result<()> {
-        let ping = format!("ping --tsmp --c=1 --timeout=1s {peer}");
-        self.expect(&ping, "pong from").await.map(drop)
+        let peer = peer.trim();
+        let what = format!("{} reaches {peer}", self.hostname());
+        wait::until_ok(&what, COMMAND_LIMIT, async || {
+            if peer.parse::<IpAddr>().is_ok() {
+                return self.send_ping("TSMP", peer, PING_LIMIT).await;
+            }
+            let peer = self.peer(peer).await?;
+            let address = peer["TailscaleIPs"][0].as_str().context("no address")?;
+            self.send_ping("TSMP", address, PING_LIMIT).await
+        })
+        .await
     }
 
     /// Returns true if `address` answers one ping through the tunnel and the packet filter within
-    /// `limit`. It uses the LocalAPI, which is cheaper than a process for each ping.
+    /// `limit`.
     pub async fn ping(&self, address: &str, limit: Duration) -> bool {
-        let local = Endpoint::Local(self.home.join("tailscaled.sock"));
-        let path = format!("/localapi/v0/ping?ip={address}&type=ICMP");
-        let result = async {
-            let request = local.request(Method::POST, &path, limit).ok()?;
-            let answer = http::send(request.header("Host", "local-tailscaled.sock")).await;
-            serde_json::from_str::<Value>(&answer.ok()?.body).ok()
-        };
-        result
-            .await
-            .is_some_and(|result| result["NodeIP"] == address)
+        self.send_ping("ICMP", address, limit).await.is_ok()
+    }
+
+    async fn send_ping(&self, kind: &str, address: &str, limit: Duration) -> Result<()> {
+        let (api, path) = (self.local_api(), format!("ping?ip={address}&type={kind}"));
+        let result: Value = serde_json::from_str(&api.call(Method::POST, &path, "", limit).await?)?;
+        ensure!(result["NodeIP"] == address, "{result}");
+        Ok(())
     }
 
     /// Waits until the client's resolver answers `name` with `address`.

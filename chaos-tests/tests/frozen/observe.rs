@@ -9,7 +9,7 @@ use tokio::time::{sleep, timeout_at};
 
 /// Time limit for a step that is not measured.
 pub(crate) const STEP_LIMIT: Duration = Duration::from_secs(60);
-/// Pause between two observations, each of which starts a process.
+/// Pause between two observations.
 const PAUSE: Duration = Duration::from_millis(200);
 
 /// Returns the time from `begin` until `holds` returns true; `None` if that takes more than `limit`.
@@ -58,8 +58,9 @@ pub(crate) async fn wait_home(viewer: &Tailscaled, name: &str, replica: &str) ->
 
 /// Returns true if `to` answers a ping of `from` that passes the tunnel and the packet filter.
 pub(crate) async fn reaches(from: &Tailscaled, to: &Tailscaled) -> bool {
-    let ping = format!("ping --icmp --c=1 --timeout=1s {}", to.hostname());
-    from.run(&ping).await.is_ok()
+    let peer = peer(from, to.hostname()).await.unwrap_or_default();
+    let address = peer["TailscaleIPs"][0].as_str().unwrap_or_default();
+    from.ping(address, Duration::from_secs(1)).await
 }
 
 /// Returns true if each of the clients answers a ping of the other.

@@ -49,17 +49,17 @@ async fn every_method(context: Context) -> Result<()> {
             }
             "settings" => {
                 let updates = "\"default-auto-update\": [\n        true";
-                laptop.expect("status --json", updates).await?;
+                laptop.expect_status(updates).await?;
                 tailnet.kill_leader().await?;
             }
             "unauthorized" => {
                 server.expect_state("NeedsMachineAuth").await?;
-                laptop.expect("status --json", "\"Peer\": null").await?;
+                laptop.expect_status("\"Peer\": null").await?;
             }
             "authorized" => laptop.reach("server").await?,
             "changed" => {
                 server.expect("ip -4", "100.64.7.7").await?;
-                laptop.expect("status --json", "10.7.0.0/24").await?;
+                laptop.expect_status("10.7.0.0/24").await?;
                 laptop.resolve("db.tail.test", "100.64.7.7").await?;
                 laptop.reach("db").await?;
             }

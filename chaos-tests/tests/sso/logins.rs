@@ -115,7 +115,7 @@ pub(crate) async fn groups_and_profile(context: Context) -> Result<()> {
         "another user: {after}"
     );
     for text in [email, name, picture] {
-        laptop.expect("status --json", text).await?;
+        laptop.expect_status(text).await?;
     }
     Ok(())
 }

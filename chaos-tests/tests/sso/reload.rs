@@ -41,7 +41,7 @@ pub(crate) async fn changes(context: Context) -> Result<()> {
     reload(cluster, 1, &CHANGES).await?;
     reload(cluster, 2, &CHANGES).await?;
     expect_status(cluster, "warnings", |it| !it.contains("different")).await?;
-    server.expect("status --json", "server.new.test").await?;
+    server.expect_status("server.new.test").await?;
     server.resolve("git.new.test", "100.64.0.77").await?;
     let mark = cluster.replica(0)?.log()?.mark();
     sso.confirm(&link, "alice").await?.expect(200, "")?;

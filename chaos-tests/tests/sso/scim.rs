@@ -10,7 +10,7 @@ use hydrascale_kit::sso::Sso;
 use hydrascale_kit::{Context, wait};
 use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
-use tokio::net::{TcpListener, UnixStream};
+use tokio::net::TcpListener;
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
@@ -151,7 +151,8 @@ async fn connect(pairs: &[Pair]) -> Result<JoinSet<(usize, Instant)>> {
     for (replica, (laptop, server)) in pairs.iter().enumerate() {
         laptop.reach(server.hostname()).await?;
         let listener = TcpListener::bind("127.0.0.1:0").await?;
-        let mut near = dial(laptop, server, listener.local_addr()?.port()).await?;
+        let port = listener.local_addr()?.port();
+        let mut near = laptop.local_api().dial(server.hostname(), port).await?;
         let (mut far, _) = listener.accept().await?;
         near.write_u8(1).await?;
         timeout(WAIT_LIMIT, far.read_u8()).await??;
@@ -167,22 +168,6 @@ async fn connect(pairs: &[Pair]) -> Result<JoinSet<(usize, Instant)>> {
         });
     }
     Ok(connections)
-}
-
-async fn dial(client: &Tailscaled, peer: &Tailscaled, port: u16) -> Result<UnixStream> {
-    let host = peer.hostname();
-    let mut wire = UnixStream::connect(client.home().join("tailscaled.sock")).await?;
-    let request = format!(
-        "POST /localapi/v0/dial HTTP/1.1\r\nHost: local-tailscaled.sock\r\nConnection: upgrade\r\n\
-         Upgrade: ts-dial\r\nDial-Host: {host}\r\nDial-Port: {port}\r\n\r\n"
-    );
-    wire.write_all(request.as_bytes()).await?;
-    let mut head = String::new();
-    while !head.ends_with("\r\n\r\n") {
-        head.push(wire.read_u8().await?.into());
-    }
-    ensure!(head.starts_with("HTTP/1.1 101"), "dial {host}: {head}");
-    Ok(wire)
 }
 
 async fn expect_cuts(

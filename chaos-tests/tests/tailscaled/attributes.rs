@@ -62,7 +62,7 @@ pub(crate) async fn posture(context: Context) -> Result<()> {
 }
 
 async fn expect_no_access(laptop: &Tailscaled, server: &Tailscaled) -> Result<()> {
-    server.expect("status --json", "\"Peer\": null").await?;
+    server.expect_status("\"Peer\": null").await?;
     ensure!(laptop.run(PING).await.is_err(), "the server answers");
     Ok(())
 }
@@ -73,18 +73,18 @@ pub(crate) async fn node_attributes(context: Context) -> Result<()> {
     let phone = tailnet.join("phone", "").await?;
     let policy = json!({"nodeAttrs": [{"target": ["alice@"], "app": {"a.test/b": ["by-policy"]}}]});
     tailnet.set_policy(&policy).await?;
-    laptop.expect("status --json", "by-policy").await?;
+    laptop.expect_status("by-policy").await?;
     tailnet
         .administer(r#"nodes attributes set -i 1 a.test/b ["per-node"]"#)
         .await?;
-    let own = laptop.expect("status --json", "per-node").await?;
+    let own = laptop.expect_status("per-node").await?;
     ensure!(!own.contains("by-policy"), "the laptop has both: {own}");
-    let other = phone.expect("status --json", "by-policy").await?;
+    let other = phone.expect_status("by-policy").await?;
     ensure!(!other.contains("per-node"), "the phone has both: {other}");
 
     tailnet.kill_leader().await?;
     tailnet
         .administer("nodes attributes unset -i 1 a.test/b")
         .await?;
-    laptop.expect("status --json", "by-policy").await.map(drop)
+    laptop.expect_status("by-policy").await.map(drop)
 }

@@ -48,13 +48,13 @@ pub(crate) async fn suspension(context: Context) -> Result<()> {
     tailnet.balancer.route_to(|_| true).await?;
     tailnet.kill_leader().await?;
     tailnet.administer("users restore alice").await?;
-    laptop.expect("status --json", "\"Running\"").await?;
+    laptop.expect_status("\"Running\"").await?;
     laptop.reach("server").await
 }
 
 async fn expect_cut_off(client: &Tailscaled, peer: &Tailscaled) -> Result<()> {
     for viewer in [client, peer] {
-        viewer.expect("status --json", "\"Peer\": null").await?;
+        viewer.expect_status("\"Peer\": null").await?;
     }
     Ok(())
 }

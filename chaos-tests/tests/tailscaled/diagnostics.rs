@@ -42,10 +42,7 @@ async fn expect_healthy(client: &Tailscaled, cluster: &Cluster) -> Result<()> {
         let command = format!("debug derp {}", replica.name());
         client.expect(&command, "\"Errors\": null").await?;
     }
-    client
-        .expect("status --json", "\"Health\": []")
-        .await
-        .map(drop)
+    client.expect_status("\"Health\": []").await.map(drop)
 }
 
 pub(crate) async fn quiet(context: Context) -> Result<()> {

@@ -99,7 +99,7 @@ pub(crate) async fn records(context: Context) -> Result<()> {
     }
     tailnet.kill_leader().await?;
     let wiki = tailnet.join("wiki", "").await?;
-    wiki.expect("status --json", "wiki-1.tail.test").await?;
+    wiki.expect_status("wiki-1.tail.test").await?;
     wiki.resolve("wiki.tail.test", "100.64.0.9").await?;
     tailnet.administer("dns delete wiki.tail.test").await?;
     laptop
@@ -153,7 +153,7 @@ async fn start_funnel(tailnet: &mut Tailnet, web: &Tailscaled, server: &str) -> 
         ],
     });
     tailnet.set_policy(&policy).await?;
-    web.expect("status --json", "funnel-ports").await?;
+    web.expect_status("funnel-ports").await?;
     web.run("funnel --bg text:hello").await?;
     knot::expect(server, "web.tail.test A", "192.0.2.80").await?;
     knot::expect(server, "web.tail.test AAAA", "2001:db8::80").await?;
@@ -169,7 +169,7 @@ async fn rename(tailnet: &mut Tailnet, web: &Tailscaled, server: &str) -> Result
     knot::expect(server, "web.tail.test A", "ANSWER: 0").await?;
     let line = format!("nodes rename -i {} shop", web.id().await?);
     tailnet.administer(&line).await?;
-    web.expect("status --json", "\"shop.tail.test\"").await?;
+    web.expect_status("\"shop.tail.test\"").await?;
     let (command, values) = if is_tailscale_at_least(102) {
         ("cert *.shop.tail.test", "ANSWER: 2")
     } else {

@@ -37,7 +37,7 @@ pub(crate) async fn restart(context: Context) -> Result<()> {
     for replica in [2, 1, 2] {
         tailnet.balancer.route_to(|index| index == replica).await?;
         client = client.restart(Program::Tailscale).await?;
-        client.expect("status --json", "\"Online\": true").await?;
+        client.expect_status("\"Online\": true").await?;
     }
     sleep(DETECTION).await;
     for replica in tailnet.cluster.replicas() {

@@ -19,15 +19,15 @@ pub(crate) async fn expiry(context: Context) -> Result<()> {
     let laptop = tailnet.join("laptop", "").await?;
     let id = laptop.id().await?;
     tailnet.administer(&format!("nodes expire -i {id}")).await?;
-    laptop.expect("status --json", "NeedsLogin").await?;
-    server.expect("status --json", "\"Expired\": true").await?;
+    laptop.expect_status("NeedsLogin").await?;
+    server.expect_status("\"Expired\": true").await?;
 
     let leader = tailnet.cluster.leader().await?;
     tailnet.cluster.kill(leader).await?;
     tailnet
         .administer(&format!("nodes expire -i {id} -e 2099-01-01T00:00:00Z"))
         .await?;
-    laptop.expect("status --json", "2099-01-01").await?;
+    laptop.expect_status("2099-01-01").await?;
     server.reach("laptop").await?;
 
     // After a logout the client keeps the relay that a peer had before, so that relay must work

@@ -133,9 +133,9 @@ async fn sign(signer: &Tailscaled, node: &Tailscaled) -> Result<()> {
 async fn expire_and_log_in(tailnet: &mut Tailnet, client: Tailscaled) -> Result<Tailscaled> {
     let line = format!("nodes expire -i {}", client.id().await?);
     tailnet.administer(&line).await?;
-    client.expect("status --json", "NeedsLogin").await?;
+    client.expect_status("NeedsLogin").await?;
     let client = client.restart(Program::Tailscale).await?;
-    let status = client.expect("status --json", "/register/").await?;
+    let status = client.expect_status("/register/").await?;
     let id = word(&status.replace(['/', '"'], " "), "hskey-authreq-")?;
     let line = format!("auth register --auth-id {id} --user alice");
     tailnet.administer(&line).await?;

@@ -22,7 +22,7 @@ pub(crate) async fn join(context: Context) -> Result<()> {
 
     let laptop = Tailscaled::start(Program::Tailscale, &tailnet.client("laptop")).await?;
     let approve = async {
-        laptop.expect("status --json", "/register/").await?;
+        laptop.expect_status("/register/").await?;
         let status = laptop.status().await?;
         let url = status["AuthURL"].as_str().unwrap_or_default();
         let (_, id) = url.rsplit_once('/').context("there is no login page")?;

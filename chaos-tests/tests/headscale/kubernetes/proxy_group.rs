@@ -44,7 +44,7 @@ pub(super) async fn ingress(context: Context) -> Result<()> {
     proxy
         .run("serve --service=svc:shop --tcp=443 tcp://127.0.0.1:1")
         .await?;
-    proxy.expect("status --json", "service-host").await?;
+    proxy.expect_status("service-host").await?;
 
     context.step("deleting both after the leader has died");
     tailnet.kill_leader().await?;

@@ -3,9 +3,8 @@
 //! An ingress node cannot reach port 443 of a node, so the policy changes between the downloads:
 //! for the forwarder, the same `tailscaled` is an ordinary node.
 
-use std::path::PathBuf;
-
 use anyhow::{Result, ensure};
+use hydrascale_kit::clients::LocalApi;
 use hydrascale_kit::{Context, wait};
 use serde_json::json;
 use tokio::io::copy_bidirectional_with_sizes;
@@ -13,7 +12,6 @@ use tokio::net::TcpListener;
 use tokio::task::JoinSet;
 
 use super::{INGRESS_IPS, LIMIT, NAME, Site, policy};
-use crate::tailscaled::local_api;
 
 const ROUNDS: usize = 7;
 const RATIO_MIN: f64 = 0.8;
@@ -31,7 +29,7 @@ pub(crate) async fn compare(context: Context) -> Result<()> {
     let node_ip = site.web.run("ip -4").await?.trim().to_owned();
     let listener = TcpListener::bind((forwarder_ip, 443)).await?;
     site.tasks
-        .spawn(forward(listener, local_api::socket(&ingress.node), node_ip));
+        .spawn(forward(listener, ingress.node.local_api(), node_ip));
 
     let ordinary = json!({"tagOwners": {"tag:ingress": []}});
     let mut rates = [Vec::new(), Vec::new()];
@@ -76,13 +74,13 @@ pub(crate) async fn compare(context: Context) -> Result<()> {
 }
 
 /// Copies the bytes of each connection to port 443 of the node, and does nothing else.
-async fn forward(listener: TcpListener, socket: PathBuf, node_ip: String) {
+async fn forward(listener: TcpListener, api: LocalApi, node_ip: String) {
     let mut connections = JoinSet::new();
     while let Ok((mut client, _)) = listener.accept().await {
-        let (socket, node_ip) = (socket.clone(), node_ip.clone());
+        let (api, node_ip) = (api.clone(), node_ip.clone());
         connections.spawn(async move {
             client.set_nodelay(true)?;
-            let mut node = local_api::dial(&socket, &node_ip, 443).await?;
+            let mut node = api.dial(&node_ip, 443).await?;
             copy_bidirectional_with_sizes(&mut client, &mut node, BUFFER_BYTES, BUFFER_BYTES)
                 .await?;
             anyhow::Ok(())
