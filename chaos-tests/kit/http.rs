@@ -86,7 +86,7 @@ pub async fn post(to: &Endpoint, path: &str, body: &str, limit: Duration) -> Res
 }
 
 #[cfg(test)]
-pub(crate) mod tests {
+mod tests {
     use tokio::{
         io::{AsyncReadExt as _, AsyncWriteExt as _},
         net::TcpListener,
@@ -97,7 +97,7 @@ pub(crate) mod tests {
     const LIMIT: Duration = Duration::from_secs(20);
 
     /// Starts a server that answers one request without a body, and then closes the connection.
-    pub(crate) async fn serve_once(response: &'static str) -> SocketAddr {
+    async fn serve_once(response: &'static str) -> SocketAddr {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
         tokio::spawn(async move {

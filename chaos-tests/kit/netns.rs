@@ -87,7 +87,7 @@ pub(crate) fn command_inside() -> Result<Command> {
 }
 
 /// Returns a command whose process the kernel kills when this process ends, for whatever reason.
-pub(crate) fn killed_with_parent(program: impl AsRef<OsStr>) -> Command {
+pub fn killed_with_parent(program: impl AsRef<OsStr>) -> Command {
     let mut command = Command::new("setpriv");
     command.args(["--pdeathsig", "KILL"]).arg(program);
     command

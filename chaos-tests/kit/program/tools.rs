@@ -23,7 +23,7 @@ struct Row {
     version: String,
     path: String,
     like: Option<String>,
-    older: Vec<Row>,
+    older: Vec<Self>,
 }
 
 /// Returns the path of the tool `NAME` or `NAME@VERSION`, which may not exist.

@@ -183,6 +183,9 @@ impl Api {
 
 #[cfg(test)]
 mod tests {
+    use tokio::io::AsyncReadExt as _;
+    use tokio::net::TcpListener;
+
     use serde_json::json;
 
     use super::*;
@@ -216,8 +219,11 @@ mod tests {
 
     #[tokio::test]
     async fn a_connection_that_ends_after_the_request_leaves_the_outcome_open() {
-        let api = Api::remote(http::tests::serve_once("").await, "secret");
-        let result = api.send(&ApiRequest::get("/user")).await;
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let api = Api::remote(listener.local_addr().unwrap(), "secret");
+        let close = async { listener.accept().await.unwrap().0.read_u8().await };
+        let request = ApiRequest::get("/user");
+        let (result, _) = tokio::join!(api.send(&request), close);
         assert_eq!(result.unwrap_err(), RequestResult::NoAnswer);
     }
 }
