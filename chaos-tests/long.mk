@@ -1,4 +1,4 @@
-# Commands that take too long for CI. `make release-check` runs all of them, and the scenarios of the tier `release`.
+# Commands that take too long for CI. `make release-check` runs all of them, and each scenario alone.
 #
 # make scenarios      run the client scenarios with all versions of the official client
 # make test-upgrade   upgrade a cluster that runs the previous release, or the revision PREVIOUS

@@ -10,7 +10,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use anyhow::{Context as _, Result, anyhow};
+use anyhow::{Context as _, Result, anyhow, ensure};
 use futures::future::LocalBoxFuture;
 use tempfile::TempDir;
 
@@ -26,6 +26,8 @@ const END_LIMIT: Duration = Duration::from_secs(10);
 const SEED: &str = "HYDRASCALE_CHAOS_SEED";
 /// Environment variable that keeps the scratch folder of a run, also after success.
 const KEEP: &str = "HYDRASCALE_CHAOS_KEEP";
+/// Environment variable that says that no other test runs meanwhile, so that all bounds on time apply.
+const ALONE: &str = "HYDRASCALE_CHAOS_ALONE";
 /// Environment variable that tells the process in the namespace the name of its scenario.
 const SCENARIO: &str = "HYDRASCALE_CHAOS_SCENARIO";
 /// Environment variable that tells the process in the namespace its scratch folder.
@@ -36,6 +38,7 @@ const SCRATCH: &str = "HYDRASCALE_CHAOS_SCRATCH";
 pub struct Context {
     scratch: PathBuf,
     seed: u64,
+    alone: bool,
 }
 
 impl Context {
@@ -68,6 +71,15 @@ impl Context {
     pub fn measured(&self, what: &str, value: impl std::fmt::Display) {
         println!("     measured {what}: {value}");
     }
+
+    /// Prints a measured time, and checks its bound if the scenario has the machine to itself. Beside
+    /// other scenarios a time proves nothing. `make release-check` runs every scenario alone.
+    pub fn check_time(&self, what: &str, took: Duration, bound: Duration) -> Result<()> {
+        self.measured(what, format!("{took:.2?}"));
+        let is_kept = took <= bound || !self.alone;
+        ensure!(is_kept, "{what}: {took:?} exceeds the bound of {bound:?}");
+        Ok(())
+    }
 }
 
 /// Entry point of an executable with scenarios. It takes the arguments of libtest.
@@ -92,6 +104,7 @@ fn inside(groups: &[Group]) -> Result<()> {
     let context = Context {
         scratch: env::var_os(SCRATCH).context(SCRATCH)?.into(),
         seed: seed()?,
+        alone: scenario.alone || env::var_os(ALONE).is_some(),
     };
     netns::set_up(context.scratch(), &client_folder()).context("set up the namespace")?;
     let context = context.in_subfolder("run")?;
@@ -152,6 +165,7 @@ fn alone_inside(
     let context = Context {
         scratch: scratch.path().to_owned(),
         seed,
+        alone: true,
     };
     let done = block_on(async { work(context).await });
     let succeeded = done.as_ref().is_ok_and(|code| *code == ExitCode::SUCCESS);
@@ -238,6 +252,21 @@ mod tests {
         let folder = scratch.path().to_owned();
         keep_unless(false, scratch);
         fs::remove_dir(folder).unwrap();
+    }
+
+    #[test]
+    fn a_bound_on_time_applies_only_to_a_scenario_that_runs_alone() {
+        let check = |alone, seconds| {
+            let (scratch, took) = (PathBuf::new(), Duration::from_secs(seconds));
+            let context = Context {
+                scratch,
+                seed: 0,
+                alone,
+            };
+            context.check_time("a step", took, Duration::from_secs(1))
+        };
+        assert!(check(true, 1).is_ok() && check(false, 2).is_ok());
+        assert!(check(true, 2).is_err());
     }
 
     #[test]

@@ -23,14 +23,15 @@ const EVENTS: usize = 7;
 const SETTLE: Duration = Duration::from_secs(3);
 
 pub(crate) fn group() -> Group {
-    // A client also rebuilds its netmap if a delta waits for two seconds, so both run alone.
     Group::new("costs")
         .ci(scenarios! {
             LIMIT, &[Program::Server];
+            #[alone = "counts wake-ups and batches, which depend on the load"]
             "a join takes few log entries, and idle replicas rarely wake up" => replicas,
         })
         .ci(scenarios! {
             LIMIT, &[Program::Server, Program::Haproxy, Program::Tailscale];
+            #[alone = "a client also rebuilds its netmap if a delta waits for 2 s"]
             "a client does not rebuild its netmap when a peer joins or restarts" => client,
         })
 }

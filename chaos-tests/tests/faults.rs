@@ -21,9 +21,13 @@ const LIMIT: Duration = Duration::from_secs(240);
 const LONG_LIMIT: Duration = Duration::from_secs(900);
 
 pub(crate) fn group() -> Group {
-    Group::new("faults")
+    Group::new("faults").test(scenarios! {
+            LIMIT, &[Program::Server];
+            "folder: an old copy of a running replica is refused at every start" => folder::copy_of_running,
+        })
         .ci(short_scenarios())
-        .release(ignored_scenarios())
+        .release(slow_scenarios())
+        .on_request(planted_scenarios())
 }
 
 fn short_scenarios() -> Vec<Scenario> {
@@ -43,11 +47,12 @@ fn short_scenarios() -> Vec<Scenario> {
     all.extend(scenarios! {
         LIMIT, &[Program::Server];
         "folder: an old copy of a stopped replica is refused at every start" => folder::copy_of_stopped,
-        "folder: an old copy of a running replica is refused at every start" => folder::copy_of_running,
         "folder: a restarted witness refuses an old copy, which then refuses itself" => folder::restarted_witness,
         "folder: a replica that differs from a majority halts and keeps its data" => folder::differs_from_majority,
         "folder: two replicas that differ without a majority warn and go on" => folder::differs_without_majority,
+        #[alone = "asserts that there is no election at the default timing"]
         "latency: three regions have no election and no failed write in 30 s" => latency::regions_short,
+        #[alone = "counts elections while it limits the CPU time itself"]
         "latency: a lack of CPU time causes no chain of elections" => latency::short_of_cpu,
         "logs: a dead replica costs one line at its loss and one at its return" => logs::dead_short,
         "logs: a normal stop and start have no warning and no error" => logs::restart,
@@ -57,12 +62,19 @@ fn short_scenarios() -> Vec<Scenario> {
     all
 }
 
-/// Returns slow scenarios, and those that need the bug which `make planted` plants.
-fn ignored_scenarios() -> Vec<Scenario> {
+fn slow_scenarios() -> Vec<Scenario> {
     scenarios! {
         LONG_LIMIT, &[Program::Server];
+        #[alone = "asserts that there is no election at the default timing"]
         "slow: three regions have no election and no failed write in 10 minutes" => latency::regions_long,
         "slow: a dead replica costs one line a minute" => logs::dead_long,
+    }
+}
+
+/// Returns the scenarios that need the bug which `make planted` plants.
+fn planted_scenarios() -> Vec<Scenario> {
+    scenarios! {
+        LONG_LIMIT, &[Program::Server];
         "planted panic: three replicas are recovered up to the entry" => poison::three,
         "planted panic: a single replica is recovered up to the entry" => poison::single,
     }

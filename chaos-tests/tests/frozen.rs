@@ -29,14 +29,15 @@ macro_rules! table {
             LIMIT,
             &[Program::Server, Program::Tailscale, Program::$program],
             |context| Box::pin($run(context, $($argument),+)),
-        )),*]
+        )
+        .alone("asserts how soon clients leave, at the default timing")),*]
     };
 }
 
 pub(crate) fn group() -> Group {
     Group::new("frozen")
         .ci(short_scenarios())
-        .release(ignored_scenarios())
+        .release(release_scenarios())
 }
 
 fn short_scenarios() -> Vec<Scenario> {
@@ -56,7 +57,7 @@ fn short_scenarios() -> Vec<Scenario> {
 }
 
 /// Returns variants and slow scenarios. `make frozen` runs those that start with "clients leave".
-fn ignored_scenarios() -> Vec<Scenario> {
+fn release_scenarios() -> Vec<Scenario> {
     let mut all = scenarios! {
         LONG_LIMIT, NEEDS;
         "relayed traffic passes the leader when two followers lose their link" => followers::broken_link,

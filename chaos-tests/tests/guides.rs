@@ -32,12 +32,16 @@ const ALLOW_ONLY_443: &str = "
 const RELAYED: [&str; 2] = ["left", "right"];
 
 pub(crate) fn group() -> Group {
-    Group::new("guides").ci(scenarios![
-        LIMIT, &[Server, Tailscale, Haproxy, Pebble, Postgres, Python, Curl];
-        "README: the demo survives the printed commands" => readme,
-        "FIRST-CLUSTER.md leads to three sealed replicas with a certificate" => first_cluster,
-        "HEADSCALE.md leads from headscale to three replicas and back" => from_headscale,
-    ])
+    Group::new("guides")
+        .test(scenarios! {
+            LIMIT, &[Server, Tailscale, Python, Curl];
+            "README: the demo survives the printed commands" => readme,
+        })
+        .ci(scenarios! {
+            LIMIT, &[Server, Tailscale, Haproxy, Pebble, Postgres, Python, Curl];
+            "FIRST-CLUSTER.md leads to three sealed replicas with a certificate" => first_cluster,
+            "HEADSCALE.md leads from headscale to three replicas and back" => from_headscale,
+        })
 }
 
 async fn readme(context: Context) -> Result<()> {

@@ -30,8 +30,8 @@ pub(crate) fn group() -> Group {
         .ci(import::one_port::scenarios())
         .ci(import::scenarios())
         .ci(schemathesis::scenarios())
-        .release(import::ignored_scenarios())
-        .release(kubernetes::ignored_scenarios())
-        .release(conformance::ignored_scenarios())
-        .release(schemathesis::ignored_scenarios())
+        .release(import::release_scenarios())
+        .release(kubernetes::release_scenarios())
+        .release(conformance::release_scenarios())
+        .release(schemathesis::release_scenarios())
 }

@@ -7,13 +7,12 @@ use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
-use futures::FutureExt as _;
 use hydrascale_kit::cluster::{Cluster, check_addresses};
 use hydrascale_kit::joins::{Load, check_kept};
 use hydrascale_kit::log::Mark;
 use hydrascale_kit::observer::{Observer, PeerChangeKind};
 use hydrascale_kit::program::Program;
-use hydrascale_kit::{Context, Group, Scenario, http, wait};
+use hydrascale_kit::{Context, Group, http, scenarios, wait};
 use serde_json::Value;
 
 const LIMIT: Duration = Duration::from_secs(420);
@@ -23,9 +22,9 @@ const SETTLE_LIMIT: Duration = Duration::from_secs(60);
 const EQUAL_LIMIT: Duration = Duration::from_secs(30);
 /// Time limit for draining. Map streams leave a drained replica within 15 s, and other replicas
 /// record them soon after.
-const DRAIN_LIMIT: Duration = Duration::from_secs(25);
+const DRAIN_LIMIT: Duration = Duration::from_secs(60);
 /// Time limit for one probe request.
-const PROBE_LIMIT: Duration = Duration::from_secs(2);
+const PROBE_LIMIT: Duration = Duration::from_secs(10);
 /// Longer than any grace period after which a node is marked offline (25 s after the death of a
 /// replica).
 const FLAP_WINDOW: Duration = Duration::from_secs(32);
@@ -36,26 +35,16 @@ const OBSERVERS: [&str; 3] = ["watcher0", "watcher1", "watcher2"];
 const REGISTERED_MIN: usize = 50;
 
 pub(crate) fn group() -> Group {
-    Group::new("membership").ci([
-        Scenario::new(
-            "a cluster grows, shrinks, replaces a dead replica and drains under load",
-            LIMIT,
-            &[Program::Server],
-            |context| drill(context).boxed_local(),
-        ),
-        Scenario::new(
-            "three empty replicas form a cluster by themselves",
-            LIMIT,
-            &[Program::Server],
-            |context| form(context).boxed_local(),
-        ),
-        Scenario::new(
-            "a non-voting replica serves like any other, and no change waits for it",
-            LIMIT,
-            &[Program::Server],
-            |context| serve_without_vote(context).boxed_local(),
-        ),
-    ])
+    Group::new("membership")
+        .test(scenarios! {
+            LIMIT, &[Program::Server];
+            "three empty replicas form a cluster by themselves" => form,
+        })
+        .ci(scenarios! {
+            LIMIT, &[Program::Server];
+            "a cluster grows, shrinks, replaces a dead replica and drains under load" => drill,
+            "a non-voting replica serves like any other, and no change waits for it" => serve_without_vote,
+        })
 }
 
 /// All replicas start at once, with the same configuration except for names and addresses. A

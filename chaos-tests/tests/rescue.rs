@@ -21,10 +21,10 @@ const BACKUPS_FAILED: &str = "hydrascale_backups_failed_total";
 
 pub(crate) fn group() -> Group {
     let scenario = |name, run| Scenario::new(name, LIMIT, &[Program::Server], run);
-    Group::new("rescue").ci([
-        scenario("a lost cluster is restored from its backup", |context| {
-            restored(context).boxed_local()
-        }),
+    let test = scenario("a lost cluster is restored from its backup", |context| {
+        restored(context).boxed_local()
+    });
+    Group::new("rescue").test([test]).ci([
         scenario(
             "a cluster is recovered from one of three replicas after the loss of the quorum",
             |context| recovered(context).boxed_local(),

@@ -37,7 +37,8 @@ pub(crate) fn group() -> Group {
             LIMIT,
             &[Program::Server],
             |context| flood(context).boxed_local(),
-        ),
+        )
+        .alone("loads the CPU, and asserts the latency of clients"),
         Scenario::new(
             "log and audit log show the client behind the balancer",
             LIMIT,

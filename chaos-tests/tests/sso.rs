@@ -29,12 +29,14 @@ const NEEDS: &[Program] = &[
 ];
 
 pub(crate) fn group() -> Group {
-    Group::new("sso")
+    Group::new("sso").test(scenarios! {
+            LIMIT, &[Program::Server, Program::Haproxy, Program::Tailscale, Program::Chromium, Program::NodePackages];
+            "a login outlasts the replica that started it, and works once" => logins::killed_replica,
+        })
         .ci(short_scenarios())
-        .release(ignored_scenarios())
+        .release(release_scenarios())
 }
 
-/// Returns one scenario of each kind.
 fn short_scenarios() -> Vec<Scenario> {
     scenarios! {
         LIMIT, NEEDS;
@@ -44,8 +46,8 @@ fn short_scenarios() -> Vec<Scenario> {
         "the token refresh follows the provider across leaders" => refresh::follows,
         "signing out all users starts a grace period that an administrator ends or lifts" => refresh::grace,
         "SIGHUP applies a changed configuration" => reload::changes,
+        #[alone = "asserts that connections end within 1 s"]
         "SCIM ends open connections on every replica within a second" => scim::cuts,
-        "a login outlasts the replica that started it, and works once" => logins::killed_replica,
         "groups and profile follow the provider at each login" => logins::groups_and_profile,
         "refused accounts and invalid callbacks are audited and change nothing" => refusals::not_allowed,
         "logins continue after a key rotation and an outage of the provider" => providers::outage_and_rotation,
@@ -54,9 +56,10 @@ fn short_scenarios() -> Vec<Scenario> {
 }
 
 /// Returns variants and slow scenarios. `make scenarios` runs them.
-fn ignored_scenarios() -> Vec<Scenario> {
+fn release_scenarios() -> Vec<Scenario> {
     scenarios! {
         LIMIT, NEEDS;
+        #[alone = "asserts that connections end within 1 s"]
         "SCIM reaches the clients of a replica that is cut off" => scim::partition,
         "SCIM finds a user who is provisioned before the first login" => scim::before_login,
         "an administrator logs in with a device code" => administrators::device_code_login,

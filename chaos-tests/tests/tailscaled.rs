@@ -47,9 +47,12 @@ const NEEDS: &[Program] = &[
 
 pub(crate) fn group() -> Group {
     Group::new("tailscaled")
+        .test(scenarios! {
+            LIMIT, &[Program::Server, Program::Haproxy, Program::Tailscale];
+            "clients join by key, by web login and by tag" => logins::join,
+        })
         .ci(short_scenarios())
-        .ci(timed_scenarios())
-        .release(ignored_scenarios())
+        .release(release_scenarios())
 }
 
 /// Returns the measurements, which `make scenarios` does not repeat with each client version.
@@ -60,11 +63,9 @@ pub(crate) fn measurements() -> Group {
     })
 }
 
-/// Returns one scenario of each kind.
 fn short_scenarios() -> Vec<Scenario> {
     scenarios! {
         LIMIT, NEEDS;
-        "clients join by key, by web login and by tag" => logins::join,
         "a client logs out and in as another user" => logins::another_user,
         "a new login decides tags and routes, and a restart changes nothing" => logins::another_owner,
         "the oldest client fails over and is upgraded in place" => logins::upgrade,
@@ -99,13 +100,6 @@ fn short_scenarios() -> Vec<Scenario> {
         "node attributes come from the policy and per node" => attributes::node_attributes,
         "capability version 152 gets the tailnet id and the versions of peers" => capver::newest,
         "diagnostic commands report no problem" => diagnostics::commands,
-    }
-}
-
-/// Returns scenarios that check how long something takes.
-fn timed_scenarios() -> Vec<Scenario> {
-    scenarios! {
-        LIMIT, NEEDS;
         "ACME: one order outlasts its leader, and a renewal closes no connection" => acme::one_order,
         "a frozen subnet router is replaced and takes nothing back" => routes::frozen_router,
         "Funnel outlasts an ingress and ends with its attribute" => funnel::publish_and_withdraw,
@@ -114,7 +108,7 @@ fn timed_scenarios() -> Vec<Scenario> {
 }
 
 /// Returns variants and slow scenarios. `make scenarios` runs them.
-fn ignored_scenarios() -> Vec<Scenario> {
+fn release_scenarios() -> Vec<Scenario> {
     scenarios! {
         LIMIT, NEEDS;
         "ephemeral nodes are deleted after a logout and after a crash" => lifecycle::ephemeral,

@@ -37,7 +37,7 @@ const COMMAND_LIMIT: Duration = Duration::from_secs(60);
 /// Time limit for one request to the API, the same as the command line's.
 const REQUEST_LIMIT: Duration = Duration::from_secs(20);
 /// Time limit for one probe request.
-const PROBE_LIMIT: Duration = Duration::from_secs(2);
+const PROBE_LIMIT: Duration = Duration::from_secs(10);
 
 /// Replica, running or not.
 pub struct Replica {

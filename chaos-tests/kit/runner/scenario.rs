@@ -15,7 +15,7 @@ const ALONE: &str = " [alone]";
 #[derive(Clone, Copy)]
 pub struct Scenario {
     claim: &'static str,
-    alone: bool,
+    pub(super) alone: bool,
     pub(super) limit: Duration,
     pub(super) needs: &'static [Program],
     pub(super) input: Option<&'static str>,

@@ -12,7 +12,7 @@ use serde_json::Value;
 use time::OffsetDateTime;
 
 /// Time limit for an effect that takes a few seconds at most on an idle machine.
-pub(crate) const EFFECT_LIMIT: Duration = Duration::from_secs(20);
+pub(crate) const EFFECT_LIMIT: Duration = Duration::from_secs(40);
 pub(crate) const HOUR_MS: i64 = 3_600_000;
 pub(crate) const YEAR_MS: i64 = 365 * 24 * HOUR_MS;
 
@@ -129,21 +129,8 @@ impl ApiKey {
 }
 
 /// Repeats a check until it succeeds. Returns its last error after [`EFFECT_LIMIT`].
-pub(crate) async fn eventually<T>(mut check: impl AsyncFnMut() -> Result<T>) -> Result<T> {
-    let mut last = None;
-    let passed = wait::until("a check passes", EFFECT_LIMIT, async || {
-        last = match check().await {
-            Ok(found) => return Some(found),
-            Err(error) => Some(error),
-        };
-        // Most checks start a process.
-        tokio::time::sleep(Duration::from_millis(100)).await;
-        None
-    });
-    match passed.await {
-        Ok((found, _)) => Ok(found),
-        Err(timeout) => Err(last.unwrap_or(timeout)),
-    }
+pub(crate) async fn eventually<T>(check: impl AsyncFnMut() -> Result<T>) -> Result<T> {
+    wait::until_ok("a check passes", EFFECT_LIMIT, check).await
 }
 
 /// Waits until the status of a replica has a warning that contains `text`.

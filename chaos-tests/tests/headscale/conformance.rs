@@ -21,7 +21,7 @@ const LIMIT: Duration = Duration::from_secs(900);
 /// Prefix of the first API key in the requests of the cases.
 const FIRST_KEY: &str = "hskey-api-010101010101-***";
 
-pub(crate) fn ignored_scenarios() -> Vec<Scenario> {
+pub(crate) fn release_scenarios() -> Vec<Scenario> {
     let claim = "three replicas give headscale's golden responses";
     let scenario = Scenario::new(claim, LIMIT, &[Program::Server], |it| {
         Box::pin(replay_all(it))

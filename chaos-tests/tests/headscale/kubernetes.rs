@@ -38,7 +38,7 @@ ip route add default via 10.98.0.1
 exec "$0"
 "#;
 
-pub(crate) fn ignored_scenarios() -> Vec<Scenario> {
+pub(crate) fn release_scenarios() -> Vec<Scenario> {
     scenarios! {
         Duration::from_secs(600), NEEDS;
         "the Kubernetes operator exposes a Service and deletes its node" => expose,

@@ -31,7 +31,7 @@ pub(crate) fn scenarios() -> Vec<Scenario> {
     }
 }
 
-pub(crate) fn ignored_scenarios() -> Vec<Scenario> {
+pub(crate) fn release_scenarios() -> Vec<Scenario> {
     scenarios! { Duration::from_secs(3600), NEEDS;
         "a long run of schemathesis finds no server error or schema violation" => long,
     }

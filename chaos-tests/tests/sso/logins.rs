@@ -104,11 +104,8 @@ pub(crate) async fn groups_and_profile(context: Context) -> Result<()> {
     let after = online(&mut sso.tailnet, &phone, email, LIFETIME).await?;
     // The log entry that creates the node also removes the group.
     let took = cut_at - parse_time(&after["createdAt"])?;
-    context.measured(
-        "login without a group to the loss of access",
-        format!("{took:.0}"),
-    );
-    ensure!(took <= CUT_LIMIT, "access ended after {took}");
+    let what = "login without a group to the loss of access";
+    context.check_time(what, took.try_into().unwrap_or_default(), CUT_LIMIT)?;
 
     ensure!(
         after["user"]["id"] == before["user"]["id"],

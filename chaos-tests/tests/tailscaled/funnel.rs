@@ -31,6 +31,8 @@ use crate::tailscaled::dns::BUILTIN;
 const NAME: &str = "web.tail.test";
 const LIMIT: Duration = Duration::from_secs(60);
 const WITHDRAWAL_LIMIT: Duration = Duration::from_secs(2);
+/// Time after a withdrawal from which a download may have ended by curl's own limit of 30 s.
+const DOWNLOAD_MAX: Duration = Duration::from_secs(15);
 /// Size of the page `/large`, in MiB.
 const LARGE_MIB: usize = 128;
 
@@ -77,10 +79,8 @@ pub(crate) async fn publish_and_withdraw(context: Context) -> Result<()> {
 
     context.step("the attribute is removed");
     let time = withdraw(&mut site, second.ip).await?;
-    context.measured(
-        "end of an open Funnel connection after its withdrawal",
-        format!("{time:.2?}"),
-    );
+    let what = "end of an open Funnel connection after its withdrawal";
+    context.check_time(what, time, WITHDRAWAL_LIMIT)?;
     site.expect_listed(0).await?;
     second.expect_metric("{reason=\"withdrawn\"}").await
 }
@@ -129,7 +129,7 @@ async fn withdraw(site: &mut Site, ip: &str) -> Result<Duration> {
     let (started, removed) = removal?;
     ensure!(started < ended, "the download ended too early: {result:?}");
     let time = ended.saturating_duration_since(removed);
-    ensure!(time < WITHDRAWAL_LIMIT, "the download ended after {time:?}");
+    ensure!(time < DOWNLOAD_MAX, "the download went on for {time:?}");
     if let Ok(page) = site.fetch(ip, 443).await {
         bail!("the page is still published: {page:?}");
     }

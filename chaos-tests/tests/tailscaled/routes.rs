@@ -1,5 +1,6 @@
 //! Connections to hosts outside the tailnet, and requests of the control plane to clients.
 
+use std::cell::Cell;
 use std::process::Stdio;
 use std::time::{Duration, Instant};
 
@@ -58,7 +59,8 @@ pub(crate) async fn frozen_router(context: Context) -> Result<()> {
         site.wait_failing(0).await?;
         site.primary_stays("second", DELAY_MAX).await
     };
-    with_connection(&site.laptop, "10.78.0.8", failover).await?;
+    let delay = with_connection(&site.laptop, "10.78.0.8", failover).await?;
+    context.check_time("longest delay on another route", delay, DELAY_MAX)?;
 
     context.step("all routers freeze");
     site.first.process().signal(Signal::Stop).await?;
@@ -258,14 +260,11 @@ impl Site {
     async fn fail_over(&self, context: &Context) -> Result<()> {
         let begin = Instant::now();
         while self.primary().await? != "second" {
-            ensure!(
-                begin.elapsed() < FAILOVER_MAX,
-                "no failover within {FAILOVER_MAX:?}"
-            );
+            ensure!(begin.elapsed() < TIMEOUT, "no failover within {TIMEOUT:?}");
             sleep(PAUSE).await;
         }
-        let took = format!("{:.1?}", begin.elapsed());
-        context.measured("failure of a subnet router to the next primary", took);
+        let what = "failure of a subnet router to the next primary";
+        context.check_time(what, begin.elapsed(), FAILOVER_MAX)?;
         self.laptop
             .expect(&self.host.connect, GREETING)
             .await
@@ -317,11 +316,12 @@ pub(crate) async fn approve(tailnet: &mut Tailnet, router: &Tailscaled, route: &
 }
 
 /// Runs `steps` while one connection from `client` to `address` carries data without a gap.
+/// Returns the longest delay of a byte.
 async fn with_connection(
     client: &Tailscaled,
     address: &str,
     steps: impl Future<Output = Result<()>>,
-) -> Result<()> {
+) -> Result<Duration> {
     let listener = TcpListener::bind((address, 0)).await?;
     let mut nc = Command::new(Program::Tailscale.path().join("tailscale"))
         .args(["--socket=tailscaled.sock", "nc", address])
@@ -332,16 +332,24 @@ async fn with_connection(
         .spawn()?;
     let mut near = nc.stdin.take().context("no input")?;
     let (mut far, _) = timeout(TIMEOUT, listener.accept()).await??;
+    let (longest, waits_since) = (Cell::new(Duration::ZERO), Cell::new(None));
     let traffic = async {
         loop {
+            let sent = Instant::now();
+            waits_since.set(Some(sent));
             near.write_u8(0).await?;
-            timeout(DELAY_MAX, far.read_u8()).await??;
+            timeout(TIMEOUT, far.read_u8()).await??;
+            longest.set(longest.get().max(sent.elapsed()));
+            waits_since.set(None);
             sleep(PAUSE).await;
         }
     };
     tokio::select! {
-        done = steps => done,
-        failed = traffic => Result::<()>::context(failed, "the other route was interrupted"),
+        done = steps => {
+            let waiting = waits_since.get().map(|sent| sent.elapsed());
+            done.map(|()| longest.get().max(waiting.unwrap_or_default()))
+        }
+        failed = traffic => Result::<Duration>::context(failed, "the other route was interrupted"),
     }
 }
 

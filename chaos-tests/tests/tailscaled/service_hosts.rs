@@ -252,13 +252,9 @@ impl Site {
         let begin = Instant::now();
         host.process().signal(signal).await?;
         self.all_reach(Some(other.hostname())).await?;
-        let took = begin.elapsed();
-        self.context.measured(
-            &format!("failover of a service after {what}"),
-            format!("{took:.1?}"),
-        );
-        ensure!(took < FAILOVER_LIMIT, "the failover took {took:?}");
-        Ok(())
+        let what = format!("failover of a service after {what}");
+        self.context
+            .check_time(&what, begin.elapsed(), FAILOVER_LIMIT)
     }
 
     /// Checks that a node without a grant has no access, although it may use all ports of the host.
