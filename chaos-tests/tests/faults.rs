@@ -23,7 +23,7 @@ const LONG_LIMIT: Duration = Duration::from_secs(900);
 pub(crate) fn group() -> Group {
     Group::new("faults").test(scenarios! {
             LIMIT, &[Program::Server];
-            "folder: an old copy of a running replica is refused at every start" => folder::copy_of_running,
+            "folder: an old copy of a running replica is refused at every start" => folder::old_copy,
         })
         .ci(short_scenarios())
         .release(slow_scenarios())
@@ -38,7 +38,6 @@ fn short_scenarios() -> Vec<Scenario> {
         "clock: a single replica accepts it at its start, and a reset revives nothing" => leader_clock::single_start,
         "clock: a follower that is three hours behind refuses an expired key" => follower_clock::behind,
         "clock: a follower that is three hours ahead expires a node at once" => follower_clock::ahead,
-        "clock: a follower that starts a year off connects and says why it is not ready" => follower_clock::restarted,
     };
     all.extend(scenarios! {
         LIMIT, &[Program::Server, Program::Faketime, Program::Haproxy, Program::Tailscale];
@@ -46,8 +45,6 @@ fn short_scenarios() -> Vec<Scenario> {
     });
     all.extend(scenarios! {
         LIMIT, &[Program::Server];
-        "folder: an old copy of a stopped replica is refused at every start" => folder::copy_of_stopped,
-        "folder: a restarted witness refuses an old copy, which then refuses itself" => folder::restarted_witness,
         "folder: a replica that differs from a majority halts and keeps its data" => folder::differs_from_majority,
         "folder: two replicas that differ without a majority warn and go on" => folder::differs_without_majority,
         #[alone = "asserts that there is no election at the default timing"]

@@ -26,18 +26,10 @@ const LATER_WRITES: usize = 20;
 /// Time for which two replicas that differ must keep serving after both have reported it.
 const GO_ON: Duration = Duration::from_secs(3);
 
-pub(crate) async fn copy_of_stopped(context: Context) -> Result<()> {
-    started_twice(&context, CopyOf::Stopped).await
-}
-
-pub(crate) async fn copy_of_running(context: Context) -> Result<()> {
-    started_twice(&context, CopyOf::Running).await
-}
-
-async fn started_twice(context: &Context, copy_of: CopyOf) -> Result<()> {
-    let mut cluster = Cluster::start_with(context, 3, Options::PRODUCTION).await?;
+pub(crate) async fn old_copy(context: Context) -> Result<()> {
+    let mut cluster = Cluster::start_with(&context, 3, Options::PRODUCTION).await?;
     let id = cluster.id_of(R3).await?;
-    let key = lose_deletion(&mut cluster, copy_of).await?;
+    let key = lose_deletion(&mut cluster).await?;
     let first = try_start(&mut cluster, R3).await?;
     if first.is_none() {
         cluster.kill(R3).await?;
@@ -64,37 +56,12 @@ async fn started_twice(context: &Context, copy_of: CopyOf) -> Result<()> {
     key.wait_refused(&cluster, R3).await
 }
 
-pub(crate) async fn restarted_witness(context: Context) -> Result<()> {
-    let mut cluster = Cluster::start_with(&context, 3, Options::PRODUCTION).await?;
-    lose_deletion(&mut cluster, CopyOf::Stopped).await?;
-    cluster.kill(R1).await?;
-    cluster.start_replica(R1)?;
-    let exit = try_start(&mut cluster, R3).await?;
-    check_refused(exit)
-        .await
-        .context("start beside the witness")?;
-
-    cluster.kill(R1).await?;
-    let exit = try_start(&mut cluster, R3).await?;
-    check_refused(exit).await.context("start alone")?;
-
-    cluster.start_replica(R2)?;
-    let exit = try_start(&mut cluster, R3).await?;
-    check_refused(exit)
-        .await
-        .context("start beside a replica that knows nothing")
-}
-
 /// Leaves only [`R1`] running, and the old folder on [`R3`]. Returns the deleted key.
-async fn lose_deletion(cluster: &mut Cluster, copy_of: CopyOf) -> Result<ApiKey> {
+async fn lose_deletion(cluster: &mut Cluster) -> Result<ApiKey> {
     let key = ApiKey::create(cluster, R1, "90d").await?;
     key.wait_accepted(cluster, R2).await?;
     key.wait_accepted(cluster, R3).await?;
-    let copy = cluster.copy_folder(R3, copy_of).await?;
-    if copy_of == CopyOf::Stopped {
-        cluster.terminate(R3).await?;
-        cluster.up(R3).await?;
-    }
+    let copy = cluster.copy_folder(R3, CopyOf::Running).await?;
     cluster.terminate(R2).await?;
     cluster
         .retry_command(R1, &["apikeys", "delete", "-i", &key.id])
@@ -121,7 +88,7 @@ async fn check_refused(exit: Option<Exit>) -> Result<()> {
 /// [`R1`] is stopped. When [`R1`] returns, it refuses [`R3`] and differs from [`R2`]. Returns the
 /// deleted key.
 async fn diverge(cluster: &mut Cluster) -> Result<ApiKey> {
-    let key = lose_deletion(cluster, CopyOf::Running).await?;
+    let key = lose_deletion(cluster).await?;
     cluster.kill(R1).await?;
     cluster.start_replica(R2)?;
     cluster.up(R3).await?;

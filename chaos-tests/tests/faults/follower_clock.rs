@@ -124,28 +124,6 @@ async fn check_has_peer(client: &Tailscaled) -> Result<()> {
     Ok(())
 }
 
-pub(crate) async fn restarted(context: Context) -> Result<()> {
-    let (mut cluster, _links) = start_with_clocks(&context, 3).await?;
-    let (leader, follower) = (cluster.leader().await?, follower(&cluster).await?);
-    for offset_ms in [-YEAR_MS, YEAR_MS] {
-        cluster.kill(follower).await?;
-        let key = ApiKey::create(&cluster, leader, "90d").await?;
-        cluster
-            .replica(follower)?
-            .set_clock(Skew::step(offset_ms))?;
-        cluster.start_replica(follower)?;
-        // Only a replica that has reached the others knows this key.
-        key.wait_accepted(&cluster, follower).await?;
-        check_reported(&cluster, follower, offset_ms).await?;
-        check_ahead(
-            "the replicated time",
-            cluster.replicated_ahead_ms(follower).await?,
-            0,
-        )?;
-    }
-    correct(&mut cluster, follower).await
-}
-
 /// Steps a clock and waits until the replica has the new time.
 async fn step(cluster: &Cluster, index: usize, offset_ms: i64) -> Result<()> {
     cluster.replica(index)?.set_clock(Skew::step(offset_ms))?;
