@@ -22,7 +22,7 @@ FOLDER = Path(os.environ.get("HYDRASCALE_TEST_CACHE", Path.home() / ".cache/hydr
 RESULTS = FOLDER / "results"
 INTRODUCTION = """\
 This report lists what the simulation, the fault runs, the soak, the attacks and the fuzzer found. In the repository,
-`chaos-tests/README.md` says what each command proves, and `chaos-tests/DESIGN.md` defines the faults (*nemeses*) and
+`chaos-tests/README.md` says what each command proves, and `chaos-tests/src/DESIGN.md` defines the faults (*nemeses*) and
 the checkers. A run is *green* if no checker found a violation, and *void* if too little happened in it to prove
 anything. A commit with a `+` had uncommitted changes."""
 

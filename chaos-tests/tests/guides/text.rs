@@ -1,4 +1,4 @@
-//! Steps of a guide, read from its Markdown. `chaos-tests/DESIGN.md` describes the notation.
+//! Steps of a guide, read from its Markdown. `DESIGN.md` describes the notation.
 
 use anyhow::{Context as _, Result, bail};
 
