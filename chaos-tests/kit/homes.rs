@@ -11,20 +11,14 @@ use crate::{
     netns::ip,
 };
 
-/// Pins the client of `user` to the relay of replica `home`, out of `replicas`: STUN to all others
-/// is unreachable.
-pub fn pin(user: u32, home: usize, replicas: usize) -> Result<()> {
-    remove_rules(user, replicas);
-    for other in (0..replicas).filter(|other| *other != home) {
-        ip(&format!("rule add {}", unreachable_stun(user, other)))?;
-    }
-    Ok(())
+/// Pins the client of `user` to the relay of replica `home`: STUN to all others is unreachable.
+pub fn pin(user: u32, home: usize) -> Result<()> {
+    others(home).try_for_each(|other| ip(&format!("rule add {}", unreachable_stun(user, other))))
 }
 
 /// Undoes [`pin`]. The client keeps its home region until another one is better.
-pub fn unpin(user: u32, home: usize, replicas: usize) -> Result<()> {
-    let mut others = (0..replicas).filter(|other| *other != home);
-    others.try_for_each(|other| allow(user, other))
+pub fn unpin(user: u32, home: usize) -> Result<()> {
+    others(home).try_for_each(|other| allow(user, other))
 }
 
 /// Lets a pinned client also choose the relay of `replica`.
@@ -32,13 +26,8 @@ pub fn allow(user: u32, replica: usize) -> Result<()> {
     ip(&format!("rule del {}", unreachable_stun(user, replica)))
 }
 
-/// Removes rules for the same user that an earlier scenario left behind.
-fn remove_rules(user: u32, replicas: usize) {
-    let pinned = (0..replicas).map(|replica| unreachable_stun(user, replica));
-    for rule in pinned.chain([stun_allowed(user), udp_forbidden(user)]) {
-        // Fails if the rule does not exist, which is fine.
-        let _ = ip(&format!("rule del {rule}"));
-    }
+fn others(home: usize) -> impl Iterator<Item = usize> {
+    (0..REPLICAS_MAX).filter(move |other| *other != home)
 }
 
 fn unreachable_stun(user: u32, replica: usize) -> String {
@@ -46,21 +35,18 @@ fn unreachable_stun(user: u32, replica: usize) -> String {
     format!("pref 10 uidrange {user}-{user} ipproto udp dport {STUN_PORT} to {address} unreachable")
 }
 
-fn stun_allowed(user: u32) -> String {
-    format!("pref 20 uidrange {user}-{user} ipproto udp dport {STUN_PORT} lookup local")
-}
-
-fn udp_forbidden(user: u32) -> String {
-    format!("pref 30 uidrange {user}-{user} ipproto udp unreachable")
-}
-
 /// Blocks all UDP of the client of `user` except STUN, so that its traffic to peers uses relays.
 ///
 /// The official client's own setting for this, `TS_DEBUG_ALWAYS_USE_DERP`, also disables STUN,
 /// which makes the choice of the home region unpredictable.
 pub fn forbid_direct_paths(user: u32) -> Result<()> {
-    ip(&format!("rule add {}", stun_allowed(user)))?;
-    ip(&format!("rule add {}", udp_forbidden(user)))
+    let rule = |rest: &str| {
+        ip(&format!(
+            "rule add uidrange {user}-{user} ipproto udp {rest}"
+        ))
+    };
+    rule(&format!("pref 20 dport {STUN_PORT} lookup local"))?;
+    rule("pref 30 unreachable")
 }
 
 /// Blocks the UDP of the client of `user` to the addresses of replicas. Its peers announce every

@@ -42,6 +42,7 @@ pub mod ssh;
 pub mod sso;
 pub mod tailnet;
 pub mod wait;
+pub mod web;
 pub mod writes;
 
 pub use runner::{Context, Group, Scenario};

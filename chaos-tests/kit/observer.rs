@@ -147,6 +147,17 @@ impl Observer {
             .collect()
     }
 
+    /// Checks that no peer was shown as offline or removed since `since`.
+    pub fn check_no_flap(&self, since: Instant) -> Result<()> {
+        let mut flaps = self.events_since(since);
+        flaps.retain(|it| matches!(it.kind, PeerChangeKind::Offline | PeerChangeKind::Left));
+        ensure!(
+            flaps.is_empty(),
+            "peers were shown as offline or removed: {flaps:?}"
+        );
+        Ok(())
+    }
+
     /// Returns the number of map streams opened so far.
     pub fn streams(&self) -> usize {
         self.lock().streams

@@ -1,10 +1,6 @@
 //! Repeated HTTP requests over a path through the tailnet, with the time of each answer.
-//!
-//! The requests are written by hand: the pool of an HTTP client would replace a broken connection
-//! unnoticed, and the scenarios must see that failure.
 
 use std::{
-    net::SocketAddr,
     ops::Range,
     sync::{
         Arc, Mutex, MutexGuard, PoisonError,
@@ -15,14 +11,22 @@ use std::{
 
 use anyhow::{Context as _, Result, ensure};
 use tokio::{
-    io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader},
-    net::TcpStream,
     task::JoinSet,
-    time::{MissedTickBehavior, interval, timeout},
+    time::{MissedTickBehavior, interval},
 };
 
-const HEAD_BYTES_MAX: usize = 64 * 1024;
-const ANSWER_BYTES_MAX: u64 = 4 * 1024 * 1024;
+use crate::{
+    Context, wait,
+    web::{Route, Wire},
+};
+
+/// Time limit of a request, long enough for a loaded machine.
+const REQUEST_LIMIT: Duration = Duration::from_secs(30);
+/// Longest duration of a request that a user accepts. Two packets lost in succession at the start of
+/// a connection cost 3 s.
+const REQUEST_MAX: Duration = Duration::from_secs(8);
+/// Longest time without any answer that a user accepts.
+const STALL_MAX: Duration = Duration::from_secs(3);
 /// Maximum idle time before a connection is reused. Servers close idle connections after minutes.
 const IDLE_MAX: Duration = Duration::from_secs(30);
 /// Requests that take longer have lost the first packet of their connection, which TCP retransmits
@@ -32,13 +36,13 @@ const SLOW: Duration = Duration::from_millis(900);
 
 /// Result of one request of a [`RequestLoop`].
 #[derive(Clone, Debug)]
-pub struct Sample {
+struct Sample {
     /// Time at which it was sent.
-    pub at: Instant,
+    at: Instant,
     /// Time until the answer or the failure.
-    pub took: Duration,
+    took: Duration,
     /// Reason of the failure.
-    pub failure: Option<String>,
+    failure: Option<String>,
 }
 
 impl Sample {
@@ -57,10 +61,6 @@ impl Sample {
 /// Sends the same request at a fixed interval until it is stopped or dropped, without waiting for
 /// earlier answers. So a lost packet, which TCP retransmits after a second, delays one request and
 /// not the next one.
-///
-/// While answers arrive in time, all requests use one connection. Behind a forwarder, this is also
-/// one connection through the tailnet; Caddy opens a new one there for each request, as `curl`
-/// does.
 pub struct RequestLoop {
     stop: Arc<AtomicBool>,
     made: Arc<AtomicUsize>,
@@ -69,13 +69,20 @@ pub struct RequestLoop {
 }
 
 impl RequestLoop {
-    /// Starts sending one request every `every`. A request fails after `limit`, or if its status is
-    /// not 200.
-    pub fn start(server: SocketAddr, path: &str, every: Duration, limit: Duration) -> Self {
+    /// Starts sending one request every `every`, each on a new connection, as `curl` does.
+    pub fn start(route: Route, every: Duration) -> Self {
+        Self::launch(route, every, false)
+    }
+
+    /// Like [`Self::start`], but all requests use one connection while answers arrive in time.
+    pub fn start_lasting(route: Route, every: Duration) -> Self {
+        Self::launch(route, every, true)
+    }
+
+    fn launch(route: Route, every: Duration, is_lasting: bool) -> Self {
         let requester = Requester {
-            server,
-            path: path.into(),
-            limit,
+            route,
+            is_lasting,
             idle: Arc::default(),
             made: Arc::default(),
         };
@@ -86,8 +93,17 @@ impl RequestLoop {
     }
 
     /// Returns the number of finished requests.
-    pub fn made(&self) -> usize {
+    fn made(&self) -> usize {
         self.made.load(Ordering::Relaxed)
+    }
+
+    /// Waits until `count` more requests have finished.
+    pub async fn wait_more(&self, count: usize) -> Result<()> {
+        let wanted = self.made() + count;
+        let enough = async || (self.made() >= wanted).then_some(());
+        wait::until("enough requests were sent", 2 * REQUEST_LIMIT, enough)
+            .await
+            .map(drop)
     }
 
     /// Stops, waits for open requests and returns all samples in the order in which they were sent.
@@ -103,14 +119,13 @@ impl RequestLoop {
 }
 
 /// Idle connection, with the time since when it is idle.
-type Idle = (Instant, BufReader<TcpStream>);
+type Idle = (Instant, Wire);
 
 /// Sends requests. Each one uses the idle connection that was used last.
 #[derive(Clone)]
 struct Requester {
-    server: SocketAddr,
-    path: Arc<str>,
-    limit: Duration,
+    route: Route,
+    is_lasting: bool,
     idle: Arc<Mutex<Vec<Idle>>>,
     made: Arc<AtomicUsize>,
 }
@@ -141,17 +156,10 @@ impl Requester {
 
     async fn send(&self) -> Sample {
         let at = Instant::now();
-        let mut wire = self.take_idle(at);
-        let asked = timeout(self.limit, get_on(&mut wire, self.server, &self.path)).await;
-        let failure = match asked {
-            Ok(Ok(200)) => None,
-            Ok(Ok(status)) => Some(format!("status {status}")),
-            Ok(Err(error)) => Some(format!("{error:#}")),
-            Err(_) => Some(format!("no response within {:?}", self.limit)),
-        };
-        if failure.is_none() {
-            self.idle().extend(wire.map(|wire| (Instant::now(), wire)));
-        }
+        let asked = self.route.get_on(self.take_idle(at), REQUEST_LIMIT).await;
+        let failure = asked.as_ref().err().map(|error| format!("{error:#}"));
+        let kept = asked.ok().filter(|_| self.is_lasting);
+        self.idle().extend(kept.map(|wire| (Instant::now(), wire)));
         self.made.fetch_add(1, Ordering::Relaxed);
         Sample {
             at,
@@ -160,7 +168,7 @@ impl Requester {
         }
     }
 
-    fn take_idle(&self, now: Instant) -> Option<BufReader<TcpStream>> {
+    fn take_idle(&self, now: Instant) -> Option<Wire> {
         let mut idle = self.idle();
         idle.retain(|(since, _)| now.saturating_duration_since(*since) < IDLE_MAX);
         idle.pop().map(|(_, wire)| wire)
@@ -171,79 +179,28 @@ impl Requester {
     }
 }
 
-/// Sends one GET request on the open connection, or on a new one. Returns the status of a complete
-/// response.
-async fn get_on(
-    wire: &mut Option<BufReader<TcpStream>>,
-    server: SocketAddr,
-    path: &str,
-) -> Result<u16> {
-    if wire.is_none() {
-        *wire = Some(BufReader::new(TcpStream::connect(server).await?));
-    }
-    let wire = wire.as_mut().context("no open connection")?;
-    wire.write_all(format!("GET {path} HTTP/1.1\r\nHost: {server}\r\n\r\n").as_bytes())
-        .await?;
-    let mut head = String::new();
-    while !head.ends_with("\r\n\r\n") {
-        ensure!(
-            wire.read_line(&mut head).await? > 0,
-            "the connection was closed"
-        );
-        ensure!(
-            head.len() < HEAD_BYTES_MAX,
-            "the response headers are longer than 64 KiB"
-        );
-    }
-    let status = status_of(&head)?;
-    let len = announced_length(&head).context("the response has no Content-Length")?;
-    ensure!(
-        len <= ANSWER_BYTES_MAX,
-        "the response is too long: {len} bytes"
-    );
-    let mut body = Vec::new();
-    let read = wire.take(len).read_to_end(&mut body).await?;
-    ensure!(
-        u64::try_from(read)? == len,
-        "response cut off after {read} of {len} bytes"
-    );
-    Ok(status)
-}
-
-fn status_of(head: &str) -> Result<u16> {
-    let status = head.split(' ').nth(1).and_then(|code| code.parse().ok());
-    status.with_context(|| format!("not an HTTP response: {head:?}"))
-}
-
-fn announced_length(head: &str) -> Option<u64> {
-    let mut headers = head.lines().filter_map(|line| line.split_once(':'));
-    let (_, value) = headers.find(|(name, _)| name.eq_ignore_ascii_case("content-length"))?;
-    value.trim().parse().ok()
-}
-
 /// Results of a [`RequestLoop`], in the order in which the requests were sent.
 #[derive(Clone, Debug)]
 pub struct Samples(Vec<Sample>);
 
 impl Samples {
-    /// Returns the number of requests.
-    pub const fn len(&self) -> usize {
-        self.0.len()
+    /// Checks that no request failed, and that no answer came too late for a user.
+    pub fn check(&self, context: &Context, path: &str) -> Result<()> {
+        let failures = self.failures();
+        ensure!(failures.is_empty(), "{path}: requests failed: {failures:?}");
+        let slowest = format!("{path}, slowest of {} requests", self.0.len());
+        context.check_time(&slowest, self.slowest(), REQUEST_MAX)?;
+        let stall = format!("{path}, longest time without an answer");
+        context.check_time(&stall, self.longest_stall(), STALL_MAX)
     }
 
-    /// Returns true if no request was sent.
-    pub const fn is_empty(&self) -> bool {
-        self.0.is_empty()
-    }
-
-    /// Returns the failed requests.
-    pub fn failures(&self) -> Vec<&Sample> {
+    fn failures(&self) -> Vec<&Sample> {
         let failed = self.0.iter().filter(|sample| sample.failure.is_some());
         failed.collect()
     }
 
     /// Returns the duration of the slowest successful request.
-    pub fn slowest(&self) -> Duration {
+    fn slowest(&self) -> Duration {
         let fine = self.0.iter().filter(|sample| sample.failure.is_none());
         fine.map(|sample| sample.took).max().unwrap_or_default()
     }
@@ -275,7 +232,7 @@ impl Samples {
     }
 
     /// Returns the longest period of [`Self::stalls`].
-    pub fn longest_stall(&self) -> Duration {
+    fn longest_stall(&self) -> Duration {
         let stalls = self.stalls().into_iter();
         stalls.map(|stall| stall.took).max().unwrap_or_default()
     }
@@ -330,12 +287,13 @@ impl Stall {
 #[cfg(test)]
 mod tests {
     use tokio::{
-        io::{AsyncBufReadExt as _, AsyncWriteExt as _},
-        net::TcpListener,
+        io::{AsyncWriteExt as _, BufReader},
+        net::UnixListener,
         sync::Notify,
     };
 
     use super::*;
+    use crate::{clients::LocalApi, web};
 
     const EVERY: Duration = Duration::from_millis(100);
     const SECOND: Duration = Duration::from_secs(1);
@@ -408,42 +366,39 @@ mod tests {
 
     #[tokio::test]
     async fn a_request_without_an_answer_does_not_keep_others_waiting() {
-        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let server = listener.local_addr().unwrap();
+        let folder = tempfile::tempdir().unwrap();
+        let socket = folder.path().join("socket");
+        let listener = UnixListener::bind(&socket).unwrap();
+        let route = Route {
+            from: LocalApi(socket),
+            peer: "peer".to_owned(),
+            port: web::PORT,
+        };
         let release = Arc::new(Notify::new());
         let answering = tokio::spawn(answer(listener, Arc::clone(&release)));
-        let every = Duration::from_millis(5);
-        let requests = RequestLoop::start(server, "/", every, 20 * SECOND);
-        while requests.made() < 5 {
-            tokio::task::yield_now().await;
-        }
+        let requests = RequestLoop::start_lasting(route, Duration::from_millis(5));
+        requests.wait_more(5).await.unwrap();
         release.notify_one();
         let samples = requests.finish().await.unwrap();
         answering.abort();
         assert!(samples.failures().is_empty(), "{:?}", samples.failures());
-        assert!(samples.len() > 5);
+        assert!(samples.0.len() > 5);
     }
 
-    /// Answers all requests. On the first connection it waits for `release` before it answers.
-    async fn answer(listener: TcpListener, release: Arc<Notify>) {
+    /// Plays a client and its peer. On the first connection it waits for `release` before it answers.
+    async fn answer(listener: UnixListener, release: Arc<Notify>) {
         let mut connections = JoinSet::new();
         for number in 0.. {
-            let (wire, _) = listener.accept().await.unwrap();
+            let mut wire = BufReader::new(listener.accept().await.unwrap().0);
             let release = Arc::clone(&release);
             connections.spawn(async move {
-                let mut wire = BufReader::new(wire);
-                let mut line = String::new();
-                while wire.read_line(&mut line).await.is_ok_and(|read| read > 0) {
-                    if std::mem::take(&mut line) != "\r\n" {
-                        continue;
-                    }
-                    if number == 0 {
-                        release.notified().await;
-                        release.notify_one();
-                    }
-                    let answer = b"HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nok";
-                    wire.write_all(answer).await.unwrap();
+                web::read_head(&mut wire).await?;
+                wire.write_all(b"HTTP/1.1 101 Switching Protocols\r\n\r\n")
+                    .await?;
+                if number == 0 {
+                    release.notified().await;
                 }
+                web::answer(wire).await
             });
         }
     }

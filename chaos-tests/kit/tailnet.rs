@@ -1,19 +1,29 @@
 //! Three replicas behind a balancer, and the clients that join them.
 
-use std::sync::atomic::{AtomicU32, Ordering};
+use std::time::Duration;
 
-use anyhow::{Context as _, Result};
+use anyhow::{Context as _, Result, ensure};
 use serde_json::Value;
 
-use crate::Context;
 use crate::balancer::Balancer;
 use crate::clients::{ClientOptions, Tailscaled};
 use crate::cluster::{Cluster, Options};
 use crate::links::Links;
+use crate::observer::Observer;
 use crate::program::{Program, is_tailscale_at_least};
+use crate::{Context, wait};
 
-/// User id of the next client. No id is used twice, because routing rules outlast their scenario.
-static NEXT_USER: AtomicU32 = AtomicU32::new(2001);
+/// Time limit until clients have found another replica.
+const STREAMS_LIMIT: Duration = Duration::from_secs(60);
+
+/// Kind of the paths between clients.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Paths {
+    /// Packets go from client to client.
+    Direct,
+    /// Packets go through the relays, because direct paths are blocked.
+    Relayed,
+}
 
 /// Cluster with a balancer and the user `alice`.
 pub struct Tailnet {
@@ -65,13 +75,72 @@ impl Tailnet {
 
     /// Returns the options of a new client of `alice`.
     pub fn client(&self, hostname: &str) -> ClientOptions {
-        ClientOptions {
-            hostname: hostname.to_owned(),
-            control_url: self.control_url.clone(),
-            auth_key: self.auth_key.clone(),
-            user: NEXT_USER.fetch_add(1, Ordering::Relaxed),
-            scratch: self.context.scratch().to_owned(),
+        ClientOptions::new(&self.context, hostname, &self.control_url, &self.auth_key)
+    }
+
+    /// Like [`Self::client`], for a client with such paths whose home is the relay of replica `home`.
+    pub fn client_at(&self, hostname: &str, home: usize, paths: Paths) -> Result<ClientOptions> {
+        let options = self.client(hostname).home_at(home)?;
+        match paths {
+            Paths::Direct => Ok(options),
+            Paths::Relayed => options.relay_only(),
         }
+    }
+
+    /// Joins two clients at once, each with its name and home. Waits until they answer each other's
+    /// requests over such paths, for which [`crate::web::serve`] must run.
+    pub async fn join_pair(
+        &self,
+        pair: [(&str, usize); 2],
+        paths: Paths,
+    ) -> Result<[Tailscaled; 2]> {
+        let join = async |(hostname, home)| {
+            Tailscaled::join(&self.client_at(hostname, home, paths)?).await
+        };
+        let (one, other) = tokio::try_join!(join(pair[0]), join(pair[1]))?;
+        // One after the other: two WireGuard handshakes at once may invalidate each other.
+        for (from, to) in [(&one, other.hostname()), (&other, one.hostname())] {
+            match paths {
+                Paths::Direct => from.reach_directly(to).await?,
+                Paths::Relayed => from.route(to).reach().await?,
+            }
+        }
+        Ok([one, other])
+    }
+
+    /// Starts a simulated node with a map stream at replica `first`, or later at the next one.
+    pub async fn observer(&self, first: usize) -> Result<Observer> {
+        let mut servers = self.cluster.client_addresses();
+        servers.rotate_left(first);
+        Observer::start(&format!("observer-{first}"), &servers, &self.auth_key).await
+    }
+
+    /// Returns the number of map streams at a replica.
+    pub async fn streams_at(&self, replica: usize) -> Result<usize> {
+        let metric = self
+            .cluster
+            .replica(replica)?
+            .metric("hydrascale_map_streams");
+        Ok(metric.await? as usize)
+    }
+
+    /// Waits until the running replicas together have `count` map streams.
+    pub async fn wait_streams(&self, count: usize) -> Result<()> {
+        wait::until_ok("every node has a map stream", STREAMS_LIMIT, async || {
+            let mut streams = 0;
+            for (index, _) in self.cluster.running() {
+                streams += self.streams_at(index).await?;
+            }
+            ensure!(streams >= count, "{streams} of {count}");
+            Ok(())
+        })
+        .await
+    }
+
+    /// Checks that neither a replica nor the balancer has exited by itself.
+    pub fn check_alive(&mut self) -> Result<()> {
+        self.cluster.check_alive()?;
+        self.balancer.check()
     }
 
     /// Starts a client of the version under test and logs it in with these flags of `tailscale up`.
@@ -88,10 +157,19 @@ impl Tailnet {
         flags: &str,
     ) -> Result<Tailscaled> {
         self.route_to_next().await?;
-        let client = Tailscaled::start(program, options).await?;
-        client
-            .up(&format!("--auth-key={} {flags}", options.auth_key))
-            .await?;
+        let client = Tailscaled::join_with(program, options, flags).await?;
+        self.balancer.route_to(|_| true).await?;
+        Ok(client)
+    }
+
+    /// Starts a client and logs it in through this replica.
+    pub async fn join_through(
+        &self,
+        replica: usize,
+        options: &ClientOptions,
+    ) -> Result<Tailscaled> {
+        self.balancer.route_to(|index| index == replica).await?;
+        let client = Tailscaled::join(options).await?;
         self.balancer.route_to(|_| true).await?;
         Ok(client)
     }

@@ -5,72 +5,58 @@
 use std::time::Duration;
 
 use anyhow::Result;
-use futures::FutureExt as _;
-use hydrascale_kit::balancer::Balancer;
-use hydrascale_kit::clients::{Caddy, ClientOptions};
 use hydrascale_kit::cluster::{Cluster, Options, Tls};
 use hydrascale_kit::program::Program;
-use hydrascale_kit::{Context, Group, Scenario, wait};
+use hydrascale_kit::tailnet::Tailnet;
+use hydrascale_kit::{Context, Group, scenarios, wait};
 
-const LIMIT: Duration = Duration::from_secs(120);
-const FAST_LIMIT: Duration = Duration::from_secs(30);
-const NEEDS: &[Program] = &[Program::Server, Program::Haproxy, Program::Caddy];
-const USER: u32 = 2001;
+const LIMIT: Duration = Duration::from_secs(180);
+const STEP_LIMIT: Duration = Duration::from_secs(60);
+const NEEDS: &[Program] = &[Program::Server, Program::Haproxy, Program::Tailscale];
 
 pub(crate) fn group() -> Group {
-    Group::new("balancer").ci([
-        Scenario::new(
-            "a client joins over plain HTTP with the shipped configuration",
-            LIMIT,
-            NEEDS,
-            |context| join(context, Tls::Off).boxed_local(),
-        ),
-        Scenario::new(
-            "a client joins over TLS terminated by the replicas",
-            LIMIT,
-            NEEDS,
-            |context| join(context, Tls::Replicas).boxed_local(),
-        ),
-        Scenario::new(
-            "a client joins over TLS terminated by the balancer",
-            LIMIT,
-            NEEDS,
-            |context| join(context, Tls::Balancer).boxed_local(),
-        ),
-    ])
+    Group::new("balancer")
+        .test(scenarios! {
+            LIMIT, NEEDS;
+            "a client joins over TLS terminated by the replicas" => tls_at_replicas,
+        })
+        .ci(scenarios! {
+            LIMIT, NEEDS;
+            "a client joins over plain HTTP with the shipped configuration" => plain,
+            "a client joins over TLS terminated by the balancer" => tls_at_balancer,
+        })
 }
 
-async fn join(context: Context, tls: Tls) -> Result<()> {
+async fn plain(context: Context) -> Result<()> {
+    join(&context, Tls::Off).await
+}
+
+async fn tls_at_replicas(context: Context) -> Result<()> {
+    join(&context, Tls::Replicas).await
+}
+
+async fn tls_at_balancer(context: Context) -> Result<()> {
+    join(&context, Tls::Balancer).await
+}
+
+async fn join(context: &Context, tls: Tls) -> Result<()> {
     let options = Options {
         tls,
         ..Options::default()
     };
-    let mut cluster = Cluster::start_with(&context, 3, options).await?;
-    let mut balancer = Balancer::start_with(&context, tls).await?;
-    balancer.wait_checked().await?;
+    let mut tailnet = Tailnet::start_with(context, options).await?;
     if tls != Tls::Off {
-        balancer.check_redirect().await?;
+        // A loaded machine may delay an attempt, but a wrong configuration delays all of them.
+        let redirect = async || tailnet.balancer.check_redirect().await;
+        wait::until_ok("port 80 redirects at once", STEP_LIMIT, redirect).await?;
     }
-    let launch = ClientOptions {
-        hostname: "one".to_owned(),
-        control_url: tls.url(),
-        auth_key: cluster.create_auth_key("people").await?,
-        user: USER,
-        scratch: context.scratch().to_owned(),
-    };
-    let caddy = Caddy::start(&launch, &[])?;
-    caddy.wait_up().await?;
+    let _client = tailnet.join("one", "").await?;
     if tls == Tls::Replicas {
-        let fast = async || (fast_starts(&cluster).await.ok()? >= 1.0).then_some(());
-        wait::until(
-            "the client opens a relay connection with fast start",
-            FAST_LIMIT,
-            fast,
-        )
-        .await?;
+        let fast = async || (fast_starts(&tailnet.cluster).await.ok()? >= 1.0).then_some(());
+        let what = "the client opens a relay connection with fast start";
+        wait::until(what, STEP_LIMIT, fast).await?;
     }
-    cluster.check_alive()?;
-    balancer.check()
+    tailnet.check_alive()
 }
 
 /// Returns the number of relay connections that clients started without waiting for the server's

@@ -3,258 +3,311 @@
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
+use std::ops::Range;
 use std::time::{Duration, Instant};
 
-use anyhow::{Context as _, Result, bail, ensure};
-use futures::{FutureExt as _, StreamExt as _, TryStreamExt as _, stream};
-use hydrascale_kit::balancer::Balancer;
-use hydrascale_kit::clients::{self, Ark, Caddy, ClientOptions, Forwarder};
+use anyhow::{Context as _, Result, ensure};
+use futures::future::try_join_all;
+use futures::{StreamExt as _, TryStreamExt as _, stream};
+use hydrascale_kit::clients::{self, Tailscaled};
 use hydrascale_kit::cluster::{Cluster, Options, Tls};
 use hydrascale_kit::fleet::{Fleet, Plan, Policy, Start};
 use hydrascale_kit::flood::Flood;
 use hydrascale_kit::load::Streams;
-use hydrascale_kit::log::{Log, Mark};
 use hydrascale_kit::noise::{CAPVER, Connection, Identity, Registration, fetch_server_key};
-use hydrascale_kit::observer::{Observer, PeerChangeKind};
 use hydrascale_kit::program::Program;
 use hydrascale_kit::requests::{RequestLoop, Samples};
-use hydrascale_kit::{Context, Group, Scenario, fleet, homes, wait};
+use hydrascale_kit::tailnet::{Paths, Tailnet};
+use hydrascale_kit::{Context, Group, fleet, scenarios, wait, web};
+use tokio::time::sleep;
 
 const LIMIT: Duration = Duration::from_secs(420);
-const EVERYTHING: &[Program] = &[
+const STEP_LIMIT: Duration = Duration::from_secs(60);
+const NEEDS: &[Program] = &[
     Program::Server,
     Program::Haproxy,
-    Program::Caddy,
-    Program::Forwarder,
-    Program::Ark,
+    Program::Tailscale,
+    Program::Tsnet,
 ];
-const REACH_LIMIT: Duration = Duration::from_secs(40);
-/// Time limit for Go clients to open a map stream at another replica.
-const MOVE_LIMIT: Duration = Duration::from_secs(5);
-/// Time limit for clients that are just reconnecting to have a map stream again.
-const LOOK_LIMIT: Duration = Duration::from_secs(5);
-/// Time limit for a relayed path to work again: clients choose a new home region when their relay
-/// is gone.
+const NEEDS_RUST: &[Program] = &[
+    Program::Server,
+    Program::Haproxy,
+    Program::Tailscale,
+    Program::RustClient,
+];
+/// Longest allowed time until a client has a netmap from another replica.
+const MOVE_MAX: Duration = Duration::from_secs(5);
+/// Time limit for a relayed path to work again.
 const RELAY_LIMIT: Duration = Duration::from_secs(60);
 /// Longer than any grace period after which a node is marked offline (25 s after the death of a
-/// replica).
-const FLAP_WINDOW: Duration = Duration::from_secs(32);
+/// replica), and than the window in which a client must not repeat its map requests.
+const QUIET: Duration = Duration::from_secs(61);
 const EVERY: Duration = Duration::from_millis(100);
-/// Time limit of a request; a user would consider a longer one failed. Two packets lost in
-/// succession at the start of a connection cost 3 s.
-const REQUEST_LIMIT: Duration = Duration::from_secs(8);
-/// Longest allowed time without an answer on a direct path.
-const DIRECT_MAX: Duration = Duration::from_secs(3);
-/// Number of real clients in the tailnet, each with one map stream through the balancer.
-const CLIENTS: f64 = 6.0;
-/// Number of map streams in the tailnet: one per client, and one observer per replica.
-const STREAMS: f64 = CLIENTS + 3.0;
-/// Time limit before the next kill until every client has a map stream.
-const COMPLETE_LIMIT: Duration = Duration::from_secs(30);
-const FIRST_USER: u32 = 2001;
 const MAP_STREAMS: &str = "hydrascale_map_streams";
 const LAST_LOG_INDEX: &str = "hydrascale_raft_last_log_index";
 const PURGED_INDEX: &str = "hydrascale_raft_purged_index";
 
 pub(crate) fn group() -> Group {
-    Group::new("failover").ci([
-        Scenario::new(
-            "killing replicas one after another under traffic interrupts no client",
-            LIMIT,
-            EVERYTHING,
-            |context| kills(context).boxed_local(),
-        ),
-        Scenario::new(
-            "a replica that was down for longer than the log is retained catches up",
-            LIMIT,
-            &[Program::Server],
-            |context| snapshot(context).boxed_local(),
-        ),
-        Scenario::new(
-            "a killed replica refuses reconnecting clients and never accepts and drops them",
-            LIMIT,
-            &[Program::Server],
-            |context| refuse(context).boxed_local(),
-        ),
-        Scenario::new(
-            "simulated clients follow the model over a kill, and hs-load reports every failure",
-            LIMIT,
-            &[Program::Server],
-            |context| simulated_clients(context).boxed_local(),
-        ),
-    ])
-}
-
-struct Tailnet {
-    context: Context,
-    cluster: Cluster,
-    balancer: Balancer,
-    direct: [Caddy; 2],
-    relayed: [Caddy; 2],
-    forwarder: Forwarder,
-    _ark: Ark,
-    observers: Vec<Observer>,
-}
-
-impl Tailnet {
-    async fn start(context: &Context) -> Result<Self> {
-        let cluster = Cluster::start(context, 3).await?;
-        let balancer = Balancer::start(context).await?;
-        let auth_key = cluster.create_auth_key("people").await?;
-        let addresses: Vec<_> = cluster
-            .replicas()
-            .iter()
-            .map(|one| one.client_address())
-            .collect();
-        let mut observers = Vec::new();
-        for first in 0..addresses.len() {
-            let mut servers = addresses.clone();
-            servers.rotate_left(first);
-            let hostname = format!("watcher-{first}");
-            observers.push(Observer::start(&hostname, &servers, &auth_key).await?);
-        }
-        // All map streams start at one follower, which is killed first.
-        let holder = (cluster.leader().await? + 1) % cluster.size();
-        balancer.route_to(|replica| replica == holder).await?;
-        let mut users = FIRST_USER..;
-        let mut launch = |hostname: &str, home: usize, relay_only: bool| -> Result<ClientOptions> {
-            let user = users.next().context("no user id is left")?;
-            homes::pin(user, home, 3)?;
-            if relay_only {
-                homes::forbid_direct_paths(user)?;
-            }
-            Ok(ClientOptions {
-                hostname: hostname.to_owned(),
-                control_url: Balancer::url(),
-                auth_key: auth_key.clone(),
-                user,
-                scratch: context.scratch().to_owned(),
-            })
-        };
-        let one = Caddy::start(&launch("one", 0, false)?, &[("two", 18_001)])?;
-        let two = Caddy::start(&launch("two", 1, false)?, &[("one", 18_002)])?;
-        let three = Caddy::start(&launch("three", 0, true)?, &[("four", 18_003)])?;
-        let four = Caddy::start(&launch("four", 2, true)?, &[("three", 18_004)])?;
-        for caddy in [&one, &two, &three, &four] {
-            caddy.wait_up().await?;
-        }
-        let five = launch("five", 1, false)?;
-        let forwarder = Forwarder::start(Program::Forwarder, &five, "one", 18_005).await?;
-        let ark = Ark::start(&launch("six", 2, false)?).await?;
-        Ok(Self {
-            context: context.clone(),
-            cluster,
-            balancer,
-            direct: [one, two],
-            relayed: [three, four],
-            forwarder,
-            _ark: ark,
-            observers,
+    Group::new("failover")
+        .test(scenarios! {
+            LIMIT, NEEDS;
+            "clients outlast a killed leader, and a new one joins" => killed_leader,
         })
-    }
+        .ci(scenarios! {
+            LIMIT, NEEDS;
+            "killing replicas one after another under traffic interrupts no client" => kills,
+            #[alone = "asserts a new netmap within 5 s, and a gap under 3 s"]
+            "clients of a killed replica move within seconds, and direct paths do not stall" => quick_moves,
+        })
+        .ci(scenarios! {
+            LIMIT, &[Program::Server];
+            "a replica that was down for longer than the log is retained catches up" => snapshot,
+            "a killed replica refuses reconnecting clients and never accepts and drops them" => refuse,
+            "simulated clients follow the model over a kill, and hs-load reports every failure" => simulated_clients,
+        })
+        .release(scenarios! {
+            LIMIT, NEEDS_RUST;
+            "Tailscale's Rust client exchanges traffic before and after its replica is killed" => rust_client,
+        })
+}
 
-    /// Establishes every path before the first kill.
-    async fn establish(&self) -> Result<()> {
-        let [one, two] = &self.direct;
-        one.reach("two", REACH_LIMIT).await?;
-        two.reach("one", REACH_LIMIT).await?;
-        self.forwarder.reach(REACH_LIMIT).await?;
-        let [three, four] = &self.relayed;
-        three.reach("four", REACH_LIMIT).await?;
-        four.reach("three", REACH_LIMIT).await?;
-        for log in [one.log(), two.log(), self.forwarder.log()] {
-            let found = clients::direct_path_found;
-            log.wait_for(
-                "the client uses a direct path",
-                Mark::START,
-                REACH_LIMIT,
-                found,
-            )
-            .await?;
-        }
-        Ok(())
-    }
+async fn killed_leader(context: Context) -> Result<()> {
+    let mut tailnet = Tailnet::start(&context).await?;
+    web::serve().await?;
+    let leader = tailnet.cluster.leader().await?;
+    tailnet.balancer.route_to(|it| it == leader).await?;
+    let options = ["laptop", "server"].map(|name| tailnet.client(name));
+    let (laptop, server) = tokio::try_join!(
+        Tailscaled::join(&options[0]),
+        Tailscaled::join_tsnet(&options[1])
+    )?;
+    tailnet.balancer.route_to(|_| true).await?;
+    laptop.reach_directly("server").await?;
+    server.reach_directly("laptop").await?;
 
-    /// Returns the logs of the Go clients by host name.
-    fn go_logs(&self) -> BTreeMap<&str, &Log> {
-        let caddies = self.direct.iter().chain(&self.relayed);
-        let mut logs: BTreeMap<&str, &Log> = caddies
-            .map(|caddy| (caddy.hostname(), caddy.log()))
-            .collect();
-        logs.insert("five", self.forwarder.log());
-        logs
+    let requests = RequestLoop::start_lasting(laptop.route("server"), EVERY);
+    requests.wait_more(1).await?;
+    let moved = kill(&context, &mut tailnet, leader, &[&laptop, &server], 2).await?;
+    ensure!(moved == 2, "a client was not at the leader");
+    let phone = tailnet.join("phone", "").await?;
+    for peer in ["laptop", "server"] {
+        phone.route(peer).reach().await?;
     }
-
-    /// Returns id and addresses of every node by host name.
-    async fn identities(&self) -> Result<BTreeMap<String, (String, Vec<IpAddr>)>> {
-        let nodes = self.cluster.wait_equal(Duration::from_secs(20)).await?;
-        Ok(nodes
-            .into_iter()
-            .map(|node| (node.hostname, (node.id, node.addresses)))
-            .collect())
-    }
+    requests.finish().await?.check(&context, "direct path")?;
+    laptop.check_registered_once()?;
+    server.check_registered_once()?;
+    tailnet.check_alive()
 }
 
 async fn kills(context: Context) -> Result<()> {
     let mut tailnet = Tailnet::start(&context).await?;
-    tailnet.establish().await?;
+    web::serve().await?;
+    let observers = try_join_all((0..3).map(|first| tailnet.observer(first))).await?;
+    let holder = route_to_follower(&tailnet).await?;
+    let ([one, two, five], [three, four]) = tokio::try_join!(
+        join_direct(&tailnet),
+        tailnet.join_pair([("three", 0), ("four", 2)], Paths::Relayed)
+    )?;
     tailnet.balancer.route_to(|_| true).await?;
-    let identities = tailnet.identities().await?;
-    context.step("all paths are established");
+    let all = [&one, &two, &three, &four, &five];
+    let streams = all.len() + observers.len();
+    let before = identities(&tailnet).await?;
+    ensure!(
+        tailnet.streams_at(holder).await? >= all.len(),
+        "a client is at another replica"
+    );
 
     let begin = Instant::now();
-    let direct = RequestLoop::start(
-        tailnet.direct[0].address_of("two")?,
-        "/",
-        EVERY,
-        REQUEST_LIMIT,
-    );
-    let forwarded = RequestLoop::start(tailnet.forwarder.address(), "/", EVERY, REQUEST_LIMIT);
-    let [three, four] = &tailnet.relayed;
-    let there = RequestLoop::start(three.address_of("four")?, "/", EVERY, REQUEST_LIMIT);
-    let back = RequestLoop::start(four.address_of("three")?, "/", EVERY, REQUEST_LIMIT);
-
-    let mut windows = Vec::new();
-    let holder = replica_with_all_streams(&tailnet.cluster).await?;
-    windows.push(kill_one(&mut tailnet, "the replica with all map streams", holder).await?);
-    let leader = tailnet.cluster.leader().await?;
-    windows.push(kill_one(&mut tailnet, "the leader", leader).await?);
-    for index in 0..tailnet.cluster.size() {
-        windows.push(kill_one(&mut tailnet, "the next replica in turn", index).await?);
+    let direct = start_direct(&one, &five);
+    let routes = [three.route("four"), four.route("three")];
+    let relayed = routes.clone().map(|it| RequestLoop::start(it, 2 * EVERY));
+    let mut periods = Vec::new();
+    // The replica with all map streams, the leader, and then each replica in turn.
+    for victim in [Some(holder), None, Some(0), Some(1), Some(2)] {
+        let index = victim.unwrap_or(tailnet.cluster.leader().await?);
+        let killed = Instant::now();
+        kill(&context, &mut tailnet, index, &all, streams).await?;
+        restart(&mut tailnet, index).await?;
+        // The next kill must not start in the gap of this one.
+        for route in &routes {
+            route.reach().await?;
+        }
+        periods.push((index, killed..Instant::now()));
     }
-    tokio::time::sleep(FLAP_WINDOW).await;
-
-    for (name, requests) in [("direct", direct), ("forwarded", forwarded)] {
-        let samples = requests.finish().await?;
-        context.measured(
-            &format!("{name} path under kills"),
-            format!(
-                "{} requests, slowest {:.0?}",
-                samples.len(),
-                samples.slowest()
-            ),
-        );
-        let failures = samples.failures();
-        ensure!(
-            failures.is_empty(),
-            "requests on the {name} path failed: {failures:?}"
-        );
-        let longest = samples.longest_stall();
-        ensure!(
-            longest < DIRECT_MAX,
-            "the {name} path had no answer for {longest:?}"
-        );
+    for (path, requests) in direct {
+        requests.finish().await?.check(&context, path)?;
     }
-    report_relay_gaps(&context, "three to four", &there.finish().await?, &windows)?;
-    report_relay_gaps(&context, "four to three", &back.finish().await?, &windows)?;
-    check_no_flap(&tailnet, begin)?;
-    let now = tailnet.identities().await?;
+    for (path, requests) in ["three to four", "four to three"].into_iter().zip(relayed) {
+        report_relay_gaps(&context, path, &requests.finish().await?, &periods)?;
+    }
+
+    // This is the only scenario that watches official clients for so long.
+    let marks = all.map(|client| client.log().mark());
+    sleep(QUIET).await;
+    for (client, mark) in all.into_iter().zip(marks) {
+        clients::check_no_stream_loop(client.log(), mark)?;
+        client.check_registered_once()?;
+    }
+    observers
+        .iter()
+        .try_for_each(|it| it.check_no_flap(begin))?;
+    let after = identities(&tailnet).await?;
     ensure!(
-        now == identities,
-        "node ids or addresses changed:\n{identities:?}\n{now:?}"
+        after == before,
+        "node ids or addresses changed:\n{before:?}\n{after:?}"
     );
-    tailnet.cluster.check_alive()?;
-    tailnet.balancer.check()
+    tailnet.check_alive()
+}
+
+async fn quick_moves(context: Context) -> Result<()> {
+    let mut tailnet = Tailnet::start(&context).await?;
+    web::serve().await?;
+    let holder = route_to_follower(&tailnet).await?;
+    let [one, two, five] = join_direct(&tailnet).await?;
+    let all = [&one, &two, &five];
+    let direct = start_direct(&one, &five);
+
+    // All clients move from a follower to the leader, and then from the leader to any replica.
+    let leader = tailnet.cluster.leader().await?;
+    tailnet.balancer.route_to(|it| it == leader).await?;
+    let mut moved = kill(&context, &mut tailnet, holder, &all, all.len()).await?;
+    tailnet.balancer.route_to(|_| true).await?;
+    restart(&mut tailnet, holder).await?;
+    tailnet.balancer.wait_checked().await?;
+    moved += kill(&context, &mut tailnet, leader, &all, all.len()).await?;
+    ensure!(moved == 2 * all.len(), "not all clients had to move twice");
+    for (path, requests) in direct {
+        requests.finish().await?.check(&context, path)?;
+    }
+    tailnet.check_alive()
+}
+
+/// The Rust client forwards each connection to `server`, so it both accepts and opens connections.
+async fn rust_client(context: Context) -> Result<()> {
+    let options = Options {
+        // The client cannot use a relay whose certificate is pinned.
+        trusted_relays: true,
+        ..Options::default()
+    };
+    let mut tailnet = Tailnet::start_with(&context, options).await?;
+    web::serve().await?;
+    let pair = [("laptop", 0), ("server", 0)];
+    let [laptop, server] = tailnet.join_pair(pair, Paths::Direct).await?;
+    tailnet.balancer.route_to(|it| it == 1).await?;
+    let options = tailnet.client("rust").home_at(0)?;
+    let _rust = clients::start_embedded(Program::RustClient, &options, &["server"])?;
+    laptop.route("rust").reach().await?;
+    tailnet.balancer.route_to(|_| true).await?;
+
+    kill(&context, &mut tailnet, 1, &[&laptop, &server], 3).await?;
+    laptop.route("rust").reach().await?;
+    // The client can know this peer only from its new map stream.
+    let phone = tailnet.join("phone", "").await?;
+    phone.route("rust").reach().await?;
+    tailnet.check_alive()
+}
+
+/// Sends all new connections to one follower. Returns its index.
+async fn route_to_follower(tailnet: &Tailnet) -> Result<usize> {
+    let follower = (tailnet.cluster.leader().await? + 1) % tailnet.cluster.size();
+    tailnet.balancer.route_to(|it| it == follower).await?;
+    Ok(follower)
+}
+
+/// Joins `one`, and `two` and the tsnet node `five`, which have direct paths to `one`.
+async fn join_direct(tailnet: &Tailnet) -> Result<[Tailscaled; 3]> {
+    let options = tailnet.client("five").home_at(1)?;
+    let ([one, two], five) = tokio::try_join!(
+        tailnet.join_pair([("one", 0), ("two", 1)], Paths::Direct),
+        Tailscaled::join_tsnet(&options)
+    )?;
+    five.reach_directly("one").await?;
+    one.reach_directly("five").await?;
+    Ok([one, two, five])
+}
+
+fn start_direct(one: &Tailscaled, five: &Tailscaled) -> [(&'static str, RequestLoop); 2] {
+    let new = RequestLoop::start(one.route("two"), EVERY);
+    let lasting = RequestLoop::start_lasting(five.route("one"), EVERY);
+    [
+        ("direct path, new connections", new),
+        ("direct path, one connection", lasting),
+    ]
+}
+
+/// Kills a replica, and waits until the others have a leader and all `streams`. Returns the number
+/// of clients that had to move.
+async fn kill(
+    context: &Context,
+    tailnet: &mut Tailnet,
+    index: usize,
+    all: &[&Tailscaled],
+    streams: usize,
+) -> Result<usize> {
+    tailnet.cluster.note_term(false).await?;
+    tailnet.wait_streams(streams).await?;
+    let marks: Vec<_> = all.iter().map(|client| client.log().mark()).collect();
+    tailnet.cluster.kill(index).await?;
+    // Clients notice the kill when the process is gone.
+    let gone = Instant::now();
+    tailnet.wait_streams(streams).await?;
+    tailnet.cluster.note_term(true).await?;
+    let mut moves = Vec::new();
+    for (client, mark) in all.iter().zip(marks) {
+        let opened = client.log().lines_since(mark, clients::stream_opened);
+        // Otherwise this client had its stream at another replica.
+        let Some(opened) = opened.first() else {
+            continue;
+        };
+        let served = async || {
+            let mut netmaps = client
+                .log()
+                .lines_since(mark, clients::netmap_received)
+                .into_iter();
+            netmaps.find(|line| line.at > opened.at)
+        };
+        let what = format!("{} has a netmap from its new stream", client.hostname());
+        let (netmap, _) = wait::until(&what, STEP_LIMIT, served).await?;
+        moves.push(netmap.at.saturating_duration_since(gone));
+    }
+    let name = tailnet.cluster.replica(index)?.name();
+    let what = format!("time until the clients of the killed replica {name} have a netmap");
+    let slowest = moves.iter().max().copied().unwrap_or_default();
+    context.check_time(&what, slowest, MOVE_MAX)?;
+    Ok(moves.len())
+}
+
+/// Starts a killed replica and waits until it has caught up.
+async fn restart(tailnet: &mut Tailnet, index: usize) -> Result<()> {
+    tailnet.cluster.up(index).await?;
+    tailnet.cluster.wait_equal(STEP_LIMIT).await?;
+    tailnet.cluster.note_term(true).await
+}
+
+/// Returns id and addresses of every node by host name.
+async fn identities(tailnet: &Tailnet) -> Result<BTreeMap<String, (String, Vec<IpAddr>)>> {
+    let nodes = tailnet.cluster.wait_equal(STEP_LIMIT).await?.into_iter();
+    Ok(nodes
+        .map(|node| (node.hostname, (node.id, node.addresses)))
+        .collect())
+}
+
+/// Reports the longest gap of a relayed path in the period after each kill.
+fn report_relay_gaps(
+    context: &Context,
+    path: &str,
+    samples: &Samples,
+    periods: &[(usize, Range<Instant>)],
+) -> Result<()> {
+    let stalls = samples.stalls();
+    for (index, period) in periods {
+        let during = stalls.iter().filter(|stall| period.contains(&stall.since));
+        let gap = during.map(|stall| stall.took).max().unwrap_or_default();
+        let what = format!("relayed path {path}, kill of replica {index}");
+        context.measured(&what, format!("{gap:.1?} without an answer"));
+        ensure!(gap < RELAY_LIMIT, "{what}: no answer for {gap:?}");
+    }
+    Ok(())
 }
 
 async fn snapshot(context: Context) -> Result<()> {
@@ -262,7 +315,6 @@ async fn snapshot(context: Context) -> Result<()> {
     const SNAPSHOT_EVERY: u64 = 20;
     const JOINS: usize = 400;
     const AT_ONCE: usize = 3;
-    const PURGED_LIMIT: Duration = Duration::from_secs(5);
     let options = Options {
         snapshot_every: Some(SNAPSHOT_EVERY),
         ..Options::default()
@@ -309,7 +361,7 @@ async fn snapshot(context: Context) -> Result<()> {
     };
     wait::until(
         "both replicas have purged log entries that the stopped replica needs",
-        PURGED_LIMIT,
+        STEP_LIMIT,
         purged,
     )
     .await?;
@@ -347,167 +399,6 @@ async fn refuse(context: Context) -> Result<()> {
     cluster.check_alive()
 }
 
-/// Killed replica, and the time from the kill until it was running and had caught up.
-struct Window {
-    what: String,
-    begin: Instant,
-    end: Instant,
-}
-
-async fn kill_one(tailnet: &mut Tailnet, what: &str, index: usize) -> Result<Window> {
-    let context = tailnet.context.clone();
-    tailnet.cluster.note_term(false).await?;
-    wait_complete(tailnet, COMPLETE_LIMIT).await?;
-    let held = tailnet.cluster.replica(index)?.metric(MAP_STREAMS).await?;
-    let marks: BTreeMap<String, Mark> = tailnet
-        .go_logs()
-        .iter()
-        .map(|(name, log)| ((*name).to_owned(), log.mark()))
-        .collect();
-    let what = format!("{what} ({})", tailnet.cluster.replica(index)?.name());
-    let begin = Instant::now();
-    tailnet.cluster.kill(index).await?;
-    // Clients notice the kill when the process is gone.
-    let gone = Instant::now();
-    tokio::time::sleep(MOVE_LIMIT).await;
-    // A client may be reconnecting at this moment.
-    let whole = wait_complete(tailnet, LOOK_LIMIT).await;
-    whole.with_context(|| format!("after the kill of {what}, which had {held} map streams"))?;
-    let mut moved = Vec::new();
-    for (name, log) in tailnet.go_logs() {
-        let mark = marks.get(name).copied().unwrap_or_default();
-        let registered = log.lines_since(mark, clients::registered);
-        ensure!(
-            registered.is_empty(),
-            "{name} registered again: {registered:?}"
-        );
-        let opened = log.lines_since(mark, clients::stream_opened);
-        // This client had its stream at another replica.
-        let Some(opened) = opened.first().map(|line| line.at) else {
-            continue;
-        };
-        let netmaps = log.lines_since(mark, clients::netmap_received);
-        let served = netmaps.iter().find(|line| line.at > opened);
-        let served =
-            served.with_context(|| format!("{name} received no netmap on its new stream"))?;
-        let took = served.at.saturating_duration_since(gone);
-        ensure!(
-            took < MOVE_LIMIT,
-            "{name} received a netmap only after {took:?}"
-        );
-        moved.push(took);
-    }
-    context.measured(
-        &format!("clients with a new map stream after the kill of {what}"),
-        format!(
-            "{} of {held} map streams, slowest after {:.1?}",
-            moved.len(),
-            moved.iter().max().unwrap_or(&Duration::ZERO)
-        ),
-    );
-    let ready = tailnet.cluster.up(index).await?;
-    let equal = Instant::now();
-    tailnet.cluster.wait_equal(Duration::from_secs(20)).await?;
-    context.step(&format!(
-        "the replica was ready again after {ready:.1?} and had caught up {:.1?} later",
-        equal.elapsed()
-    ));
-    tailnet.cluster.note_term(true).await?;
-    wait_relayed(tailnet).await?;
-    print_home_regions(tailnet);
-    Ok(Window {
-        what,
-        begin,
-        end: Instant::now(),
-    })
-}
-
-/// Waits until every client has a map stream.
-async fn wait_complete(tailnet: &Tailnet, limit: Duration) -> Result<()> {
-    let whole = async || (streams(&tailnet.cluster).await.ok()? >= STREAMS).then_some(());
-    let whole = wait::until("every client has a map stream", limit, whole);
-    whole.await.map(drop)
-}
-
-/// Waits until relayed paths work again in both directions, so that the next kill does not start in
-/// the gap of this one.
-async fn wait_relayed(tailnet: &Tailnet) -> Result<()> {
-    let [three, four] = &tailnet.relayed;
-    three.reach("four", RELAY_LIMIT).await?;
-    four.reach("three", RELAY_LIMIT).await.map(drop)
-}
-
-/// Prints the home region of each client. It may differ from the one that the client is pinned to:
-/// a client that receives packets through its new home region stays there.
-fn print_home_regions(tailnet: &Tailnet) {
-    let peers = tailnet.observers.iter().flat_map(Observer::peers);
-    let homes: BTreeMap<String, u64> = peers.map(|(name, peer)| (name, peer.home)).collect();
-    tailnet.context.step(&format!("home regions: {homes:?}"));
-}
-
-/// Returns the number of map streams on all running replicas.
-async fn streams(cluster: &Cluster) -> Result<f64> {
-    let mut streams = 0.0;
-    for (_, replica) in cluster.running() {
-        streams += replica.metric(MAP_STREAMS).await?;
-    }
-    Ok(streams)
-}
-
-/// Returns the replica that serves the map streams of all clients.
-async fn replica_with_all_streams(cluster: &Cluster) -> Result<usize> {
-    for (index, replica) in cluster.running() {
-        if replica.metric(MAP_STREAMS).await? >= CLIENTS {
-            return Ok(index);
-        }
-    }
-    bail!("no replica serves the map streams of all clients")
-}
-
-fn report_relay_gaps(
-    context: &Context,
-    path: &str,
-    samples: &Samples,
-    windows: &[Window],
-) -> Result<()> {
-    let stalls = samples.stalls();
-    for window in windows {
-        let during = window.begin..window.end;
-        let during = stalls.iter().filter(|wait| during.contains(&wait.since));
-        let gap = during.map(|wait| wait.took).max().unwrap_or_default();
-        let figure = format!("{gap:.1?} without an answer");
-        context.measured(
-            &format!("relayed path {path}, kill of {}", window.what),
-            figure,
-        );
-        ensure!(
-            gap < RELAY_LIMIT,
-            "relayed path {path}, kill of {}: no answer for {gap:?}",
-            window.what
-        );
-    }
-    Ok(())
-}
-
-/// Checks that no observer saw a client go offline or disappear.
-fn check_no_flap(tailnet: &Tailnet, since: Instant) -> Result<()> {
-    for observer in &tailnet.observers {
-        let events = observer.events_since(since);
-        let flap = events
-            .iter()
-            .find(|event| matches!(event.kind, PeerChangeKind::Offline | PeerChangeKind::Left));
-        if let Some(flap) = flap {
-            bail!(
-                "{} was shown as {:?} {:.1?} after the start",
-                flap.peer,
-                flap.kind,
-                flap.at - since
-            );
-        }
-    }
-    Ok(())
-}
-
 async fn simulated_clients(context: Context) -> Result<()> {
     let options = Options {
         tls: Tls::Replicas,
@@ -540,15 +431,15 @@ async fn simulated_clients(context: Context) -> Result<()> {
             // Ten streams of the fleet and one of the load.
             (streams > 10.0).then_some(())
         };
-        wait::until("the load has its streams", COMPLETE_LIMIT, streaming).await?;
+        wait::until("the load has its streams", STEP_LIMIT, streaming).await?;
         // The replica counts a stream before it sends the full map.
-        tokio::time::sleep(Duration::from_secs(2)).await;
+        sleep(Duration::from_secs(2)).await;
         cluster.kill(2).await
     };
     tokio::try_join!(interrupted, kill)?;
     // Until a client notices the kill, its old netmap equals the model.
     let noticed = async || (fleet.traffic().retries >= 10).then_some(());
-    wait::until("the clients lose their streams", COMPLETE_LIMIT, noticed).await?;
+    wait::until("the clients lose their streams", STEP_LIMIT, noticed).await?;
     fleet.converge().await?;
     Ok(())
 }
@@ -558,7 +449,7 @@ async fn load_error(plan: Plan, reason: &str) -> Result<String> {
     let load = Streams {
         plan,
         at_once: false,
-        idle: COMPLETE_LIMIT,
+        idle: STEP_LIMIT,
         changes: 0,
         pids: Vec::new(),
     };

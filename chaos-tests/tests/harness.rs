@@ -1,16 +1,13 @@
-//! Tests of the harness itself: the namespace has no route to the internet, routing rules match a
-//! single user, and each driver starts its client, which sends the expected capability version.
+//! Tests of the harness itself: the namespace has no route to the internet, and routing rules match
+//! a single user.
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::time::Duration;
 
-use anyhow::{Context as _, Result, bail, ensure};
+use anyhow::{Result, bail, ensure};
 use futures::FutureExt as _;
-use hydrascale_kit::clients::{Ark, Caddy, ClientOptions, Forwarder};
-use hydrascale_kit::program::Program;
-use hydrascale_kit::{Context, Group, Scenario, address, homes};
-use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
-use tokio::net::{TcpListener, TcpStream};
+use hydrascale_kit::{Group, Scenario, address, homes};
+use tokio::net::TcpStream;
 use tokio::process::Command;
 use tokio::time::timeout;
 
@@ -18,7 +15,7 @@ const LIMIT: Duration = Duration::from_secs(60);
 const USER: u32 = 2001;
 
 pub(crate) fn group() -> Group {
-    Group::new("harness").ci([
+    Group::new("harness").test([
         Scenario::new(
             "the namespace has no route to the internet",
             LIMIT,
@@ -30,17 +27,6 @@ pub(crate) fn group() -> Group {
             LIMIT,
             &[],
             |_| pinned().boxed_local(),
-        ),
-        Scenario::new(
-            "every client sends the expected capability version",
-            LIMIT,
-            &[
-                Program::Caddy,
-                Program::Forwarder,
-                Program::ForwarderOld,
-                Program::Ark,
-            ],
-            |context| capability_versions(context).boxed_local(),
         ),
     ])
 }
@@ -61,7 +47,7 @@ async fn no_way_out() -> Result<()> {
 }
 
 async fn pinned() -> Result<()> {
-    homes::pin(USER, 0, 3)?;
+    homes::pin(USER, 0)?;
     ensure!(can_send(USER, address::replica_ip(0), address::STUN_PORT).await?);
     ensure!(!can_send(USER, address::replica_ip(1), address::STUN_PORT).await?);
     ensure!(can_send(USER, address::replica_ip(1), address::RELAY_PORT).await?);
@@ -82,55 +68,4 @@ async fn can_send(user: u32, to: Ipv4Addr, port: u16) -> Result<bool> {
         .output()
         .await?;
     Ok(done.status.success())
-}
-
-async fn capability_versions(context: Context) -> Result<()> {
-    // A separate listener for each client: a killed client may have sent another connection attempt
-    // before.
-    let begin = async |hostname: &str| {
-        let control = TcpListener::bind((address::BALANCER_IP, 0)).await?;
-        let launch = ClientOptions {
-            hostname: hostname.to_owned(),
-            control_url: format!("http://{}", control.local_addr()?),
-            auth_key: "none".to_owned(),
-            user: USER,
-            scratch: context.scratch().to_owned(),
-        };
-        Ok::<_, anyhow::Error>((control, launch))
-    };
-    let (control, launch) = begin("caddy").await?;
-    let caddy = Caddy::start(&launch, &[])?;
-    ensure!(asked_version(&control).await? == 130);
-    drop(caddy);
-    let (control, launch) = begin("new").await?;
-    let forwarder = Forwarder::start(Program::Forwarder, &launch, "peer", 15_001).await?;
-    ensure!(asked_version(&control).await? == 122);
-    drop(forwarder);
-    let (control, launch) = begin("old").await?;
-    let old = Forwarder::start(Program::ForwarderOld, &launch, "peer", 15_002).await?;
-    ensure!(asked_version(&control).await? == 82);
-    drop(old);
-    let (control, launch) = begin("ark").await?;
-    tokio::select! {
-        started = Ark::start(&launch) => bail!("no request for /key; started: {}", started.is_ok()),
-        version = asked_version(&control) => ensure!(version? == 142),
-    }
-    Ok(())
-}
-
-/// Returns the capability version in the next request for `/key`.
-async fn asked_version(control: &TcpListener) -> Result<u16> {
-    let (mut client, _) = timeout(Duration::from_secs(20), control.accept()).await??;
-    let mut asked = vec![0; 1024];
-    let len = client.read(&mut asked).await?;
-    client
-        .write_all(b"HTTP/1.1 404 Not Found\r\nContent-Length: 0\r\n\r\n")
-        .await?;
-    let asked = String::from_utf8_lossy(asked.get(..len).unwrap_or_default()).into_owned();
-    let version = asked
-        .split("/key?v=")
-        .nth(1)
-        .and_then(|rest| rest.split(' ').next());
-    let version = version.with_context(|| format!("not a request for /key: {asked}"))?;
-    Ok(version.parse()?)
 }

@@ -42,18 +42,18 @@ pub(crate) fn group() -> Group {
 }
 
 async fn through_nginx(context: Context) -> Result<()> {
-    check(&context, ReverseProxy::Nginx, 2001).await
+    check(&context, ReverseProxy::Nginx).await
 }
 
 async fn through_caddy(context: Context) -> Result<()> {
-    check(&context, ReverseProxy::Caddy, 2011).await
+    check(&context, ReverseProxy::Caddy).await
 }
 
 async fn through_traefik(context: Context) -> Result<()> {
-    check(&context, ReverseProxy::Traefik, 2021).await
+    check(&context, ReverseProxy::Traefik).await
 }
 
-async fn check(context: &Context, proxy: ReverseProxy, user: u32) -> Result<()> {
+async fn check(context: &Context, proxy: ReverseProxy) -> Result<()> {
     let options = Options {
         tls: Tls::Balancer,
         balanced_relays: true,
@@ -63,21 +63,13 @@ async fn check(context: &Context, proxy: ReverseProxy, user: u32) -> Result<()> 
     let mut cluster = Cluster::start_with(context, 3, options).await?;
     let _proxy = proxy.start(context)?;
     let auth_key = cluster.create_auth_key("alice").await?;
-    let join = async |hostname: &str, user| {
-        let options = ClientOptions {
-            hostname: hostname.to_owned(),
-            control_url: Tls::Balancer.url(),
-            auth_key: auth_key.clone(),
-            user,
-            scratch: context.scratch().to_owned(),
-        };
-        homes::allow_only_port(user, CLIENT_PORT)?;
-        let client = Tailscaled::start(Program::Tailscale, &options).await?;
-        client.up(&format!("--auth-key={auth_key}")).await?;
-        anyhow::Ok(client)
+    let join = async |hostname: &str| {
+        let options = ClientOptions::new(context, hostname, &Tls::Balancer.url(), &auth_key);
+        homes::allow_only_port(options.user, CLIENT_PORT)?;
+        Tailscaled::join(&options).await
     };
     request("/health/ready", &[]).await?;
-    let first = join("first", user).await?;
+    let first = join("first").await?;
 
     let key = format!("Authorization: Bearer {}", cluster.create_api_key().await?);
     let forged = "X-Forwarded-For: 198.51.100.1";
@@ -88,7 +80,7 @@ async fn check(context: &Context, proxy: ReverseProxy, user: u32) -> Result<()> 
 
     let leader = cluster.leader().await?;
     cluster.kill(leader).await?;
-    let _second = join("second", user + 1).await?;
+    let _second = join("second").await?;
     first.expect("status", "second").await?;
     first.reach("second").await?;
 

@@ -2,7 +2,9 @@
 
 use std::time::Duration;
 
-use crate::log::{Line, Log, Mark};
+use anyhow::{Result, ensure};
+
+use crate::log::{Log, Mark};
 
 /// Largest number of map stream requests within [`LOOP_WINDOW`] of a healthy client. More mean that
 /// the client discards the netmaps that it receives.
@@ -20,7 +22,7 @@ pub fn netmap_received(line: &str) -> bool {
 }
 
 /// Returns true for the log line of a registration request.
-pub fn registered(line: &str) -> bool {
+pub(super) fn registered(line: &str) -> bool {
     line.contains("RegisterReq: onode=")
 }
 
@@ -29,18 +31,15 @@ pub fn direct_path_found(line: &str) -> bool {
     line.contains("magicsock: disco: node") && line.contains(" now using ")
 }
 
-/// Returns the first line of each window after `mark` in which the client requested more map
-/// streams than a healthy one does. This is the only visible sign of a netmap that the client
-/// cannot decode.
-pub fn stream_loops(log: &Log, mark: Mark) -> Vec<Line> {
+/// Checks that the client has not requested more map streams after `mark` than a healthy one does.
+/// This is the only visible sign of a netmap that the client cannot decode.
+pub fn check_no_stream_loop(log: &Log, mark: Mark) -> Result<()> {
     let opened = log.lines_since(mark, stream_opened);
-    let crowded = opened.windows(STREAMS_PER_WINDOW_MAX + 1).filter(|window| {
-        let (Some(first), Some(last)) = (window.first(), window.last()) else {
-            return false;
-        };
-        last.at - first.at < LOOP_WINDOW
-    });
-    crowded
-        .filter_map(|window| window.first().cloned())
-        .collect()
+    let mut windows = opened.windows(STREAMS_PER_WINDOW_MAX + 1);
+    ensure!(
+        windows.all(|it| it[STREAMS_PER_WINDOW_MAX].at - it[0].at >= LOOP_WINDOW),
+        "a client requests map streams in a loop: see {}",
+        log.path().display()
+    );
+    Ok(())
 }

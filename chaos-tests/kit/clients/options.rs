@@ -4,12 +4,16 @@ use std::{
     fs,
     os::unix::fs::chown,
     path::{Path, PathBuf},
+    sync::atomic::{AtomicU32, Ordering},
 };
 
 use anyhow::{Context as _, Result};
 use tokio::process::Command;
 
-use crate::certificate;
+use crate::{Context, certificate, homes};
+
+/// User id of the next client.
+static NEXT_USER: AtomicU32 = AtomicU32::new(2001);
 
 /// Start parameters of a client.
 #[derive(Clone, Debug)]
@@ -28,6 +32,27 @@ pub struct ClientOptions {
 }
 
 impl ClientOptions {
+    /// Returns the options of a client that runs as a new user.
+    pub fn new(context: &Context, hostname: &str, control_url: &str, auth_key: &str) -> Self {
+        Self {
+            hostname: hostname.to_owned(),
+            control_url: control_url.to_owned(),
+            auth_key: auth_key.to_owned(),
+            user: NEXT_USER.fetch_add(1, Ordering::Relaxed),
+            scratch: context.scratch().to_owned(),
+        }
+    }
+
+    /// Makes the relay of this replica the client's home.
+    pub fn home_at(self, replica: usize) -> Result<Self> {
+        homes::pin(self.user, replica).map(|()| self)
+    }
+
+    /// Blocks the client's direct paths.
+    pub fn relay_only(self) -> Result<Self> {
+        homes::forbid_direct_paths(self.user).map(|()| self)
+    }
+
     /// Creates the client's home folder and makes the client's user its owner.
     pub(super) fn make_home(&self) -> Result<PathBuf> {
         let home = self.scratch.join(&self.hostname);

@@ -13,8 +13,16 @@ use reqwest::Method;
 use serde_json::Value;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::{local_api::LocalApi, options::ClientOptions};
-use crate::{address::ACME_ADDRESS, cluster::sum_of, process::Process, program::Program, wait};
+use super::{ClientOptions, LocalApi, go_log::registered, start_embedded};
+use crate::{
+    address::ACME_ADDRESS,
+    cluster::sum_of,
+    log::{Log, Mark},
+    process::Process,
+    program::Program,
+    wait,
+    web::{self, Route},
+};
 
 /// Time limit for a command that must succeed.
 const COMMAND_LIMIT: Duration = Duration::from_secs(60);
@@ -31,15 +39,45 @@ const SOCKET: &str = "--socket=tailscaled.sock";
 const PORT_BASE: u32 = 20_000;
 const REBUILDS: &str = "controlclient_map_response_handled_full_rebuild";
 
-/// Running `tailscaled`.
+/// Running `tailscaled`, or the tsnet program, which has the same LocalAPI and log.
 pub struct Tailscaled {
     process: Process,
     program: Program,
     options: ClientOptions,
     home: PathBuf,
+    /// Position in the log after the login of [`Self::join`].
+    joined: Mark,
 }
 
 impl Tailscaled {
+    /// Starts the daemon of the version under test, and logs it in with the pre-auth key.
+    pub async fn join(options: &ClientOptions) -> Result<Self> {
+        Self::join_with(Program::Tailscale, options, "").await
+    }
+
+    /// Like [`Self::join`], with the version that `program` selects and these flags of `tailscale up`.
+    pub async fn join_with(program: Program, options: &ClientOptions, flags: &str) -> Result<Self> {
+        let mut client = Self::start(program, options).await?;
+        let flags = format!("--auth-key={} {flags}", options.auth_key);
+        client.up(&flags).await?;
+        client.joined = client.log().mark();
+        Ok(client)
+    }
+
+    /// Starts the tsnet program and waits until it has logged in.
+    pub async fn join_tsnet(options: &ClientOptions) -> Result<Self> {
+        let mut client = Self {
+            process: start_embedded(Program::Tsnet, options, &[])?,
+            program: Program::Tailscale,
+            options: options.clone(),
+            home: options.make_home()?,
+            joined: Mark::START,
+        };
+        client.expect_state("Running").await?;
+        client.joined = client.log().mark();
+        Ok(client)
+    }
+
     /// Starts the daemon of the version that `program` selects, without logging it in.
     pub async fn start(program: Program, options: &ClientOptions) -> Result<Self> {
         Self::start_with(program, options, &[]).await
@@ -69,6 +107,7 @@ impl Tailscaled {
             program,
             options: options.clone(),
             home,
+            joined: Mark::START,
         };
         client.expect_status("BackendState").await?;
         Ok(client)
@@ -227,6 +266,39 @@ impl Tailscaled {
         Ok(())
     }
 
+    /// Returns the route to the web server of `peer`.
+    pub fn route(&self, peer: &str) -> Route {
+        Route {
+            from: self.local_api(),
+            peer: peer.to_owned(),
+            port: web::PORT,
+        }
+    }
+
+    /// Waits until the web server of `peer` answers over a direct path. Clients look for such a path
+    /// only while there is traffic.
+    pub async fn reach_directly(&self, peer: &str) -> Result<()> {
+        let what = format!("{} has a direct path to {peer}", self.hostname());
+        wait::until_ok(&what, COMMAND_LIMIT, async || {
+            self.route(peer).get(ATTEMPT_LIMIT).await?;
+            let peer = self.peer(peer).await?;
+            let address = peer["CurAddr"].as_str();
+            ensure!(address.is_some_and(|it| !it.is_empty()), "{peer}");
+            Ok(())
+        })
+        .await
+    }
+
+    /// Checks that the client has not registered since it joined.
+    pub fn check_registered_once(&self) -> Result<()> {
+        let (name, again) = (
+            self.hostname(),
+            self.log().lines_since(self.joined, registered),
+        );
+        ensure!(again.is_empty(), "{name} registered again: {again:?}");
+        Ok(())
+    }
+
     /// Waits until the client's resolver answers `name` with `address`.
     pub async fn resolve(&self, name: &str, address: &str) -> Result<()> {
         let kind = if address.contains(':') { "AAAA" } else { "A" };
@@ -247,6 +319,16 @@ impl Tailscaled {
     /// Returns the host name.
     pub fn hostname(&self) -> &str {
         &self.options.hostname
+    }
+
+    /// Returns the user id of the process.
+    pub const fn user(&self) -> u32 {
+        self.options.user
+    }
+
+    /// Returns the log of the daemon.
+    pub const fn log(&self) -> &Log {
+        self.process.log()
     }
 
     /// Returns the URL of the proxy through which programs reach the peers of this client.

@@ -1,11 +1,11 @@
 //! Clients without direct paths at two followers that reach the leader, but not each other.
 
 use anyhow::{Result, ensure};
+use hydrascale_kit::Context;
 use hydrascale_kit::clients::Tailscaled;
 use hydrascale_kit::cluster::Options;
 use hydrascale_kit::program::Program;
 use hydrascale_kit::tailnet::Tailnet;
-use hydrascale_kit::{Context, homes};
 
 use crate::frozen::observe::{reach_each_other, until};
 
@@ -41,8 +41,7 @@ pub(crate) async fn broken_link(context: Context) -> Result<()> {
 
 /// Joins a client without direct paths whose connections all end at one replica.
 async fn join(tailnet: &Tailnet, hostname: &str, replica: usize) -> Result<Tailscaled> {
-    let options = tailnet.client(hostname);
-    homes::forbid_direct_paths(options.user)?;
+    let options = tailnet.client(hostname).relay_only()?;
     tailnet.balancer.route_to(|it| it == replica).await?;
     let client = Tailscaled::start(Program::Tailscale, &options).await?;
     client

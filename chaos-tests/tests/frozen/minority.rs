@@ -9,8 +9,7 @@ use hydrascale_kit::blocked::Blocked;
 use hydrascale_kit::clients::Tailscaled;
 use hydrascale_kit::cluster::Options;
 use hydrascale_kit::process::Signal;
-use hydrascale_kit::program::Program;
-use hydrascale_kit::tailnet::Tailnet;
+use hydrascale_kit::tailnet::{Paths, Tailnet};
 use hydrascale_kit::{Context, homes};
 use serde_json::{Value, json};
 use tokio::time::sleep;
@@ -43,9 +42,9 @@ async fn outdated(context: &Context, absence: Absence) -> Result<()> {
     let mut tailnet = Tailnet::start_with(context, Options::PRODUCTION).await?;
     let bob = tailnet.cluster.create_auth_key("bob").await?;
     tailnet.set_policy(&policy(&["alice@", "bob@"])).await?;
-    let (server, _) = join(&tailnet, "server", LAST, None).await?;
-    let (laptop, _) = join(&tailnet, "laptop", LAST, None).await?;
-    let (guest, _) = join(&tailnet, "guest", LAST, Some(bob)).await?;
+    let server = join(&tailnet, "server", LAST, None).await?;
+    let laptop = join(&tailnet, "laptop", LAST, None).await?;
+    let guest = join(&tailnet, "guest", LAST, Some(bob)).await?;
     until("bob has access", async || reaches(&guest, &server).await).await?;
 
     // A client that moved to another relay now would keep it after its death: clients change their
@@ -108,8 +107,8 @@ pub(crate) async fn last_relay_late(context: Context) -> Result<()> {
 /// Kills the home relays of two clients. The remaining relay is unreachable for `delay`.
 async fn move_to_last_relay(context: &Context, delay: Option<Duration>) -> Result<()> {
     let mut tailnet = Tailnet::start_with(context, Options::PRODUCTION).await?;
-    let (laptop, laptop_user) = join(&tailnet, "laptop", 0, None).await?;
-    let (server, server_user) = join(&tailnet, "server", 1, None).await?;
+    let laptop = join(&tailnet, "laptop", 0, None).await?;
+    let server = join(&tailnet, "server", 1, None).await?;
     wait_home(&server, "laptop", tailnet.cluster.replica(0)?.name()).await?;
     wait_home(&laptop, "server", tailnet.cluster.replica(1)?.name()).await?;
     let is_relayed = async || reach_each_other(&laptop, &server).await;
@@ -122,8 +121,8 @@ async fn move_to_last_relay(context: &Context, delay: Option<Duration>) -> Resul
             port,
         )))?;
     }
-    for (home, user) in [laptop_user, server_user].into_iter().enumerate() {
-        homes::unpin(user, home, tailnet.cluster.size())?;
+    for (home, client) in [&laptop, &server].into_iter().enumerate() {
+        homes::unpin(client.user(), home)?;
     }
     for other in 0..LAST {
         tailnet.cluster.kill(other).await?;
@@ -141,20 +140,14 @@ async fn move_to_last_relay(context: &Context, delay: Option<Duration>) -> Resul
 }
 
 /// Joins a client without direct paths whose map stream and home relay are at replica `home`, as
-/// `alice` unless there is another key. Returns the client and the user id of its process.
+/// `alice` unless there is another key.
 async fn join(
     tailnet: &Tailnet,
     hostname: &str,
     home: usize,
     auth_key: Option<String>,
-) -> Result<(Tailscaled, u32)> {
-    let options = tailnet.client(hostname);
-    homes::pin(options.user, home, tailnet.cluster.size())?;
-    homes::forbid_direct_paths(options.user)?;
-    tailnet.balancer.route_to(|it| it == home).await?;
-    let client = Tailscaled::start(Program::Tailscale, &options).await?;
-    let auth_key = auth_key.unwrap_or(options.auth_key);
-    client.up(&format!("--auth-key={auth_key}")).await?;
-    tailnet.balancer.route_to(|_| true).await?;
-    Ok((client, options.user))
+) -> Result<Tailscaled> {
+    let mut options = tailnet.client_at(hostname, home, Paths::Relayed)?;
+    options.auth_key = auth_key.unwrap_or(options.auth_key);
+    tailnet.join_through(home, &options).await
 }

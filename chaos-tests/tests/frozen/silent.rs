@@ -12,7 +12,6 @@ use hydrascale_kit::clients::{ClientOptions, Tailscaled};
 use hydrascale_kit::cluster::{Cluster, Options, Replica, Tls};
 use hydrascale_kit::log::Log;
 use hydrascale_kit::process::Signal;
-use hydrascale_kit::program::Program;
 use hydrascale_kit::reverse_proxy::ReverseProxy;
 use hydrascale_kit::{Context, homes, netns};
 use tokio::time::{sleep, timeout};
@@ -27,9 +26,6 @@ const MEASURE_MAX: Duration = Duration::from_secs(180);
 const DELETE_LIMIT: Duration = Duration::from_secs(2);
 /// Time for which idle sessions are observed: several pings of the server.
 const IDLE_TIME: Duration = Duration::from_secs(150);
-const LOST_USER: u32 = 2701;
-const LAPTOP_USER: u32 = 2702;
-const SERVER_USER: u32 = 2703;
 
 /// Component between clients and replicas.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -103,8 +99,8 @@ pub(crate) async fn measure(context: Context, front: Front, fault: Fault) -> Res
     }
     // Different new homes are the worst case: a client without a connection to the home of its peer
     // keeps using the relay through which it last heard the peer (`magicsock.Conn.derpRoute`).
-    homes::allow(LAPTOP_USER, (leader + 1) % cluster.size())?;
-    homes::allow(SERVER_USER, (leader + 2) % cluster.size())?;
+    homes::allow(laptop.user(), (leader + 1) % cluster.size())?;
+    homes::allow(server.user(), (leader + 2) % cluster.size())?;
 
     let victim = cluster.replica(leader)?;
     let mut blocked = Blocked::default();
@@ -158,23 +154,13 @@ async fn join_at(
         blocked.refuse(other.client_address())?;
     }
     let auth_key = cluster.create_auth_key("alice").await?;
-    let join = async |hostname: &str, user| {
-        homes::pin(user, index, cluster.size())?;
-        homes::forbid_direct_paths(user)?;
-        let options = ClientOptions {
-            hostname: hostname.to_owned(),
-            control_url: url.to_owned(),
-            auth_key: auth_key.clone(),
-            user,
-            scratch: context.scratch().to_owned(),
-        };
-        let client = Tailscaled::start(Program::Tailscale, &options).await?;
-        client.up(&format!("--auth-key={auth_key}")).await?;
-        anyhow::Ok(client)
+    let join = async |hostname: &str| {
+        let options = ClientOptions::new(context, hostname, url, &auth_key);
+        Tailscaled::join(&options.home_at(index)?.relay_only()?).await
     };
-    let lost = join("lost", LOST_USER).await?;
-    let laptop = join("laptop", LAPTOP_USER).await?;
-    let server = join("server", SERVER_USER).await?;
+    let lost = join("lost").await?;
+    let laptop = join("laptop").await?;
+    let server = join("server").await?;
     for (viewer, other) in [(&laptop, "server"), (&server, "laptop")] {
         wait_home(viewer, other, replica.name()).await?;
         ensure!(peer(viewer, "lost").await?.is_object(), "a peer is missing");

@@ -52,7 +52,7 @@ pub(crate) fn scenarios() -> Vec<Scenario> {
     ]
 }
 
-pub(crate) fn ignored_scenarios() -> Vec<Scenario> {
+pub(crate) fn release_scenarios() -> Vec<Scenario> {
     vec![Scenario::new(
         "import: 10,000 nodes arrive although the first start is killed, and by command",
         LIMIT,
@@ -72,17 +72,9 @@ async fn switch(context: Context) -> Result<()> {
     first.wait_ready().await?;
     first.command("users create alice").await?;
     let key = first.command("preauthkeys create -u 1").await?;
-    let options = ClientOptions {
-        hostname: "laptop".to_owned(),
-        control_url: format!("https://{ADDRESS}"),
-        auth_key: text(&key["key"]),
-        user: 2901,
-        scratch: context.scratch().to_owned(),
-    };
-    let client = Tailscaled::start(Program::Tailscale, &options).await?;
-    client
-        .up(&format!("--auth-key={}", options.auth_key))
-        .await?;
+    let url = format!("https://{ADDRESS}");
+    let options = ClientOptions::new(&context, "laptop", &url, &text(&key["key"]));
+    let client = Tailscaled::join(&options).await?;
     let node = first.command("nodes list").await?[0].clone();
     let before = client.status().await?;
 
@@ -95,11 +87,8 @@ async fn switch(context: Context) -> Result<()> {
         let stopped = Instant::now();
         process = server.start(&[])?;
         client.expect("status", &format!("router-{name}")).await?;
-        let took = stopped.elapsed();
-        context.step(&format!(
-            "{name}: the client has the new netmap after {took:.1?}"
-        ));
-        ensure!(took < SWITCH_LIMIT, "the switch took {took:?}");
+        let what = format!("time until the client has a new netmap after the switch from {name}");
+        context.check_time(&what, stopped.elapsed(), SWITCH_LIMIT)?;
         server.command("nodes rename -i 12 renamed").await?;
         client.expect("status", "renamed").await?;
         let after = client.status().await?;

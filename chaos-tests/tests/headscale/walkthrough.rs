@@ -42,8 +42,6 @@ struct Walk {
     host: Host,
     server: Process,
     config: String,
-    /// User id of the previous client.
-    client_user: u32,
 }
 
 async fn follow_guide(context: Context) -> Result<()> {
@@ -59,7 +57,6 @@ async fn follow_guide(context: Context) -> Result<()> {
         guide,
         host,
         config,
-        client_user: 2910,
     };
     walk.help().await?;
     walk.users().await?;
@@ -282,17 +279,11 @@ impl Walk {
         Ok(client)
     }
 
-    async fn start_client(&mut self, hostname: &str) -> Result<Tailscaled> {
+    async fn start_client(&self, hostname: &str) -> Result<Tailscaled> {
         let mut lines = self.config.lines();
         let url = lines.find_map(|line| line.strip_prefix("server_url: "));
-        self.client_user += 1;
-        let options = ClientOptions {
-            hostname: hostname.to_owned(),
-            control_url: url.context("there is no server_url")?.to_owned(),
-            auth_key: String::new(),
-            user: self.client_user,
-            scratch: self.context.scratch().to_owned(),
-        };
+        let url = url.context("there is no server_url")?;
+        let options = ClientOptions::new(&self.context, hostname, url, "");
         Tailscaled::start(Program::Tailscale, &options).await
     }
 }

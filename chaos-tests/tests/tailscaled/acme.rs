@@ -12,11 +12,11 @@ use hydrascale_kit::cluster::{Options, Tls};
 use hydrascale_kit::pebble::{self, Pebble, Settings};
 use hydrascale_kit::process::Signal;
 use hydrascale_kit::program::{Program, is_tailscale_at_least};
-use hydrascale_kit::{Context, homes, http, netns, wait};
+use hydrascale_kit::{Context, http, netns, wait};
 use serde_json::{Value, json};
 use tokio::time::sleep;
 
-use crate::tailscaled::tailnet::Tailnet;
+use crate::tailscaled::tailnet::{Paths, Tailnet};
 use crate::tailscaled::tls_probe::{self, wait_served};
 use crate::tailscaled::{dns, knot};
 
@@ -329,9 +329,7 @@ impl World {
 
     /// Starts a client that reaches its peers only through relays.
     async fn join(&mut self, hostname: &str, home: usize) -> Result<Tailscaled> {
-        let options = self.tailnet.client(hostname);
-        homes::pin(options.user, home, self.tailnet.cluster.size())?;
-        homes::forbid_direct_paths(options.user)?;
+        let options = self.tailnet.client_at(hostname, home, Paths::Relayed)?;
         self.tailnet
             .join_with(Program::Tailscale, &options, "")
             .await
@@ -388,12 +386,8 @@ impl World {
             .last()
             .context("no certificate")?
             .elapsed();
-        self.context.measured(
-            "time until every listener serves an issued certificate",
-            format!("{delay:.2?}"),
-        );
-        ensure!(delay <= SERVE_LIMIT, "served after {delay:?}");
-        Ok(())
+        let what = "time until every listener serves an issued certificate";
+        self.context.check_time(what, delay, SERVE_LIMIT)
     }
 
     fn check_orders(&self, count: usize) -> Result<()> {

@@ -9,9 +9,9 @@ use hydrascale_kit::cluster::{Options, Tls};
 use hydrascale_kit::log::Mark;
 use hydrascale_kit::process::Signal;
 use hydrascale_kit::program::{Program, is_tailscale_at_least};
-use hydrascale_kit::{Context, certificate, homes};
+use hydrascale_kit::{Context, certificate};
 
-use crate::tailscaled::tailnet::Tailnet;
+use crate::tailscaled::tailnet::{Paths, Tailnet};
 
 /// Time limit for the effect of SIGHUP: shorter than the interval at which files are read anyway.
 const RELOAD_LIMIT: Duration = Duration::from_secs(10);
@@ -86,9 +86,7 @@ pub(crate) async fn relay_only(context: Context) -> Result<()> {
     let mut tailnet = Tailnet::start(&context).await?;
     let mut clients = Vec::new();
     for (hostname, home) in [("laptop", 1), ("server", 2)] {
-        let options = tailnet.client(hostname);
-        homes::pin(options.user, home, tailnet.cluster.size())?;
-        homes::forbid_direct_paths(options.user)?;
+        let options = tailnet.client_at(hostname, home, Paths::Relayed)?;
         clients.push(tailnet.join_with(Program::Tailscale, &options, "").await?);
     }
     tailnet.cluster.kill(0).await?;

@@ -5,13 +5,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
-use hydrascale_kit::address::{REPLICAS_MAX, replica_ip};
+use hydrascale_kit::address::replica_ip;
 use hydrascale_kit::clients::Tailscaled;
 use hydrascale_kit::cluster::{Options, Tls};
 use hydrascale_kit::log::Mark;
 use hydrascale_kit::process::{Process, Signal};
 use hydrascale_kit::program::{Program, is_tailscale_at_least};
-use hydrascale_kit::{Context, certificate, homes, netns, wait};
+use hydrascale_kit::{Context, certificate, netns, wait};
 use serde_json::json;
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::net::TcpListener;
@@ -200,25 +200,21 @@ pub(crate) async fn peer_relay(context: Context) -> Result<()> {
 
 /// Joins a client whose home is the relay at the address with this index.
 async fn join_at(tailnet: &mut Tailnet, hostname: &str, home: usize) -> Result<Tailscaled> {
-    let options = tailnet.client(hostname);
-    homes::pin(options.user, home, REPLICAS_MAX)?;
+    let options = tailnet.client(hostname).home_at(home)?;
     tailnet.join_with(Program::Tailscale, &options, "").await
 }
 
 /// Joins such a client without direct paths.
 async fn join_relayed(tailnet: &mut Tailnet, hostname: &str, home: usize) -> Result<Tailscaled> {
-    let options = tailnet.client(hostname);
-    homes::pin(options.user, home, REPLICAS_MAX)?;
-    homes::forbid_direct_paths(options.user)?;
+    let options = tailnet.client(hostname).home_at(home)?.relay_only()?;
     tailnet.join_with(Program::Tailscale, &options, "").await
 }
 
 /// Joins a client that knows only the leader, and so gets no netmap after the leader's death.
 async fn join_leader(tailnet: &mut Tailnet) -> Result<Tailscaled> {
     let leader = tailnet.cluster.replica(tailnet.cluster.leader().await?)?;
-    let mut options = tailnet.client("stranger");
+    let mut options = tailnet.client("stranger").home_at(WEB)?;
     options.control_url = format!("http://{}", leader.client_address());
-    homes::pin(options.user, WEB, REPLICAS_MAX)?;
     tailnet.join_with(Program::Tailscale, &options, "").await
 }
 

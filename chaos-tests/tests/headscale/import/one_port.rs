@@ -51,8 +51,8 @@ async fn grow(context: Context) -> Result<()> {
     let url = format!("https://{CONTROL_NAME}:{CLIENT_PORT}");
     let login = (url.as_str(), &*text(&key["key"]));
     let (a, b) = tokio::try_join!(
-        join(&context, "left", 2911, login),
-        join(&context, "right", 2912, login)
+        join(&context, "left", login),
+        join(&context, "right", login)
     )?;
     let map: Value = serde_json::from_str(&a.run("debug derp-map").await?)?;
     let as_headscale = json!({
@@ -109,9 +109,9 @@ async fn plain(context: Context) -> Result<()> {
     balancer.wait_checked().await?;
     let (url, key) = (Balancer::url(), cluster.create_auth_key("alice").await?);
     let mut clients = Vec::new();
-    for (index, (name, user)) in [("left", 2921), ("right", 2922)].into_iter().enumerate() {
+    for (index, name) in ["left", "right"].into_iter().enumerate() {
         balancer.route_to(|replica| replica == index).await?;
-        clients.push(join(&context, name, user, (&url, &key)).await?);
+        clients.push(join(&context, name, (&url, &key)).await?);
         let replica = cluster.replica(index)?;
         let is_home = async || {
             let homes = replica.metric("derp_current_home_connections").await.ok()?;
@@ -211,23 +211,10 @@ fn start_stun(context: &Context) -> Result<Process> {
     Process::start("stun", command, &context.scratch().join("stun.log"))
 }
 
-async fn join(
-    context: &Context,
-    hostname: &str,
-    user: u32,
-    (url, key): (&str, &str),
-) -> Result<Tailscaled> {
-    homes::allow_only_port(user, CLIENT_PORT)?;
-    let options = ClientOptions {
-        hostname: hostname.to_owned(),
-        control_url: url.to_owned(),
-        auth_key: key.to_owned(),
-        user,
-        scratch: context.scratch().to_owned(),
-    };
-    let client = Tailscaled::start(Program::Tailscale, &options).await?;
-    client.up(&format!("--auth-key={key}")).await?;
-    Ok(client)
+async fn join(context: &Context, hostname: &str, (url, key): (&str, &str)) -> Result<Tailscaled> {
+    let options = ClientOptions::new(context, hostname, url, key);
+    homes::allow_only_port(options.user, CLIENT_PORT)?;
+    Tailscaled::join(&options).await
 }
 
 /// Waits until the clients reach each other in both directions, through a relay.
