@@ -19,7 +19,7 @@ fn main() -> Result<(), Box<dyn Error>> {
         .flat_map(|file| &file.message_type)
         .find(|message| message.name() == "Command")
         .ok_or("the message Command is missing")?;
-    name_commands(command.field.iter().map(|field| field.name()))?;
+    extend_commands(command.field.iter().map(|it| (it.name(), it.type_name())))?;
     prost_build::Config::new()
         .bytes(["."])
         // Every command would have the size of this rare one.
@@ -31,20 +31,32 @@ fn main() -> Result<(), Box<dyn Error>> {
     describe("headscale/v1/headscale.proto", "headscale.bin")
 }
 
-/// Writes `Op::name`, given the fields of `Command`.
-fn name_commands<'a>(fields: impl Iterator<Item = &'a str>) -> Result<(), Box<dyn Error>> {
+/// Writes `Op::name` and the conversions of messages into an `Op`, given the names and types of the
+/// fields of `Command`.
+fn extend_commands<'a>(
+    fields: impl Iterator<Item = (&'a str, &'a str)>,
+) -> Result<(), Box<dyn Error>> {
     let capitalized = |word: &str| word[..1].to_uppercase() + &word[1..];
-    let arms: String = fields
-        .map(|field| field.split('_').map(capitalized).collect::<String>())
-        .map(|name| format!("Self::{name}(_) => {name:?},\n"))
-        .collect();
+    let (mut arms, mut conversions) = (String::new(), String::new());
+    for (field, path) in fields {
+        let name: String = field.split('_').map(capitalized).collect();
+        let message = path.rsplit('.').next().unwrap_or(path);
+        arms += &format!("Self::{name}(_) => {name:?},\n");
+        conversions += &format!(
+            "impl From<{message}> for command::Op {{
+                #[inline]
+                fn from(message: {message}) -> Self {{ Self::{name}(message.into()) }}
+            }}\n"
+        );
+    }
     let code = format!(
         "impl command::Op {{
             /// Returns the name of the variant, such as `CreateUser`.
             pub const fn name(&self) -> &'static str {{ match self {{ {arms} }} }}
-        }}"
+        }}
+        {conversions}"
     );
-    let file = Path::new(&env::var("OUT_DIR")?).join("command_names.rs");
+    let file = Path::new(&env::var("OUT_DIR")?).join("commands.rs");
     Ok(fs::write(file, code)?)
 }
 

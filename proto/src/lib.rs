@@ -58,6 +58,6 @@ pub mod state {
     /// Version 1.
     pub mod v1 {
         include!(concat!(env!("OUT_DIR"), "/hydrascale.state.v1.rs"));
-        include!(concat!(env!("OUT_DIR"), "/command_names.rs"));
+        include!(concat!(env!("OUT_DIR"), "/commands.rs"));
     }
 }
