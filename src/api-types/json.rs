@@ -1,10 +1,11 @@
 //! JSON objects of the REST API v1 in the format of headscale main (0.30): camelCase names, ids as
 //! text, times in RFC 3339, absent lists as `[]`.
 
-use hydrascale_netmap::{RouteTable, TAGGED_DEVICES, exit_routes};
+use hydrascale_netmap::TAGGED_DEVICES;
 use hydrascale_state::secret::{SecretKind, masked};
 use hydrascale_state::{
-    ApiKey, Node, PreAuthKey, RegisterMethod, State, SuspendedBy, User, UserRole,
+    ApiKey, Node, PreAuthKey, RegisterMethod, RouteTable, State, SuspendedBy, User, UserRole,
+    exit_routes,
 };
 use hydrascale_types::{DiscoKey, MachineKey, NodeKey, Timestamp};
 use serde::{Deserialize, Serialize};

@@ -18,8 +18,7 @@ use bytes::{Bytes, BytesMut};
 use hydrascale_api_types::{NodeJson, NodeView};
 use hydrascale_cluster::Cluster;
 use hydrascale_net::clock::Clock;
-use hydrascale_netmap::RouteTable;
-use hydrascale_state::State;
+use hydrascale_state::{RouteTable, State};
 use hydrascale_types::{NodeId, Timestamp};
 use tokio::sync::Mutex;
 

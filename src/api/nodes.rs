@@ -11,14 +11,13 @@ use hydrascale_api_types::nodes::{
 };
 use hydrascale_api_types::{Empty, NodeJson, NodeView};
 use hydrascale_cluster::AuditEvent;
-use hydrascale_netmap::RouteTable;
 use hydrascale_policy::{Permissions, PolicyErrors};
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{
     BackfillAddresses, DeleteNode, MoveNode, RenameNode, SetApprovedRoutes, SetNodeExpiry,
     SetNodeTags,
 };
-use hydrascale_state::{Node, State, tags_not_permitted};
+use hydrascale_state::{Node, RouteTable, State, tags_not_permitted};
 use hydrascale_types::{NodeId, Timestamp};
 
 use super::blocking::run_blocking;

@@ -2,8 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use hydrascale_netmap::RouteTable;
-use hydrascale_state::{MAX_PENDING_LOGINS, State};
+use hydrascale_state::{MAX_PENDING_LOGINS, RouteTable, State};
 use hydrascale_types::NodeId;
 use serde_json::json;
 

@@ -4,8 +4,9 @@
 use axum::Json;
 use axum::extract::State as AxumState;
 use hydrascale_api_types::policy::ExplainResponse;
-use hydrascale_netmap::{Basis, RouteTable};
+use hydrascale_netmap::Basis;
 use hydrascale_policy::explain::{ExplainContext, ExplainError, Explanation, Question};
+use hydrascale_state::RouteTable;
 
 use super::super::blocking::run_blocking;
 use super::super::body::Params;

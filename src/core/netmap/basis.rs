@@ -4,13 +4,12 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use hydrascale_policy::Engine;
-use hydrascale_state::{Change, Node, State};
+use hydrascale_state::{Change, Node, RouteTable, State};
 use hydrascale_types::tailcfg::{self, CapMap, DerpMap, FilterRule, SshPolicy, SshRule};
 use hydrascale_types::{NodeId, Timestamp};
 use ipnet::IpNet;
 
 use super::connectors::Connectors;
-use super::routes::RouteTable;
 use super::service_routes::ServiceRoutes;
 use crate::dns::{DnsConfig, add_services, dns_config};
 

@@ -18,7 +18,6 @@ mod narrowing;
 mod node;
 mod outline;
 mod profile;
-mod routes;
 mod self_description;
 mod service_routes;
 mod text;
@@ -41,7 +40,6 @@ pub use self::message_builder::rebuild_message;
 pub use self::node::{logout_message, unknown_node_message};
 pub use self::outline::Outline;
 pub use self::profile::{TAGGED_DEVICES, user_profile};
-pub use self::routes::{RouteTable, exit_routes};
 pub use self::service_routes::Placement;
 
 use hydrascale_types::Release;

@@ -5,7 +5,7 @@ use std::net::IpAddr;
 
 use hydrascale_policy::SUGGEST_EXIT_NODE;
 use hydrascale_state::lock::LOCK_ATTRIBUTE;
-use hydrascale_state::{Node, State};
+use hydrascale_state::{Node, State, exit_routes};
 use hydrascale_types::tailcfg::{self, CapMap, MapResponse, PreciseTime};
 use hydrascale_types::{MachineKey, NodeKey, RegionId, Timestamp};
 use ipnet::IpNet;
@@ -14,7 +14,6 @@ use serde_json::{Value, json};
 use super::connectors::{APP_CONNECTORS, STORE_ROUTES};
 use super::funnel::remove_unusable_funnel;
 use super::profile::{owner, proxy_profile};
-use super::routes::exit_routes;
 use super::self_description::{endpoints, hostinfo};
 use super::{Basis, NetmapConfig};
 use crate::dns::node_name;

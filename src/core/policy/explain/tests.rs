@@ -9,10 +9,10 @@ mod users;
 use std::fmt::Write as _;
 use std::sync::Arc;
 
-use hydrascale_netmap::RouteTable;
 use hydrascale_netmap::testing::World;
 use hydrascale_proto::state::v1 as pb;
 use hydrascale_proto::state::v1::command::Op;
+use hydrascale_state::RouteTable;
 use hydrascale_types::NodeId;
 
 use super::*;

@@ -179,9 +179,7 @@ pub(super) fn gets_through(
                 None => primary
                     .iter()
                     .copied()
-                    .chain(hydrascale_netmap::exit_routes(
-                        world.state.node(id).unwrap(),
-                    ))
+                    .chain(hydrascale_state::exit_routes(world.state.node(id).unwrap()))
                     .collect(),
             };
             let routes = routes

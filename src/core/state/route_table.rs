@@ -3,9 +3,10 @@
 
 use std::collections::BTreeMap;
 
-use hydrascale_state::{Change, Node, NodeChange, State};
 use hydrascale_types::NodeId;
 use ipnet::IpNet;
+
+use crate::{Change, Node, NodeChange, State};
 
 /// Primary subnet routes of each node, for one state.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -26,14 +27,14 @@ impl RouteTable {
     }
 
     /// Returns true if a change can move a route to another node.
-    pub(super) fn concerns(change: &Change) -> bool {
+    pub fn concerns(change: &Change) -> bool {
         let moves = |node: &NodeChange| node.added || node.removed || node.routes || node.online;
         change.nodes.values().any(moves)
     }
 
     /// Updates the table to the state after a change, and adds the nodes whose routes moved to the
     /// change.
-    pub(super) fn follow(&mut self, state: &State, change: &mut Change) {
+    pub fn follow(&mut self, state: &State, change: &mut Change) {
         let next = Self::of(state);
         for id in self.differing_nodes(&next) {
             if state.node(id).is_some() {
