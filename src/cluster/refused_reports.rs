@@ -106,8 +106,8 @@ pub(super) fn merge(older: &mut pb::UpdateNode, newer: pb::UpdateNode) {
 mod tests {
     use std::time::Duration;
 
-    use hydrascale_netmap::testing::World;
     use hydrascale_proto::state::v1::command::Op;
+    use hydrascale_state::testing::{Tailnet, op};
     use hydrascale_types::{RegionId, Timestamp};
 
     use super::*;
@@ -125,26 +125,18 @@ mod tests {
         }
     }
 
-    /// Each replica is in its first incarnation; `World` counts incarnations across replicas.
-    fn open(world: &mut World, node: NodeId, replica_id: u64) -> MapStreamNo {
-        let open = pb::OpenMapStream {
-            node_id: node.0,
-            replica_id,
-            incarnation: replica_id,
-            known: None,
-            process: 0,
-        };
-        let done = world.run(Op::OpenMapStream(open)).unwrap();
-        done.stream_no.unwrap_or_default().into()
+    fn open(world: &mut Tailnet, node: NodeId, replica_id: u64) -> MapStreamNo {
+        world.ok(op::open_stream(node.0, replica_id, 1));
+        world.state.map_stream(node).unwrap().no
     }
 
     /// Returns a node with a recorded map stream on replica 1 and an unrecorded one on replica 2.
-    fn with_refused_report() -> (World, NodeId, MapStreamNo, RefusedReports) {
-        let mut world = World::new();
+    fn with_refused_report() -> (Tailnet, NodeId, MapStreamNo, RefusedReports) {
+        let mut world = Tailnet::builder().user("alice").nodes(1).build();
         for replica in 1..=3 {
-            world.replica_up(replica);
+            world.start_replica(replica);
         }
-        let node = world.register(1, 11, "alice").unwrap();
+        let node = NodeId(1);
         let elsewhere = open(&mut world, node, 1);
         let mut refused = RefusedReports::default();
         refused.begin_stream(node.0);
@@ -156,7 +148,7 @@ mod tests {
     fn a_report_is_sent_again_when_the_node_turns_out_to_be_here() {
         let (mut world, node, _, mut refused) = with_refused_report();
         assert_eq!(refused.take_resolved(&world.state, HERE), []);
-        world.close(node);
+        world.disconnect(node);
         assert_eq!(refused.take_resolved(&world.state, HERE), []);
         let here = open(&mut world, node, HERE.0);
         let again = pb::UpdateNode {
@@ -227,11 +219,7 @@ mod tests {
         let (cluster, control) = Cluster::local(plain_tailnet(), Timestamp::default())
             .await
             .unwrap();
-        let user = pb::CreateUser {
-            name: "alice".to_owned(),
-            ..Default::default()
-        };
-        cluster.propose(Op::CreateUser(user)).await.unwrap();
+        cluster.propose(op::create_user("alice")).await.unwrap();
         let (key, register) = pre_auth_key();
         cluster.propose(Op::CreatePreAuthKey(key)).await.unwrap();
         let done = cluster.propose(Op::RegisterNode(register)).await.unwrap();

@@ -81,17 +81,16 @@ fn lower(name: &str) -> String {
 
 #[cfg(test)]
 mod tests {
-    use hydrascale_netmap::testing::World;
-    use hydrascale_proto::state::v1::command::Op;
     use hydrascale_proto::state::v1::{DerpSource, SetDerpSources};
+    use hydrascale_state::testing::Tailnet;
 
     use super::*;
 
     #[test]
     fn the_names_are_those_of_the_control_plane_and_of_all_relays() {
-        let mut world = World::new();
-        world.replica_up(1);
-        world.replica_up(2);
+        let mut world = Tailnet::new();
+        world.start_replica(1);
+        world.start_replica(2);
         let found = names(&world.state, "Hydra.Example.");
         let expected: Names = [
             ("hydra.example".to_owned(), source(&[], true)),
@@ -104,8 +103,8 @@ mod tests {
 
     #[test]
     fn a_relay_under_the_control_planes_name_does_not_hide_the_control_plane() {
-        let mut world = World::new();
-        world.replica_up(1);
+        let mut world = Tailnet::new();
+        world.start_replica(1);
         let found = names(&world.state, "r1.example.com");
         let expected: Names = [("r1.example.com".to_owned(), source(&["192.0.2.1"], true))].into();
         assert_eq!(found, expected);
@@ -119,10 +118,8 @@ mod tests {
             name: "https://maps.example".to_owned(),
             regions_json: format!(r#"{{"1":{{"Nodes":[{relays}]}}}}"#),
         }];
-        let mut world = World::new();
-        world
-            .run(Op::SetDerpSources(SetDerpSources { sources }))
-            .unwrap();
+        let mut world = Tailnet::new();
+        world.ok(SetDerpSources { sources });
         let expected: Names = [("hydra.example".to_owned(), source(&[], true))].into();
         assert_eq!(names(&world.state, "hydra.example"), expected);
     }

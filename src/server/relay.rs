@@ -349,8 +349,9 @@ fn evict(state: &State, relay: &RelayHandle, now: Timestamp) {
 
 #[cfg(test)]
 mod tests {
-    use hydrascale_netmap::testing::World;
     use hydrascale_proto::state::v1::command::Op;
+    use hydrascale_state::testing::Tailnet;
+    use hydrascale_types::NodeId;
     use serde_json::json;
 
     use super::*;
@@ -376,8 +377,8 @@ mod tests {
 
     #[test]
     fn a_node_of_a_suspended_user_loses_its_relay() {
-        let mut world = World::new();
-        let node = world.register(1, 11, "alice").unwrap();
+        let mut world = Tailnet::builder().user("alice").nodes(1).build();
+        let node = NodeId(1);
         let key = world.state.node(node).unwrap().node_key;
         world.suspend(1, true);
         let verdict = verdict_for(&world.state, &key, world.now);
@@ -421,11 +422,11 @@ mod tests {
 
     #[test]
     fn a_node_whose_expiry_was_announced_loses_its_relay_on_a_clock_that_is_behind() {
-        let mut world = World::new();
-        let node = world.register(1, 11, "alice").unwrap();
+        let mut world = Tailnet::builder().user("alice").nodes(1).build();
+        let node = NodeId(1);
         let key = world.state.node(node).unwrap().node_key;
         world.expire(node, Some(1000));
-        world.pass(1000);
+        world.tick_after(1000);
         let behind = world.now.saturating_sub(Duration::from_millis(50));
         let verdict = verdict_for(&world.state, &key, behind);
         assert_eq!(verdict, Verdict::Deny(DenyReason::Expired));
@@ -433,8 +434,8 @@ mod tests {
 
     #[test]
     fn a_node_whose_expiry_was_not_announced_loses_its_relay_by_the_local_clock() {
-        let mut world = World::new();
-        let node = world.register(1, 11, "alice").unwrap();
+        let mut world = Tailnet::builder().user("alice").nodes(1).build();
+        let node = NodeId(1);
         let key = world.state.node(node).unwrap().node_key;
         world.expire(node, Some(1000));
         let later = world.now.saturating_add(Duration::from_millis(1000));

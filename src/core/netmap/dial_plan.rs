@@ -62,12 +62,12 @@ fn candidate(ip: IpAddr) -> ControlIpCandidate {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::testing::World;
+    use crate::testing::Netmaps;
 
     #[test]
     fn clients_stop_dialling_other_replicas_when_one_is_left() {
-        let mut world = World::new();
-        world.replica_up(1);
+        let mut world = Netmaps::new();
+        world.start_replica(1);
         world.config.replicas_serve_server_url = true;
         // An absent plan would leave the earlier one in effect.
         let plan = dial_plan(&world.state, &world.config).unwrap();
@@ -76,8 +76,8 @@ mod tests {
 
     #[test]
     fn a_client_with_only_ipv6_can_dial_the_replicas() {
-        let mut world = World::new();
-        world.replica_up(1);
+        let mut world = Netmaps::new();
+        world.start_replica(1);
         let replica = world.state.replicas().next().unwrap();
         let mut relay = replica.relay.clone().unwrap();
         relay.ipv6 = "2001:db8::7".to_owned();

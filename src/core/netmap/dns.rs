@@ -233,13 +233,13 @@ fn reverse_zones(
 
 #[cfg(test)]
 mod tests {
+    use hydrascale_state::testing::node;
     use ipnet::IpNet;
 
     use hydrascale_proto::state::v1::AddDnsRecord;
-    use hydrascale_proto::state::v1::command::Op;
 
     use super::*;
-    use crate::testing::{World, node};
+    use crate::testing::Netmaps;
 
     fn zones(prefix: &str) -> Vec<String> {
         match prefix.parse::<IpNet>().unwrap() {
@@ -255,14 +255,14 @@ mod tests {
 
     #[test]
     fn a_record_that_is_both_in_the_file_and_added_is_sent_once() {
-        let (mut world, name) = (World::new(), "wiki.example.org");
+        let (mut world, name) = (Netmaps::new(), "wiki.example.org");
         world.set_extra_record(name, "100.64.0.2");
         for value in ["100.64.0.1", "100.64.0.2"] {
-            world.run(Op::AddDnsRecord(AddDnsRecord {
+            world.ok(AddDnsRecord {
                 name: name.into(),
                 kind: "A".into(),
                 value: value.into(),
-            }));
+            });
         }
         assert_eq!(extra_records(&world.config.dns, &world.state).len(), 2);
     }
@@ -293,7 +293,7 @@ mod tests {
         let config = DnsSettings::of(&config, &State::default());
         let (viewer, attributes) = (node(1), CapMap::new());
         let nextdns = NextDns::of(&viewer, &attributes);
-        let mut settings = crate::testing::settings();
+        let mut settings = Netmaps::new().state.settings().unwrap().clone();
         assert!(routes(&config, Some(&settings), &nextdns).is_empty());
         settings.ipv4_prefix = Some("10.9.0.0/16".parse().unwrap());
         assert_eq!(

@@ -215,13 +215,13 @@ mod tests {
     use hydrascale_types::tailcfg;
 
     use super::*;
-    use crate::testing::World;
+    use crate::testing::Netmaps;
 
     /// Creates a state with some nodes, split into small pages.
-    fn builder(nodes: u8) -> (World, FullMapBuilder) {
-        let mut world = World::new();
+    fn builder(nodes: u8) -> (Netmaps, FullMapBuilder) {
+        let mut world = Netmaps::new();
         for device in 1..=nodes {
-            world.register(device, device, "alice").unwrap();
+            world.join(device, device, "alice").unwrap();
         }
         world.take_delta();
         let builder = FullMapBuilder::new(world.basis(), world.now).with_page_ids(4);
@@ -229,7 +229,7 @@ mod tests {
     }
 
     fn full_map(
-        world: &World,
+        world: &Netmaps,
         builder: &FullMapBuilder,
         viewer: u64,
         encoding: Encoding,

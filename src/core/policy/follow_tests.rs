@@ -144,7 +144,7 @@ fn check_difference(before: &Engine, after: &Engine, state: &State) {
 /// Applies the steps; changes up to a step marked as last are followed as one.
 fn run(steps: &[(Step, bool)]) {
     let mut tailnet = RandomTailnet::new();
-    let mut engine = Arc::new(Engine::of(&tailnet.state));
+    let mut engine = Arc::new(Engine::of(tailnet.state()));
     let mut gathered = Change::default();
     for (number, (step, is_last)) in steps.iter().enumerate() {
         gathered.merge(tailnet.apply_step(step));
@@ -153,18 +153,18 @@ fn run(steps: &[(Step, bool)]) {
         }
         let change = std::mem::take(&mut gathered);
         let before = Arc::clone(&engine);
-        engine = engine.follow(&tailnet.state, &change);
-        let anew = answers(&Engine::of(&tailnet.state), &tailnet.state);
+        engine = engine.follow(tailnet.state(), &change);
+        let anew = answers(&Engine::of(tailnet.state()), tailnet.state());
         assert_eq!(
-            answers(&engine, &tailnet.state),
+            answers(&engine, tailnet.state()),
             anew,
             "step {number}: {step:?}"
         );
-        check_classes(&engine, &tailnet.state);
-        check_logins(&engine, &tailnet.state);
-        check_difference(&before, &engine, &tailnet.state);
+        check_classes(&engine, tailnet.state());
+        check_logins(&engine, tailnet.state());
+        check_difference(&before, &engine, tailnet.state());
         if Arc::ptr_eq(&before, &engine) {
-            assert_eq!(answers(&before, &tailnet.state), anew);
+            assert_eq!(answers(&before, tailnet.state()), anew);
         }
     }
 }
@@ -205,9 +205,9 @@ fn adding_and_removing_a_node_restores_the_results() {
     }
     for policy in 0..POLICIES.len() {
         tailnet.apply_step(&Step::SetPolicy(policy));
-        let before = Arc::new(Engine::of(&tailnet.state));
+        let before = Arc::new(Engine::of(tailnet.state()));
         let mut engine = before.clone();
-        let known = answers(&before, &tailnet.state);
+        let known = answers(&before, tailnet.state());
         let owner = 2;
         for tags in [1, 2, 3, 4] {
             let routes = 0b11_0001;
@@ -216,12 +216,12 @@ fn adding_and_removing_a_node_restores_the_results() {
                 tags,
                 routes,
             });
-            engine = engine.follow(&tailnet.state, &added);
-            let last = tailnet.state.node_count() - 1;
+            engine = engine.follow(tailnet.state(), &added);
+            let last = tailnet.state().node_count() - 1;
             let removed = tailnet.apply_step(&Step::RemoveNode(last));
             assert!(!removed.is_empty());
-            engine = engine.follow(&tailnet.state, &removed);
-            assert_eq!(answers(&engine, &tailnet.state), known);
+            engine = engine.follow(tailnet.state(), &removed);
+            assert_eq!(answers(&engine, tailnet.state()), known);
         }
     }
 }
@@ -241,13 +241,13 @@ fn adding_and_removing_a_rule_restores_the_results() {
     for policy in 0..POLICIES.len() {
         for other in 0..POLICIES.len() {
             tailnet.apply_step(&Step::SetPolicy(policy));
-            let before = Arc::new(Engine::of(&tailnet.state));
-            let known = answers(&before, &tailnet.state);
+            let before = Arc::new(Engine::of(tailnet.state()));
+            let known = answers(&before, tailnet.state());
             let there = tailnet.apply_step(&Step::SetPolicy(other));
-            let between = before.follow(&tailnet.state, &there);
+            let between = before.follow(tailnet.state(), &there);
             let back = tailnet.apply_step(&Step::SetPolicy(policy));
-            let after = between.follow(&tailnet.state, &back);
-            assert_eq!(answers(&after, &tailnet.state), known);
+            let after = between.follow(tailnet.state(), &back);
+            assert_eq!(answers(&after, tailnet.state()), known);
         }
     }
 }
@@ -262,13 +262,13 @@ fn a_change_without_effect_on_the_policy_keeps_the_engine() {
         routes: 0,
     };
     tailnet.apply_step(&added);
-    let engine = Arc::new(Engine::of(&tailnet.state));
+    let engine = Arc::new(Engine::of(tailnet.state()));
     for step in [Step::Report(0), Step::Open(0)] {
         let change = tailnet.apply_step(&step);
         assert!(!change.is_empty(), "{step:?}");
         assert!(Arc::ptr_eq(
             &engine,
-            &engine.follow(&tailnet.state, &change)
+            &engine.follow(tailnet.state(), &change)
         ));
     }
 }
@@ -295,14 +295,14 @@ fn follow(tailnet: &mut RandomTailnet, engine: &mut Arc<Engine>, steps: &[Step])
     for step in steps {
         change.merge(tailnet.apply_step(step));
     }
-    let before = std::mem::replace(engine, engine.follow(&tailnet.state, &change));
-    let anew = Engine::of(&tailnet.state);
+    let before = std::mem::replace(engine, engine.follow(tailnet.state(), &change));
+    let anew = Engine::of(tailnet.state());
     assert_eq!(
-        answers(engine, &tailnet.state),
-        answers(&anew, &tailnet.state),
+        answers(engine, tailnet.state()),
+        answers(&anew, tailnet.state()),
         "{steps:?}"
     );
-    check_difference(&before, engine, &tailnet.state);
+    check_difference(&before, engine, tailnet.state());
 }
 
 fn set(text: &str) -> Step {
@@ -345,7 +345,7 @@ fn nodes_that_are_approved_or_restored_return_to_their_indexes() {
 fn a_removed_node_is_in_no_class() {
     let mut tailnet = small();
     tailnet.apply_step(&set(r#"{"acls":[]}"#));
-    let mut engine = Arc::new(Engine::of(&tailnet.state));
+    let mut engine = Arc::new(Engine::of(tailnet.state()));
     let all: Vec<Step> = (0..7).map(|_| Step::RemoveNode(0)).collect();
     let steps = [all, vec![Step::AddUser]].concat();
     follow(&mut tailnet, &mut engine, &steps);
@@ -355,7 +355,7 @@ fn a_removed_node_is_in_no_class() {
 #[test]
 fn a_rule_with_equal_sources_changes_the_position_of_a_self_rule() {
     let mut tailnet = small();
-    let owner = tailnet.state.users().next().unwrap().name.clone();
+    let owner = tailnet.state().users().next().unwrap().name.clone();
     let policy = |first: &str| {
         let text = format!(
             r#"{{"tagOwners":{{"tag:x":[],"tag:y":[]}},"acls":[{first}
@@ -366,7 +366,7 @@ fn a_rule_with_equal_sources_changes_the_position_of_a_self_rule() {
     };
     let other = format!(r#"{{"action":"accept","src":["{owner}@"],"dst":["tag:x:3"]}},"#);
     tailnet.apply_step(&policy(""));
-    let mut engine = Arc::new(Engine::of(&tailnet.state));
+    let mut engine = Arc::new(Engine::of(tailnet.state()));
     for text in [other.as_str(), "", &other] {
         follow(&mut tailnet, &mut engine, &[policy(text)]);
     }
@@ -379,7 +379,7 @@ fn an_address_list_that_becomes_a_whole_node_is_merged_with_that_node() {
             {"action":"accept","src":["tag:x"],"dst":["*:1"]},
             {"action":"accept","src":["*"],"dst":["*:2"]},
             {"action":"accept","src":["100.64.0.7"],"dst":["*:3"]}]}"#));
-    let mut engine = Arc::new(Engine::of(&tailnet.state));
+    let mut engine = Arc::new(Engine::of(tailnet.state()));
     for (families, routes) in [(2, 1), (0, 3), (2, 3), (1, 1)] {
         // New routes require that all terms are resolved again.
         let steps = [
@@ -394,7 +394,7 @@ fn an_address_list_that_becomes_a_whole_node_is_merged_with_that_node() {
 #[test]
 fn a_change_of_a_user_affects_only_their_nodes() {
     let mut tailnet = small();
-    let name = tailnet.state.users().next().unwrap().name.clone();
+    let name = tailnet.state().users().next().unwrap().name.clone();
     tailnet.apply_step(&set(&format!(
         r#"{{"groups":{{"group:a":["{name}@"]}},"tagOwners":{{"tag:x":[],"tag:y":[]}},
             "acls":[{{"action":"accept","src":["group:a"],"dst":["tag:x:1"]}},
@@ -402,7 +402,7 @@ fn a_change_of_a_user_affects_only_their_nodes() {
                     {{"action":"accept","src":["autogroup:member"],"dst":["autogroup:member:3"]}}],
             "ssh":[{{"action":"accept","src":["autogroup:member"],"dst":["autogroup:self"],"users":["root"]}}]}}"#
     )));
-    let mut engine = Arc::new(Engine::of(&tailnet.state));
+    let mut engine = Arc::new(Engine::of(tailnet.state()));
     let concerned = |before: &Engine, after: &Engine| {
         let difference = Difference::of(before, after);
         let ids = (1..=7).map(NodeId);

@@ -98,10 +98,10 @@ mod tests {
     fn unchanged_parts_are_not_parsed_again() {
         let mut tailnet = RandomTailnet::new();
         tailnet.apply_step(&Step::SetPolicy(1));
-        let first = ParsedPolicy::of(&tailnet.state, None);
+        let first = ParsedPolicy::of(tailnet.state(), None);
         tailnet.apply_step(&Step::AddUser);
-        assert!(!first.is_of(&tailnet.state));
-        let second = ParsedPolicy::of(&tailnet.state, Some(&first));
+        assert!(!first.is_of(tailnet.state()));
+        let second = ParsedPolicy::of(tailnet.state(), Some(&first));
         let documents = |one: &ParsedPolicy, other: &ParsedPolicy| {
             let [one, other] = [one, other].map(|parsed| parsed.document.clone().unwrap());
             Arc::ptr_eq(&one, &other)
@@ -109,10 +109,10 @@ mod tests {
         assert!(documents(&first, &second));
         assert_eq!(second.users.list.len(), 1);
         tailnet.apply_step(&Step::SetPolicy(2));
-        let third = ParsedPolicy::of(&tailnet.state, Some(&second));
+        let third = ParsedPolicy::of(tailnet.state(), Some(&second));
         assert!(!documents(&second, &third));
         assert!(Arc::ptr_eq(&second.users, &third.users));
         assert_eq!(third.permissions().unwrap().version(), 2);
-        assert!(third.is_of(&tailnet.state));
+        assert!(third.is_of(tailnet.state()));
     }
 }

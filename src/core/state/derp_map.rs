@@ -169,18 +169,18 @@ fn relay_node(id: RegionId, relay: &Relay) -> DerpNode {
 
 #[cfg(test)]
 mod tests {
-    use hydrascale_types::{NodeId, ReplicaId};
+    use hydrascale_types::ReplicaId;
 
     use super::*;
-    use crate::testing::World;
+    use crate::testing::{Tailnet, op};
 
-    fn json(world: &World) -> String {
+    fn json(world: &Tailnet) -> String {
         serde_json::to_string(&world.state.derp_map()).unwrap()
     }
 
     #[test]
     fn a_replica_with_a_relay_is_a_region_with_a_score() {
-        let mut world = World::new();
+        let mut world = Tailnet::new();
         assert_eq!(
             json(&world),
             r#"{"HomeParams":{"RegionScore":{}},"Regions":{},"omitDefaultRegions":true}"#
@@ -199,7 +199,7 @@ mod tests {
 
     #[test]
     fn a_dead_replica_repels_until_it_is_back() {
-        let mut world = World::new();
+        let mut world = Tailnet::new();
         world.replica_up(1, 1);
         assert!(world.replica_down(1, 1).change.derp_map);
         assert!(json(&world).contains(r#"{"900":10000.0}"#));
@@ -211,7 +211,7 @@ mod tests {
 
     #[test]
     fn a_drained_replica_repels_until_it_is_undrained() {
-        let mut world = World::new();
+        let mut world = Tailnet::new();
         world.replica_up(1, 1);
         let drain = |drained| hydrascale_proto::state::v1::DrainReplica {
             replica_id: 1,
@@ -225,7 +225,7 @@ mod tests {
 
     #[test]
     fn a_replica_that_is_about_to_stop_repels_until_it_starts_again() {
-        let mut world = World::new();
+        let mut world = Tailnet::new();
         world.replica_up(1, 1);
         let stopping = |incarnation| hydrascale_proto::state::v1::ReplicaStopping {
             replica_id: 1,
@@ -242,25 +242,25 @@ mod tests {
 
     #[test]
     fn the_region_of_a_removed_replica_stays_while_a_node_calls_it_home() {
-        let mut world = World::new();
+        let mut world = Tailnet::new();
         world.replica_up(1, 1);
         let node = world.add_node(1);
-        world.set_home(node, 900);
+        world.ok(op::report_home(node.0, 900));
         assert!(world.remove_replica(1).change.derp_map);
         let map = world.state.derp_map();
         assert!(map.regions.as_ref().unwrap()[&RegionId(900)].no_measure_no_home);
-        assert!(world.set_home(node, 901).change.derp_map);
+        assert!(world.ok(op::report_home(node.0, 901)).change.derp_map);
         assert_eq!(world.state.derp_map().regions.unwrap().len(), 0);
         assert!(world.state.replica(ReplicaId(1)).is_none());
     }
 
     #[test]
     fn deleting_the_last_node_at_home_removes_a_retired_region() {
-        let mut world = World::new();
+        let mut world = Tailnet::new();
         world.replica_up(1, 1);
         let node = world.add_node(1);
-        world.set_home(node, 900);
+        world.ok(op::report_home(node.0, 900));
         world.remove_replica(1);
-        assert!(world.delete_node(NodeId(node.0)).change.derp_map);
+        assert!(world.ok(op::delete_node(node.0)).change.derp_map);
     }
 }

@@ -85,14 +85,14 @@ mod tests {
     use hydrascale_proto::state::v1::OpenMapStream;
 
     use super::*;
-    use crate::testing::World;
+    use crate::testing::Tailnet;
 
     /// Step in which the newest stream ends.
     const CLOSE: u64 = u64::MAX;
 
     /// Opens a stream for each process, on two replicas in turn.
-    fn world_after(processes: &[u64]) -> (World, NodeId) {
-        let mut world = World::new();
+    fn world_after(processes: &[u64]) -> (Tailnet, NodeId) {
+        let mut world = Tailnet::new();
         world.replica_up(1, 1);
         world.replica_up(2, 1);
         let node = world.add_node(1);

@@ -35,10 +35,10 @@ use hydrascale_proto::state::v1::{self, Command};
 use hydrascale_types::{NodeId, Timestamp};
 use prost::Message;
 
-use super::testing::{Key, World, registration, settings};
+use super::testing::{Key, Tailnet, init, op, registration, settings};
 use super::{ApplyContext, State};
 
-type Scenario = fn() -> World;
+type Scenario = fn() -> Tailnet;
 
 /// Files of the recorded logs, and the scenarios that they contain.
 const LOGS: [(&str, Scenario); 19] = [
@@ -129,10 +129,10 @@ fn the_scenarios_still_are_the_recorded_ones() {
 }
 
 /// Returns the log of a scenario.
-fn record(world: &World) -> String {
+fn record(world: &Tailnet) -> String {
     let mut state = State::default();
     let mut log = String::new();
-    for (ctx, command) in &world.log {
+    for (ctx, command) in world.log() {
         state.apply(ctx, command).unwrap();
         log.write_str(&line(ctx, &state.digest(), command)).unwrap();
     }
@@ -140,13 +140,10 @@ fn record(world: &World) -> String {
 }
 
 /// Applies every operation, with accepted and refused commands.
-fn scenario() -> World {
-    let mut world = World::empty();
-    world.apply(v1::CreateUser {
-        name: "early".into(),
-        ..Default::default()
-    });
-    world.init();
+fn scenario() -> Tailnet {
+    let mut world = Tailnet::empty();
+    world.apply(op::create_user("early"));
+    world.ok(init());
     world.apply(v1::InitTailnet::default());
     for id in 1..=3 {
         world.replica_up(id, 1);
@@ -164,12 +161,9 @@ fn scenario() -> World {
     world
 }
 
-fn users_and_keys(world: &mut World) {
+fn users_and_keys(world: &mut Tailnet) {
     for name in ["alice", "bob", "alice", "x"] {
-        world.apply(v1::CreateUser {
-            name: name.into(),
-            ..Default::default()
-        });
+        world.apply(op::create_user(name));
     }
     world.ok(v1::CreateUser {
         name: "alice".into(),
@@ -179,14 +173,8 @@ fn users_and_keys(world: &mut World) {
         provider_id: "https://idp/1".into(),
         ..Default::default()
     });
-    world.ok(v1::RenameUser {
-        user_id: 2,
-        name: "robert".into(),
-    });
-    world.apply(v1::RenameUser {
-        user_id: 3,
-        name: "carol".into(),
-    });
+    world.ok(op::rename_user(2, "robert"));
+    world.apply(op::rename_user(3, "carol"));
     for prefix in ["0123456789ab", "ba9876543210", "0123456789ab"] {
         world.apply(v1::CreateApiKey {
             prefix: prefix.into(),
@@ -198,7 +186,7 @@ fn users_and_keys(world: &mut World) {
     world.ok(v1::DeleteApiKey { key_id: 2 });
 }
 
-fn nodes(world: &mut World) {
+fn nodes(world: &mut Tailnet) {
     let [reusable, one_time, tagged] = pre_auth_keys(world);
     registrations(world, [&reusable, &one_time, &tagged]);
     changes_of_nodes(world);
@@ -216,7 +204,7 @@ fn nodes(world: &mut World) {
     addresses(world);
 }
 
-fn pre_auth_keys(world: &mut World) -> [Key; 3] {
+fn pre_auth_keys(world: &mut Tailnet) -> [Key; 3] {
     let forever = Some(i64::MAX);
     let reusable = v1::CreatePreAuthKey {
         user_id: Some(1),
@@ -236,7 +224,7 @@ fn pre_auth_keys(world: &mut World) -> [Key; 3] {
     [reusable, one_time, tagged].map(|command| world.create_key(command))
 }
 
-fn registrations(world: &mut World, [reusable, one_time, tagged]: [&Key; 3]) {
+fn registrations(world: &mut Tailnet, [reusable, one_time, tagged]: [&Key; 3]) {
     for (device, key) in [(1, reusable), (2, one_time), (3, tagged), (4, one_time)] {
         world.apply(registration(device, device, key));
         world.pass(1_500);
@@ -257,7 +245,7 @@ fn registrations(world: &mut World, [reusable, one_time, tagged]: [&Key; 3]) {
     world.ok(v1::RejectLogin { auth_id: rejected });
 }
 
-fn changes_of_nodes(world: &mut World) {
+fn changes_of_nodes(world: &mut Tailnet) {
     world.ok(v1::UpdateNode {
         node_id: 1,
         disco_key: vec![8; 32].into(),
@@ -278,26 +266,14 @@ fn changes_of_nodes(world: &mut World) {
         hostinfo_json: json,
         ..Default::default()
     });
-    world.ok(v1::RenameNode {
-        node_id: 2,
-        given_name: "Gateway".into(),
-    });
-    world.ok(v1::SetApprovedRoutes {
-        node_id: 2,
-        routes: vec!["0.0.0.0/0".into(), "10.1.2.3/8".into()],
-    });
-    world.ok(v1::SetNodeTags {
-        node_id: 2,
-        tags: vec!["tag:gw".into()],
-    });
+    world.ok(op::rename_node(2, "Gateway"));
+    world.ok(op::set_routes(2, &["0.0.0.0/0", "10.1.2.3/8"]));
+    world.ok(op::set_tags(2, &["tag:gw"]));
     let soon = Some(world.now.unix_ms() + 20_000);
-    world.ok(v1::SetNodeExpiry {
-        node_id: 1,
-        expires_at_ms: soon,
-    });
+    world.ok(op::set_expiry(1, soon));
 }
 
-fn addresses(world: &mut World) {
+fn addresses(world: &mut Tailnet) {
     let random = v1::Settings {
         random_allocation: true,
         ..settings()
@@ -328,7 +304,7 @@ fn addresses(world: &mut World) {
     });
 }
 
-fn presence(world: &mut World) {
+fn presence(world: &mut Tailnet) {
     let no = world.open(NodeId(1), 1, 1);
     world.open(NodeId(2), 2, 1);
     world.open(NodeId(3), 3, 1);
@@ -359,23 +335,23 @@ fn presence(world: &mut World) {
     world.replica_up(3, 2);
     world.tick_after(20_000);
     world.tick_after(5_000);
-    world.set_home(NodeId(3), 902);
+    world.ok(op::report_home(3, 902));
     world.remove_replica(3);
     world.tick_after(120_000);
 }
 
-fn endings(world: &mut World) {
+fn endings(world: &mut Tailnet) {
     world.ok(v1::LogoutNode {
         machine_key: vec![7; 32].into(),
         node_key: vec![7; 32].into(),
     });
     world.apply(v1::DestroyUser { user_id: 1 });
     world.ok(v1::DestroyUser { user_id: 3 });
-    world.ok(v1::DeleteNode { node_id: 2 });
+    world.ok(op::delete_node(2));
     world.tick_after(900_000);
 }
 
-fn policies_and_roles(world: &mut World) {
+fn policies_and_roles(world: &mut Tailnet) {
     let policy = |text: &str, replaces| v1::SetPolicy {
         text: text.into(),
         author: "alice".into(),
@@ -386,14 +362,11 @@ fn policies_and_roles(world: &mut World) {
     world.apply(policy("{ }", Some(0)));
     world.ok(policy("{ }", Some(1)));
     for (user_id, role) in [(2, v1::UserRole::Admin), (77, v1::UserRole::Owner)] {
-        world.apply(v1::SetUserRole {
-            user_id,
-            role: role.into(),
-        });
+        world.apply(op::set_role(user_id, role));
     }
 }
 
-fn silence(world: &mut World) {
+fn silence(world: &mut Tailnet) {
     world.ok(v1::ReplicaDown {
         replica_id: 1,
         incarnation: 1,
@@ -402,7 +375,7 @@ fn silence(world: &mut World) {
     });
 }
 
-fn drained(world: &mut World) {
+fn drained(world: &mut Tailnet) {
     for (replica_id, drained) in [(1, true), (1, true), (77, true), (1, false), (2, true)] {
         world.apply(v1::DrainReplica {
             replica_id,
@@ -412,7 +385,7 @@ fn drained(world: &mut World) {
     world.replica_up(2, 2);
 }
 
-fn stopping(world: &mut World) {
+fn stopping(world: &mut Tailnet) {
     for (replica_id, incarnation) in [(2, 2), (2, 2), (1, 1), (2, 1), (77, 1)] {
         world.apply(v1::ReplicaStopping {
             replica_id,
@@ -422,7 +395,7 @@ fn stopping(world: &mut World) {
     world.replica_up(2, 3);
 }
 
-fn tags_and_routes(world: &mut World) {
+fn tags_and_routes(world: &mut Tailnet) {
     let key = v1::CreatePreAuthKey {
         user_id: Some(2),
         reusable: true,
@@ -454,15 +427,9 @@ fn tags_and_routes(world: &mut World) {
         tags: grant.tags.clone(),
     };
     world.ok(approve.clone());
-    world.ok(v1::SetApprovedRoutes {
-        node_id,
-        routes: vec![],
-    });
+    world.ok(op::set_routes(node_id, &[]));
     world.apply(approve.clone());
-    world.ok(v1::SetPolicy {
-        text: "{  }".into(),
-        ..Default::default()
-    });
+    world.ok(op::set_policy("{  }"));
     world.apply(approve.clone());
     world.ok(v1::ApproveRoutes {
         policy_version: policy_version + 1,
@@ -476,7 +443,7 @@ fn tags_and_routes(world: &mut World) {
     world.ok(outdated);
 }
 
-fn ssh_checks(world: &mut World) {
+fn ssh_checks(world: &mut Tailnet) {
     let src = world.state.nodes().next().unwrap().id;
     let dst = world.state.nodes().last().unwrap().id;
     let approved = world.start_ssh_check(src, dst);

@@ -176,7 +176,7 @@ mod tests {
         Node {
             hostinfo_json: parsed.json,
             hostinfo: Arc::new(parsed.decoded.into()),
-            ..testing::node()
+            ..testing::node(1)
         }
     }
 

@@ -63,8 +63,8 @@ mod golden;
 mod properties;
 #[cfg(test)]
 mod refusal_tests;
-#[cfg(test)]
-mod testing;
+#[cfg(any(test, feature = "testing"))]
+pub mod testing;
 #[cfg(any(test, feature = "testing"))]
 mod unique;
 

@@ -410,7 +410,7 @@ mod tests {
     use bytes::Bytes;
 
     use super::*;
-    use crate::testing::World;
+    use crate::testing::Tailnet;
 
     #[test]
     fn an_unknown_table_is_named() {
@@ -427,7 +427,7 @@ mod tests {
 
     #[test]
     fn damaged_rows_name_table_and_key() {
-        let world = World::populated();
+        let world = Tailnet::populated();
         for row in world.rows() {
             let mut damaged = row.clone();
             damaged.value = Bytes::from_static(&[0xff]);
@@ -439,7 +439,7 @@ mod tests {
 
     #[test]
     fn a_row_under_the_wrong_key_is_refused() {
-        let world = World::populated();
+        let world = Tailnet::populated();
         let mut rows = world.rows();
         let last = rows
             .iter_mut()
@@ -454,7 +454,7 @@ mod tests {
 
     #[test]
     fn a_row_whose_referent_is_missing_is_refused() {
-        let world = World::populated();
+        let world = Tailnet::populated();
         for table in [Table::Users, Table::Nodes, Table::Replicas] {
             let rows = world
                 .rows()

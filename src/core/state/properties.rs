@@ -24,7 +24,7 @@ use hydrascale_types::{NodeId, Timestamp};
 use proptest::prelude::*;
 
 use self::operations::{any_op, history};
-use super::testing::{PEPPER, settings};
+use super::testing::{PEPPER, init, settings};
 use super::{Applied, ApplyContext, MapStreamNo, NodeChange, State, assert_unique};
 
 /// State with the rows that its commands wrote.
@@ -44,12 +44,10 @@ impl Machine {
         };
         let mut small = settings();
         small.ipv4_prefix = "10.0.0.0/28".into();
-        let init = v1::InitTailnet {
+        machine.apply(Op::InitTailnet(v1::InitTailnet {
             settings: Some(small),
-            noise_private_key: vec![1; 32].into(),
-            secret_pepper: PEPPER.to_vec().into(),
-        };
-        machine.apply(Op::InitTailnet(init));
+            ..init()
+        }));
         machine
     }
 

@@ -2,11 +2,12 @@
 //! The wording may change: replicas do not store it.
 
 use hydrascale_proto::state::v1;
+use hydrascale_proto::state::v1::command::Op;
 
-use super::testing::{Operation, World, refusal, registration, replica, settings};
+use super::testing::{Tailnet, refusal, registration, replica, settings};
 use super::{EXTRA_RECORDS_MAX, POLICY_BYTES_MAX, decode_outcome, encode_outcome};
 
-fn refused(world: &mut World, op: impl Into<Operation>, text: &str) {
+fn refused(world: &mut Tailnet, op: impl Into<Op>, text: &str) {
     let mut applied = world.apply(op);
     applied.outcome = decode_outcome(encode_outcome(applied.outcome)).unwrap();
     assert_eq!(refusal(&applied).1, text);
@@ -14,7 +15,7 @@ fn refused(world: &mut World, op: impl Into<Operation>, text: &str) {
 
 #[test]
 fn users_and_keys() {
-    let mut world = World::new();
+    let mut world = Tailnet::new();
     world.create_user("alice");
     let user = |name: &str, provider: &str| v1::CreateUser {
         name: name.into(),
@@ -55,7 +56,7 @@ fn users_and_keys() {
 
 #[test]
 fn logins() {
-    let mut world = World::new();
+    let mut world = Tailnet::new();
     let login = v1::StartLogin {
         auth_id: "hskey-authreq-000000000000000000000007".into(),
         machine_key: vec![1; 32].into(),
@@ -89,7 +90,7 @@ fn logins() {
 
 #[test]
 fn decisions_on_logins() {
-    let mut world = World::new();
+    let mut world = Tailnet::new();
     let user = world.create_user("alice");
     let auth_id = world.start_login(1, 1);
     let approve = world.approve(&auth_id, user);
@@ -111,7 +112,7 @@ fn decisions_on_logins() {
 
 #[test]
 fn ssh_logins() {
-    let mut world = World::new();
+    let mut world = Tailnet::new();
     let node = world.add_node(1);
     let auth_id = world.start_ssh_check(node, node);
     let nameless = v1::StartSshCheck {
@@ -130,7 +131,7 @@ fn ssh_logins() {
 
 #[test]
 fn names_tags_and_routes_of_nodes() {
-    let mut world = World::new();
+    let mut world = Tailnet::new();
     let node_id = world.add_node(1).0;
     let rename = |name: &str| v1::RenameNode {
         node_id,
@@ -180,7 +181,7 @@ fn names_tags_and_routes_of_nodes() {
 
 #[test]
 fn reports_of_nodes() {
-    let mut world = World::new();
+    let mut world = Tailnet::new();
     world.replica_up(1, 1);
     world.replica_up(2, 1);
     let node = world.add_node(1);
@@ -217,7 +218,7 @@ fn reports_of_nodes() {
 
 #[test]
 fn a_machine_with_nodes_of_two_users() {
-    let mut world = World::new();
+    let mut world = Tailnet::new();
     world.add_node(1);
     let user = world.create_user("alice");
     let key = world.auth_key(user);
@@ -234,7 +235,7 @@ fn a_machine_with_nodes_of_two_users() {
 
 #[test]
 fn replicas_settings_and_policies() {
-    let mut world = World::new();
+    let mut world = Tailnet::new();
     world.replica_up(1, 5);
     let text = "replica 1 ran as incarnation 5 already and says 4: its data folder is an old copy \
                 or another process uses its id; join again with an empty one";
@@ -269,7 +270,7 @@ fn replicas_settings_and_policies() {
 
 #[test]
 fn additional_dns_records() {
-    let mut world = World::new();
+    let mut world = Tailnet::new();
     let many = v1::SetExtraRecords {
         records: vec![v1::ExtraRecord::default(); EXTRA_RECORDS_MAX + 1],
         replaces: 0,

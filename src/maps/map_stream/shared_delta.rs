@@ -120,8 +120,9 @@ impl SharedDelta {
 
 #[cfg(test)]
 mod tests {
-    use hydrascale_netmap::testing::{World, endpoints};
+    use hydrascale_netmap::testing::Netmaps;
     use hydrascale_proto::state::v1 as pb;
+    use hydrascale_state::testing::endpoints;
 
     use super::*;
 
@@ -132,17 +133,17 @@ mod tests {
         {"action": "accept", "src": ["autogroup:member"], "dst": ["autogroup:self:*"]},
     ]}"#;
 
-    fn world() -> World {
-        let mut world = World::new();
+    fn world() -> Netmaps {
+        let mut world = Netmaps::new();
         for (device, user) in [(1, "alice"), (2, "alice"), (3, "bob"), (4, "bob")] {
-            world.register(device, device + 10, user).unwrap();
+            world.join(device, device + 10, user).unwrap();
         }
         world.set_policy(OWN);
         world.take_delta();
         world
     }
 
-    fn moved(world: &mut World) -> SharedDelta {
+    fn moved(world: &mut Netmaps) -> SharedDelta {
         let update = pb::UpdateNode {
             endpoints: Some(endpoints(&["192.0.2.1:1"])),
             ..Default::default()
@@ -151,7 +152,7 @@ mod tests {
         SharedDelta::new(world.take_delta())
     }
 
-    fn frame(world: &World, delta: &SharedDelta, viewer: u64, encoding: Encoding) -> Bytes {
+    fn frame(world: &Netmaps, delta: &SharedDelta, viewer: u64, encoding: Encoding) -> Bytes {
         let viewer = delta.basis().state.node(NodeId(viewer)).unwrap();
         match delta.frames_for(&world.config, viewer, encoding).0 {
             DeltaFrames::Frames(frame) => frame,
@@ -197,13 +198,13 @@ mod tests {
     fn only_what_the_policy_changes_is_heavy_and_only_until_it_is_made() {
         let mut world = world();
         for device in 100..170 {
-            world.register(device, device, "alice").unwrap();
+            world.join(device, device, "alice").unwrap();
         }
         world.take_delta();
         let light = moved(&mut world);
         assert!(!light.is_heavy_for(NodeId(1), Encoding::Raw));
         // Another node of bob: all nodes see it, and bob's nodes admit it.
-        world.register(5, 15, "bob").unwrap();
+        world.join(5, 15, "bob").unwrap();
         let heavy = SharedDelta::new(world.take_delta());
         assert!(heavy.is_heavy_for(NodeId(1), Encoding::Raw));
         let viewer = heavy.basis().state.node(NodeId(1)).unwrap();

@@ -1,10 +1,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use hydrascale_netmap::testing::World;
-use hydrascale_proto::state::v1::command::Op;
-use hydrascale_proto::state::v1::{DecideSshCheck, SetPolicy, StartSshCheck};
+use hydrascale_proto::state::v1::{DecideSshCheck, StartSshCheck};
 use hydrascale_state::secret::AuthId;
+use hydrascale_state::testing::{Tailnet, op};
 use hydrascale_types::NodeId;
 
 use super::*;
@@ -14,19 +13,18 @@ const DST_MACHINE: MachineKey = MachineKey::from_bytes([2; 32]);
 
 /// Alice's nodes 1 and 2, and a policy that checks her once an hour as `deploy`, for each login as
 /// `root`, and never as `guest`.
-struct TestTailnet {
-    world: World,
+struct Checks {
+    world: Tailnet,
     src: NodeId,
     dst: NodeId,
 }
 
-impl TestTailnet {
+impl Checks {
     fn new() -> Self {
-        let mut world = World::new();
-        let src = world.register(1, 101, "alice").unwrap();
-        let dst = world.register(2, 102, "alice").unwrap();
-        let mut tailnet = Self { world, src, dst };
-        tailnet.set_policy(
+        let world = Tailnet::builder().user("alice").nodes(2).build();
+        let (src, dst) = (NodeId(1), NodeId(2));
+        let mut checks = Self { world, src, dst };
+        checks.set_policy(
             r#"{"ssh": [
                 {"action": "check", "src": ["alice@"], "dst": ["autogroup:self"],
                  "users": ["deploy"], "checkPeriod": "1h"},
@@ -36,15 +34,11 @@ impl TestTailnet {
                  "users": ["guest"]},
             ]}"#,
         );
-        tailnet
+        checks
     }
 
     fn set_policy(&mut self, text: &str) {
-        let op = SetPolicy {
-            text: text.to_owned(),
-            ..Default::default()
-        };
-        self.world.run(Op::SetPolicy(op)).unwrap();
+        self.world.ok(op::set_policy(text));
     }
 
     /// Starts a check of alice as this user.
@@ -56,14 +50,14 @@ impl TestTailnet {
             dst_node_id: self.dst.0,
             local_user: local_user.to_owned(),
         };
-        self.world.run(Op::StartSshCheck(op)).unwrap();
+        self.world.ok(op);
         auth_id
     }
 
     fn conclude(&mut self, auth_id: &AuthId, approved: bool) {
         let auth_id = auth_id.to_string();
         let op = DecideSshCheck { auth_id, approved };
-        self.world.run(Op::DecideSshCheck(op)).unwrap();
+        self.world.ok(op);
     }
 
     fn request(&self, local_user: &str, auth_id: Option<&AuthId>) -> LoginRequest {
@@ -102,127 +96,127 @@ fn is_rejected(step: &Step) -> bool {
 
 #[test]
 fn an_unchecked_login_starts_a_check_and_is_accepted_once_approved() {
-    let mut tailnet = TestTailnet::new();
-    assert_eq!(tailnet.step("deploy", None), Step::Begin);
-    let auth_id = tailnet.begin(1, "deploy");
-    assert_eq!(tailnet.step("deploy", Some(&auth_id)), Step::Wait);
-    tailnet.conclude(&auth_id, true);
-    let step = tailnet.step("deploy", Some(&auth_id));
+    let mut checks = Checks::new();
+    assert_eq!(checks.step("deploy", None), Step::Begin);
+    let auth_id = checks.begin(1, "deploy");
+    assert_eq!(checks.step("deploy", Some(&auth_id)), Step::Wait);
+    checks.conclude(&auth_id, true);
+    let step = checks.step("deploy", Some(&auth_id));
     assert!(is_accepted(&step), "{step:?}");
     assert!(matches!(step, Step::Answer(action) if action.allow_agent_forwarding));
 }
 
 #[test]
 fn an_approval_lets_in_later_logins_until_the_period_is_over() {
-    let mut tailnet = TestTailnet::new();
-    let auth_id = tailnet.begin(1, "deploy");
-    tailnet.conclude(&auth_id, true);
+    let mut checks = Checks::new();
+    let auth_id = checks.begin(1, "deploy");
+    checks.conclude(&auth_id, true);
     let hour = Duration::from_secs(3600);
-    tailnet.world.now = tailnet
+    checks.world.now = checks
         .world
         .now
         .saturating_add(hour - Duration::from_millis(1));
-    assert!(is_accepted(&tailnet.step("deploy", None)));
-    tailnet.world.now = tailnet.world.now.saturating_add(Duration::from_millis(1));
-    assert_eq!(tailnet.step("deploy", None), Step::Begin);
+    assert!(is_accepted(&checks.step("deploy", None)));
+    checks.world.now = checks.world.now.saturating_add(Duration::from_millis(1));
+    assert_eq!(checks.step("deploy", None), Step::Begin);
 }
 
 #[test]
 fn always_means_that_no_approval_lasts_whatever_the_clock_says() {
-    let mut tailnet = TestTailnet::new();
-    let auth_id = tailnet.begin(1, "root");
-    tailnet.conclude(&auth_id, true);
-    assert!(is_accepted(&tailnet.step("root", Some(&auth_id))));
-    assert_eq!(tailnet.step("root", None), Step::Begin);
-    let behind = tailnet.world.now.saturating_sub(Duration::from_secs(5));
-    tailnet.world.now = behind;
-    assert_eq!(tailnet.step("root", None), Step::Begin);
+    let mut checks = Checks::new();
+    let auth_id = checks.begin(1, "root");
+    checks.conclude(&auth_id, true);
+    assert!(is_accepted(&checks.step("root", Some(&auth_id))));
+    assert_eq!(checks.step("root", None), Step::Begin);
+    let behind = checks.world.now.saturating_sub(Duration::from_secs(5));
+    checks.world.now = behind;
+    assert_eq!(checks.step("root", None), Step::Begin);
 }
 
 #[test]
 fn a_rejected_login_is_told_and_not_asked_again() {
-    let mut tailnet = TestTailnet::new();
-    let auth_id = tailnet.begin(1, "deploy");
-    tailnet.conclude(&auth_id, false);
-    assert!(is_rejected(&tailnet.step("deploy", Some(&auth_id))));
-    assert_eq!(tailnet.step("deploy", None), Step::Begin);
+    let mut checks = Checks::new();
+    let auth_id = checks.begin(1, "deploy");
+    checks.conclude(&auth_id, false);
+    assert!(is_rejected(&checks.step("deploy", Some(&auth_id))));
+    assert_eq!(checks.step("deploy", None), Step::Begin);
 }
 
 #[test]
 fn a_check_that_is_gone_is_begun_anew_unless_it_ran_out_under_the_waiter() {
-    let tailnet = TestTailnet::new();
+    let checks = Checks::new();
     let unknown = AuthId::from_random([9; 12]);
-    let request = tailnet.request("deploy", Some(&unknown));
-    assert_eq!(tailnet.decide(&request, false), Step::Begin);
-    assert!(is_rejected(&tailnet.decide(&request, true)));
+    let request = checks.request("deploy", Some(&unknown));
+    assert_eq!(checks.decide(&request, false), Step::Begin);
+    assert!(is_rejected(&checks.decide(&request, true)));
 }
 
 #[test]
 fn a_policy_that_changes_under_the_waiter_decides() {
-    let mut tailnet = TestTailnet::new();
-    let auth_id = tailnet.begin(1, "deploy");
-    tailnet.conclude(&auth_id, true);
-    tailnet.set_policy(r#"{"ssh": []}"#);
-    assert!(is_rejected(&tailnet.step("deploy", Some(&auth_id))));
+    let mut checks = Checks::new();
+    let auth_id = checks.begin(1, "deploy");
+    checks.conclude(&auth_id, true);
+    checks.set_policy(r#"{"ssh": []}"#);
+    assert!(is_rejected(&checks.step("deploy", Some(&auth_id))));
     let open = r#"{"ssh": [{"action": "accept", "src": ["alice@"], "dst": ["autogroup:self"],
         "users": ["deploy"]}]}"#;
-    tailnet.set_policy(open);
-    assert!(is_accepted(&tailnet.step("deploy", None)));
+    checks.set_policy(open);
+    assert!(is_accepted(&checks.step("deploy", None)));
 }
 
 #[test]
 fn what_the_policy_says_without_a_check_needs_none() {
-    let tailnet = TestTailnet::new();
-    assert!(is_accepted(&tailnet.step("guest", None)));
+    let checks = Checks::new();
+    assert!(is_accepted(&checks.step("guest", None)));
     // The name of the account can differ from the requested name.
-    assert_eq!(tailnet.step("Deploy", None), Step::Begin);
+    assert_eq!(checks.step("Deploy", None), Step::Begin);
 }
 
 #[test]
 fn an_approval_just_before_the_check_is_forgotten_lets_its_waiter_in() {
-    let mut tailnet = TestTailnet::new();
-    let auth_id = tailnet.begin(1, "deploy");
-    tailnet.conclude(&auth_id, true);
+    let mut checks = Checks::new();
+    let auth_id = checks.begin(1, "deploy");
+    checks.conclude(&auth_id, true);
     let forgotten = AuthId::from_random([9; 12]);
-    let request = tailnet.request("deploy", Some(&forgotten));
-    assert!(is_accepted(&tailnet.decide(&request, true)));
+    let request = checks.request("deploy", Some(&forgotten));
+    assert!(is_accepted(&checks.decide(&request, true)));
 }
 
 #[test]
 fn an_approval_in_one_window_lets_in_the_other_as_the_same_user_only() {
-    let mut tailnet = TestTailnet::new();
-    let (first, second) = (tailnet.begin(1, "deploy"), tailnet.begin(2, "deploy"));
-    let as_root = tailnet.begin(3, "root");
-    assert_eq!(tailnet.step("deploy", Some(&second)), Step::Wait);
-    tailnet.conclude(&first, true);
-    assert!(is_accepted(&tailnet.step("deploy", Some(&second))));
-    assert_eq!(tailnet.step("root", Some(&as_root)), Step::Wait);
+    let mut checks = Checks::new();
+    let (first, second) = (checks.begin(1, "deploy"), checks.begin(2, "deploy"));
+    let as_root = checks.begin(3, "root");
+    assert_eq!(checks.step("deploy", Some(&second)), Step::Wait);
+    checks.conclude(&first, true);
+    assert!(is_accepted(&checks.step("deploy", Some(&second))));
+    assert_eq!(checks.step("root", Some(&as_root)), Step::Wait);
 }
 
 #[test]
 fn a_check_of_another_login_cannot_be_used() {
-    let mut tailnet = TestTailnet::new();
-    let third = tailnet.world.register(3, 103, "alice").unwrap();
-    let auth_id = tailnet.begin(1, "deploy");
-    tailnet.conclude(&auth_id, true);
+    let mut checks = Checks::new();
+    let third = checks.world.join(3, 103, "alice").unwrap();
+    let auth_id = checks.begin(1, "deploy");
+    checks.conclude(&auth_id, true);
     let other = LoginRequest {
         src: third,
-        ..tailnet.request("deploy", Some(&auth_id))
+        ..checks.request("deploy", Some(&auth_id))
     };
-    for request in [other, tailnet.request("root", Some(&auth_id))] {
-        let step = tailnet.decide(&request, false);
+    for request in [other, checks.request("root", Some(&auth_id))] {
+        let step = checks.decide(&request, false);
         assert!(is_rejected(&step), "{request:?}: {step:?}");
     }
 }
 
 #[test]
 fn only_the_destination_asks_and_only_about_nodes_that_are_there() {
-    let tailnet = TestTailnet::new();
+    let checks = Checks::new();
     let gone = NodeId(99);
-    let request = tailnet.request("deploy", None);
+    let request = checks.request("deploy", None);
     let turned = LoginRequest {
-        src: tailnet.dst,
-        dst: tailnet.src,
+        src: checks.dst,
+        dst: checks.src,
         ..request.clone()
     };
     let from_nowhere = LoginRequest {
@@ -234,12 +228,12 @@ fn only_the_destination_asks_and_only_about_nodes_that_are_there() {
         ..request
     };
     for request in [&turned, &to_nowhere] {
-        assert_eq!(tailnet.decide(request, false), Step::Refuse);
+        assert_eq!(checks.decide(request, false), Step::Refuse);
     }
-    assert!(is_rejected(&tailnet.decide(&from_nowhere, false)));
+    assert!(is_rejected(&checks.decide(&from_nowhere, false)));
     for request in [&from_nowhere, &to_nowhere] {
         assert_eq!(
-            tailnet.decide_by(false, request, false),
+            checks.decide_by(false, request, false),
             Step::NeedsNewerState
         );
     }
@@ -248,8 +242,8 @@ fn only_the_destination_asks_and_only_about_nodes_that_are_there() {
 #[test]
 fn an_expired_node_gets_no_decision_of_the_policy() {
     for (node, message) in [(1, NO_SOURCE), (2, EXPIRED)] {
-        let mut tailnet = TestTailnet::new();
-        tailnet.world.expire(NodeId(node), Some(0));
-        assert_eq!(tailnet.step("guest", None), reject(message));
+        let mut checks = Checks::new();
+        checks.world.expire(NodeId(node), Some(0));
+        assert_eq!(checks.step("guest", None), reject(message));
     }
 }

@@ -110,8 +110,9 @@ fn escaped(text: &str) -> String {
 
 #[cfg(test)]
 mod tests {
+    use hydrascale_state::testing::node;
+
     use super::*;
-    use crate::testing::node;
 
     const DEVICE: &str = "device_ip=100.64.0.1&device_model=linux&device_name=Ann%27s%20laptop";
 

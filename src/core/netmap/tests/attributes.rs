@@ -1,14 +1,14 @@
 //! Effects of the attributes of single nodes, and of capability versions 146 to 152.
 
 use hydrascale_policy::attribute_updates;
-use hydrascale_proto::state::v1::{self as pb, command::Op};
+use hydrascale_proto::state::v1 as pb;
 use hydrascale_state::AttributeKind::{self, Assigned, Capability, Reported};
 use hydrascale_types::NodeId;
 use hydrascale_types::tailcfg::Node;
 use serde_json::{Value, json};
 
 use crate::testing::client::Client;
-use crate::testing::{World, frames_for, full_map};
+use crate::testing::{Netmaps, frames_for, full_map};
 use crate::{DeltaFrames, Encoding};
 
 const ALICE: NodeId = NodeId(1);
@@ -97,7 +97,7 @@ fn the_id_of_the_tailnet_survives_sealing_and_another_domain() {
         noise_private_key: vec![9; 84].into(),
         replaces_digest: digest.as_bytes().to_vec().into(),
     };
-    pair.world.run(Op::ResealNoiseKey(reseal)).unwrap();
+    pair.world.ok(reseal);
     pair.flush();
     pair.world.config.dns.base_domain = "renamed.example".into();
     assert_eq!(own(&connect(&pair.world, BOB)).stable_tailnet_id, Some(id));
@@ -105,16 +105,16 @@ fn the_id_of_the_tailnet_survives_sealing_and_another_domain() {
 
 /// Tailnet of two nodes with their clients.
 struct Pair {
-    world: World,
+    world: Netmaps,
     alice: Client,
     bob: Client,
 }
 
 impl Pair {
     fn new(policy: &Value) -> Self {
-        let mut world = World::new();
-        world.register(1, 11, "alice").unwrap();
-        world.register(2, 12, "bob").unwrap();
+        let mut world = Netmaps::new();
+        world.join(1, 11, "alice").unwrap();
+        world.join(2, 12, "bob").unwrap();
         world.set_policy(&policy.to_string());
         world.take_delta();
         let (alice, bob) = (connect(&world, ALICE), connect(&world, BOB));
@@ -127,7 +127,7 @@ impl Pair {
             node_id: ALICE.0,
             updates: attribute_updates(kind, values.as_object().unwrap()).unwrap(),
         };
-        self.world.run(Op::SetNodeAttributes(op)).unwrap();
+        self.world.ok(op);
         self.flush();
     }
 
@@ -147,7 +147,7 @@ impl Pair {
     }
 }
 
-fn connect(world: &World, id: NodeId) -> Client {
+fn connect(world: &Netmaps, id: NodeId) -> Client {
     let mut client = Client::default();
     let map = full_map(&world.basis(), &world.config, id, world.now, Encoding::Raw);
     client.take(map);

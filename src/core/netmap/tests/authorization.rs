@@ -1,22 +1,17 @@
 //! Netmaps with nodes that are not authorized, or have expired.
 
-use hydrascale_proto::state::v1 as pb;
 use hydrascale_types::NodeId;
 
 use crate::Encoding;
-use crate::testing::{World, full_map};
+use crate::testing::{Netmaps, full_map};
 
 #[test]
 fn a_suspended_router_is_in_no_netmap_and_its_route_moves() {
-    let mut world = World::new();
+    let mut world = Netmaps::new();
     for (device, user) in [(1, "alice"), (2, "bob")] {
-        let node = world.register(device, device, user).unwrap();
-        let update = pb::UpdateNode {
-            hostinfo_json: r#"{"RoutableIPs":["10.1.0.0/16"]}"#.into(),
-            ..Default::default()
-        };
-        world.update(node, update);
-        world.approve(node, &["10.1.0.0/16"]);
+        let node = world.join(device, device, user).unwrap();
+        world.report(node, r#"{"RoutableIPs":["10.1.0.0/16"]}"#);
+        world.set_routes(node, &["10.1.0.0/16"]);
     }
     world.take_delta();
     for suspended in [true, false] {
@@ -38,10 +33,10 @@ fn a_suspended_router_is_in_no_netmap_and_its_route_moves() {
 
 #[test]
 fn peers_see_an_expired_node_as_offline_although_it_has_a_map_stream() {
-    let mut world = World::new();
-    world.replica_up(1);
-    let [viewer, peer] = [1, 2].map(|device| world.register(device, device, "alice").unwrap());
-    world.open(peer, 1);
+    let mut world = Netmaps::new();
+    world.start_replica(1);
+    let [viewer, peer] = [1, 2].map(|device| world.join(device, device, "alice").unwrap());
+    world.connect(peer, 1);
     for (expiry, online) in [(None, true), (Some(0), false)] {
         world.expire(peer, expiry);
         let delta = world.take_delta();

@@ -1,10 +1,9 @@
 //! Netmaps of app connectors and their peers.
 
-use hydrascale_proto::state::v1 as pb;
 use serde_json::json;
 
 use crate::Encoding;
-use crate::testing::{World, full_map};
+use crate::testing::{Netmaps, full_map};
 
 pub(super) const POLICY: &str = r#"{"tagOwners": {"tag:web": []},
     "grants": [{"src": ["alice@", "tag:web"], "dst": ["tag:web", "bob@"], "ip": ["tcp:53"]},
@@ -16,20 +15,14 @@ pub(super) const HOSTINFO: &str = r#"{"AppConnector":true,
 
 #[test]
 fn only_permitted_nodes_send_queries_and_only_to_connectors_that_the_policy_names() {
-    let mut world = World::new();
+    let mut world = Netmaps::new();
     let [alice, bob, connector] = [(1, "alice"), (2, "bob"), (3, "bob")]
-        .map(|(device, user)| world.register(device, device + 10, user).unwrap());
+        .map(|(device, user)| world.join(device, device + 10, user).unwrap());
     world.set_policy(POLICY);
     world.tag(connector, &["tag:web"]);
     world.take_delta();
     for id in [bob, connector] {
-        world.update(
-            id,
-            pb::UpdateNode {
-                hostinfo_json: HOSTINFO.into(),
-                ..Default::default()
-            },
-        );
+        world.report(id, HOSTINFO);
     }
     let delta = world.take_delta();
     let map = |id| full_map(&world.basis(), &world.config, id, world.now, Encoding::Raw);

@@ -4,12 +4,13 @@
 use std::collections::BTreeMap;
 
 use hydrascale_proto::state::v1 as pb;
+use hydrascale_state::testing::{endpoints, key, op};
 use hydrascale_types::tailcfg::{MapResponse, Node};
 use hydrascale_types::{NodeId, RegionId};
 use proptest::prelude::*;
 
 use crate::testing::client::Client;
-use crate::testing::{World, endpoints, frames_for, full_map, key};
+use crate::testing::{Netmaps, frames_for, full_map};
 use crate::{Delta, DeltaFrames, Encoding, encode};
 
 /// Random event in a tailnet.
@@ -139,21 +140,21 @@ fn event() -> impl Strategy<Value = Event> {
     ]
 }
 
-struct Tailnet {
-    world: World,
+struct Viewers {
+    world: Netmaps,
     devices: BTreeMap<u8, NodeId>,
     streams: BTreeMap<NodeId, Client>,
 }
 
-impl Tailnet {
+impl Viewers {
     fn new() -> Self {
-        let mut tailnet = Self {
-            world: World::new(),
+        let mut viewers = Self {
+            world: Netmaps::new(),
             devices: BTreeMap::new(),
             streams: BTreeMap::new(),
         };
-        tailnet.world.config.dns.certificates = true;
-        tailnet.world.replica_up(1);
+        viewers.world.config.dns.certificates = true;
+        viewers.world.start_replica(1);
         // Two nodes that offer the same subnet, because random events rarely produce this case.
         for device in [1, 2] {
             let events = [
@@ -167,10 +168,10 @@ impl Tailnet {
                 Event::Open { device, replica: 1 },
                 Event::Stream { device },
             ];
-            events.iter().for_each(|event| tailnet.handle(event));
+            events.iter().for_each(|event| viewers.handle(event));
         }
-        tailnet.flush();
-        tailnet
+        viewers.flush();
+        viewers
     }
 
     fn handle(&mut self, event: &Event) {
@@ -181,21 +182,27 @@ impl Tailnet {
                 by_bob,
             } => {
                 let user = if by_bob { "bob" } else { "alice" };
-                let node = self.world.register(device, device * 10 + node_key, user);
+                let node = self.world.join(device, device * 10 + node_key, user);
                 self.devices.extend(node.map(|id| (device, id)));
             }
             Event::Suspend { user, suspended } => self.world.suspend(user, suspended),
             Event::Flush => self.flush(),
-            Event::Pass { ms } => self.world.pass(ms),
-            Event::ReplicaUp { id } => self.world.replica_up(id),
-            Event::ReplicaDown { id } => self.world.replica_down(id),
-            Event::RenameUser { variant } => self.world.rename_user(1, &format!("alice{variant}")),
+            Event::Pass { ms } => drop(self.world.tick_after(ms)),
+            Event::ReplicaUp { id } => self.world.start_replica(id),
+            Event::ReplicaDown { id } => self.world.stop_replica(id),
+            Event::RenameUser { variant } => {
+                let op = op::rename_user(1, &format!("alice{variant}"));
+                self.world.apply(op);
+            }
             Event::Policy { variant } => self.world.set_policy(POLICIES.get(variant).unwrap()),
             Event::ExtraRecord { variant } => {
                 let address = format!("100.64.0.{variant}");
                 self.world.set_extra_record("wiki.example.org", &address);
             }
-            Event::Role { by_bob, variant } => self.world.set_role(1 + u64::from(by_bob), variant),
+            Event::Role { by_bob, variant } => {
+                let op = op::set_role(1 + u64::from(by_bob), variant);
+                self.world.apply(op);
+            }
             Event::Hostinfo { device, .. }
             | Event::Endpoints { device, .. }
             | Event::Disco { device, .. }
@@ -220,14 +227,14 @@ impl Tailnet {
     fn handle_node(&mut self, id: NodeId, event: &Event) {
         let world = &mut self.world;
         match *event {
-            Event::Open { replica, .. } => world.open(id, replica),
-            Event::Close { .. } => world.close(id),
+            Event::Open { replica, .. } => world.connect(id, replica),
+            Event::Close { .. } => world.disconnect(id),
             Event::Delete { .. } => world.delete(id),
             Event::Rename { variant, .. } => world.rename(id, &format!("name{variant}")),
             Event::Expire { in_ms, .. } => world.expire(id, in_ms),
             Event::Tags { tagged, .. } => world.tag(id, if tagged { &["tag:web"] } else { &[] }),
             Event::Approve { variant, .. } => {
-                world.approve(id, ROUTES.get(..variant.into()).unwrap());
+                world.set_routes(id, ROUTES.get(..variant.into()).unwrap());
             }
             Event::Service { variant, .. } => change_service(world, id, variant),
             Event::Stream { .. } => self.stream(id),
@@ -318,11 +325,11 @@ impl Tailnet {
     }
 }
 
-fn change_service(world: &mut World, id: NodeId, variant: u8) {
+fn change_service(world: &mut Netmaps, id: NodeId, variant: u8) {
     match variant {
         0 => {
             let name = "svc:web".to_owned();
-            world.run(pb::command::Op::DeleteService(pb::DeleteService { name }));
+            world.apply(pb::DeleteService { name });
         }
         1 => world.put_service(&["tag:site"]),
         2 => world.advertise(id, "tcp:80", false),
@@ -447,18 +454,18 @@ proptest! {
     fn deltas_lead_to_what_a_fresh_full_map_tells(
         events in prop::collection::vec(event(), 1..60),
     ) {
-        let mut tailnet = Tailnet::new();
+        let mut viewers = Viewers::new();
         for event in &events {
-            tailnet.handle(event);
+            viewers.handle(event);
         }
-        tailnet.flush();
+        viewers.flush();
     }
 
     #[test]
     fn deltas_lead_to_a_fresh_full_map_after_funnel_was_on(
         events in prop::collection::vec(event(), 1..20),
     ) {
-        let mut tailnet = Tailnet::new();
+        let mut viewers = Viewers::new();
         let start = [
             Event::Policy { variant: 1 },
             Event::Register { device: 3, node_key: 0, by_bob: true },
@@ -467,8 +474,8 @@ proptest! {
             Event::Stream { device: 3 },
         ];
         for event in start.iter().chain(&events) {
-            tailnet.handle(event);
+            viewers.handle(event);
         }
-        tailnet.flush();
+        viewers.flush();
     }
 }

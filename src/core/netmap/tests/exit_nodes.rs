@@ -1,28 +1,23 @@
 //! Attributes with which clients suggest exit nodes.
 
-use hydrascale_proto::state::v1 as pb;
 use hydrascale_types::NodeId;
 use serde_json::json;
 
 use crate::testing::client::Client;
-use crate::testing::{World, frames_for, full_map};
+use crate::testing::{Netmaps, frames_for, full_map};
 use crate::{DeltaFrames, Encoding};
 
 const VIEWER: NodeId = NodeId(1);
 const EXIT: [&str; 2] = ["0.0.0.0/0", "::/0"];
 
 /// Returns a viewer's client, and a world in which nodes 2 (bob) and 3 (alice) offer exit routes.
-fn start() -> (World, Client) {
-    let mut world = World::new();
+fn start() -> (Netmaps, Client) {
+    let mut world = Netmaps::new();
     for (device, user) in [(1, "alice"), (2, "bob"), (3, "alice")] {
-        world.register(device, device + 10, user).unwrap();
+        world.join(device, device + 10, user).unwrap();
     }
     for id in [2, 3] {
-        let update = pb::UpdateNode {
-            hostinfo_json: json!({"RoutableIPs": EXIT}).to_string().into(),
-            ..Default::default()
-        };
-        world.update(NodeId(id), update);
+        world.report(NodeId(id), &json!({"RoutableIPs": EXIT}).to_string());
     }
     world.take_delta();
     let (mut client, basis) = (Client::default(), world.basis());
@@ -37,7 +32,7 @@ fn start() -> (World, Client) {
 }
 
 /// Applies the delta. Returns the suggested peers, and true if the client shows suggestions.
-fn suggestions(world: &mut World, client: &mut Client) -> (Vec<u64>, bool) {
+fn suggestions(world: &mut Netmaps, client: &mut Client) -> (Vec<u64>, bool) {
     let delta = world.take_delta();
     if let DeltaFrames::Frames(frames) = frames_for(world, &delta, VIEWER, Encoding::Raw) {
         client.take_frames(&frames);
@@ -53,17 +48,17 @@ fn suggestions(world: &mut World, client: &mut Client) -> (Vec<u64>, bool) {
 fn without_a_policy_an_exit_node_is_suggested_while_it_is_approved() {
     let (mut world, mut client) = start();
     assert_eq!(suggestions(&mut world, &mut client), (vec![], true));
-    world.approve(NodeId(2), &EXIT);
+    world.set_routes(NodeId(2), &EXIT);
     assert_eq!(suggestions(&mut world, &mut client), (vec![2], true));
-    world.approve(NodeId(2), &[]);
+    world.set_routes(NodeId(2), &[]);
     assert_eq!(suggestions(&mut world, &mut client), (vec![], true));
 }
 
 #[test]
 fn a_policy_can_choose_the_suggested_exit_nodes_or_turn_suggestions_off() {
     let (mut world, mut client) = start();
-    world.approve(NodeId(2), &EXIT);
-    world.approve(NodeId(3), &EXIT);
+    world.set_routes(NodeId(2), &EXIT);
+    world.set_routes(NodeId(3), &EXIT);
     let attr = |target, name| json!({"nodeAttrs": [{"target": [target], "attr": [name]}]});
     let no_internet = json!({"tagOwners": {"tag:other": []}, "grants": [
         {"src": ["*"], "dst": ["autogroup:member"], "ip": ["*"]},

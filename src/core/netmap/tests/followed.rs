@@ -2,25 +2,26 @@
 
 use hydrascale_proto::state::v1 as pb;
 use hydrascale_proto::state::v1::command::Op;
+use hydrascale_state::testing::op;
 use hydrascale_types::{NodeId, Timestamp};
 
 use crate::testing::client::Client;
-use crate::testing::{World, frames_for, full_map};
+use crate::testing::{Netmaps, frames_for, full_map};
 use crate::{DeltaFrames, Encoding};
 
 /// Creates the nodes 1 of alice and 2 of bob.
-fn world() -> World {
-    let mut world = World::new();
+fn world() -> Netmaps {
+    let mut world = Netmaps::new();
     for (device, user) in [(1, "alice"), (2, "bob")] {
-        world.register(device, device + 10, user).unwrap();
+        world.join(device, device + 10, user).unwrap();
     }
     world
 }
 
 /// Returns the netmap of node 1 after the delta of a command, and after a new full map.
-fn followed_and_fresh(world: &mut World, op: Op) -> (Client, Client) {
+fn followed_and_fresh(world: &mut Netmaps, op: Op) -> (Client, Client) {
     let (id, encoding) = (NodeId(1), Encoding::Raw);
-    let fresh = |world: &World| {
+    let fresh = |world: &Netmaps| {
         let mut client = Client::default();
         let map = full_map(&world.basis(), &world.config, id, world.now, encoding);
         client.take(map);
@@ -28,7 +29,7 @@ fn followed_and_fresh(world: &mut World, op: Op) -> (Client, Client) {
     };
     world.take_delta();
     let mut followed = fresh(world);
-    world.run(op).unwrap();
+    world.ok(op);
     let delta = world.take_delta();
     if let DeltaFrames::Frames(frames) = frames_for(world, &delta, id, encoding) {
         followed.take_frames(&frames);
@@ -81,10 +82,7 @@ fn a_filter_gets_the_new_range_of_a_host_that_still_contains_its_node() {
     };
     let mut world = world();
     world.set_policy(&policy("100.64.0.0/24"));
-    let narrow = Op::SetPolicy(pb::SetPolicy {
-        text: policy("100.64.0.0/28"),
-        ..Default::default()
-    });
+    let narrow = op::set_policy(&policy("100.64.0.0/28"));
     let (followed, fresh) = followed_and_fresh(&mut world, narrow);
     assert_eq!(fresh.filters["base"].len(), 1);
     assert_eq!(followed.filters, fresh.filters);

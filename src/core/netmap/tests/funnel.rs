@@ -1,11 +1,10 @@
 //! Netmaps of Funnel nodes, their ingresses, and all other nodes.
 
-use hydrascale_proto::state::v1 as pb;
 use hydrascale_types::NodeId;
 use hydrascale_types::tailcfg::MapResponse;
 use serde_json::json;
 
-use crate::testing::{World, full_map};
+use crate::testing::{Netmaps, full_map};
 use crate::{Encoding, TAGGED_DEVICES};
 
 /// Policy that allows everything, and makes the nodes with `tag:web` ingresses.
@@ -24,34 +23,30 @@ const FORBIDDEN: NodeId = NodeId(3);
 const INGRESS: NodeId = NodeId(4);
 
 /// Creates a tailnet in which all nodes but one have Funnel on and are routers and exit nodes.
-fn tailnet(policy: &str) -> World {
-    let mut world = World::new();
+fn tailnet(policy: &str) -> Netmaps {
+    let mut world = Netmaps::new();
     for (device, user) in [(1, "alice"), (2, "alice"), (3, "bob"), (4, "bob")] {
-        world.register(device, device + 10, user).unwrap();
+        world.join(device, device + 10, user).unwrap();
     }
     world.set_policy(policy);
     world.tag(INGRESS, &["tag:web"]);
     for id in [PUBLISHED, FORBIDDEN, INGRESS] {
-        let update = pb::UpdateNode {
-            hostinfo_json: HOSTINFO.into(),
-            ..Default::default()
-        };
-        world.update(id, update);
-        world.approve(id, &["10.1.0.0/16", "0.0.0.0/0"]);
+        world.report(id, HOSTINFO);
+        world.set_routes(id, &["10.1.0.0/16", "0.0.0.0/0"]);
     }
     world.take_delta();
     world
 }
 
-fn map(world: &World, id: NodeId) -> MapResponse {
+fn map(world: &Netmaps, id: NodeId) -> MapResponse {
     full_map(&world.basis(), &world.config, id, world.now, Encoding::Raw)
 }
 
-fn peers(world: &World, id: NodeId) -> Vec<NodeId> {
+fn peers(world: &Netmaps, id: NodeId) -> Vec<NodeId> {
     map(world, id).peers.iter().map(|peer| peer.id).collect()
 }
 
-fn published(world: &World) -> Vec<NodeId> {
+fn published(world: &Netmaps) -> Vec<NodeId> {
     world.basis().funnel_nodes().map(|node| node.id).collect()
 }
 
@@ -131,7 +126,7 @@ fn the_ingress_gets_the_ports_of_the_policy_and_the_client_also_443() {
 
 #[test]
 fn a_node_is_withdrawn_with_its_attribute_its_authorization_or_its_key() {
-    let changes: [fn(&mut World); 3] = [
+    let changes: [fn(&mut Netmaps); 3] = [
         |world| world.set_policy(&POLICY.replace(r#""funnel"]"#, r#""other"]"#)),
         |world| world.suspend(1, true),
         |world| world.expire(PUBLISHED, Some(-1)),

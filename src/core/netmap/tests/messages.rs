@@ -3,34 +3,35 @@
 use std::time::Duration;
 
 use hydrascale_proto::state::v1 as pb;
+use hydrascale_state::testing::{endpoints, key};
 use hydrascale_types::tailcfg::MapResponse;
 use hydrascale_types::{NodeId, RegionId, UserId};
 
 use crate::testing::client::Client;
-use crate::testing::{World, endpoints, frames_for, full_map, key};
+use crate::testing::{Netmaps, frames_for, full_map};
 use crate::{Delta, DeltaFrames, Encoding, encode, user_profile};
 
 const FIRST: NodeId = NodeId(1);
 const SECOND: NodeId = NodeId(2);
 
 /// Creates a replica and some online nodes of alice.
-fn world(nodes: u8) -> World {
-    let mut world = World::new();
-    world.replica_up(1);
+fn world(nodes: u8) -> Netmaps {
+    let mut world = Netmaps::new();
+    world.start_replica(1);
     for device in 1..=nodes {
-        let id = world.register(device, device + 10, "alice").unwrap();
-        world.open(id, 1);
+        let id = world.join(device, device + 10, "alice").unwrap();
+        world.connect(id, 1);
     }
     world.take_delta();
     world
 }
 
-fn message_for(world: &World, delta: &Delta, viewer: NodeId) -> Option<MapResponse> {
+fn message_for(world: &Netmaps, delta: &Delta, viewer: NodeId) -> Option<MapResponse> {
     let viewer = delta.basis().state.node(viewer)?;
     delta.message(&world.config, viewer, &delta.outline(viewer.id))
 }
 
-fn frame(world: &World, delta: &Delta, viewer: NodeId, encoding: Encoding) -> bytes::Bytes {
+fn frame(world: &Netmaps, delta: &Delta, viewer: NodeId, encoding: Encoding) -> bytes::Bytes {
     match frames_for(world, delta, viewer, encoding) {
         DeltaFrames::Frames(frame) => frame,
         other @ (DeltaFrames::Empty | DeltaFrames::Pieces(_) | DeltaFrames::FullMap(_)) => {
@@ -39,7 +40,7 @@ fn frame(world: &World, delta: &Delta, viewer: NodeId, encoding: Encoding) -> by
     }
 }
 
-fn full(world: &World, viewer: NodeId) -> MapResponse {
+fn full(world: &Netmaps, viewer: NodeId) -> MapResponse {
     full_map(
         &world.basis(),
         &world.config,
@@ -95,8 +96,8 @@ fn of_many_nodes_that_move_each_is_told_of_all_but_itself() {
 #[test]
 fn a_disco_key_that_comes_with_going_offline_is_not_lost() {
     let mut world = world(2);
-    world.close(SECOND);
-    world.pass(10_000);
+    world.disconnect(SECOND);
+    world.tick_after(10_000);
     // This map already contains the time at which the node went offline.
     let mut client = Client::default();
     client.take(full(&world, FIRST));
@@ -117,15 +118,9 @@ fn the_time_offline_is_told_beside_a_node_that_changed_as_a_whole() {
     let mut world = world(2);
     let mut client = Client::default();
     client.take(full(&world, FIRST));
-    world.update(
-        SECOND,
-        pb::UpdateNode {
-            hostinfo_json: r#"{"OS":"windows"}"#.into(),
-            ..Default::default()
-        },
-    );
-    world.close(SECOND);
-    world.pass(10_000);
+    world.report(SECOND, r#"{"OS":"windows"}"#);
+    world.disconnect(SECOND);
+    world.tick_after(10_000);
     let delta = world.take_delta();
     client.take_frames(&frame(&world, &delta, FIRST, Encoding::Raw));
     let peer = &client.peers[&SECOND];
@@ -138,9 +133,9 @@ fn every_key_expiry_of_one_moment_is_announced() {
     for (id, in_ms) in [(SECOND, 10_000), (NodeId(3), 1)] {
         world.expire(id, Some(in_ms));
     }
-    world.close(SECOND);
+    world.disconnect(SECOND);
     world.take_delta();
-    world.pass(10_000);
+    world.tick_after(10_000);
     let delta = world.take_delta();
     let expired: Vec<_> = message_for(&world, &delta, FIRST).unwrap().peers_changed;
     assert!(expired.len() == 2 && expired.iter().all(|peer| peer.expired));
@@ -158,7 +153,7 @@ fn an_expired_key_that_is_renewed_brings_back_what_hung_on_it() {
         },
     );
     world.expire(SECOND, Some(1));
-    world.pass(2);
+    world.tick_after(2);
     let mut client = Client::default();
     client.take(full(&world, FIRST));
     assert_eq!(client.peers[&SECOND].endpoints, Some(vec![]));
@@ -175,21 +170,15 @@ fn an_expired_key_that_is_renewed_brings_back_what_hung_on_it() {
 fn a_route_follows_who_is_online() {
     let mut world = world(3);
     for id in [SECOND, NodeId(3)] {
-        world.update(
-            id,
-            pb::UpdateNode {
-                hostinfo_json: r#"{"RoutableIPs":["10.1.0.0/16"]}"#.into(),
-                ..Default::default()
-            },
-        );
-        world.approve(id, &["10.1.0.0/16"]);
+        world.report(id, r#"{"RoutableIPs":["10.1.0.0/16"]}"#);
+        world.set_routes(id, &["10.1.0.0/16"]);
     }
     world.take_delta();
     let mut client = Client::default();
     client.take(full(&world, FIRST));
     assert_eq!(client.peers[&SECOND].primary_routes.len(), 1);
-    world.close(SECOND);
-    world.pass(10_000);
+    world.disconnect(SECOND);
+    world.tick_after(10_000);
     let delta = world.take_delta();
     client.take_frames(&frame(&world, &delta, FIRST, Encoding::Raw));
     assert_eq!(client.peers[&SECOND].primary_routes, []);
@@ -205,13 +194,7 @@ fn no_text_of_a_node_or_user_needs_an_escape() {
         "Services": [{"Proto": "peerapi4", "Port": 1, "Description": hostile}],
         "Location": {"Country": hostile, "City": hostile},
     });
-    world.update(
-        SECOND,
-        pb::UpdateNode {
-            hostinfo_json: hostinfo.to_string().into(),
-            ..Default::default()
-        },
-    );
+    world.report(SECOND, &hostinfo.to_string());
     let json = encode(&full(&world, FIRST), Encoding::Raw);
     assert!(!json.contains(&b'\\'));
 }
@@ -237,7 +220,7 @@ fn a_dial_plan_lists_the_replicas_that_are_up_once_there_are_two() {
     let mut world = world(1);
     assert_eq!(full(&world, FIRST).control_dial_plan, None);
     world.config.replicas_serve_server_url = true;
-    world.replica_up(2);
+    world.start_replica(2);
     let delta = world.take_delta();
     let plan = message_for(&world, &delta, FIRST)
         .unwrap()
@@ -271,13 +254,9 @@ fn profiles_fall_back_from_display_name_to_name() {
 #[test]
 fn a_change_without_news_for_clients_has_no_message() {
     let mut world = world(1);
-    world.update(
+    world.report(
         FIRST,
-        pb::UpdateNode {
-            hostinfo_json: r#"{"OS":"linux","Hostname":"host1","NetInfo":{"WorkingUDP":true}}"#
-                .into(),
-            ..Default::default()
-        },
+        r#"{"OS":"linux","Hostname":"host1","NetInfo":{"WorkingUDP":true}}"#,
     );
     let delta = world.take_delta();
     assert_eq!(message_for(&world, &delta, FIRST), None);
@@ -288,7 +267,7 @@ fn an_announced_expiry_is_told_by_a_replica_whose_clock_is_behind() {
     let mut world = world(2);
     world.expire(SECOND, Some(1000));
     world.take_delta();
-    world.pass(1000);
+    world.tick_after(1000);
     world.now = world.now.saturating_sub(Duration::from_millis(50));
     let delta = world.take_delta();
     let message = message_for(&world, &delta, FIRST).unwrap();

@@ -1,18 +1,17 @@
 //! Netmaps with DNS settings of the API.
 
 use hydrascale_proto::state::v1 as pb;
-use hydrascale_proto::state::v1::command::Op;
 
 use crate::testing::client::Client;
-use crate::testing::{World, frames_for, full_map};
+use crate::testing::{Netmaps, frames_for, full_map};
 use crate::{DeltaFrames, Encoding};
 
 #[test]
 fn dns_overrides_replace_only_their_keys_until_they_are_deleted() {
-    let mut world = World::new();
+    let mut world = Netmaps::new();
     world.config.dns.search_domains = vec!["file.test".to_owned()];
     world.config.dns.global = vec!["192.0.2.1".to_owned()];
-    let id = world.register(1, 11, "alice").unwrap();
+    let id = world.join(1, 11, "alice").unwrap();
     world.take_delta();
     let domains = vec!["API.test.".to_owned()];
     let set = pb::DnsOverrides {
@@ -20,7 +19,7 @@ fn dns_overrides_replace_only_their_keys_until_they_are_deleted() {
         ..Default::default()
     };
     for (set, expected) in [(Some(set), "api.test"), (None, "file.test")] {
-        world.run(Op::OverrideDns(pb::OverrideDns { set }));
+        world.ok(pb::OverrideDns { set });
         let delta = world.take_delta();
         assert!(delta.concerns_clients());
         let viewer = world.state.node(id).unwrap();
@@ -33,8 +32,8 @@ fn dns_overrides_replace_only_their_keys_until_they_are_deleted() {
 
 #[test]
 fn all_spellings_of_a_split_domain_are_one_route() {
-    let mut world = World::new();
-    let id = world.register(1, 11, "alice").unwrap();
+    let mut world = Netmaps::new();
+    let id = world.join(1, 11, "alice").unwrap();
     for (domain, address) in [("a.test", "192.0.2.1"), ("A.Test.", "192.0.2.2")] {
         let server = pb::Nameserver {
             address: address.to_owned(),
@@ -46,10 +45,10 @@ fn all_spellings_of_a_split_domain_are_one_route() {
         }];
         let configured = Vec::new();
         world.take_delta();
-        world.run(Op::PatchSplitDns(pb::PatchSplitDns {
+        world.ok(pb::PatchSplitDns {
             updates,
             configured,
-        }));
+        });
         let delta = world.take_delta();
         let viewer = world.state.node(id).unwrap();
         let message = delta.message(&world.config, viewer, &delta.outline(id));
@@ -60,14 +59,14 @@ fn all_spellings_of_a_split_domain_are_one_route() {
 
 #[test]
 fn nextdns_gets_the_new_system_name_and_address_of_a_device() {
-    let mut world = World::new();
+    let mut world = Netmaps::new();
     world.config.dns.global = vec!["https://dns.nextdns.io/abc".to_owned()];
-    let id = world.register(1, 11, "alice").unwrap();
+    let id = world.join(1, 11, "alice").unwrap();
     world.take_delta();
     let first = full_map(&world.basis(), &world.config, id, world.now, Encoding::Raw);
     let mut client = Client::default();
     client.take(first);
-    let mut assert_sent = |world: &mut World, parameter: &str| {
+    let mut assert_sent = |world: &mut Netmaps, parameter: &str| {
         let delta = world.take_delta();
         if let DeltaFrames::Frames(frames) = frames_for(world, &delta, id, Encoding::Raw) {
             client.take_frames(&frames);
@@ -79,16 +78,12 @@ fn nextdns_gets_the_new_system_name_and_address_of_a_device() {
         (r#"{"OS":"macOS","Hostname":"host1"}"#, "device_model=macOS"),
         (r#"{"OS":"macOS","Hostname":"other"}"#, "device_name=other"),
     ] {
-        let update = pb::UpdateNode {
-            hostinfo_json: hostinfo.into(),
-            ..Default::default()
-        };
-        world.update(id, update);
+        world.report(id, hostinfo);
         assert_sent(&mut world, parameter);
     }
-    world.run(Op::SetNodeIpv4(pb::SetNodeIpv4 {
+    world.ok(pb::SetNodeIpv4 {
         node_id: id.0,
         address: u32::from_be_bytes([100, 64, 0, 14]),
-    }));
+    });
     assert_sent(&mut world, "device_ip=100.64.0.14");
 }

@@ -1,10 +1,10 @@
 //! Messages that a policy change causes.
 
-use hydrascale_proto::state::v1 as pb;
+use hydrascale_state::testing::op;
 use hydrascale_types::NodeId;
 use hydrascale_types::tailcfg::{MapResponse, Node, decode};
 
-use crate::testing::{self, World};
+use crate::testing::{self, Netmaps};
 use crate::{Delta, DeltaFrames, Encoding, logout_message};
 
 const ALICE: NodeId = NodeId(1);
@@ -20,17 +20,17 @@ const ALICE_AND_BOB: &str = r#"{"acls": [
 ]}"#;
 
 /// Creates two nodes of alice and two of bob under a policy.
-fn world(policy: &str) -> World {
-    let mut world = World::new();
+fn world(policy: &str) -> Netmaps {
+    let mut world = Netmaps::new();
     for (device, user) in [(1, "alice"), (2, "alice"), (3, "bob"), (4, "bob")] {
-        world.register(device, device + 10, user).unwrap();
+        world.join(device, device + 10, user).unwrap();
     }
     world.set_policy(policy);
     world.take_delta();
     world
 }
 
-fn frames_for(world: &World, delta: &Delta, viewer: NodeId) -> DeltaFrames {
+fn frames_for(world: &Netmaps, delta: &Delta, viewer: NodeId) -> DeltaFrames {
     testing::frames_for(world, delta, viewer, Encoding::Raw)
 }
 
@@ -96,7 +96,7 @@ fn a_comment_in_the_policy_causes_no_message() {
 #[test]
 fn without_ipv4_addresses_go_and_come_back() {
     let mut world = world(ALICE_ONLY);
-    let with = |world: &mut World, rest: &str| {
+    let with = |world: &mut Netmaps, rest: &str| {
         world.set_policy(&ALICE_ONLY.replacen('{', &format!("{{{rest}"), 1));
         let delta = world.take_delta();
         let told = messages(frames_for(world, &delta, ALICE));
@@ -126,13 +126,9 @@ fn a_device_that_ceases_to_conform_ceases_to_be_let_in() {
             "acls": [{"action": "accept", "src": ["bob@"], "dst": ["alice@:22"],
                 "srcPosture": ["posture:old"]}]}"#,
     );
-    let report = |world: &mut World, version: &str| {
+    let report = |world: &mut Netmaps, version: &str| {
         let hostinfo = format!(r#"{{"OS":"linux","IPNVersion":"{version}"}}"#);
-        let update = pb::UpdateNode {
-            hostinfo_json: hostinfo.into_bytes().into(),
-            ..Default::default()
-        };
-        world.update(BOB, update);
+        world.report(BOB, &hostinfo);
         world.take_delta()
     };
     let delta = report(&mut world, "1.40.0-t1-g2");
@@ -149,9 +145,9 @@ fn a_device_that_ceases_to_conform_ceases_to_be_let_in() {
 #[test]
 fn the_policys_relays_join_the_map_of_relays() {
     let mut world = world(ALICE_ONLY);
-    world.replica_up(1);
+    world.start_replica(1);
     world.take_delta();
-    let regions = |world: &mut World, policy: &str| -> Vec<u16> {
+    let regions = |world: &mut Netmaps, policy: &str| -> Vec<u16> {
         world.set_policy(policy);
         let delta = world.take_delta();
         let told = messages(frames_for(world, &delta, ALICE));
@@ -179,7 +175,7 @@ fn the_policys_relays_join_the_map_of_relays() {
 fn a_storm_of_joins_sends_only_the_new_nodes() {
     let mut world = world("");
     for device in 20..120 {
-        world.register(device, device + 100, "alice").unwrap();
+        world.join(device, device + 100, "alice").unwrap();
     }
     let delta = world.take_delta();
     let told = messages(frames_for(&world, &delta, BOB));
@@ -191,7 +187,7 @@ fn a_storm_of_joins_sends_only_the_new_nodes() {
 fn many_new_nodes_are_not_copied_for_each_viewer_with_a_new_filter() {
     let mut world = world(ALICE_ONLY);
     for device in 20..120 {
-        world.register(device, device + 100, "alice").unwrap();
+        world.join(device, device + 100, "alice").unwrap();
     }
     let delta = world.take_delta();
     let viewer = delta.basis().state.node(ALICE).unwrap();
@@ -209,15 +205,15 @@ fn many_new_nodes_are_not_copied_for_each_viewer_with_a_new_filter() {
 #[test]
 fn a_new_node_causes_no_comparison_of_filters_that_admit_all_sources() {
     let mut world = world("");
-    world.register(5, 15, "alice").unwrap();
+    world.join(5, 15, "alice").unwrap();
     assert!(!world.take_delta().may_change_own_results_of(BOB));
 }
 
 #[test]
 fn many_peers_that_become_visible_at_once_are_sent_as_a_full_map() {
-    let mut world = World::new();
+    let mut world = Netmaps::new();
     for device in 1..=100 {
-        world.register(device, device + 100, "alice").unwrap();
+        world.join(device, device + 100, "alice").unwrap();
     }
     world.set_policy(r#"{"acls": []}"#);
     world.take_delta();
@@ -291,9 +287,9 @@ fn an_invalid_policy_blocks_all_traffic() {
 
 #[test]
 fn hiding_the_addresses_of_many_nodes_causes_a_full_map() {
-    let mut world = World::new();
+    let mut world = Netmaps::new();
     for device in 1..=100 {
-        world.register(device, device + 100, "alice").unwrap();
+        world.join(device, device + 100, "alice").unwrap();
     }
     world.take_delta();
     world.set_policy(r#"{"disableIPv4": true}"#);
@@ -307,7 +303,7 @@ fn hiding_the_addresses_of_many_nodes_causes_a_full_map() {
 #[test]
 fn a_renamed_user_is_told_to_those_alone_who_see_nodes_of_theirs() {
     let mut world = world(ALICE_AND_BOB);
-    world.rename_user(1, "alina");
+    world.ok(op::rename_user(1, "alina"));
     let delta = world.take_delta();
     assert_eq!(frames_for(&world, &delta, BOB), DeltaFrames::Empty);
     let told = messages(frames_for(&world, &delta, ALICE));

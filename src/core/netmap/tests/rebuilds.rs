@@ -1,10 +1,11 @@
 //! Changes that clients apply in place, and those for which they must rebuild their netmap.
 
 use hydrascale_proto::state::v1 as pb;
+use hydrascale_state::testing::key;
 use hydrascale_types::NodeId;
 
 use crate::testing::client::Client;
-use crate::testing::{World, frames_for, full_map, key};
+use crate::testing::{Netmaps, frames_for, full_map};
 use crate::{DeltaFrames, Encoding};
 
 const VIEWER: NodeId = NodeId(1);
@@ -17,7 +18,7 @@ const POLICY: &str = r#"{
 #[test]
 fn a_join_restart_upgrade_or_new_key_of_a_peer_causes_no_rebuild() {
     let mut world = world(2);
-    world.register(3, 13, "alice").unwrap();
+    world.join(3, 13, "alice").unwrap();
     assert!(!rebuilds(&mut world), "join");
     for start in 1..=3 {
         world.update(PEER, restart(start));
@@ -29,7 +30,7 @@ fn a_join_restart_upgrade_or_new_key_of_a_peer_causes_no_rebuild() {
     };
     world.update(PEER, upgrade);
     assert!(!rebuilds(&mut world), "upgrade");
-    assert_eq!(world.register(2, 99, "alice"), Some(PEER));
+    assert_eq!(world.join(2, 99, "alice"), Some(PEER));
     assert!(!rebuilds(&mut world), "node key");
 }
 
@@ -55,11 +56,7 @@ fn a_node_has_ssh_rules_only_while_it_runs_an_ssh_server() {
     let has_rules = |client: &Client| client.ssh.as_ref().unwrap().rules[0].action.is_some();
     assert!(!has_rules(&client));
     for (hostinfo, runs) in [(r#"{"sshHostKeys":["key"]}"#, true), ("{}", false)] {
-        let update = pb::UpdateNode {
-            hostinfo_json: hostinfo.into(),
-            ..Default::default()
-        };
-        world.update(VIEWER, update);
+        world.report(VIEWER, hostinfo);
         let delta = world.take_delta();
         client.take_frames(&bytes(frames_for(&world, &delta, VIEWER, Encoding::Raw)));
         assert_eq!(has_rules(&client), runs);
@@ -69,7 +66,7 @@ fn a_node_has_ssh_rules_only_while_it_runs_an_ssh_server() {
 #[test]
 fn a_client_that_starts_its_ssh_server_warns_only_if_no_rule_names_it() {
     let mut world = world(1);
-    let other = world.register(2, 12, "bob").unwrap();
+    let other = world.join(2, 12, "bob").unwrap();
     world.take_delta();
     let warns = |id| client(&world, id).ssh.unwrap().rules.is_empty();
     assert_eq!((warns(VIEWER), warns(other)), (false, true));
@@ -91,10 +88,10 @@ fn of_many_nodes_that_restart_each_gets_all_others_and_the_removed_ones() {
     }
 }
 
-fn world(nodes: u8) -> World {
-    let mut world = World::new();
+fn world(nodes: u8) -> Netmaps {
+    let mut world = Netmaps::new();
     for device in 1..=nodes {
-        world.register(device, device + 10, "alice").unwrap();
+        world.join(device, device + 10, "alice").unwrap();
     }
     world.set_policy(POLICY);
     world.take_delta();
@@ -109,7 +106,7 @@ fn restart(disco_key: u8) -> pb::UpdateNode {
 }
 
 /// Returns a client with the netmap of the last delta.
-fn client(world: &World, viewer: NodeId) -> Client {
+fn client(world: &Netmaps, viewer: NodeId) -> Client {
     let (mut client, basis) = (Client::default(), world.basis());
     client.take(full_map(
         &basis,
@@ -121,7 +118,7 @@ fn client(world: &World, viewer: NodeId) -> Client {
     client
 }
 
-fn rebuilds(world: &mut World) -> bool {
+fn rebuilds(world: &mut Netmaps) -> bool {
     let client = client(world, VIEWER);
     let delta = world.take_delta();
     let viewer = delta.basis().state.node(VIEWER).unwrap();

@@ -1,11 +1,10 @@
 //! Routes in netmaps after a router fails and returns.
 
 use hydrascale_proto::state::v1 as pb;
-use hydrascale_proto::state::v1::command::Op;
 use hydrascale_types::NodeId;
 
 use crate::testing::client::Client;
-use crate::testing::{World, frames_for, full_map};
+use crate::testing::{Netmaps, frames_for, full_map};
 use crate::{DeltaFrames, Encoding};
 
 const SUBNET: &str = "10.1.0.0/16";
@@ -16,10 +15,7 @@ const VIA: &str = r#"{"tagOwners": {"tag:router": []},
 fn a_route_leaves_a_failing_router_and_does_not_return_with_or_without_via() {
     route_moves_once(|world, id, works| {
         let (healthy, failing) = [id.0].into_iter().partition(|_| works);
-        world.run(Op::SetRouterHealth(pb::SetRouterHealth {
-            failing,
-            healthy,
-        }));
+        world.ok(pb::SetRouterHealth { failing, healthy });
     });
 }
 
@@ -30,17 +26,16 @@ fn an_expired_router_with_an_open_stream_does_not_keep_its_route() {
 
 #[test]
 fn a_router_whose_route_is_approved_again_takes_nothing_back() {
-    route_moves_once(|world, id, works| world.approve(id, works.then_some(SUBNET).as_slice()));
+    route_moves_once(|world, id, works| world.set_routes(id, works.then_some(SUBNET).as_slice()));
 }
 
 /// Checks that a route moves to the second router when the first stops working, and stays there.
-fn route_moves_once(set_working: fn(&mut World, NodeId, bool)) {
+fn route_moves_once(set_working: fn(&mut Netmaps, NodeId, bool)) {
     for policy in ["", VIA] {
-        let mut world = World::new();
-        world.replica_up(1);
+        let mut world = Netmaps::new();
+        world.start_replica(1);
         world.set_policy(policy);
-        let [viewer, first, second] =
-            [1, 2, 3].map(|n| world.register(n, n + 10, "alice").unwrap());
+        let [viewer, first, second] = [1, 2, 3].map(|n| world.join(n, n + 10, "alice").unwrap());
         for id in [first, second] {
             let hostinfo_json = format!(r#"{{"RoutableIPs":["{SUBNET}"]}}"#).into();
             world.update(
@@ -50,9 +45,9 @@ fn route_moves_once(set_working: fn(&mut World, NodeId, bool)) {
                     ..Default::default()
                 },
             );
-            world.open(id, 1);
+            world.connect(id, 1);
             world.tag(id, &["tag:router"]);
-            world.approve(id, &[SUBNET]);
+            world.set_routes(id, &[SUBNET]);
         }
         world.take_delta();
         let mut client = Client::default();
@@ -64,7 +59,7 @@ fn route_moves_once(set_working: fn(&mut World, NodeId, bool)) {
             Encoding::Raw,
         ));
         for works in [false, true] {
-            world.pass(1000);
+            world.tick_after(1000);
             set_working(&mut world, first, works);
             let delta = world.take_delta();
             if let DeltaFrames::Frames(frames) = frames_for(&world, &delta, viewer, Encoding::Raw) {
@@ -82,29 +77,25 @@ fn route_moves_once(set_working: fn(&mut World, NodeId, bool)) {
 
 #[test]
 fn no_outage_takes_the_default_routes_from_an_exit_node_of_a_via_grant() {
-    let mut world = World::new();
-    world.replica_up(1);
+    let mut world = Netmaps::new();
+    world.start_replica(1);
     world.set_policy(&VIA.replace(SUBNET, "autogroup:internet"));
-    let [viewer, first, second] = [1, 2, 3].map(|n| world.register(n, n + 10, "alice").unwrap());
+    let [viewer, first, second] = [1, 2, 3].map(|n| world.join(n, n + 10, "alice").unwrap());
     for id in [first, second] {
-        let update = pb::UpdateNode {
-            hostinfo_json: r#"{"RoutableIPs":["0.0.0.0/0","::/0"]}"#.into(),
-            ..Default::default()
-        };
-        world.update(id, update);
-        world.open(id, 1);
+        world.report(id, r#"{"RoutableIPs":["0.0.0.0/0","::/0"]}"#);
+        world.connect(id, 1);
         world.tag(id, &["tag:router"]);
-        world.approve(id, &["0.0.0.0/0", "::/0"]);
+        world.set_routes(id, &["0.0.0.0/0", "::/0"]);
     }
-    let outages: [&dyn Fn(&mut World); 4] = [
-        &|world| world.close(first),
-        &|world| world.open(first, 1),
+    let outages: [&dyn Fn(&mut Netmaps); 4] = [
+        &|world| world.disconnect(first),
+        &|world| world.connect(first, 1),
         &|world| world.expire(second, Some(0)),
-        &|world| world.replica_down(1),
+        &|world| world.stop_replica(1),
     ];
     for outage in outages {
         outage(&mut world);
-        world.pass(60_000);
+        world.tick_after(60_000);
         world.take_delta();
         let routes = [first, second].map(|id| world.basis().routes(viewer, id).len());
         assert_eq!(routes, [2, 2]);

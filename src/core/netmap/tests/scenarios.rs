@@ -10,16 +10,17 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use hydrascale_proto::state::v1 as pb;
+use hydrascale_state::testing::{endpoints, key, op};
 use hydrascale_types::NodeId;
 use hydrascale_types::tailcfg::MapResponse;
 use serde_json::Value;
 
-use crate::testing::{World, endpoints, full_map, key};
+use crate::testing::{Netmaps, full_map};
 use crate::{Basis, Encoding};
 
 /// State of a running scenario. Nodes are named by their device number.
 struct Scenario {
-    world: World,
+    world: Netmaps,
     devices: BTreeMap<u8, NodeId>,
     printed: String,
 }
@@ -43,22 +44,22 @@ impl Scenario {
         let args: Vec<_> = words.collect();
         let first = args.first().copied().unwrap_or_default();
         match verb {
-            "pass" => return self.world.pass(i64::try_from(number).unwrap() * 1000),
-            "replica-up" => return self.world.replica_up(number),
-            "replica-down" => return self.world.replica_down(number),
-            "rename-user" => return self.world.rename_user(number, first),
+            "pass" => return drop(self.world.tick_after(i64::try_from(number).unwrap() * 1000)),
+            "replica-up" => return self.world.start_replica(number),
+            "replica-down" => return self.world.stop_replica(number),
+            "rename-user" => return drop(self.world.apply(op::rename_user(number, first))),
             _ => {}
         }
         let id = self.devices[&u8::try_from(number).unwrap()];
         let world = &mut self.world;
         match verb {
             "report" => world.update(id, report(&args)),
-            "open" => world.open(id, first.parse().unwrap()),
-            "close" => world.close(id),
+            "open" => world.connect(id, first.parse().unwrap()),
+            "close" => world.disconnect(id),
             "delete" => world.delete(id),
             "rename" => world.rename(id, first),
             "tag" => world.tag(id, &args),
-            "approve" => world.approve(id, &args),
+            "approve" => world.set_routes(id, &args),
             "expire" if first == "never" => world.expire(id, None),
             "expire" => world.expire(id, Some(first.parse::<i64>().unwrap() * 1000)),
             "map" => self.print_map(id),
@@ -74,7 +75,7 @@ impl Scenario {
         let device = device.parse().unwrap();
         let id = self
             .world
-            .register(device, node_key.parse().unwrap(), user)
+            .join(device, node_key.parse().unwrap(), user)
             .unwrap();
         self.devices.insert(device, id);
     }
@@ -138,7 +139,7 @@ fn report(args: &[&str]) -> pb::UpdateNode {
 
 fn replay(script: &str) -> String {
     let mut scenario = Scenario {
-        world: World::new(),
+        world: Netmaps::new(),
         devices: BTreeMap::new(),
         printed: String::new(),
     };

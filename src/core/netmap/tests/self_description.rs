@@ -4,7 +4,7 @@ use hydrascale_proto::state::v1 as pb;
 use serde_json::json;
 
 use crate::Encoding;
-use crate::testing::{World, full_map};
+use crate::testing::{Netmaps, full_map};
 
 #[test]
 fn a_node_with_a_huge_self_description_is_small_for_its_peers() {
@@ -19,8 +19,8 @@ fn a_node_with_a_huge_self_description_is_small_for_its_peers() {
         json!({"RoutableIPs": routes, "ShareeNode": true}),
         json!({"RoutableIPs": vec!["10.11.0.0/24"; 3_000]}),
     ] {
-        let mut world = World::new();
-        let [viewer, node] = [1, 2].map(|n| world.register(n, n + 10, "alice").unwrap());
+        let mut world = Netmaps::new();
+        let [viewer, node] = [1, 2].map(|n| world.join(n, n + 10, "alice").unwrap());
         let endpoints = pb::Endpoints {
             addresses: (1..=256).map(|port| format!("192.0.2.1:{port}")).collect(),
             types: (1..=256)
@@ -33,7 +33,7 @@ fn a_node_with_a_huge_self_description_is_small_for_its_peers() {
             ..Default::default()
         };
         world.update(node, update);
-        world.approve(node, &["10.11.0.0/24"]);
+        world.set_routes(node, &["10.11.0.0/24"]);
         world.take_delta();
         let map = full_map(
             &world.basis(),

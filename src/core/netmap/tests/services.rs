@@ -8,7 +8,7 @@ use hydrascale_types::tailcfg::MapResponse;
 use serde_json::json;
 
 use crate::Encoding;
-use crate::testing::{World, full_map};
+use crate::testing::{Netmaps, full_map};
 
 pub(super) const POLICY: &str = r#"{"tagOwners": {"tag:web": [], "tag:site": []},
     "autoApprovers": {"services": {"svc:web": ["tag:web"]}},
@@ -20,14 +20,14 @@ const VIEWER: NodeId = NodeId(4);
 const ADDRESS: &str = "100.64.0.12";
 
 /// Creates two hosts, a node of bob, eight nodes of alice, and the service.
-fn world() -> World {
-    let mut world = World::new();
+fn world() -> Netmaps {
+    let mut world = Netmaps::new();
     world.config.dns.certificates = true;
-    world.replica_up(1);
+    world.start_replica(1);
     for device in 1..=11 {
         let user = if device == 3 { "bob" } else { "alice" };
-        let id = world.register(device, device + 20, user).unwrap();
-        world.open(id, 1);
+        let id = world.join(device, device + 20, user).unwrap();
+        world.connect(id, 1);
     }
     world.set_policy(POLICY);
     world.put_service(&[]);
@@ -38,12 +38,12 @@ fn world() -> World {
     world
 }
 
-fn map(world: &mut World, id: NodeId) -> MapResponse {
+fn map(world: &mut Netmaps, id: NodeId) -> MapResponse {
     world.take_delta();
     full_map(&world.basis(), &world.config, id, world.now, Encoding::Raw)
 }
 
-fn host_of(world: &mut World, viewer: NodeId) -> Option<NodeId> {
+fn host_of(world: &mut Netmaps, viewer: NodeId) -> Option<NodeId> {
     let peers = map(world, viewer).peers.into_iter();
     let mut hosts = peers.filter(|peer| json!(peer.allowed_ips).to_string().contains(ADDRESS));
     let host = hosts.next().map(|peer| peer.id);
@@ -52,12 +52,12 @@ fn host_of(world: &mut World, viewer: NodeId) -> Option<NodeId> {
 }
 
 /// Returns the numbers of viewers of the two hosts.
-fn loads(world: &mut World) -> [usize; 2] {
+fn loads(world: &mut Netmaps) -> [usize; 2] {
     let hosts = Vec::from_iter((4..=11).map(|id| host_of(world, NodeId(id))));
     HOSTS.map(|host| hosts.iter().filter(|it| **it == Some(host)).count())
 }
 
-fn set_home(world: &mut World, node: NodeId, region: u32) {
+fn set_home(world: &mut Netmaps, node: NodeId, region: u32) {
     let update = pb::UpdateNode {
         home_derp: Some(region),
         ..Default::default()
@@ -95,7 +95,7 @@ fn viewers_are_spread_over_the_hosts_that_are_ready_healthy_and_approved() {
     let mut world = world();
     let [one, two] = HOSTS;
     assert_eq!(loads(&mut world), [4, 4]);
-    let faults: [fn(&mut World, NodeId); 6] = [
+    let faults: [fn(&mut Netmaps, NodeId); 6] = [
         |world, host| world.advertise(host, "tcp:80", false),
         |world, host| world.advertise(host, "tcp:81", true),
         |world, host| world.probe(host, false),
@@ -196,11 +196,7 @@ fn tests_explanations_and_reviews_know_services() {
 #[test]
 fn the_operator_finds_the_domain_of_services_in_the_login_name_of_its_proxy() {
     let mut world = world();
-    let update = pb::UpdateNode {
-        hostinfo_json: r#"{"App":"k8s-operator-proxygroup-ingress"}"#.into(),
-        ..Default::default()
-    };
-    world.update(HOSTS[0], update);
+    world.report(HOSTS[0], r#"{"App":"k8s-operator-proxygroup-ingress"}"#);
     let mut login_name = |viewer, node| {
         let map = map(&mut world, viewer);
         let mut nodes = map.node.iter().chain(&map.peers);

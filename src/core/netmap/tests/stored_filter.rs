@@ -3,7 +3,7 @@
 use hydrascale_types::NodeId;
 use serde_json::{Value, json};
 
-use crate::testing::World;
+use crate::testing::Netmaps;
 
 const SERVER: NodeId = NodeId(1);
 
@@ -12,10 +12,10 @@ fn grant(src: &str, ip: &[&str]) -> Value {
 }
 
 /// Creates the server of alice, a node of bob, and another one of alice.
-fn world(policy: &Value) -> World {
-    let mut world = World::new();
+fn world(policy: &Value) -> Netmaps {
+    let mut world = Netmaps::new();
     for (device, user) in [(1, "alice"), (2, "bob"), (3, "alice")] {
-        world.register(device, device + 10, user).unwrap();
+        world.join(device, device + 10, user).unwrap();
     }
     world.set_policy(&policy.to_string());
     world.take_delta();
@@ -23,7 +23,7 @@ fn world(policy: &Value) -> World {
 }
 
 /// Returns true if the message with the new filter of the server makes its client rebuild.
-fn rebuilds(world: &mut World) -> bool {
+fn rebuilds(world: &mut Netmaps) -> bool {
     let delta = world.take_delta();
     let server = delta.basis().state.node(SERVER).unwrap();
     let message = delta.message(&world.config, server, &delta.outline(SERVER));
@@ -59,14 +59,14 @@ fn a_filter_that_allows_less_is_stored_and_a_wider_one_causes_no_rebuild() {
 
 #[test]
 fn a_filter_without_a_deleted_tagged_or_suspended_source_is_stored() {
-    let changes: [fn(&mut World); 3] = [
+    let changes: [fn(&mut Netmaps); 3] = [
         |world| world.delete(NodeId(2)),
         |world| world.tag(NodeId(2), &["tag:other"]),
         |world| world.suspend(2, true),
     ];
     for change in changes {
         let mut world = world(&json!({"grants": [grant("autogroup:member", &["22"])]}));
-        world.register(4, 14, "alice").unwrap();
+        world.join(4, 14, "alice").unwrap();
         assert!(!rebuilds(&mut world));
         change(&mut world);
         assert!(rebuilds(&mut world));

@@ -9,10 +9,10 @@ mod users;
 use std::fmt::Write as _;
 use std::sync::Arc;
 
-use hydrascale_netmap::testing::World;
 use hydrascale_proto::state::v1 as pb;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_state::RouteTable;
+use hydrascale_state::testing::{Tailnet, op};
 use hydrascale_types::NodeId;
 
 use super::*;
@@ -20,12 +20,9 @@ use crate::{Document, Engine, PolicyUsers};
 
 /// Returns a tailnet: alice has `laptop` and `phone`, bob has `desk`, carol has no node; `web` and
 /// `db` are tagged, `router` has the subnet route 10.1.0.0/16 and `exit` is an exit node.
-fn tailnet() -> World {
-    let mut world = World::new();
-    world.run(Op::CreateUser(pb::CreateUser {
-        name: "carol".into(),
-        ..Default::default()
-    }));
+fn tailnet() -> Tailnet {
+    let users = Tailnet::builder().user("alice").user("bob");
+    let mut world = users.with(op::create_user("carol")).build();
     let nodes = [
         ("laptop", "alice", None, None),
         ("phone", "alice", None, None),
@@ -36,7 +33,7 @@ fn tailnet() -> World {
         ("exit", "bob", Some("tag:exit"), Some("0.0.0.0/0")),
     ];
     for (number, (name, user, tag, route)) in (1..).zip(nodes) {
-        let node = world.register(number, number + 100, user).unwrap();
+        let node = world.join(number, number + 100, user).unwrap();
         world.rename(node, name);
         if let Some(tag) = tag {
             world.tag(node, &[tag]);
@@ -49,25 +46,19 @@ fn tailnet() -> World {
 }
 
 /// Advertises routes of a node and approves all of them.
-fn add_routes(world: &mut World, node: NodeId, routes: &[&str]) {
+fn add_routes(world: &mut Tailnet, node: NodeId, routes: &[&str]) {
     let hostinfo = serde_json::json!({ "OS": "linux", "RoutableIPs": routes });
-    world.update(
-        node,
-        pb::UpdateNode {
-            hostinfo_json: hostinfo.to_string().into_bytes().into(),
-            ..Default::default()
-        },
-    );
-    world.approve(node, routes);
+    world.report(node, &hostinfo.to_string());
+    world.set_routes(node, routes);
 }
 
-fn engine(world: &World, policy: &str) -> Engine {
+fn engine(world: &Tailnet, policy: &str) -> Engine {
     let document = Document::parse(policy, &PolicyUsers::of(&world.state)).unwrap();
     Engine::new(Arc::new(document), &world.state)
 }
 
 fn explain(
-    world: &World,
+    world: &Tailnet,
     engine: &Engine,
     (src, dst, proto): (&str, &str, &str),
 ) -> Result<Explanation, String> {
@@ -83,7 +74,7 @@ fn explain(
 }
 
 /// Returns the explanation for a question as text, or the error.
-fn answer(world: &World, policy: &str, question: (&str, &str, &str)) -> String {
+fn answer(world: &Tailnet, policy: &str, question: (&str, &str, &str)) -> String {
     let explained = explain(world, &engine(world, policy), question);
     explained.map_or_else(|error| error, |explained| summary(&explained))
 }

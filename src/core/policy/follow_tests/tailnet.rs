@@ -1,11 +1,12 @@
 //! A randomly changing tailnet.
 
-use hydrascale_machine::FEATURE_LEVELS;
+use hydrascale_proto::state::v1;
 use hydrascale_proto::state::v1::command::Op;
-use hydrascale_proto::state::v1::{self, Command};
-use hydrascale_state::{Applied, ApplyContext, Change, State};
-use hydrascale_types::{NodeId, Timestamp};
+use hydrascale_state::testing::{self, Tailnet, auth_key, op, proof_of, registration_with};
+use hydrascale_state::{Change, State};
+use hydrascale_types::NodeId;
 use proptest::prelude::*;
+use serde_json::json;
 
 use super::policies::{EditedPolicy, POLICIES};
 
@@ -82,81 +83,62 @@ fn chosen<'a>(all: &[&'a str], mask: u8) -> Vec<&'a str> {
     chosen.map(|(_, text)| *text).collect()
 }
 
-fn tags(mask: u8) -> Vec<String> {
-    let tags = chosen(&["tag:x", "tag:y"], mask & 3);
-    tags.into_iter().map(str::to_owned).collect()
+fn tags(mask: u8) -> Vec<&'static str> {
+    chosen(&["tag:x", "tag:y"], mask & 3)
 }
 
-fn hostinfo(os: &str, mask: u8) -> bytes::Bytes {
+fn hostinfo(os: &str, mask: u8) -> String {
     let routes = chosen(&ROUTES, mask);
-    let hostinfo =
-        serde_json::json!({"OS": os, "RoutableIPs": routes, "IngressEnabled": os == "linux"});
-    serde_json::to_vec(&hostinfo).unwrap().into()
+    json!({"OS": os, "RoutableIPs": routes, "IngressEnabled": os == "linux"}).to_string()
 }
 
 fn settings(v4: bool, v6: bool) -> v1::Settings {
-    let prefix = |wanted: bool, prefix: &str| if wanted { prefix } else { "" }.to_owned();
-    v1::Settings {
-        ipv4_prefix: prefix(v4, "100.64.0.0/10"),
-        ipv6_prefix: prefix(v6, "fd7a:115c:a1e0::/48"),
-        ephemeral_inactivity_ms: 120_000,
-        login_ttl_ms: 900_000,
-        stream_grace_ms: 10_000,
-        replica_grace_ms: 25_000,
-        ..Default::default()
+    let mut settings = testing::settings();
+    if !v4 {
+        settings.ipv4_prefix.clear();
     }
+    if !v6 {
+        settings.ipv6_prefix.clear();
+    }
+    settings
 }
 
 pub(crate) struct RandomTailnet {
-    pub(crate) state: State,
-    index: u64,
+    tailnet: Tailnet,
     pub(super) step_count: u64,
     edited_policy: EditedPolicy,
 }
 
 impl RandomTailnet {
     pub(crate) fn new() -> Self {
-        let mut tailnet = Self {
-            state: State::default(),
-            index: 0,
+        let mut tailnet = Tailnet::new();
+        tailnet.start_replica(1);
+        tailnet.take_change();
+        Self {
+            tailnet,
             step_count: 0,
             edited_policy: EditedPolicy::default(),
-        };
-        tailnet.apply(Op::InitTailnet(v1::InitTailnet {
-            settings: Some(settings(true, true)),
-            noise_private_key: vec![1; 32].into(),
-            secret_pepper: vec![2; 32].into(),
-        }));
-        tailnet.apply(Op::ReplicaUp(v1::ReplicaUp {
-            replica_id: 1,
-            incarnation: 1,
-            name: "one".into(),
-            version: "1".into(),
-            level_min: 1,
-            level_max: 1,
-            ..Default::default()
-        }));
-        tailnet
+        }
     }
 
-    fn apply(&mut self, op: Op) -> Applied {
-        self.index += 1;
-        let ctx = ApplyContext {
-            index: self.index,
-            now: Timestamp::from_unix_ms(1_700_000_000_000),
-            level: FEATURE_LEVELS.max,
-        };
-        self.state.apply(&ctx, &Command { op: Some(op) }).unwrap()
+    pub(crate) fn state(&self) -> &State {
+        &self.tailnet.state
     }
 
     fn node(&self, number: usize) -> Option<u64> {
-        let count = self.state.node_count().max(1);
-        self.state.nodes().nth(number % count).map(|node| node.id.0)
+        let count = self.state().node_count().max(1);
+        self.state()
+            .nodes()
+            .nth(number % count)
+            .map(|node| node.id.0)
     }
 
     fn user(&self, number: usize) -> Option<u64> {
-        let count = self.state.users().count().max(1);
-        self.state.users().nth(number % count).map(|user| user.id.0)
+        let count = self.state().users().count().max(1);
+        self.state()
+            .users()
+            .nth(number % count)
+            .map(|user| user.id.0)
     }
 
     /// Applies a step and returns the change.
@@ -165,11 +147,10 @@ impl RandomTailnet {
         if let Step::EditRule(rule, position) = *step {
             self.edited_policy.toggle(rule, position);
         }
-        let mut change = Change::default();
         for op in self.operations(step) {
-            change.merge(self.apply(op).change);
+            self.tailnet.apply(op);
         }
-        change
+        self.tailnet.take_change()
     }
 
     fn operations(&self, step: &Step) -> Vec<Op> {
@@ -182,33 +163,39 @@ impl RandomTailnet {
                 routes,
             } => return self.registration(owner, tags, routes),
             Step::Readdress(families) => return readdressing(families),
-            Step::SetText(ref text) => Some(set_policy(text.clone())),
-            Step::SetPolicy(number) => Some(set_policy(POLICIES[number].to_owned())),
-            Step::EditRule(..) => Some(set_policy(self.edited_policy.text())),
+            Step::SetText(ref text) => Some(op::set_policy(text)),
+            Step::SetPolicy(number) => Some(op::set_policy(POLICIES[number])),
+            Step::EditRule(..) => Some(op::set_policy(&self.edited_policy.text())),
             Step::AddUser => self.new_user(),
             Step::RemoveUser(number) => user(number).map(destroy),
-            Step::RenameUser(number) => user(number).map(|user| self.rename(user)),
-            Step::SetRole(number, role) => user(number).map(|user| set_role(user, role)),
+            Step::RenameUser(number) => {
+                user(number).map(|user| op::rename_user(user, &self.name()))
+            }
+            Step::SetRole(number, role) => user(number).map(|user| op::set_role(user, role)),
             Step::SetGroup(subject, group) => Some(set_group(subject, group)),
-            Step::Suspend(number, on) => user(number).map(|user| suspend(user, on)),
+            Step::Suspend(number, on) => user(number).map(|user| op::suspend(user, on)),
             Step::RequireApproval(required) => {
                 Some(Op::SetDeviceApproval(v1::SetDeviceApproval { required }))
             }
             Step::ApproveDevice => {
-                let waiting = self.state.waiting_nodes().next();
+                let waiting = self.state().waiting_nodes().next();
                 waiting.map(|node| Op::ApproveNode(v1::ApproveNode { node_id: node.id.0 }))
             }
-            Step::RemoveNode(number) => node(number).map(delete),
-            Step::Retag(number, mask) => node(number).map(|node| retag(node, mask)),
-            Step::Approve(number, mask) => node(number).map(|node| approve(node, mask)),
-            Step::Open(number) => node(number).map(open),
+            Step::RemoveNode(number) => node(number).map(op::delete_node),
+            Step::Retag(number, mask) => node(number).map(|node| op::set_tags(node, &tags(mask))),
+            Step::Approve(number, mask) => {
+                node(number).map(|node| op::set_routes(node, &chosen(&ROUTES, mask)))
+            }
+            Step::Open(number) => node(number).map(|node| op::open_stream(node, 1, 1)),
             Step::Close(number) => node(number).and_then(|node| self.close(node)),
-            Step::Advertise(number, mask) => node(number).map(|node| report(node, "linux", mask)),
+            Step::Advertise(number, mask) => {
+                node(number).map(|node| op::report_hostinfo(node, &hostinfo("linux", mask)))
+            }
             Step::Reinstall(number, is_linux) => {
                 let os = if is_linux { "linux" } else { "windows" };
-                node(number).map(|node| report(node, os, 0))
+                node(number).map(|node| op::report_hostinfo(node, &hostinfo(os, 0)))
             }
-            Step::Report(number) => node(number).map(move_home),
+            Step::Report(number) => node(number).map(|node| op::report_home(node, 3)),
         };
         op.into_iter().collect()
     }
@@ -229,16 +216,11 @@ impl RandomTailnet {
             email,
             ..Default::default()
         };
-        (self.state.users().count() < USERS_MAX).then_some(Op::CreateUser(user))
-    }
-
-    fn rename(&self, user_id: u64) -> Op {
-        let name = self.name();
-        Op::RenameUser(v1::RenameUser { user_id, name })
+        (self.state().users().count() < USERS_MAX).then_some(Op::CreateUser(user))
     }
 
     fn close(&self, node_id: u64) -> Option<Op> {
-        let stream = self.state.map_stream(NodeId(node_id))?;
+        let stream = self.state().map_stream(NodeId(node_id))?;
         Some(Op::CloseMapStream(v1::CloseMapStream {
             node_id,
             stream_no: Some(stream.no.into()),
@@ -248,7 +230,7 @@ impl RandomTailnet {
     /// Registers a node: a user's node if `mask` is 4 or more and a user exists, otherwise a tagged
     /// one.
     fn registration(&self, owner: usize, mask: u8, offered: u8) -> Vec<Op> {
-        if self.state.node_count() >= NODES_MAX {
+        if self.state().node_count() >= NODES_MAX {
             return Vec::new();
         }
         let user_id = self.user(owner).filter(|_| mask >= 4);
@@ -256,102 +238,34 @@ impl RandomTailnet {
             Some(_) => Vec::new(),
             None => tags(if mask & 3 == 0 { 1 } else { mask }),
         };
-        let proof = v1::PreAuthKeyProof {
-            prefix: format!("{:012x}", self.step_count),
-            secret_hash: vec![3; 32].into(),
-        };
+        let name = self.step_count.to_string();
         let mut key = [7; 32];
         key[..8].copy_from_slice(&self.step_count.to_be_bytes());
         vec![
             Op::CreatePreAuthKey(v1::CreatePreAuthKey {
-                prefix: proof.prefix.clone(),
-                secret_hash: proof.secret_hash.clone(),
                 user_id,
-                expires_at_ms: Some(i64::MAX),
-                tags,
-                ..Default::default()
+                reusable: false,
+                tags: tags.into_iter().map(str::to_owned).collect(),
+                ..auth_key(&name, 0)
             }),
             Op::RegisterNode(v1::RegisterNode {
                 machine_key: key.to_vec().into(),
                 node_key: key.to_vec().into(),
-                hostinfo_json: hostinfo("linux", offered),
-                capver: 130,
-                auth_key: Some(proof),
-                ..Default::default()
+                hostinfo_json: hostinfo("linux", offered).into(),
+                ..registration_with(0, 0, proof_of(&name))
             }),
         ]
     }
-}
-
-fn set_policy(text: String) -> Op {
-    Op::SetPolicy(v1::SetPolicy {
-        text,
-        author: "test".into(),
-        ..Default::default()
-    })
 }
 
 fn destroy(user_id: u64) -> Op {
     Op::DestroyUser(v1::DestroyUser { user_id })
 }
 
-fn set_role(user_id: u64, role: i32) -> Op {
-    Op::SetUserRole(v1::SetUserRole { user_id, role })
-}
-
 fn set_group(subject: u8, group: u8) -> Op {
     Op::SyncUser(v1::SyncUser {
         provider_id: format!("https://idp/{subject}"),
         groups: vec![format!("g{group}@idp")],
-        ..Default::default()
-    })
-}
-
-fn suspend(user_id: u64, suspended: bool) -> Op {
-    Op::SetUserSuspended(v1::SetUserSuspended {
-        user_id,
-        by: v1::SuspendedBy::Admin.into(),
-        suspended,
-    })
-}
-
-fn delete(node_id: u64) -> Op {
-    Op::DeleteNode(v1::DeleteNode { node_id })
-}
-
-fn retag(node_id: u64, mask: u8) -> Op {
-    let tags = tags(mask);
-    Op::SetNodeTags(v1::SetNodeTags { node_id, tags })
-}
-
-fn approve(node_id: u64, mask: u8) -> Op {
-    let routes = chosen(&ROUTES, mask).into_iter();
-    let routes = routes.map(str::to_owned).collect();
-    Op::SetApprovedRoutes(v1::SetApprovedRoutes { node_id, routes })
-}
-
-fn open(node_id: u64) -> Op {
-    Op::OpenMapStream(v1::OpenMapStream {
-        node_id,
-        replica_id: 1,
-        incarnation: 1,
-        known: None,
-        process: 0,
-    })
-}
-
-fn report(node_id: u64, os: &str, routes: u8) -> Op {
-    Op::UpdateNode(v1::UpdateNode {
-        node_id,
-        hostinfo_json: hostinfo(os, routes),
-        ..Default::default()
-    })
-}
-
-fn move_home(node_id: u64) -> Op {
-    Op::UpdateNode(v1::UpdateNode {
-        node_id,
-        home_derp: Some(3),
         ..Default::default()
     })
 }

@@ -164,7 +164,7 @@ fn routes_inside_a_key_are_approved_and_exit_routes_only_by_their_own_list() {
 #[test]
 fn open_routes_exclude_approved_ones_and_those_set_by_an_administrator() {
     let permissions = permissions(APPROVERS, vec![user(1, "alice", UserRole::Member)]);
-    let mut node = hydrascale_netmap::testing::node(1);
+    let mut node = hydrascale_state::testing::node(1);
     node.user_id = Some(UserId(1));
     node.hostinfo = Arc::new(hydrascale_state::HostinfoSummary {
         routable_ips: routes(&["10.1.0.7/16", "10.2.0.0/16", "10.3.0.0/16", "172.16.0.0/12"]),

@@ -1,7 +1,6 @@
 //! A tailnet of headscale 0.22: the nodes of `default` belong to the administrator, the nodes of
 //! `guest` to visitors. The policies are in YAML and name users without `@`.
 
-use hydrascale_netmap::testing::World;
 use hydrascale_state::State;
 use hydrascale_types::NodeId;
 
@@ -133,7 +132,7 @@ fn defines(state: &State, tag: &str) -> bool {
 
 #[test]
 fn an_administrator_may_set_any_tag() {
-    let mut world = World::new();
+    let mut world = hydrascale_state::testing::Tailnet::new();
     world.set_policy(GUESTS_AMONG_THEMSELVES);
     assert!(defines(&world.state, "tag:test"));
     world.set_policy(r#"{"acls": []}"#);

@@ -81,7 +81,7 @@ mod tests {
     use hydrascale_proto::state::v1::{AcmeMode, AcmeSettings, RenewAcmeCertificate};
 
     use super::*;
-    use crate::testing::{World, refusal};
+    use crate::testing::{Tailnet, init, refusal};
 
     fn enable(only_before_tailnet: bool) -> SetAcmeMode {
         SetAcmeMode {
@@ -103,15 +103,15 @@ mod tests {
 
     #[test]
     fn a_new_tailnet_has_acme_on() {
-        let mut world = World::empty();
+        let mut world = Tailnet::empty();
         world.ok(enable(true));
-        world.init();
+        world.ok(init());
         assert_eq!(world.state.acme().mode(), AcmeMode::TlsOnly);
     }
 
     #[test]
     fn an_existing_tailnet_needs_the_command() {
-        let mut world = World::new();
+        let mut world = Tailnet::new();
         world.ok(configure(1, Some("a")));
         assert!(world.ok(enable(true)).writes.is_empty());
         let text = "ACME is off: set tls_letsencrypt_hostname, and run `certificate enable`";
@@ -122,7 +122,7 @@ mod tests {
 
     #[test]
     fn the_most_common_settings_count_and_restarts_change_nothing() {
-        let mut world = World::new();
+        let mut world = Tailnet::new();
         world.ok(enable(false));
         for (replica, hostname, in_force) in [
             (1, Some("a"), Some("a")),
@@ -142,7 +142,7 @@ mod tests {
 
     #[test]
     fn connected_clients_get_and_lose_the_dial_plan_with_the_certificate() {
-        let mut world = World::new();
+        let mut world = Tailnet::new();
         world.ok(enable(false));
         let mut issued = SetAcmeProgress::default();
         issued.progress.insert(Box::default()).certificate = Some(Default::default());
@@ -154,7 +154,7 @@ mod tests {
 
     #[test]
     fn a_deposed_leader_cannot_replace_newer_progress() {
-        let mut world = World::new();
+        let mut world = Tailnet::new();
         world.ok(SetAcmeProgress::default());
         let text = "another replica has continued the order of the certificate";
         assert_eq!(refusal(&world.apply(SetAcmeProgress::default())).1, text);

@@ -40,7 +40,7 @@ impl Txn<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::testing::{World, refusal};
+    use crate::testing::{Tailnet, refusal};
 
     fn alarm(subject: usize, text: &str) -> SetAlarm {
         SetAlarm {
@@ -51,7 +51,7 @@ mod tests {
 
     #[test]
     fn an_alarm_above_the_maximum_is_refused_until_another_is_cleared() {
-        let mut world = World::new();
+        let mut world = Tailnet::new();
         for subject in 0..ALARMS_MAX {
             world.ok(alarm(subject, "no answer"));
         }

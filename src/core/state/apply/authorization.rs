@@ -71,7 +71,7 @@ mod tests {
     use hydrascale_proto::state::v1::{CreatePreAuthKey, MoveNode, RegisterMethod};
 
     use super::*;
-    use crate::testing::{World, done_id, refusal, registration};
+    use crate::testing::{Tailnet, done_id, refusal, registration};
 
     fn suspension(by: SuspendedBy, suspended: bool) -> SetUserSuspended {
         SetUserSuspended {
@@ -81,13 +81,13 @@ mod tests {
         }
     }
 
-    fn is_authorized(world: &World, id: NodeId) -> bool {
+    fn is_authorized(world: &Tailnet, id: NodeId) -> bool {
         world.state.node(id).unwrap().is_authorized()
     }
 
     #[test]
     fn nodes_are_cut_off_while_any_source_suspends_their_user() {
-        let mut world = World::new();
+        let mut world = Tailnet::new();
         let (own, other) = (world.add_node(1), world.add_node(2));
         let check = world.start_ssh_check(own, other);
         world.ok(suspension(SuspendedBy::Scim, true));
@@ -106,7 +106,7 @@ mod tests {
 
     #[test]
     fn a_suspended_user_cannot_log_in_or_escape_to_a_tag() {
-        let mut world = World::new();
+        let mut world = Tailnet::new();
         let user = world.create_user("alice");
         let key = world.auth_key(user);
         let tagged = world.create_key(CreatePreAuthKey {
@@ -132,7 +132,7 @@ mod tests {
 
     #[test]
     fn a_tagged_key_without_a_user_does_not_revive_a_suspended_node() {
-        let mut world = World::new();
+        let mut world = Tailnet::new();
         world.add_node(1);
         let key = world.create_key(CreatePreAuthKey {
             tags: vec!["tag:a".into()],
@@ -146,7 +146,7 @@ mod tests {
 
     #[test]
     fn only_an_approval_ends_the_wait_of_a_new_node() {
-        let mut world = World::new();
+        let mut world = Tailnet::new();
         let old = world.add_node(1);
         world.ok(SetDeviceApproval { required: true });
         let key = world.auth_key(UserId(1));
@@ -161,7 +161,7 @@ mod tests {
 
     #[test]
     fn preapproved_keys_and_registration_by_an_administrator_need_no_approval() {
-        let mut world = World::new();
+        let mut world = Tailnet::new();
         world.ok(SetDeviceApproval { required: true });
         let user = world.create_user("alice");
         let key = world.create_key(CreatePreAuthKey {

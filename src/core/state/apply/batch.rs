@@ -78,32 +78,25 @@ impl State {
 
 #[cfg(test)]
 mod tests {
-    use hydrascale_proto::state::v1::{OpenMapStream, SetApprovedRoutes, UpdateNode};
+    use hydrascale_proto::state::v1::{Batch, SetApprovedRoutes};
 
     use super::*;
     use crate::ApplyContext;
-    use crate::testing::World;
+    use crate::testing::{Tailnet, op, refusal_of};
 
     #[test]
     fn routers_that_come_online_in_one_batch_elect_the_primary_as_in_sequence() {
-        let mut world = World::new();
+        let mut world = Tailnet::new();
         world.replica_up(1, 1);
         let opens = [1, 2].map(|device| {
             let node_id = world.add_node(device).0;
-            world.ok(UpdateNode {
+            world.ok(op::report_hostinfo(
                 node_id,
-                hostinfo_json: r#"{"RoutableIPs":["10.0.0.0/8"]}"#.into(),
-                ..Default::default()
-            });
+                r#"{"RoutableIPs":["10.0.0.0/8"]}"#,
+            ));
             let routes = vec!["10.0.0.0/8".to_owned()];
             world.ok(SetApprovedRoutes { node_id, routes });
-            let op = Op::OpenMapStream(OpenMapStream {
-                node_id,
-                replica_id: 1,
-                incarnation: 1,
-                known: None,
-                process: 0,
-            });
+            let op = op::open_stream(node_id, 1, 1);
             Command { op: Some(op) }
         });
         let ctx = ApplyContext {
@@ -113,5 +106,36 @@ mod tests {
         };
         let [first, second] = opens;
         world.state.assert_batch_is_sequence(&ctx, &[second, first]);
+    }
+
+    fn batch(ops: impl IntoIterator<Item = Option<Op>>) -> Op {
+        let commands = ops.into_iter().map(|op| Command { op }).collect();
+        Op::Batch(Batch { commands })
+    }
+
+    #[test]
+    fn an_unknown_operation_stops_the_replica_and_changes_nothing() {
+        let before = Tailnet::new();
+        let ctx = ApplyContext {
+            index: 7,
+            now: before.now,
+            level: hydrascale_machine::FEATURE_LEVELS.max,
+        };
+        for op in [None, Some(batch([Some(op::create_user("alice")), None]))] {
+            let mut state = before.state.clone();
+            let error = state.apply(&ctx, &Command { op }).unwrap_err();
+            assert!(error.to_string().contains("log index 7"), "{error}");
+            assert_eq!(state, before.state);
+        }
+    }
+
+    #[test]
+    fn a_batch_inside_a_batch_is_refused() {
+        let applied = Tailnet::new().apply(batch([Some(batch([]))]));
+        let Some(outcome::Result::Batch(answer)) = applied.outcome.result else {
+            panic!("no batch")
+        };
+        let (_, message) = refusal_of(&answer.outcomes[0]);
+        assert_eq!(message, "a batch must not hold a batch");
     }
 }

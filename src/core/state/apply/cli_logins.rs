@@ -112,7 +112,7 @@ mod tests {
     use hydrascale_proto::state::v1::{Batch, Command};
 
     use super::*;
-    use crate::testing::{World, refusal};
+    use crate::testing::{Tailnet, refusal};
 
     #[test]
     fn strangers_fill_only_their_own_limit_and_only_until_it_expires() {
@@ -123,7 +123,7 @@ mod tests {
                 ..StartCliLogin::default()
             })
         };
-        let mut world = World::new();
+        let mut world = Tailnet::new();
         let commands = (0..LOGINS_MAX).map(|id| Command {
             op: Some(start(id, None)),
         });

@@ -95,20 +95,17 @@ impl Txn<'_> {
 
 #[cfg(test)]
 mod tests {
-    use hydrascale_proto::state::v1::{RegisterNode, SetNodeExpiry, Tick, UpdateSettings};
+    use hydrascale_proto::state::v1::{RegisterNode, Tick, UpdateSettings};
 
     use super::*;
-    use crate::testing::{World, done_id, registration, settings};
+    use crate::testing::{Tailnet, done_id, op, registration, settings};
 
     #[test]
     fn an_expiry_is_announced_once_when_its_time_comes() {
-        let mut world = World::new();
+        let mut world = Tailnet::new();
         let id = world.add_node(1);
         let at = world.now.unix_ms() + 1_000;
-        world.ok(SetNodeExpiry {
-            node_id: id.0,
-            expires_at_ms: Some(at),
-        });
+        world.ok(op::set_expiry(id.0, Some(at)));
         assert!(world.tick_after(999).change.is_empty());
         let applied = world.tick_after(1);
         assert!(applied.change.nodes[&id].expiry);
@@ -119,7 +116,7 @@ mod tests {
 
     #[test]
     fn expiries_are_announced_even_if_more_happens_at_the_same_time() {
-        let mut world = World::new();
+        let mut world = Tailnet::new();
         world.replica_up(1, 1);
         let nodes: Vec<NodeId> = (1..=3).map(|device| world.add_node(device)).collect();
         let no = world.open(nodes[2], 1, 1);
@@ -127,10 +124,7 @@ mod tests {
         let start = world.now.unix_ms();
         for (node, ms) in nodes.iter().zip([5_000, 5_000, 20_000]) {
             let expires_at_ms = Some(start + ms);
-            world.ok(SetNodeExpiry {
-                node_id: node.0,
-                expires_at_ms,
-            });
+            world.ok(op::set_expiry(node.0, expires_at_ms));
         }
         let applied = world.tick_after(30_000);
         for node in &nodes {
@@ -141,7 +135,7 @@ mod tests {
 
     #[test]
     fn an_ephemeral_node_goes_after_its_inactivity() {
-        let mut world = World::new();
+        let mut world = Tailnet::new();
         world.replica_up(1, 1);
         let user = world.create_user("alice");
         let key = world.auth_key(user);
@@ -163,7 +157,7 @@ mod tests {
 
     #[test]
     fn new_settings_move_the_deadlines() {
-        let mut world = World::new();
+        let mut world = Tailnet::new();
         world.start_login(1, 1);
         let mut shorter = settings();
         shorter.login_ttl_ms = 1_000;
@@ -176,13 +170,13 @@ mod tests {
 
     #[test]
     fn a_tick_before_the_tailnet_exists_does_nothing() {
-        let mut world = World::empty();
+        let mut world = Tailnet::empty();
         assert!(world.ok(Tick {}).writes.is_empty());
     }
 
     #[test]
     fn one_command_processes_a_limited_number_of_deadlines() {
-        let mut world = World::new();
+        let mut world = Tailnet::new();
         let users = MAX_DEADLINES + 10;
         let user = world.create_user("alice");
         let key = world.auth_key(user);

@@ -41,12 +41,12 @@ mod tests {
     use hydrascale_proto::state::v1::{DerpSource, RefusalCode};
 
     use super::*;
-    use crate::testing::{World, done_id, refusal};
+    use crate::testing::{Tailnet, done_id, refusal};
     use crate::{DERP_SOURCE_BYTES_MAX, DERP_SOURCES_MAX};
 
     #[test]
     fn a_later_source_replaces_and_removes_regions_but_not_those_of_replicas() {
-        let mut world = World::new();
+        let mut world = Tailnet::new();
         world.replica_up(1, 1);
         let first = [relay(1, "a"), relay(2, "b"), relay(3, "c")].join(",");
         world.ok(sources(&[&first, &relay(2, "d"), r#""3":null,"900":null"#]));
@@ -55,7 +55,7 @@ mod tests {
 
     #[test]
     fn an_unchanged_map_is_not_sent_again() {
-        let mut world = World::new();
+        let mut world = Tailnet::new();
         let one = relay(1, "a");
         assert!(world.ok(sources(&[&one])).change.derp_map);
         assert!(world.ok(sources(&[&one])).writes.is_empty());
@@ -64,7 +64,7 @@ mod tests {
 
     #[test]
     fn a_region_with_the_id_of_a_replica_gets_another_id_and_keeps_it() {
-        let mut world = World::new();
+        let mut world = Tailnet::new();
         world.replica_up(1, 1);
         world.ok(sources(&[
             &relay(900, "900a"),
@@ -81,7 +81,7 @@ mod tests {
 
     #[test]
     fn the_map_changes_a_second_time_after_a_region_was_removed() {
-        let mut world = World::new();
+        let mut world = Tailnet::new();
         world.ok(sources(&[&relay(1, "a")]));
         let changes = [(); 3].map(|()| world.ok(sources(&[])).change.derp_map);
         assert_eq!(changes, [true, true, false]);
@@ -95,7 +95,7 @@ mod tests {
             sources(&[&long]),
             sources(&[""; DERP_SOURCES_MAX + 1]),
         ] {
-            assert_eq!(refusal(&World::new().apply(op)).0, RefusalCode::Invalid);
+            assert_eq!(refusal(&Tailnet::new().apply(op)).0, RefusalCode::Invalid);
         }
     }
 
@@ -113,7 +113,7 @@ mod tests {
         }
     }
 
-    fn relays(world: &World) -> Vec<String> {
+    fn relays(world: &Tailnet) -> Vec<String> {
         let regions = world.state.derp_map().regions.unwrap().into_values();
         let relays = regions.flat_map(|region| region.nodes);
         relays

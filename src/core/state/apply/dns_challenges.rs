@@ -63,7 +63,7 @@ impl Txn<'_> {
 mod tests {
     use super::*;
     use crate::dns_challenges::NODE_CHALLENGES_MAX;
-    use crate::testing::{World, refusal};
+    use crate::testing::{Tailnet, refusal};
 
     fn add(node: NodeId, value: usize) -> AddDnsChallenge {
         AddDnsChallenge {
@@ -75,7 +75,7 @@ mod tests {
 
     #[test]
     fn a_node_at_its_limit_can_repeat_a_challenge_and_hinders_no_other_node() {
-        let mut world = World::new();
+        let mut world = Tailnet::new();
         let (one, two) = (world.add_node(1), world.add_node(2));
         for value in 0..NODE_CHALLENGES_MAX {
             world.ok(add(one, value));
@@ -88,9 +88,9 @@ mod tests {
 
     #[test]
     fn a_challenge_that_was_extended_since_it_was_read_is_not_deleted() {
-        let mut world = World::new();
+        let mut world = Tailnet::new();
         let node = world.add_node(1);
-        let delete = |world: &World| DeleteDnsChallenge {
+        let delete = |world: &Tailnet| DeleteDnsChallenge {
             node_id: node.0,
             challenge: world.state.dns_challenges_of(node).first().cloned(),
         };

@@ -105,7 +105,7 @@ mod tests {
 
     use super::*;
     use crate::State;
-    use crate::testing::{World, done_id, refusal};
+    use crate::testing::{Tailnet, done_id, refusal};
 
     fn set(values: &[&str], replaces: u64) -> SetExtraRecords {
         let record = |value: &&str| ExtraRecord {
@@ -121,7 +121,7 @@ mod tests {
 
     #[test]
     fn records_replace_the_version_that_was_read() {
-        let mut world = World::new();
+        let mut world = Tailnet::new();
         let first = world.ok(set(&["100.64.0.9"], 0));
         assert!(first.change.extra_records);
         assert_eq!(done_id(&first), 1);
@@ -132,7 +132,7 @@ mod tests {
         let same = world.ok(set(&["100.64.0.9"], 1));
         assert!(same.change.is_empty() && same.writes.is_empty());
         assert_eq!(done_id(&world.ok(set(&["100.64.0.10"], 1))), 2);
-        let value = |world: &World| {
+        let value = |world: &Tailnet| {
             world.state.extra_records().unwrap().records[0]
                 .value
                 .clone()
@@ -144,7 +144,7 @@ mod tests {
 
     #[test]
     fn more_records_than_the_maximum_are_refused() {
-        let mut world = World::new();
+        let mut world = Tailnet::new();
         let many = set(&["100.64.0.9"; EXTRA_RECORDS_MAX + 1], 0);
         assert_eq!(refusal(&world.apply(many)).0, RefusalCode::Invalid);
         world.ok(set(&["100.64.0.9"; EXTRA_RECORDS_MAX], 0));
@@ -152,7 +152,7 @@ mod tests {
 
     #[test]
     fn added_records_stand_beside_those_of_the_file_and_neither_deletes_the_other() {
-        let mut world = World::new();
+        let mut world = Tailnet::new();
         let counts = |state: &State| {
             let of_file = &state.extra_records().unwrap().records;
             (state.added_dns_records().len(), of_file.len())

@@ -49,7 +49,7 @@ impl Txn<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::testing::{World, refusal};
+    use crate::testing::{Tailnet, refusal};
 
     fn set(name: &str, addresses: &[&str]) -> SetFunnelRecords {
         SetFunnelRecords {
@@ -60,7 +60,7 @@ mod tests {
 
     #[test]
     fn addresses_are_validated_replaced_and_deleted() {
-        let mut world = World::new();
+        let mut world = Tailnet::new();
         world.ok(set("web.example", &["2001:db8::1", "192.0.2.1"]));
         let same = set("web.example", &["192.0.2.1", "2001:DB8::1", "192.0.2.1"]);
         assert!(world.ok(same).writes.is_empty());

@@ -54,11 +54,11 @@ mod tests {
 
     use super::*;
     use crate::AttributeKind::{self, Assigned, Capability, Reported};
-    use crate::testing::{World, refusal};
+    use crate::testing::{Tailnet, refusal};
 
     #[test]
     fn a_node_cannot_change_or_delete_a_value_of_an_administrator() {
-        let mut world = World::new();
+        let mut world = Tailnet::new();
         let id = world.add_node(1);
         assert!(world.ok(set(Reported, "a", "1")).change.nodes[&id].attributes);
         assert!(world.ok(set(Reported, "a", "1")).writes.is_empty());
@@ -70,7 +70,7 @@ mod tests {
                 "attribute \"a\" was set by an administrator: ask an administrator to change it"
             );
         }
-        let value = |world: &World| world.state.node(id).unwrap().attributes.posture("a");
+        let value = |world: &Tailnet| world.state.node(id).unwrap().attributes.posture("a");
         assert_eq!(value(&world), Some(2.into()));
         world.ok(set(Assigned, "a", ""));
         assert_eq!(value(&world), None);
@@ -79,7 +79,7 @@ mod tests {
 
     #[test]
     fn a_node_at_its_limit_leaves_room_for_administrators() {
-        let mut world = World::new();
+        let mut world = Tailnet::new();
         world.add_node(1);
         for number in 0..64 {
             world.ok(set(Reported, &number.to_string(), "1"));
@@ -95,7 +95,7 @@ mod tests {
 
     #[test]
     fn the_first_token_key_stays_until_it_is_retired() {
-        let mut world = World::new();
+        let mut world = Tailnet::new();
         let init = |jwk: &str| InitTokenKey {
             key: Some(TokenKey {
                 public_jwk: jwk.into(),

@@ -196,7 +196,7 @@ pub(super) fn prefix_taken(prefix: &str) -> Refusal {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::testing::{World, refusal};
+    use crate::testing::{Tailnet, refusal};
 
     fn command() -> CreatePreAuthKey {
         CreatePreAuthKey {
@@ -209,7 +209,7 @@ mod tests {
 
     #[test]
     fn bad_pre_auth_keys_are_refused_and_named() {
-        let mut world = World::new();
+        let mut world = Tailnet::new();
         world.ok(CreatePreAuthKey {
             prefix: "ffffffffffff".into(),
             ..command()
@@ -273,7 +273,7 @@ mod tests {
 
     #[test]
     fn expiring_twice_keeps_the_first_time_and_writes_nothing() {
-        let mut world = World::new();
+        let mut world = Tailnet::new();
         world.ok(CreatePreAuthKey {
             expires_at_ms: Some(i64::MAX),
             ..command()
@@ -299,7 +299,7 @@ mod tests {
 
     #[test]
     fn a_revoked_key_is_marked_and_a_deleted_one_is_gone_for_good() {
-        let mut world = World::new();
+        let mut world = Tailnet::new();
         world.ok(command());
         world.ok(ExpirePreAuthKey {
             key_id: 1,
@@ -316,7 +316,7 @@ mod tests {
 
     #[test]
     fn api_keys_are_created_expired_and_deleted() {
-        let mut world = World::new();
+        let mut world = Tailnet::new();
         let create = CreateApiKey {
             prefix: "0123456789ab".into(),
             secret_hash: vec![1; 32].into(),

@@ -75,19 +75,25 @@ mod tests {
 
     use super::*;
     use crate::ApplyContext;
-    use crate::testing::{Key, World, done_id, refusal, registration};
+    use crate::testing::{Key, Tailnet, done_id, op, refusal, registration};
 
     const PHONE: &str = r#"{"Hostname":"localhost","OS":"android","DeviceModel":"Fairphone 5"}"#;
 
-    fn world() -> (World, Key) {
-        let mut world = World::new();
+    fn world() -> (Tailnet, Key) {
+        let mut world = Tailnet::new();
         let user = world.create_user("ann");
         let key = world.auth_key(user);
         (world, key)
     }
 
     /// Registers a device and returns its label.
-    fn register(world: &mut World, key: &Key, device: u8, node_key: u8, hostinfo: &str) -> String {
+    fn register(
+        world: &mut Tailnet,
+        key: &Key,
+        device: u8,
+        node_key: u8,
+        hostinfo: &str,
+    ) -> String {
         let applied = world.ok(RegisterNode {
             hostinfo_json: hostinfo.as_bytes().to_vec().into(),
             ..registration(device, node_key, key)
@@ -95,7 +101,7 @@ mod tests {
         label(world, done_id(&applied))
     }
 
-    fn label(world: &World, id: u64) -> String {
+    fn label(world: &Tailnet, id: u64) -> String {
         world.state.node(NodeId(id)).unwrap().given_name.clone()
     }
 
@@ -142,7 +148,7 @@ mod tests {
 
     #[test]
     fn an_administrator_cannot_choose_a_reserved_name() {
-        let mut world = World::new();
+        let mut world = Tailnet::new();
         let node_id = world.add_node(1).0;
         let rename = |name: &str| RenameNode {
             node_id,
@@ -173,11 +179,7 @@ mod tests {
             ..node
         });
         world.state = txn.finish().0;
-        world.ok(UpdateNode {
-            node_id: 1,
-            hostinfo_json: PHONE.replace("android", "Android").into_bytes().into(),
-            ..Default::default()
-        });
+        world.ok(op::report_hostinfo(1, &PHONE.replace("android", "Android")));
         assert_eq!(label(&world, 1), "fairphone-5");
     }
 }

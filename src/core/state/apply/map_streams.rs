@@ -84,37 +84,29 @@ impl Txn<'_> {
 
 #[cfg(test)]
 mod tests {
-    use hydrascale_proto::state::v1::command::Op;
     use hydrascale_proto::state::v1::{Batch, Command};
     use hydrascale_types::Timestamp;
 
     use super::*;
-    use crate::testing::{World, refusal};
+    use crate::testing::{Tailnet, op, refusal};
 
     /// Creates two replicas and one node.
-    fn world() -> (World, NodeId) {
-        let mut world = World::new();
+    fn world() -> (Tailnet, NodeId) {
+        let mut world = Tailnet::new();
         world.replica_up(1, 1);
         world.replica_up(2, 1);
         let node = world.add_node(1);
         (world, node)
     }
 
-    fn last_seen(world: &World, node: NodeId) -> Option<Timestamp> {
+    fn last_seen(world: &Tailnet, node: NodeId) -> Option<Timestamp> {
         world.state.node(node)?.last_seen
     }
 
     #[test]
     fn a_closed_stream_counts_as_online_for_its_grace_and_ends_once() {
         let (mut world, node) = world();
-        let command = OpenMapStream {
-            node_id: node.0,
-            replica_id: 1,
-            incarnation: 1,
-            known: None,
-            process: 0,
-        };
-        assert!(world.ok(command).change.nodes[&node].online);
+        assert!(world.ok(op::open_stream(node.0, 1, 1)).change.nodes[&node].online);
         let no = world.state.map_stream(node).unwrap().no;
         world.pass(60_000);
         let closed = world.now;
@@ -134,13 +126,7 @@ mod tests {
         let no = world.open(node, 1, 1);
         world.close(node, no);
         world.pass(10_000);
-        let refused = world.apply(OpenMapStream {
-            node_id: 9,
-            replica_id: 1,
-            incarnation: 1,
-            known: None,
-            process: 0,
-        });
+        let refused = world.apply(op::open_stream(9, 1, 1));
         refusal(&refused);
         assert!(refused.change.nodes[&node].online);
         assert!(!world.state.is_online(node));
@@ -153,14 +139,7 @@ mod tests {
         world.pass(1_000);
         world.close(node, first);
         world.pass(5_000);
-        let command = OpenMapStream {
-            node_id: node.0,
-            replica_id: 2,
-            incarnation: 1,
-            known: None,
-            process: 0,
-        };
-        assert!(world.ok(command).change.is_empty());
+        assert!(world.ok(op::open_stream(node.0, 2, 1)).change.is_empty());
         assert!(world.close(node, first).writes.is_empty());
         assert!(world.tick_after(3_600_000).change.is_empty());
         assert!(world.state.is_online(node));
@@ -200,12 +179,7 @@ mod tests {
         world.close(node, moved);
         assert!(world.ok(late_open(node, known)).change.is_empty());
         world.open(node, 2, 1);
-        world.ok(v1::ReplicaDown {
-            replica_id: 2,
-            incarnation: 1,
-            last_heard_ms: None,
-            silence_ms: None,
-        });
+        world.ok(op::replica_down(2, 1));
         world.ok(late_open(node, known));
         assert_eq!(world.state.map_stream(node).unwrap().replica, ReplicaId(1));
     }
@@ -214,13 +188,7 @@ mod tests {
     fn streams_of_one_batch_are_told_apart() {
         let (mut world, node) = world();
         let open = |replica_id| Command {
-            op: Some(Op::OpenMapStream(OpenMapStream {
-                node_id: node.0,
-                replica_id,
-                incarnation: 1,
-                known: None,
-                process: 0,
-            })),
+            op: Some(op::open_stream(node.0, replica_id, 1)),
         };
         world.ok(Batch {
             commands: vec![open(1), open(2)],

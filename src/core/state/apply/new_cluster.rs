@@ -61,11 +61,11 @@ impl State {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::testing::World;
+    use crate::testing::Tailnet;
 
     /// Returns the ID and the addresses of the second node, after a restore if time was `lost`.
     fn next_node(lost: Option<Duration>) -> (u64, IpAddr, IpAddr) {
-        let mut world = World::new();
+        let mut world = Tailnet::new();
         world.add_node(1);
         if let Some(lost) = lost {
             world.write(&world.state.skip_ahead(lost));

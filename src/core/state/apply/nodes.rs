@@ -103,37 +103,25 @@ impl Txn<'_> {
 
 #[cfg(test)]
 mod tests {
-    use hydrascale_proto::state::v1::{ApproveRoutes, SetApprovedRoutes};
+    use hydrascale_proto::state::v1::ApproveRoutes;
     use hydrascale_types::Timestamp;
 
     use super::*;
-    use crate::testing::{World, refusal, registration};
+    use crate::testing::{Tailnet, op, refusal, registration};
 
-    fn node(world: &World, id: NodeId) -> Node {
+    fn node(world: &Tailnet, id: NodeId) -> Node {
         (**world.state.node(id).unwrap()).clone()
     }
 
     #[test]
     fn every_command_refuses_an_unknown_node() {
-        let mut world = World::new();
+        let mut world = Tailnet::new();
         for applied in [
-            world.apply(DeleteNode { node_id: 7 }),
-            world.apply(RenameNode {
-                node_id: 7,
-                given_name: "a".into(),
-            }),
-            world.apply(SetNodeExpiry {
-                node_id: 7,
-                expires_at_ms: None,
-            }),
-            world.apply(SetNodeTags {
-                node_id: 7,
-                tags: vec!["tag:a".into()],
-            }),
-            world.apply(SetApprovedRoutes {
-                node_id: 7,
-                routes: vec![],
-            }),
+            world.apply(op::delete_node(7)),
+            world.apply(op::rename_node(7, "a")),
+            world.apply(op::set_expiry(7, None)),
+            world.apply(op::set_tags(7, &["tag:a"])),
+            world.apply(op::set_routes(7, &[])),
             world.apply(ApproveRoutes {
                 node_id: 7,
                 ..Default::default()
@@ -146,12 +134,12 @@ mod tests {
 
     #[test]
     fn a_deleted_node_leaves_no_trace() {
-        let mut world = World::new();
+        let mut world = Tailnet::new();
         world.replica_up(1, 1);
         let id = world.add_node(1);
         let gone = node(&world, id);
         world.open(id, 1, 1);
-        let applied = world.delete_node(id);
+        let applied = world.ok(op::delete_node(id.0));
         assert!(applied.change.nodes[&id].removed);
         assert!(applied.change.retired_node_keys.contains(&gone.node_key));
         assert!(world.state.map_stream(id).is_none());
@@ -161,34 +149,16 @@ mod tests {
 
     #[test]
     fn rename_takes_a_free_label_in_lower_case() {
-        let mut world = World::new();
+        let mut world = Tailnet::new();
         let (one, two) = (world.add_node(1), world.add_node(2));
-        assert!(
-            world
-                .ok(RenameNode {
-                    node_id: one.0,
-                    given_name: "Web".into()
-                })
-                .change
-                .nodes[&one]
-                .full
-        );
+        assert!(world.ok(op::rename_node(one.0, "Web")).change.nodes[&one].full);
         assert_eq!(world.state.node_by_given_name("web").unwrap().id, one);
-        let same = world.ok(RenameNode {
-            node_id: one.0,
-            given_name: "web".into(),
-        });
+        let same = world.ok(op::rename_node(one.0, "web"));
         assert!(same.writes.is_empty());
-        let taken = world.apply(RenameNode {
-            node_id: two.0,
-            given_name: "WEB".into(),
-        });
+        let taken = world.apply(op::rename_node(two.0, "WEB"));
         assert_eq!(refusal(&taken).0, RefusalCode::Precondition);
         for name in ["", "a b", "-a", "a\"", "a\\b", "a\u{0}"] {
-            let bad = world.apply(RenameNode {
-                node_id: two.0,
-                given_name: name.into(),
-            });
+            let bad = world.apply(op::rename_node(two.0, name));
             let (code, message) = refusal(&bad);
             assert_eq!(code, RefusalCode::Invalid);
             assert!(message.contains("not a valid DNS label"), "{message}");
@@ -197,14 +167,9 @@ mod tests {
 
     #[test]
     fn expiry_is_set_clamped_to_now_and_lifted() {
-        let mut world = World::new();
+        let mut world = Tailnet::new();
         let id = world.add_node(1);
-        let set = |world: &mut World, at| {
-            world.ok(SetNodeExpiry {
-                node_id: id.0,
-                expires_at_ms: at,
-            })
-        };
+        let set = |world: &mut Tailnet, at| world.ok(op::set_expiry(id.0, at));
         let later = world.now.unix_ms() + 5_000;
         set(&mut world, Some(later));
         assert_eq!(
@@ -228,51 +193,33 @@ mod tests {
 
     #[test]
     fn tags_replace_the_owner_and_lift_the_expiry_of_a_valid_node() {
-        let mut world = World::new();
+        let mut world = Tailnet::new();
         let id = world.add_node(1);
         let at = Some(world.now.unix_ms() + 5_000);
-        world.ok(SetNodeExpiry {
-            node_id: id.0,
-            expires_at_ms: at,
-        });
-        world.ok(SetNodeTags {
-            node_id: id.0,
-            tags: vec!["tag:b".into(), "tag:a".into()],
-        });
+        world.ok(op::set_expiry(id.0, at));
+        world.ok(op::set_tags(id.0, &["tag:b", "tag:a"]));
         let tagged = node(&world, id);
         assert_eq!((tagged.user_id, tagged.expires_at), (None, None));
         assert_eq!(tagged.tags, ["tag:a", "tag:b"]);
-        let none = world.apply(SetNodeTags {
-            node_id: id.0,
-            tags: vec![],
-        });
+        let none = world.apply(op::set_tags(id.0, &[]));
         assert!(refusal(&none).1.contains("cannot remove all tags"));
-        let bad = world.apply(SetNodeTags {
-            node_id: id.0,
-            tags: vec!["web".into()],
-        });
+        let bad = world.apply(op::set_tags(id.0, &["web"]));
         assert_eq!(refusal(&bad).0, RefusalCode::Invalid);
     }
 
     #[test]
     fn tags_do_not_bring_an_expired_node_back() {
-        let mut world = World::new();
+        let mut world = Tailnet::new();
         let id = world.add_node(1);
         let now = Some(world.now.unix_ms());
-        world.ok(SetNodeExpiry {
-            node_id: id.0,
-            expires_at_ms: now,
-        });
-        world.ok(SetNodeTags {
-            node_id: id.0,
-            tags: vec!["tag:a".into()],
-        });
+        world.ok(op::set_expiry(id.0, now));
+        world.ok(op::set_tags(id.0, &["tag:a"]));
         assert!(node(&world, id).is_expired(world.now));
     }
 
     #[test]
     fn a_node_moves_unless_it_is_tagged_or_its_device_has_a_node_of_that_user() {
-        let mut world = World::new();
+        let mut world = Tailnet::new();
         let id = world.add_node(1);
         let (bob, eve) = (world.create_user("bob"), world.create_user("eve"));
         let to = |user: UserId| MoveNode {
@@ -291,10 +238,7 @@ mod tests {
         world.ok(registration(1, 2, &key));
         let text = "that user already has node 2 on this device: delete it first";
         assert_eq!(refusal(&world.apply(to(eve))).1, text);
-        world.ok(SetNodeTags {
-            node_id: id.0,
-            tags: vec!["tag:a".into()],
-        });
+        world.ok(op::set_tags(id.0, &["tag:a"]));
         let text = "a tagged node has no user: log it in again as that user";
         assert_eq!(refusal(&world.apply(to(bob))).1, text);
     }

@@ -212,7 +212,7 @@ mod tests {
 
     use super::*;
     use crate::testing::oauth::{client, identity, prefix, token, trust};
-    use crate::testing::{World, refusal};
+    use crate::testing::{Tailnet, refusal};
 
     fn batch(ops: impl Iterator<Item = Op>) -> Batch {
         Batch {
@@ -222,7 +222,7 @@ mod tests {
 
     #[test]
     fn the_number_of_clients_is_limited() {
-        let mut world = World::new();
+        let mut world = Tailnet::new();
         world.ok(batch((0..CLIENTS_MAX).map(client)));
         assert_eq!(
             refusal(&world.apply(client(CLIENTS_MAX))).0,
@@ -242,7 +242,7 @@ mod tests {
                 ..trust("job")
             }
         };
-        let mut world = World::new();
+        let mut world = Tailnet::new();
         for (trust, text) in [
             (trust(""), "subject"),
             (trust(&"a".repeat(256)), "255"),
@@ -259,7 +259,7 @@ mod tests {
 
     #[test]
     fn a_token_above_the_limit_replaces_the_oldest_of_the_same_client() {
-        let mut world = World::new();
+        let mut world = Tailnet::new();
         for op in [client(1), client(2), token(1, 9001), token(2, 9002)] {
             world.ok(op);
         }

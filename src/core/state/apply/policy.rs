@@ -75,7 +75,7 @@ mod tests {
     use hydrascale_proto::state::v1::RefusalCode;
 
     use super::*;
-    use crate::testing::{World, done_id, refusal};
+    use crate::testing::{Tailnet, done_id, refusal};
 
     fn policy(text: &str, replaces: Option<u64>) -> SetPolicy {
         SetPolicy {
@@ -86,14 +86,14 @@ mod tests {
         }
     }
 
-    fn versions(world: &World) -> Vec<u64> {
+    fn versions(world: &Tailnet) -> Vec<u64> {
         let versions = world.state.policy_versions();
         versions.map(|policy| policy.version).collect()
     }
 
     #[test]
     fn a_policy_is_replaced_only_by_who_has_seen_it() {
-        let mut world = World::new();
+        let mut world = Tailnet::new();
         assert_eq!(done_id(&world.ok(policy("{}", Some(0)))), 1);
         let late = world.apply(policy("{ }", Some(0)));
         let (code, message) = refusal(&late);
@@ -107,7 +107,7 @@ mod tests {
 
     #[test]
     fn the_same_text_again_is_no_new_version() {
-        let mut world = World::new();
+        let mut world = Tailnet::new();
         world.ok(policy("{}", None));
         let again = world.ok(policy("{}", None));
         assert_eq!(done_id(&again), 1);
@@ -117,7 +117,7 @@ mod tests {
 
     #[test]
     fn old_versions_go_by_count_and_by_size() {
-        let mut world = World::new();
+        let mut world = Tailnet::new();
         for number in 0..VERSIONS_KEPT + 5 {
             world.ok(policy(&format!("// {number}"), None));
         }
@@ -135,7 +135,7 @@ mod tests {
 
     #[test]
     fn a_policy_that_is_too_large_is_refused() {
-        let mut world = World::new();
+        let mut world = Tailnet::new();
         let applied = world.apply(policy(&"x".repeat(POLICY_BYTES_MAX + 1), None));
         assert_eq!(refusal(&applied).0, RefusalCode::Invalid);
     }

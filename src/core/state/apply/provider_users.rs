@@ -114,7 +114,7 @@ mod tests {
 
     use super::*;
     use crate::provider_id;
-    use crate::testing::{World, done_id, refusal};
+    use crate::testing::{Tailnet, done_id, refusal};
 
     fn profile(subject: &str, name: &str, email: &str) -> SyncUser {
         SyncUser {
@@ -125,14 +125,14 @@ mod tests {
         }
     }
 
-    fn sync(world: &mut World, op: SyncUser) -> User {
+    fn sync(world: &mut Tailnet, op: SyncUser) -> User {
         let id = UserId(done_id(&world.ok(op)));
         (**world.state.user(id).unwrap()).clone()
     }
 
     #[test]
     fn the_profile_follows_the_provider_and_an_equal_one_writes_nothing() {
-        let mut world = World::new();
+        let mut world = Tailnet::new();
         let mut first = profile("1", "alice", "alice@a.org");
         first.set_role(UserRole::Admin);
         let id = sync(&mut world, first).id;
@@ -147,7 +147,7 @@ mod tests {
 
     #[test]
     fn a_user_cannot_take_a_name_by_which_a_policy_may_mean_another() {
-        let mut world = World::new();
+        let mut world = Tailnet::new();
         world.create_user("bob");
         sync(&mut world, profile("1", "alice", "alice@a.org"));
         for (name, email) in [
@@ -164,7 +164,7 @@ mod tests {
 
     #[test]
     fn an_imported_user_is_found_and_keeps_a_shared_name() {
-        let mut world = World::new();
+        let mut world = Tailnet::new();
         world.create_user("al@a.org");
         world.ok(CreateUser {
             name: "al@a.org".into(),
@@ -176,8 +176,8 @@ mod tests {
         assert_eq!((user.id.0, user.name.as_str()), (2, "al@a.org"));
     }
 
-    fn with_imported(provider_id: &str, email: &str) -> World {
-        let mut world = World::new();
+    fn with_imported(provider_id: &str, email: &str) -> Tailnet {
+        let mut world = Tailnet::new();
         world.ok(CreateUser {
             provider: "oidc".into(),
             provider_id: provider_id.into(),
@@ -227,7 +227,7 @@ mod tests {
         op.picture_url = "x".repeat(300);
         op.groups = (0..600).map(|number| format!("g{number}@idp")).collect();
         op.groups.extend(["a".repeat(300), "a\n@idp".into()]);
-        let user = sync(&mut World::new(), op);
+        let user = sync(&mut Tailnet::new(), op);
         assert_eq!([user.display_name, user.picture_url], ["Alice Al", ""]);
         assert_eq!(user.groups.len(), USER_GROUPS_MAX);
         assert_eq!(user.groups.first().unwrap(), "g0@idp");

@@ -51,7 +51,7 @@ mod tests {
     use hydrascale_proto::state::v1::{RefusalCode, RegisterNode};
 
     use super::*;
-    use crate::testing::{World, refusal, registration};
+    use crate::testing::{Tailnet, refusal, registration};
 
     const HOUR_MS: i64 = 3_600_000;
 
@@ -70,14 +70,14 @@ mod tests {
         RecordRefusedClient { client }
     }
 
-    fn listed(world: &World) -> Vec<&str> {
+    fn listed(world: &Tailnet) -> Vec<&str> {
         let clients = world.state.refused_clients(world.now);
         clients.map(|it| it.name.as_str()).collect()
     }
 
     #[test]
     fn unknown_clients_do_not_replace_those_with_a_credential() {
-        let mut world = World::new();
+        let mut world = Tailnet::new();
         world.ok(record(client(1, true)));
         for device in 2..100 {
             world.ok(record(client(device, false)));
@@ -96,8 +96,8 @@ mod tests {
 
     #[test]
     fn an_entry_is_renewed_after_an_hour_and_ends_after_a_day_or_an_upgrade() {
-        let mut world = World::new();
-        let lacks = |world: &World| {
+        let mut world = Tailnet::new();
+        let lacks = |world: &Tailnet| {
             world
                 .state
                 .lacks_refused_client(&client(1, true), world.now)
@@ -126,7 +126,7 @@ mod tests {
             name: "a\nb".into(),
             ..client(1, false)
         };
-        let (code, _) = refusal(&World::new().apply(record(forged)));
+        let (code, _) = refusal(&Tailnet::new().apply(record(forged)));
         assert_eq!(code, RefusalCode::Invalid);
     }
 }

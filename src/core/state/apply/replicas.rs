@@ -185,7 +185,7 @@ mod tests {
     use hydrascale_types::NodeId;
 
     use super::*;
-    use crate::testing::{World, done_id, refusal, replica};
+    use crate::testing::{Tailnet, done_id, refusal, replica};
 
     fn replica_with_region(id: u64, wanted_region_id: u32) -> ReplicaUp {
         let mut up = replica(id, 1);
@@ -193,14 +193,14 @@ mod tests {
         up
     }
 
-    fn region(world: &World, id: u64) -> Option<u16> {
+    fn region(world: &Tailnet, id: u64) -> Option<u16> {
         let replica = world.state.replica(ReplicaId(id))?;
         replica.region_id.map(|region| region.0)
     }
 
     #[test]
     fn regions_are_the_lowest_free_or_the_wanted_ones() {
-        let mut world = World::new();
+        let mut world = Tailnet::new();
         assert_eq!(done_id(&world.ok(replica_with_region(1, 0))), 900);
         assert_eq!(done_id(&world.ok(replica_with_region(2, 999))), 999);
         assert_eq!(
@@ -217,7 +217,7 @@ mod tests {
 
     #[test]
     fn a_region_is_kept_for_good() {
-        let mut world = World::new();
+        let mut world = Tailnet::new();
         world.ok(replica_with_region(1, 0));
         world.ok(ReplicaUp {
             incarnation: 2,
@@ -236,7 +236,7 @@ mod tests {
 
     #[test]
     fn a_removed_replica_stays_out_and_an_old_copy_is_refused() {
-        let mut world = World::new();
+        let mut world = Tailnet::new();
         world.replica_up(1, 5);
         let (code, message) = refusal(&world.apply(replica(1, 4)));
         assert_eq!(code, RefusalCode::Precondition);
@@ -256,7 +256,7 @@ mod tests {
 
     #[test]
     fn malformed_relays_are_refused_and_named() {
-        let mut world = World::new();
+        let mut world = Tailnet::new();
         for (field, text) in [
             ("host", "hostname"),
             ("key", "public_key"),
@@ -282,7 +282,7 @@ mod tests {
 
     #[test]
     fn one_entry_takes_all_nodes_of_a_dead_replica_offline_after_the_grace() {
-        let mut world = World::new();
+        let mut world = Tailnet::new();
         world.replica_up(1, 1);
         world.replica_up(2, 1);
         let nodes: Vec<NodeId> = (1..=3).map(|device| world.add_node(device)).collect();
@@ -304,7 +304,7 @@ mod tests {
 
     #[test]
     fn nodes_of_a_dead_replica_do_not_flap_when_the_leader_s_clock_is_off() {
-        let mut world = World::new();
+        let mut world = Tailnet::new();
         world.replica_up(1, 1);
         let node = world.add_node(1);
         world.open(node, 1, 1);
@@ -324,7 +324,7 @@ mod tests {
 
     #[test]
     fn a_silence_longer_than_time_is_no_panic() {
-        let mut world = World::new();
+        let mut world = Tailnet::new();
         world.replica_up(1, 1);
         world.ok(ReplicaDown {
             replica_id: 1,
@@ -338,7 +338,7 @@ mod tests {
 
     #[test]
     fn the_grace_counts_from_when_the_leader_last_heard() {
-        let mut world = World::new();
+        let mut world = Tailnet::new();
         world.replica_up(1, 1);
         let node = world.add_node(1);
         world.open(node, 1, 1);
@@ -358,7 +358,7 @@ mod tests {
 
     #[test]
     fn a_replica_that_was_only_cut_off_gets_its_streams_back() {
-        let mut world = World::new();
+        let mut world = Tailnet::new();
         world.replica_up(1, 1);
         let node = world.add_node(1);
         world.open(node, 1, 1);
@@ -371,7 +371,7 @@ mod tests {
 
     #[test]
     fn a_restart_ends_the_streams_of_before_and_the_news_of_its_death_is_late() {
-        let mut world = World::new();
+        let mut world = Tailnet::new();
         world.replica_up(1, 1);
         let (one, two) = (world.add_node(1), world.add_node(2));
         world.open(one, 1, 1);
@@ -399,7 +399,7 @@ mod tests {
 
     #[test]
     fn a_replica_stays_drained_through_restarts_until_it_is_told_otherwise() {
-        let mut world = World::new();
+        let mut world = Tailnet::new();
         world.replica_up(1, 1);
         let drain = |drained| DrainReplica {
             replica_id: 1,
@@ -430,7 +430,7 @@ mod tests {
 
     #[test]
     fn removal_ends_the_streams_too() {
-        let mut world = World::new();
+        let mut world = Tailnet::new();
         world.replica_up(1, 1);
         let node = world.add_node(1);
         world.open(node, 1, 1);

@@ -98,22 +98,22 @@ fn parse_route(text: &str) -> Result<IpNet, Refusal> {
 
 #[cfg(test)]
 mod tests {
-    use hydrascale_proto::state::v1::{SetNodeTags, SetPolicy, UpdateNode};
+    use hydrascale_proto::state::v1::{SetNodeTags, UpdateNode};
 
     use super::*;
     use crate::Applied;
-    use crate::testing::{World, done_id, refusal};
+    use crate::testing::{Tailnet, done_id, op, refusal};
 
     /// Creates a node that advertises two routes, under a policy.
-    fn router() -> (World, NodeId) {
-        let mut world = World::new();
+    fn router() -> (Tailnet, NodeId) {
+        let mut world = Tailnet::new();
         let id = world.add_node(1);
         advertise(&mut world, id, r#"["10.0.0.0/8","192.168.0.0/24"]"#);
         set_policy(&mut world, "{}");
         (world, id)
     }
 
-    fn advertise(world: &mut World, id: NodeId, routes: &str) {
+    fn advertise(world: &mut Tailnet, id: NodeId, routes: &str) {
         let json = format!(r#"{{"Hostname":"host1","RoutableIPs":{routes}}}"#);
         world.ok(UpdateNode {
             node_id: id.0,
@@ -122,14 +122,11 @@ mod tests {
         });
     }
 
-    fn set_policy(world: &mut World, text: &str) {
-        world.ok(SetPolicy {
-            text: text.into(),
-            ..Default::default()
-        });
+    fn set_policy(world: &mut Tailnet, text: &str) {
+        world.ok(op::set_policy(text));
     }
 
-    fn set(world: &mut World, id: NodeId, routes: &[&str]) -> Applied {
+    fn set(world: &mut Tailnet, id: NodeId, routes: &[&str]) -> Applied {
         let routes = routes.iter().map(|route| (*route).to_owned()).collect();
         world.apply(SetApprovedRoutes {
             node_id: id.0,
@@ -138,7 +135,7 @@ mod tests {
     }
 
     /// Returns the command of a proposer that reads the current state.
-    fn by_policy(world: &World, id: NodeId, routes: &[&str]) -> ApproveRoutes {
+    fn by_policy(world: &Tailnet, id: NodeId, routes: &[&str]) -> ApproveRoutes {
         let node = world.state.node(id).unwrap();
         ApproveRoutes {
             node_id: id.0,
@@ -149,14 +146,14 @@ mod tests {
         }
     }
 
-    fn approved(world: &World, id: NodeId) -> Vec<String> {
+    fn approved(world: &Tailnet, id: NodeId) -> Vec<String> {
         let routes = world.state.node(id).unwrap().approved_routes.iter();
         routes.map(ToString::to_string).collect()
     }
 
     #[test]
     fn routes_are_sorted_unique_and_exit_routes_come_together() {
-        let mut world = World::new();
+        let mut world = Tailnet::new();
         let id = world.add_node(1);
         let first = set(
             &mut world,
@@ -176,7 +173,7 @@ mod tests {
     #[test]
     fn routes_are_remembered_as_written_until_they_change_in_another_way() {
         let (mut world, id) = router();
-        let written = |world: &World| world.state.node(id).unwrap().routes_as_written.clone();
+        let written = |world: &Tailnet| world.state.node(id).unwrap().routes_as_written.clone();
         for routes in [
             &["0.0.0.0/0"][..],
             &["::/0"],
@@ -235,10 +232,7 @@ mod tests {
     fn routes_are_not_approved_for_an_owner_that_the_proposer_has_not_seen() {
         let (mut world, id) = router();
         let op = by_policy(&world, id, &["10.0.0.0/8"]);
-        world.ok(SetNodeTags {
-            node_id: id.0,
-            tags: vec!["tag:a".into()],
-        });
+        world.ok(op::set_tags(id.0, &["tag:a"]));
         let (_, message) = refusal(&world.apply(op));
         assert!(message.contains("owner was changed"), "{message}");
         assert!(approved(&world, id).is_empty());
@@ -261,7 +255,7 @@ mod tests {
 
     #[test]
     fn without_a_policy_nothing_is_approved_by_one() {
-        let mut world = World::new();
+        let mut world = Tailnet::new();
         let id = world.add_node(1);
         advertise(&mut world, id, r#"["10.0.0.0/8"]"#);
         let op = by_policy(&world, id, &["10.0.0.0/8"]);

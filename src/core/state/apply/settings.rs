@@ -111,17 +111,17 @@ const NOISE_KEY_BYTES: usize = 32;
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::testing::{World, refusal, settings};
+    use crate::testing::{Tailnet, init, refusal, settings};
 
     #[test]
     fn the_first_command_is_needed_once() {
-        let mut world = World::empty();
+        let mut world = Tailnet::empty();
         let (code, message) = refusal(&world.apply(UpdateSettings {
             settings: Some(settings()),
         }));
         assert_eq!(code, RefusalCode::Precondition);
         assert!(message.contains("cluster init"), "{message}");
-        world.init();
+        world.ok(init());
         assert_eq!(world.state.noise_private_key(), Some(&[0x11; 32][..]));
         let again = world.apply(InitTailnet::default());
         assert_eq!(refusal(&again).0, RefusalCode::AlreadyExists);
@@ -129,20 +129,15 @@ mod tests {
 
     #[test]
     fn bad_keys_are_refused() {
-        let mut world = World::empty();
-        let command = InitTailnet {
-            settings: Some(settings()),
-            noise_private_key: vec![1; 32].into(),
-            secret_pepper: vec![1; 32].into(),
-        };
+        let mut world = Tailnet::empty();
         let short = InitTailnet {
             secret_pepper: vec![1; 5].into(),
-            ..command.clone()
+            ..init()
         };
         assert!(refusal(&world.apply(short)).1.contains("5 bytes"));
         let short = InitTailnet {
             noise_private_key: vec![1; 31].into(),
-            ..command
+            ..init()
         };
         assert!(refusal(&world.apply(short)).1.contains("noise_private_key"));
         assert!(world.state.tailnet().is_none());
@@ -150,7 +145,7 @@ mod tests {
 
     #[test]
     fn the_noise_key_is_resealed_once_and_only_what_was_read() {
-        let mut world = World::new();
+        let mut world = Tailnet::new();
         let reseal = |from: &[u8], to: u8| ResealNoiseKey {
             noise_private_key: vec![to; 84].into(),
             replaces_digest: blake3::hash(from).as_bytes().to_vec().into(),
@@ -168,7 +163,7 @@ mod tests {
 
     #[test]
     fn equal_settings_are_no_change_and_new_ones_take_effect() {
-        let mut world = World::new();
+        let mut world = Tailnet::new();
         let same = world.ok(UpdateSettings {
             settings: Some(settings()),
         });
@@ -188,7 +183,7 @@ mod tests {
 
     #[test]
     fn backfill_gives_and_takes_addresses_as_the_prefixes_say() {
-        let mut world = World::new();
+        let mut world = Tailnet::new();
         let node = world.add_node(1);
         let v4 = world.state.node(node).unwrap().ipv4;
         let mut only_v4 = settings();

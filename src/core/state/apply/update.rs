@@ -83,13 +83,13 @@ impl Txn<'_> {
 
 #[cfg(test)]
 mod tests {
-    use hydrascale_proto::state::v1::{Endpoints, RenameNode};
+    use hydrascale_proto::state::v1::Endpoints;
 
     use super::*;
-    use crate::testing::{World, refusal};
+    use crate::testing::{Tailnet, op, refusal};
     use crate::{Applied, MapStreamNo, NodeChange};
 
-    fn update(world: &mut World, id: NodeId, change: UpdateNode) -> Applied {
+    fn update(world: &mut Tailnet, id: NodeId, change: UpdateNode) -> Applied {
         world.apply(UpdateNode {
             node_id: id.0,
             ..change
@@ -120,7 +120,7 @@ mod tests {
         change
     }
 
-    fn check_flags(world: &mut World, id: NodeId, command: UpdateNode, expected: NodeChange) {
+    fn check_flags(world: &mut Tailnet, id: NodeId, command: UpdateNode, expected: NodeChange) {
         let applied = update(world, id, command.clone());
         let change = applied.change.nodes.get(&id);
         assert_eq!(change, Some(&expected), "{command:?}");
@@ -130,7 +130,7 @@ mod tests {
 
     #[test]
     fn each_part_sets_its_flag_and_an_equal_value_is_skipped() {
-        let mut world = World::new();
+        let mut world = Tailnet::new();
         let id = world.add_node(1);
         let mut check = |command, set| check_flags(&mut world, id, command, flags(set));
         let disco_key = UpdateNode {
@@ -155,7 +155,7 @@ mod tests {
 
     #[test]
     fn each_part_of_hostinfo_sets_its_flag_and_an_equal_value_is_skipped() {
-        let mut world = World::new();
+        let mut world = Tailnet::new();
         let id = world.add_node(1);
         let mut check = |json, set| check_flags(&mut world, id, hostinfo(json), flags(set));
         check(r#"{"Hostname":"host1"}"#, |change| change.hostinfo = true);
@@ -179,7 +179,7 @@ mod tests {
 
     #[test]
     fn a_report_that_waited_at_one_replica_does_not_undo_what_the_node_said_at_another() {
-        let mut world = World::new();
+        let mut world = Tailnet::new();
         world.replica_up(1, 1);
         world.replica_up(2, 1);
         let id = world.add_node(1);
@@ -204,7 +204,7 @@ mod tests {
 
     #[test]
     fn a_client_cannot_take_another_nodes_label() {
-        let mut world = World::new();
+        let mut world = Tailnet::new();
         let (one, two) = (world.add_node(1), world.add_node(2));
         update(&mut world, two, hostinfo(r#"{"Hostname":"host1"}"#));
         assert_eq!(world.state.node_by_given_name("host1").unwrap().id, one);
@@ -217,12 +217,9 @@ mod tests {
 
     #[test]
     fn a_label_that_an_administrator_chose_stays() {
-        let mut world = World::new();
+        let mut world = Tailnet::new();
         let id = world.add_node(1);
-        world.ok(RenameNode {
-            node_id: id.0,
-            given_name: "mine".into(),
-        });
+        world.ok(op::rename_node(id.0, "mine"));
         let applied = update(&mut world, id, hostinfo(r#"{"Hostname":"other"}"#));
         assert!(!applied.change.nodes[&id].full);
         assert_eq!(world.state.node(id).unwrap().given_name, "mine");
@@ -230,7 +227,7 @@ mod tests {
 
     #[test]
     fn an_empty_host_name_keeps_the_old_one() {
-        let mut world = World::new();
+        let mut world = Tailnet::new();
         let id = world.add_node(1);
         update(&mut world, id, hostinfo(r#"{"OS":"linux"}"#));
         assert_eq!(world.state.node(id).unwrap().hostname, "host1");
@@ -238,7 +235,7 @@ mod tests {
 
     #[test]
     fn malformed_reports_are_refused_and_named() {
-        let mut world = World::new();
+        let mut world = Tailnet::new();
         let id = world.add_node(1);
         let cases = [
             (

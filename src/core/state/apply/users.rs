@@ -156,11 +156,11 @@ fn check_texts<'a>(texts: impl IntoIterator<Item = &'a String>) -> Result<(), Re
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::testing::{World, refusal};
+    use crate::testing::{Tailnet, op, refusal};
 
     #[test]
     fn users_get_growing_ids_that_are_never_reused() {
-        let mut world = World::new();
+        let mut world = Tailnet::new();
         assert_eq!(world.create_user("alice"), UserId(1));
         assert_eq!(world.create_user("bob"), UserId(2));
         world.ok(DestroyUser { user_id: 2 });
@@ -169,7 +169,7 @@ mod tests {
 
     #[test]
     fn names_are_checked_and_unique() {
-        let mut world = World::new();
+        let mut world = Tailnet::new();
         world.create_user("alice");
         let cases = [
             ("a", RefusalCode::Invalid, "at least 2 characters"),
@@ -181,11 +181,7 @@ mod tests {
             ("alice", RefusalCode::AlreadyExists, "user already exists"),
         ];
         for (name, code, text) in cases {
-            let command = CreateUser {
-                name: name.into(),
-                ..Default::default()
-            };
-            let (got, message) = refusal(&world.apply(command));
+            let (got, message) = refusal(&world.apply(op::create_user(name)));
             assert_eq!(got, code, "{name}");
             assert!(message.contains(text), "{message}");
         }
@@ -193,7 +189,7 @@ mod tests {
 
     #[test]
     fn an_oidc_user_may_share_a_name_but_not_a_provider_id() {
-        let mut world = World::new();
+        let mut world = Tailnet::new();
         world.create_user("alice");
         let oidc = |name: &str| CreateUser {
             name: name.into(),
@@ -207,12 +203,8 @@ mod tests {
             RefusalCode::AlreadyExists
         );
         assert_eq!(world.state.user_by_name("alice").unwrap().id, UserId(1));
-        let rename = RenameUser {
-            user_id: 2,
-            name: "bob".into(),
-        };
         assert!(
-            refusal(&world.apply(rename))
+            refusal(&world.apply(op::rename_user(2, "bob")))
                 .1
                 .contains("cannot edit OIDC user")
         );
@@ -225,28 +217,25 @@ mod tests {
             provider_id: "https://idp/1".into(),
             ..Default::default()
         };
-        assert_eq!(refusal(&World::new().apply(local)).0, RefusalCode::Invalid);
+        assert_eq!(
+            refusal(&Tailnet::new().apply(local)).0,
+            RefusalCode::Invalid
+        );
     }
 
     #[test]
     fn rename_moves_the_name_and_the_same_name_is_no_change() {
-        let mut world = World::new();
+        let mut world = Tailnet::new();
         world.create_user("alice");
-        world.ok(RenameUser {
-            user_id: 1,
-            name: "bob".into(),
-        });
+        world.ok(op::rename_user(1, "bob"));
         assert!(world.state.user_by_name("alice").is_none());
-        let again = world.ok(RenameUser {
-            user_id: 1,
-            name: "bob".into(),
-        });
+        let again = world.ok(op::rename_user(1, "bob"));
         assert!(again.change.is_empty() && again.writes.is_empty());
     }
 
     #[test]
     fn a_user_with_nodes_stays_and_one_without_takes_its_keys_along() {
-        let mut world = World::new();
+        let mut world = Tailnet::new();
         let user = world.create_user("alice");
         let key = world.auth_key(user);
         let node = world.register(1, &key);
@@ -256,7 +245,7 @@ mod tests {
             message.contains("user not empty: node(s) found"),
             "{message}"
         );
-        world.delete_node(node);
+        world.ok(op::delete_node(node.0));
         assert!(world.ok(DestroyUser { user_id: user.0 }).change.keys);
         assert_eq!(world.state.pre_auth_keys().count(), 0);
         assert_eq!(

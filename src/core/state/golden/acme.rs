@@ -2,11 +2,11 @@
 
 use hydrascale_proto::state::v1;
 
-use crate::testing::World;
+use crate::testing::Tailnet;
 
 /// Configures and enables ACME, stores progress, and turns it off.
-pub(super) fn scenario() -> World {
-    let mut world = World::new();
+pub(super) fn scenario() -> Tailnet {
+    let mut world = Tailnet::new();
     world.add_node(1);
     let settings = Some(v1::AcmeSettings {
         hostname: "hs.example.org".into(),

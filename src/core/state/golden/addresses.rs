@@ -2,11 +2,11 @@
 
 use hydrascale_proto::state::v1;
 
-use crate::testing::{World, registration};
+use crate::testing::{Tailnet, registration};
 
 /// Fills a pool and the list of refused clients, and sets and deletes records.
-pub(super) fn scenario() -> World {
-    let mut world = World::new();
+pub(super) fn scenario() -> Tailnet {
+    let mut world = Tailnet::new();
     let user = world.create_user("ann");
     let key = world.auth_key(user);
     for device in 1..=7 {

@@ -3,10 +3,10 @@
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{self, RefusalCode};
 
-use crate::testing::{World, refusal};
+use crate::testing::{Tailnet, op, refusal};
 
-pub(super) fn scenario() -> World {
-    let mut world = World::new();
+pub(super) fn scenario() -> Tailnet {
+    let mut world = Tailnet::new();
     world.add_node(1);
     world.add_node(2);
     let user_id = world.create_user("ann").0;
@@ -44,7 +44,7 @@ pub(super) fn scenario() -> World {
         &mut world,
         Op::SetDeviceApproval(v1::SetDeviceApproval { required: true }),
     );
-    audited(&mut world, Op::DeleteNode(v1::DeleteNode { node_id: 1 }));
+    audited(&mut world, op::delete_node(1));
     audited(
         &mut world,
         Op::DeletePreAuthKey(v1::DeletePreAuthKey { key_id: 1 }),
@@ -57,7 +57,7 @@ pub(super) fn scenario() -> World {
     world
 }
 
-fn audited(world: &mut World, op: Op) {
+fn audited(world: &mut Tailnet, op: Op) {
     let entry = v1::AuditEntry {
         action: "object.change".into(),
         ..Default::default()
@@ -70,8 +70,8 @@ fn audited(world: &mut World, op: Op) {
 }
 
 /// Runs a login, in which each step works once and only in its turn.
-fn log_in(world: &mut World, id: &str, user_id: Option<u64>) {
-    let refused = |world: &mut World, op: &Op| {
+fn log_in(world: &mut Tailnet, id: &str, user_id: Option<u64>) {
+    let refused = |world: &mut Tailnet, op: &Op| {
         assert_eq!(
             refusal(&world.apply(op.clone())).0,
             RefusalCode::LoginNotFound

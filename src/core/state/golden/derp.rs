@@ -2,11 +2,11 @@
 
 use hydrascale_proto::state::v1;
 
-use crate::testing::World;
+use crate::testing::Tailnet;
 
 /// Adds, replaces and removes regions, while new replicas get their region ids.
-pub(super) fn scenario() -> World {
-    let mut world = World::new();
+pub(super) fn scenario() -> Tailnet {
+    let mut world = Tailnet::new();
     world.add_node(1);
     for (replica, json) in (1..).zip([r#"{"900":{},"901":{}}"#, "[", r#"{"1":{},"2":null}"#]) {
         world.replica_up(replica, 1);

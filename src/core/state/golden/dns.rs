@@ -2,11 +2,11 @@
 
 use hydrascale_proto::state::v1;
 
-use crate::testing::World;
+use crate::testing::Tailnet;
 
 /// Adds and deletes records and challenges.
-pub(super) fn scenario() -> World {
-    let mut world = World::new();
+pub(super) fn scenario() -> Tailnet {
+    let mut world = Tailnet::new();
     let node = world.add_node(1);
     let name = "wiki.tn.example.org";
     for value in ["100.64.0.9", "100.64.0.8", "100.64.0.9"] {

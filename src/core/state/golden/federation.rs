@@ -5,10 +5,10 @@ use hydrascale_proto::state::v1::RefusalCode::{Forbidden, Invalid};
 use crate::testing::oauth::{
     client, exchange, identity, identity_update, prefix, token, trust, update,
 };
-use crate::testing::{World, refusal};
+use crate::testing::{Tailnet, refusal};
 
-pub(super) fn scenario() -> World {
-    let mut world = World::new();
+pub(super) fn scenario() -> Tailnet {
+    let mut world = Tailnet::new();
     world.add_node(1);
     for op in [
         identity(1, trust("job:*")),

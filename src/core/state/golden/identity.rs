@@ -3,10 +3,10 @@
 use hydrascale_proto::state::v1;
 
 use crate::AttributeKind::{Assigned, Capability, Reported};
-use crate::testing::World;
+use crate::testing::Tailnet;
 
-pub(super) fn scenario() -> World {
-    let mut world = World::new();
+pub(super) fn scenario() -> Tailnet {
+    let mut world = Tailnet::new();
     let node_id = world.add_node(1).0;
     for (kind, name, json) in [
         (Reported, "custom:tier", "1"),

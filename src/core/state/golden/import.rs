@@ -6,11 +6,11 @@ use hydrascale_proto::state::v1::import_step::Change;
 use hydrascale_types::{MachineKey, Timestamp, UserId};
 use prost::Message;
 
-use crate::testing::{World, refusal};
+use crate::testing::{Tailnet, refusal};
 use crate::{ApiKey, PreAuthKey, User, node_origin, rows};
 
-pub(super) fn scenario() -> World {
-    let mut world = World::new();
+pub(super) fn scenario() -> Tailnet {
+    let mut world = Tailnet::new();
     let user = User {
         id: UserId(7),
         name: "1st".into(),
@@ -48,9 +48,11 @@ pub(super) fn scenario() -> World {
 
 #[test]
 fn a_webhook_keeps_its_key_and_gets_no_expiries_of_the_past() {
-    let mut world = World::new();
+    let mut world = Tailnet::new();
     let id = world.add_webhook("categoryTailnetManagement");
-    let mut expired = crate::testing::node();
+    let mut expired = crate::testing::node(1);
+    (expired.user_id, expired.ipv6) = (None, None);
+    expired.tags = vec!["tag:a".into()];
     expired.ipv4 = Some([100, 64, 0, 9].into());
     expired.expires_at = Some(Timestamp::from_unix_ms(1));
     let refused = world.apply(import(&world, Change::NoisePrivateKey(vec![8; 32].into())));
@@ -72,7 +74,7 @@ fn node(id: u64, name: &str) -> Change {
     Change::Node(row.encode_to_vec().into())
 }
 
-fn import(world: &World, change: Change) -> Op {
+fn import(world: &Tailnet, change: Change) -> Op {
     let origin = v1::OriginRow {
         name: node_origin(MachineKey::from_bytes([9; 32]), 30),
         id: 30,
@@ -89,7 +91,7 @@ fn import(world: &World, change: Change) -> Op {
 
 #[test]
 fn an_import_does_not_undo_the_end_of_a_key() {
-    let mut world = World::new();
+    let mut world = Tailnet::new();
     let user = world.create_user("alice");
     let key_id = world.auth_key(user).id;
     let change = Change::from(&**world.state.pre_auth_key(key_id).unwrap());

@@ -2,10 +2,10 @@
 
 use hydrascale_proto::state::v1;
 
-use crate::testing::{World, registration};
+use crate::testing::{Tailnet, op, registration};
 
-pub(super) fn scenario() -> World {
-    let mut world = World::new();
+pub(super) fn scenario() -> Tailnet {
+    let mut world = Tailnet::new();
     world.add_node(1);
     let record = |value: &str| v1::ExtraRecord {
         name: "wiki.tn.example.org".into(),
@@ -33,7 +33,7 @@ pub(super) fn scenario() -> World {
 }
 
 /// Registers devices whose host names give no label, and renames one.
-fn labels(world: &mut World) {
+fn labels(world: &mut Tailnet) {
     let labels = vec!["wiki".into()];
     world.ok(v1::ReserveLabels { labels });
     let user = world.create_user("ann");
@@ -50,9 +50,6 @@ fn labels(world: &mut World) {
         });
     }
     for name in ["localhost", "phone"] {
-        world.apply(v1::RenameNode {
-            node_id: 2,
-            given_name: name.into(),
-        });
+        world.apply(op::rename_node(2, name));
     }
 }

@@ -1,23 +1,24 @@
 //! Scenario of the recorded log of Tailnet Lock. It also pins the texts of its refusals.
 
 use hydrascale_proto::state::v1;
-use hydrascale_types::{NodeId, NodeKey};
+use hydrascale_proto::state::v1::command::Op;
+use hydrascale_types::NodeKey;
 
 use crate::lock::Update;
 use crate::lock::testing::{add, by_auth_key, direct, genesis, key, remove};
-use crate::testing::{Operation, World, refusal, registration};
+use crate::testing::{Tailnet, op, refusal, registration};
 
 const VALUE: [u8; 32] = [7; 32];
 
 /// Enables, changes and disables a lock.
-pub(super) fn scenario() -> World {
-    let mut world = World::new();
+pub(super) fn scenario() -> Tailnet {
+    let mut world = Tailnet::new();
     world.add_node(1);
     let first = genesis(&[1, 2], VALUE);
     enable(&mut world, &first);
     register(&mut world);
     fork(&mut world, &first);
-    world.delete_node(NodeId(2));
+    world.ok(op::delete_node(2));
     let disable = |value: [u8; 32]| v1::DisableLock {
         secret: "secret".into(),
         value: value.to_vec().into(),
@@ -32,7 +33,7 @@ pub(super) fn scenario() -> World {
 
 #[test]
 fn a_webhook_learns_when_a_node_lacks_gets_and_loses_its_signature() {
-    let mut world = World::new();
+    let mut world = Tailnet::new();
     world.add_node(1);
     let id = world.add_webhook("nodeNeedsSignature nodeSigned");
     let first = genesis(&[1, 2], VALUE);
@@ -44,7 +45,7 @@ fn a_webhook_learns_when_a_node_lacks_gets_and_loses_its_signature() {
     assert_eq!(world.take_events(id), "nodeNeedsSignature");
 }
 
-fn enable(world: &mut World, first: &Update) {
+fn enable(world: &mut Tailnet, first: &Update) {
     let enable = v1::EnableLock {
         genesis_hash: first.hash().0.to_vec().into(),
     };
@@ -64,7 +65,7 @@ fn enable(world: &mut World, first: &Update) {
     refused(world, begin(first), "Tailnet Lock is already enabled");
 }
 
-fn register(world: &mut World) {
+fn register(world: &mut Tailnet) {
     let user = world.create_user("ann");
     let auth_key = world.auth_key(user);
     let values = |signer| {
@@ -85,7 +86,7 @@ fn register(world: &mut World) {
     }
 }
 
-fn fork(world: &mut World, first: &Update) {
+fn fork(world: &mut Tailnet, first: &Update) {
     let update = |updates: &[&Update], may_fork| v1::UpdateLock {
         updates: updates.iter().map(|it| it.bytes().clone()).collect(),
         may_fork,
@@ -115,6 +116,6 @@ pub(super) fn sign(signer: u8, node_key: u8) -> v1::SignNodes {
     }
 }
 
-fn refused(world: &mut World, op: impl Into<Operation>, text: &str) {
+fn refused(world: &mut Tailnet, op: impl Into<Op>, text: &str) {
     assert_eq!(refusal(&world.apply(op)).1, text);
 }

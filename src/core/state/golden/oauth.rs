@@ -3,10 +3,10 @@
 use hydrascale_proto::state::v1::{self, RefusalCode};
 
 use crate::testing::oauth::{client, deletion, prefix, secret_hash, token, update};
-use crate::testing::{World, refusal};
+use crate::testing::{Tailnet, refusal};
 
-pub(super) fn scenario() -> World {
-    let mut world = World::new();
+pub(super) fn scenario() -> Tailnet {
+    let mut world = Tailnet::new();
     world.add_node(1);
     for op in [client(1), token(1, 1), token(1, 2), update(1)] {
         world.ok(op);
@@ -33,7 +33,7 @@ pub(super) fn scenario() -> World {
     world
 }
 
-fn use_imported_client(world: &mut World) {
+fn use_imported_client(world: &mut Tailnet) {
     let change = Some(v1::import_step::Change::OauthClient(v1::OauthClientRow {
         id: prefix(3),
         secret_hash: vec![0; 32].into(),

@@ -2,10 +2,10 @@
 
 use hydrascale_proto::state::v1;
 
-use crate::testing::World;
+use crate::testing::Tailnet;
 
-pub(super) fn scenario() -> World {
-    let mut world = World::new();
+pub(super) fn scenario() -> Tailnet {
+    let mut world = Tailnet::new();
     let split = |domain: &str, servers| v1::SplitDomain {
         domain: domain.into(),
         servers: vec![

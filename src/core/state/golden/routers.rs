@@ -6,12 +6,12 @@ use proptest::prelude::*;
 
 use super::lock::{begin, sign};
 use crate::lock::testing::genesis;
-use crate::testing::World;
+use crate::testing::{Tailnet, op};
 
 const SUBNET: &str = "10.1.0.0/16";
 
 /// Lets routers fail, recover, expire and leave.
-pub(super) fn scenario() -> World {
+pub(super) fn scenario() -> Tailnet {
     let mut world = three_routers();
     probed(&mut world, &[1, 2, 3], &[]);
     assert_eq!(primary(&world), Some(1), "no router is better");
@@ -22,59 +22,54 @@ pub(super) fn scenario() -> World {
         Some(3),
         "a recovered router takes nothing back"
     );
-    world.ok(v1::SetNodeExpiry {
-        node_id: 3,
-        expires_at_ms: Some(world.now.unix_ms() + 1000),
-    });
+    world.ok(op::set_expiry(3, Some(world.now.unix_ms() + 1000)));
     world.tick_after(1000);
     assert_eq!(primary(&world), Some(1), "an expired router is replaced");
     disconnect(&mut world, 1);
     world.open(NodeId(1), 1, 1);
     assert_eq!(primary(&world), Some(2));
-    world.delete_node(NodeId(2));
+    world.ok(op::delete_node(2));
     approve(&mut world, 3, &[]);
     assert_eq!(primary(&world), Some(1));
     assert!(world.state.primaries.is_empty() && world.state.redundant_routers().is_empty());
     world
 }
 
-fn three_routers() -> World {
-    let mut world = World::new();
+fn three_routers() -> Tailnet {
+    let mut world = Tailnet::new();
     world.replica_up(1, 1);
     for device in 1..=3 {
         let id = world.add_node(device);
         world.open(id, 1, 1);
-        world.ok(v1::UpdateNode {
-            node_id: id.0,
-            hostinfo_json: format!(r#"{{"RoutableIPs":["{SUBNET}","9.0.0.0/8","fd00::/8"]}}"#)
-                .into(),
-            ..Default::default()
-        });
+        world.ok(op::report_hostinfo(
+            id.0,
+            &format!(r#"{{"RoutableIPs":["{SUBNET}","9.0.0.0/8","fd00::/8"]}}"#),
+        ));
         approve(&mut world, id.0, &[SUBNET, "9.0.0.0/8", "fd00::/8"]);
     }
     world
 }
 
-fn approve(world: &mut World, node_id: u64, routes: &[&str]) {
+fn approve(world: &mut Tailnet, node_id: u64, routes: &[&str]) {
     let routes = routes.iter().map(ToString::to_string).collect();
     world.ok(v1::SetApprovedRoutes { node_id, routes });
 }
 
-fn probed(world: &mut World, failing: &[u64], healthy: &[u64]) {
+fn probed(world: &mut Tailnet, failing: &[u64], healthy: &[u64]) {
     world.ok(v1::SetRouterHealth {
         failing: failing.to_vec(),
         healthy: healthy.to_vec(),
     });
 }
 
-fn disconnect(world: &mut World, id: u64) {
+fn disconnect(world: &mut Tailnet, id: u64) {
     if let Some(stream) = world.state.map_stream(NodeId(id)).copied() {
         world.close(stream.node_id, stream.no);
         world.tick_after(10_000);
     }
 }
 
-fn primary(world: &World) -> Option<u64> {
+fn primary(world: &Tailnet) -> Option<u64> {
     world
         .state
         .primary_router(SUBNET.parse().unwrap())

@@ -1,11 +1,11 @@
 //! Scenario of the recorded log of SCIM.
 
-use crate::testing::World;
+use crate::testing::Tailnet;
 use crate::testing::scim::{Status, delete_group, group, login, new_group, user};
 
 /// Links users by name and by subject, and changes their groups and status.
-pub(super) fn scenario() -> World {
-    let mut world = World::new();
+pub(super) fn scenario() -> Tailnet {
+    let mut world = Tailnet::new();
     world.add_node(1);
     world.ok(login("a", "ann", &["ops", "all"]));
     world.ok(user((1, 0), "", "ann", Status::Active));

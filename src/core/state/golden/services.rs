@@ -2,11 +2,11 @@
 
 use hydrascale_proto::state::v1;
 
-use crate::testing::World;
+use crate::testing::{Tailnet, op};
 
 /// Creates a service with an approved host, and deletes the host and the service.
-pub(super) fn scenario() -> World {
-    let mut world = World::new();
+pub(super) fn scenario() -> Tailnet {
+    let mut world = Tailnet::new();
     let (node_id, name) = (world.add_node(1).0, || "svc:web".to_owned());
     let ports = || vec!["tcp:80".to_owned()];
     let tags = vec!["tag:web".to_owned()];
@@ -35,7 +35,7 @@ pub(super) fn scenario() -> World {
         approved: Some(true),
     });
     world.add_node(2);
-    world.ok(v1::DeleteNode { node_id });
+    world.ok(op::delete_node(node_id));
     world.ok(v1::DeleteService { name: name() });
     world
 }

@@ -5,7 +5,7 @@ use hydrascale_proto::state::v1::refresh_user::Answer;
 use hydrascale_proto::state::v1::{self, RefreshDenial};
 use hydrascale_types::UserId;
 
-use crate::testing::{World, done_id, refusal};
+use crate::testing::{Tailnet, done_id, refusal};
 
 fn profile() -> v1::SyncUser {
     v1::SyncUser {
@@ -31,7 +31,7 @@ fn finish(id: &str, decision: Option<Decision>) -> v1::FinishSignIn {
     }
 }
 
-fn refresh(world: &World, user: UserId, answer: Answer) -> v1::RefreshUser {
+fn refresh(world: &Tailnet, user: UserId, answer: Answer) -> v1::RefreshUser {
     v1::RefreshUser {
         read: world.state.refresh_token(user).cloned(),
         answer: Some(answer),
@@ -39,8 +39,8 @@ fn refresh(world: &World, user: UserId, answer: Answer) -> v1::RefreshUser {
 }
 
 /// Confirms sign-ins once each, and applies only those refreshes that no login has overtaken.
-pub(super) fn scenario() -> World {
-    let mut world = World::new();
+pub(super) fn scenario() -> Tailnet {
+    let mut world = Tailnet::new();
     world.ok(start("a"));
     let unknown = Decision::ApproveLogin(world.approve("unknown", UserId(0)));
     refusal(&world.apply(finish("a", Some(unknown))));

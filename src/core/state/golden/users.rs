@@ -3,10 +3,10 @@
 use hydrascale_proto::state::v1;
 use hydrascale_types::UserId;
 
-use crate::testing::World;
+use crate::testing::Tailnet;
 
-pub(super) fn scenario() -> World {
-    let mut world = World::new();
+pub(super) fn scenario() -> Tailnet {
+    let mut world = Tailnet::new();
     for (subject, name) in [(1, "alice"), (2, "Alice"), (2, "bob"), (1, "bob@a.org")] {
         world.ok(v1::SyncUser {
             provider_id: format!("https://idp/{subject}"),

@@ -2,12 +2,12 @@
 
 use hydrascale_proto::state::v1;
 
-use crate::testing::World;
 use crate::testing::webhooks::{DAY_MS, EVERYTHING};
+use crate::testing::{Tailnet, op};
 
 /// Queues, delivers and drops events.
-pub(super) fn scenario() -> World {
-    let mut world = World::new();
+pub(super) fn scenario() -> Tailnet {
+    let mut world = Tailnet::new();
     let [all, id] = [EVERYTHING, "nodeCreated"].map(|names| world.add_webhook(names));
     let node = world.add_node(1);
     world.fail_to_route(node, "10.0.0.0/8");
@@ -20,7 +20,7 @@ pub(super) fn scenario() -> World {
         subscriptions: vec!["nodeDeleted".into(); 2],
         encrypted_secret: "other".into(),
     });
-    world.delete_node(node);
+    world.ok(op::delete_node(node.0));
     world.ok(v1::SetPolicy::default());
     world.ok(v1::TestWebhook { id });
     world.ok(v1::DequeueEvents {

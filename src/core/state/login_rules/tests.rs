@@ -1,10 +1,11 @@
 //! Runs a login for every cell of the table, and writes the table of the guide.
 
+use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{self, outcome};
 use hydrascale_types::{NodeId, NodeKey, UserId};
 
 use super::*;
-use crate::testing::{Key, Operation, World, registration};
+use crate::testing::{Key, Tailnet, op, registration};
 
 const GUIDE: &str = concat!(
     env!("CARGO_MANIFEST_DIR"),
@@ -14,7 +15,7 @@ const HEAD: &str = "| node of the device | credential | `--advertise-tags` | out
 const ANN: UserId = UserId(1);
 const BOB: UserId = UserId(2);
 
-fn key(world: &mut World, user: UserId, tags: &[&str]) -> Key {
+fn key(world: &mut Tailnet, user: UserId, tags: &[&str]) -> Key {
     world.create_key(v1::CreatePreAuthKey {
         user_id: Some(user.0),
         tags: tags.iter().map(ToString::to_string).collect(),
@@ -24,8 +25,8 @@ fn key(world: &mut World, user: UserId, tags: &[&str]) -> Key {
 }
 
 /// Returns a tailnet in which device 1 is in this state for a credential of Ann, and that credential.
-fn prepare(node: NodeState, credential: CredentialKind) -> (World, Key) {
-    let mut world = World::new();
+fn prepare(node: NodeState, credential: CredentialKind) -> (Tailnet, Key) {
+    let mut world = Tailnet::new();
     world.create_user("ann");
     world.create_user("bob");
     let tags: &[&str] = if credential == TaggedKey {
@@ -44,11 +45,10 @@ fn prepare(node: NodeState, credential: CredentialKind) -> (World, Key) {
     if let Some(first) = first {
         world.register(1, &first);
     }
-    world.ok(v1::SetUserSuspended {
-        user_id: if credential == Invalid { ANN.0 } else { BOB.0 },
-        by: v1::SuspendedBy::Admin.into(),
-        suspended: credential == Invalid || node == OfSuspendedUser,
-    });
+    world.ok(op::suspend(
+        if credential == Invalid { ANN.0 } else { BOB.0 },
+        credential == Invalid || node == OfSuspendedUser,
+    ));
     (world, own)
 }
 
@@ -70,11 +70,7 @@ fn request(node: NodeState, tags: RequestedTags, key: &Key) -> v1::RegisterNode 
 }
 
 /// Starts the same login without a key, and returns its approval by Ann.
-fn interactive(
-    world: &mut World,
-    request: v1::RegisterNode,
-    method: v1::RegisterMethod,
-) -> Operation {
+fn interactive(world: &mut Tailnet, request: v1::RegisterNode, method: v1::RegisterMethod) -> Op {
     let auth_id = format!("hskey-authreq-{:024x}", 1);
     let approval = v1::ApproveLogin {
         method: method.into(),
@@ -92,7 +88,7 @@ fn interactive(
 }
 
 /// Applies a login and describes its effect. `tags` are those that it is entitled to.
-fn observe(world: &mut World, login: Operation, tags: &[&str]) -> Outcome {
+fn observe(world: &mut Tailnet, login: Op, tags: &[&str]) -> Outcome {
     let before = world.state.node(NodeId(1)).cloned();
     let id = match world.apply(login).outcome.result.unwrap() {
         outcome::Result::Done(done) => NodeId(done.id),

@@ -9,7 +9,7 @@ use hydrascale_types::{MachineKey, NodeId, NodeKey, UserId};
 use proptest::prelude::*;
 use proptest::sample::{select, subsequence};
 
-use crate::testing::{Key, Operation, World, registration};
+use crate::testing::{Key, Tailnet, op, registration};
 use crate::{Node, State};
 
 const TAGS: &[&str] = &["tag:ci", "tag:prod", "tag:web"];
@@ -112,19 +112,16 @@ fn operation(node_id: u64, change: &Change) -> Op {
             node_id,
             address: 0x6440_0000 + host,
         }),
-        Change::Expiry(expires_at_ms) => Op::SetNodeExpiry(v1::SetNodeExpiry {
-            node_id,
-            expires_at_ms,
-        }),
+        Change::Expiry(expires_at_ms) => op::set_expiry(node_id, expires_at_ms),
         Change::Approval(true) => Op::ApproveNode(v1::ApproveNode { node_id }),
         Change::Approval(false) => Op::RevokeNodeApproval(v1::RevokeNodeApproval { node_id }),
-        Change::Delete => Op::DeleteNode(v1::DeleteNode { node_id }),
+        Change::Delete => op::delete_node(node_id),
     }
 }
 
 /// Tailnet, and what the administrator has decided in it.
 struct Model {
-    world: World,
+    world: Tailnet,
     keys: BTreeMap<(u64, Tags), Key>,
     /// Nodes that the administrator has expired, and that have not logged in since.
     expired: BTreeSet<NodeId>,
@@ -185,7 +182,7 @@ impl Model {
         self.keys[&name].clone()
     }
 
-    fn command(&mut self, login: &Login, node_key: NodeKey, granted: &[&str]) -> Operation {
+    fn command(&mut self, login: &Login, node_key: NodeKey, granted: &[&str]) -> Op {
         let key = self.key(login, &login.key.clone().unwrap_or_default());
         let request = v1::RegisterNode {
             node_key: node_key.as_bytes().to_vec().into(),
@@ -207,7 +204,7 @@ impl Model {
             hostinfo_json: request.hostinfo_json,
             ..Default::default()
         });
-        Operation::from(v1::ApproveLogin {
+        Op::from(v1::ApproveLogin {
             method: v1::RegisterMethod::Oidc.into(),
             tag_grant: request.tag_grant,
             ..self.world.approve(&auth_id, UserId(login.user))
@@ -298,7 +295,7 @@ proptest! {
         steps in proptest::collection::vec(any_step(), 1..40),
     ) {
         let mut model = Model {
-            world: World::new(),
+            world: Tailnet::new(),
             keys: BTreeMap::new(),
             expired: BTreeSet::new(),
             revoked: BTreeSet::new(),

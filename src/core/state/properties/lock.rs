@@ -7,7 +7,7 @@ use hydrascale_types::NodeKey;
 use proptest::prelude::*;
 
 use crate::lock::testing::{add, direct, genesis, remove};
-use crate::testing::World;
+use crate::testing::Tailnet;
 use crate::{Change, State};
 
 /// Operations in an order in which most of them succeed.
@@ -80,7 +80,7 @@ proptest! {
     fn any_history_of_an_enabled_lock_keeps_the_invariants(
         ops in prop::collection::vec(lock_op(), 1..12),
     ) {
-        let mut world = World::new();
+        let mut world = Tailnet::new();
         world.add_node(1);
         world.add_node(2);
         for op in OPS[..3].iter().cloned().chain(ops) {

@@ -3,7 +3,7 @@
 use hydrascale_proto::state::v1;
 use hydrascale_types::NodeId;
 
-use super::{World, done_id};
+use super::{Tailnet, done_id, op};
 use crate::event_name;
 
 pub(crate) const DAY_MS: i64 = 86_400_000;
@@ -19,7 +19,7 @@ pub(crate) fn webhook(subscriptions: &str) -> v1::CreateWebhook {
     }
 }
 
-impl World {
+impl Tailnet {
     pub(crate) fn add_webhook(&mut self, subscriptions: &str) -> u64 {
         done_id(&self.ok(webhook(subscriptions)))
     }
@@ -37,10 +37,7 @@ impl World {
     }
 
     pub(crate) fn expire_in(&mut self, node: NodeId, ms: i64) {
-        self.ok(v1::SetNodeExpiry {
-            node_id: node.0,
-            expires_at_ms: Some(self.now.unix_ms() + ms),
-        });
+        self.ok(op::set_expiry(node.0, Some(self.now.unix_ms() + ms)));
     }
 
     /// Reports that the node advertises this route, with IP forwarding off.

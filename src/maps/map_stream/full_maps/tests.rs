@@ -1,6 +1,6 @@
 //! Tests of the memory budgets and of shared pages.
 
-use hydrascale_netmap::testing::World;
+use hydrascale_netmap::testing::Netmaps;
 
 use super::*;
 
@@ -36,11 +36,11 @@ const OWN: &str = r#"{"acls": [
 ]}"#;
 
 /// Ten nodes, owned by alice and bob in turn.
-fn world(policy: &str) -> World {
-    let mut world = World::new();
+fn world(policy: &str) -> Netmaps {
+    let mut world = Netmaps::new();
     for device in 1..=10 {
         let user = if device % 2 == 0 { "bob" } else { "alice" };
-        world.register(device, device + 10, user).unwrap();
+        world.join(device, device + 10, user).unwrap();
     }
     world.set_policy(policy);
     world.take_delta();
@@ -49,7 +49,7 @@ fn world(policy: &str) -> World {
 
 /// Builds the full map of every node, with four ids per page; returns the number of encoded
 /// pages and the number of shared ones.
-fn encoded(world: &World) -> (u64, usize) {
+fn encoded(world: &Netmaps) -> (u64, usize) {
     let metrics = MapMetrics::default();
     let builder = FullMapBuilder::new(world.basis(), world.now).with_page_ids(4);
     let shared = SharedFullMap::new(builder, Arc::new(world.config.clone()), metrics.clone());
@@ -82,14 +82,8 @@ fn who_may_use_other_routes_of_a_page_has_it_encoded_otherwise() {
             {"action": "accept", "src": ["alice@"], "dst": ["10.0.0.0/8:*"]},
         ]}"#,
     );
-    world.update(
-        NodeId(1),
-        hydrascale_proto::state::v1::UpdateNode {
-            hostinfo_json: r#"{"RoutableIPs":["10.1.0.0/16"]}"#.into(),
-            ..Default::default()
-        },
-    );
-    world.approve(NodeId(1), &["10.1.0.0/16"]);
+    world.report(NodeId(1), r#"{"RoutableIPs":["10.1.0.0/16"]}"#);
+    world.set_routes(NodeId(1), &["10.1.0.0/16"]);
     world.take_delta();
     // The router's page, once for alice and once for bob.
     assert_eq!(encoded(&world), (4 + 10, 4));
@@ -97,9 +91,9 @@ fn who_may_use_other_routes_of_a_page_has_it_encoded_otherwise() {
 
 #[test]
 fn viewers_on_one_page_share_all_but_a_small_part_of_it() {
-    let mut world = World::new();
+    let mut world = Netmaps::new();
     for device in 1..=63 {
-        world.register(device, device + 100, "alice").unwrap();
+        world.join(device, device + 100, "alice").unwrap();
     }
     world.take_delta();
     let metrics = MapMetrics::default();

@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
-use hydrascale_netmap::testing::World;
+use hydrascale_state::testing::Tailnet;
 use hydrascale_types::tailcfg::{FilterRule, PortRange};
 use ipnet::IpNet;
 use proptest::prelude::*;
@@ -145,7 +145,7 @@ fn covers(text: &str, ip: IpAddr) -> bool {
 }
 
 /// Returns the node and the addresses of an end of a question.
-fn end(world: &World, text: &str) -> (Option<NodeId>, Vec<IpAddr>) {
+fn end(world: &Tailnet, text: &str) -> (Option<NodeId>, Vec<IpAddr>) {
     if let Ok(ip) = text.parse::<IpAddr>() {
         return (world.state.node_by_ip(ip).map(|node| node.id), vec![ip]);
     }
@@ -157,7 +157,7 @@ fn end(world: &World, text: &str) -> (Option<NodeId>, Vec<IpAddr>) {
 
 /// Returns true if a packet passes the filters that the nodes get.
 pub(super) fn gets_through(
-    world: &World,
+    world: &Tailnet,
     engine: &Engine,
     src: &str,
     dst: &str,

@@ -113,7 +113,7 @@ fn pairs_are_counted_without_those_of_a_node_with_itself() {
 fn answers_are_limited() {
     let mut world = tailnet();
     for device in 8..=20 {
-        world.register(device, device + 100, "alice");
+        world.join(device, device + 100, "alice");
     }
     let rule = serde_json::json!({"action": "accept", "src": ["*"], "dst": ["*:*"]});
     let policy = serde_json::json!({ "acls": vec![rule; 9] }).to_string();

@@ -1,5 +1,6 @@
 //! Groups of identity providers, and nodes that are not authorized.
 
+use hydrascale_state::testing::done_id;
 use hydrascale_types::UserId;
 
 use super::*;
@@ -19,29 +20,31 @@ const DESK: NodeId = NodeId(3);
 const WEB: NodeId = NodeId(4);
 
 /// Gives the laptop to a user of a provider with one group.
-fn set_group(world: &mut World, group: &str) -> UserId {
-    let done = world.run(Op::SyncUser(pb::SyncUser {
+fn set_group(world: &mut Tailnet, group: &str) -> UserId {
+    let synced = world.ok(pb::SyncUser {
         provider_id: "https://idp/1".into(),
         groups: vec![group.into()],
         ..Default::default()
-    }));
-    let (node_id, user_id) = (LAPTOP.0, done.unwrap().id);
-    world.run(Op::MoveNode(pb::MoveNode { node_id, user_id }));
+    });
+    let (node_id, user_id) = (LAPTOP.0, done_id(&synced));
+    world.ok(pb::MoveNode { node_id, user_id });
     UserId(user_id)
 }
 
 #[test]
 fn a_group_of_a_provider_counts_in_every_section_until_the_user_leaves_it() {
     let mut world = tailnet();
+    let mut followed = Arc::new(Engine::of(&world.state));
+    world.take_change();
     world.set_policy(POLICY);
     for (group, is_member) in [("a:ops@idp", true), ("a:ops@idp@other", false)] {
         let user = set_group(&mut world, group);
-        let delta = world.take_delta();
-        let (engine, state) = (&delta.basis().engine, &world.state);
+        let change = world.take_change();
+        followed = followed.follow(&world.state, &change);
+        let (engine, state) = (&followed, &world.state);
         let permissions = ParsedPolicy::of(state, None).permissions().unwrap();
         let grant = permissions.grant(Owner::User(state.user(user).unwrap()), &["tag:web".into()]);
-        let wanted = ["10.2.0.0/16".parse().unwrap()];
-        let routes = super::engine(&world, POLICY).approved_routes(LAPTOP, &wanted);
+        let routes = engine.approved_routes(LAPTOP, &["10.2.0.0/16".parse().unwrap()]);
         let ssh = serde_json::to_string(&engine.ssh_policy(WEB)).unwrap();
         let results = [
             engine.sees(WEB, LAPTOP),

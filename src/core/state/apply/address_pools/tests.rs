@@ -1,14 +1,14 @@
 use hydrascale_proto::state::v1::{
     ApproveLogin, BackfillAddresses, NodesOfPools, PutService, RegisterNode, ServiceDefinition,
-    SetPolicy, Settings, UpdateSettings,
+    Settings, UpdateSettings,
 };
 use hydrascale_types::{NodeId, UserId};
 
 use super::*;
-use crate::testing::{Key, World, done_id, refusal, registration, settings};
+use crate::testing::{Key, Tailnet, done_id, op, refusal, registration, settings};
 
 struct Site {
-    world: World,
+    world: Tailnet,
     user: UserId,
     key: Key,
     devices: u8,
@@ -16,7 +16,7 @@ struct Site {
 
 impl Site {
     fn new(prefix: &str) -> Self {
-        let mut world = World::new();
+        let mut world = Tailnet::new();
         let user = world.create_user("ann");
         let key = world.auth_key(user);
         let mut site = Self {
@@ -125,10 +125,7 @@ fn only_the_part_of_a_pool_inside_the_prefix_is_used() {
 fn pools_of_an_earlier_policy_refuse_only_a_node_that_needs_an_address() {
     let mut site = Site::new("100.64.0.0/10");
     site.join(1, &[], &[]);
-    site.world.ok(SetPolicy {
-        text: "{}".into(),
-        ..Default::default()
-    });
+    site.world.ok(op::set_policy("{}"));
     assert!(site.refused(&[], &[]).contains("the policy was changed"));
     let again = RegisterNode {
         node_key: vec![99; 32].into(),

@@ -5,12 +5,12 @@ use hydrascale_proto::state::v1::command::Op;
 
 use crate::apply::webhooks::QUEUED_EVENTS_MAX;
 use crate::testing::webhooks::{DAY_MS, EVERYTHING, webhook};
-use crate::testing::{World, refusal};
+use crate::testing::{Tailnet, op, refusal};
 use crate::{SuspendedBy, UserRole, Webhooks};
 
 #[test]
 fn without_a_webhook_nothing_is_stored_or_scheduled() {
-    let mut world = World::new();
+    let mut world = Tailnet::new();
     let node = world.add_node(1);
     world.expire_in(node, 1000);
     world.fail_to_route(node, "10.0.0.0/8");
@@ -19,7 +19,7 @@ fn without_a_webhook_nothing_is_stored_or_scheduled() {
 
 #[test]
 fn a_webhook_gets_the_events_that_it_subscribes_to() {
-    let mut world = World::new();
+    let mut world = Tailnet::new();
     let [all, few] = [EVERYTHING, "nodeDeleted"].map(|names| world.add_webhook(names));
     world.ok(v1::SetDeviceApproval { required: true });
     let node = world.add_node(1);
@@ -27,8 +27,8 @@ fn a_webhook_gets_the_events_that_it_subscribes_to() {
     for route in ["10.0.0.0/8", "10.1.0.0/16", "0.0.0.0/0"] {
         world.fail_to_route(node, route);
     }
-    world.delete_node(node);
-    world.apply(v1::DeleteNode { node_id: node.0 });
+    world.ok(op::delete_node(node.0));
+    world.apply(op::delete_node(node.0));
     assert_eq!(
         world.take_events(all),
         "userCreated nodeCreated nodeNeedsApproval nodeApproved subnetIPForwardingNotEnabled \
@@ -42,7 +42,7 @@ fn a_webhook_gets_the_events_that_it_subscribes_to() {
 
 #[test]
 fn each_change_of_a_user_is_one_event() {
-    let mut world = World::new();
+    let mut world = Tailnet::new();
     let id = world.add_webhook(EVERYTHING);
     let user_id = world.create_user("ann").0;
     for suspended in [true, true, false] {
@@ -53,7 +53,7 @@ fn each_change_of_a_user_is_one_event() {
             suspended,
         });
         let role = UserRole::Auditor.into();
-        world.ok(v1::SetUserRole { user_id, role });
+        world.ok(op::set_role(user_id, role));
     }
     world.ok(v1::DestroyUser { user_id });
     assert_eq!(
@@ -64,7 +64,7 @@ fn each_change_of_a_user_is_one_event() {
 
 #[test]
 fn each_expiry_is_reported_once_a_day_before_and_once_at_its_time() {
-    let mut world = World::new();
+    let mut world = Tailnet::new();
     let node = world.add_node(1);
     world.expire_in(node, 3 * DAY_MS);
     let id = world.add_webhook(EVERYTHING);
@@ -91,7 +91,7 @@ fn each_expiry_is_reported_once_a_day_before_and_once_at_its_time() {
 
 #[test]
 fn a_full_queue_drops_its_oldest_events_and_counts_them() {
-    let mut world = World::new();
+    let mut world = Tailnet::new();
     let id = world.add_webhook(EVERYTHING);
     let op = Some(Op::TestWebhook(v1::TestWebhook { id }));
     let commands = vec![v1::Command { op }; QUEUED_EVENTS_MAX + 2];
@@ -104,7 +104,7 @@ fn a_full_queue_drops_its_oldest_events_and_counts_them() {
 
 #[test]
 fn refusals_keep_their_texts() {
-    let mut world = World::new();
+    let mut world = Tailnet::new();
     let unknown = world.apply(webhook("test"));
     let missing = world.apply(v1::TestWebhook { id: 1 });
     for _ in 0..16 {
@@ -122,13 +122,9 @@ fn refusals_keep_their_texts() {
 
 #[test]
 fn the_approval_of_a_suspended_users_node_causes_events() {
-    let mut world = World::new();
+    let mut world = Tailnet::new();
     let node_id = world.add_node(1).0;
-    world.ok(v1::SetUserSuspended {
-        user_id: 1,
-        by: SuspendedBy::Admin.into(),
-        suspended: true,
-    });
+    world.ok(op::suspend(1, true));
     let webhook = world.add_webhook(EVERYTHING);
     world.ok(v1::RevokeNodeApproval { node_id });
     world.ok(v1::ApproveNode { node_id });

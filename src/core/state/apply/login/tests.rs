@@ -1,38 +1,29 @@
 use hydrascale_proto::state::v1::{
-    ApproveLogin, LogoutNode, RefusalCode, RegisterNode, RejectLogin, SetNodeTags, StartLogin,
+    ApproveLogin, LogoutNode, RefusalCode, RegisterNode, RejectLogin, StartLogin,
 };
 use hydrascale_types::{NodeId, NodeKey, Timestamp, UserId};
 
 use super::MAX_LOGINS_PER_MACHINE;
 use crate::query::MAX_PENDING_LOGINS;
-use crate::testing::{World, done_id, hostinfo, refusal, registration};
+use crate::testing::{self, Tailnet, done_id, op, refusal, registration};
 use crate::{Node, RegisterMethod};
 
-fn node(world: &World, id: NodeId) -> Node {
+fn node(world: &Tailnet, id: NodeId) -> Node {
     (**world.state.node(id).unwrap()).clone()
 }
 
-fn approve(world: &mut World, auth_id: &str, user: UserId) -> NodeId {
+fn approve(world: &mut Tailnet, auth_id: &str, user: UserId) -> NodeId {
     let command = world.approve(auth_id, user);
     NodeId(done_id(&world.ok(command)))
 }
 
 fn login(number: u64, device: u8, node_key: u8) -> StartLogin {
-    StartLogin {
-        auth_id: format!("hskey-authreq-{number:024x}"),
-        machine_key: vec![device; 32].into(),
-        node_key: vec![node_key; 32].into(),
-        hostinfo_json: hostinfo(device).into(),
-        capver: 130,
-        ephemeral: false,
-        requested_expiry_ms: None,
-        ..Default::default()
-    }
+    testing::login(&format!("hskey-authreq-{number:024x}"), device, node_key)
 }
 
 #[test]
 fn an_approved_login_makes_a_node_and_tells_the_waiter() {
-    let mut world = World::new();
+    let mut world = Tailnet::new();
     let user = world.create_user("alice");
     let auth_id = world.start_login(1, 1);
     let command = world.approve(&auth_id, user);
@@ -53,7 +44,7 @@ fn an_approved_login_makes_a_node_and_tells_the_waiter() {
 
 #[test]
 fn a_login_is_decided_once() {
-    let mut world = World::new();
+    let mut world = Tailnet::new();
     let user = world.create_user("alice");
     let approved = world.start_login(1, 1);
     approve(&mut world, &approved, user);
@@ -80,7 +71,7 @@ fn a_login_is_decided_once() {
 
 #[test]
 fn unknown_logins_and_users_are_refused() {
-    let mut world = World::new();
+    let mut world = Tailnet::new();
     let user = world.create_user("alice");
     let unknown = world.approve("hskey-authreq-000000000000000000000000", user);
     assert_eq!(refusal(&world.apply(unknown)).0, RefusalCode::LoginNotFound);
@@ -104,7 +95,7 @@ fn unknown_logins_and_users_are_refused() {
 
 #[test]
 fn a_login_runs_out() {
-    let mut world = World::new();
+    let mut world = Tailnet::new();
     let user = world.create_user("alice");
     let auth_id = world.start_login(1, 1);
     let ends = world
@@ -121,7 +112,7 @@ fn a_login_runs_out() {
 
 #[test]
 fn the_same_user_renews_the_node_in_place() {
-    let mut world = World::new();
+    let mut world = Tailnet::new();
     let user = world.create_user("alice");
     let first = world.start_login(1, 1);
     let id = approve(&mut world, &first, user);
@@ -142,7 +133,7 @@ fn the_same_user_renews_the_node_in_place() {
 
 #[test]
 fn another_user_gets_a_node_of_its_own() {
-    let mut world = World::new();
+    let mut world = Tailnet::new();
     let alice = world.create_user("alice");
     let bob = world.create_user("bob");
     let first = world.start_login(1, 1);
@@ -156,14 +147,11 @@ fn another_user_gets_a_node_of_its_own() {
 
 #[test]
 fn a_login_without_tags_takes_a_tagged_node_over() {
-    let mut world = World::new();
+    let mut world = Tailnet::new();
     let user = world.create_user("alice");
     let first = world.start_login(1, 1);
     let id = approve(&mut world, &first, user);
-    world.ok(SetNodeTags {
-        node_id: id.0,
-        tags: vec!["tag:a".into(), "tag:b".into()],
-    });
+    world.ok(op::set_tags(id.0, &["tag:a", "tag:b"]));
     let json = br#"{"RequestTags":["tag:b"]}"#.to_vec();
     world.ok(StartLogin {
         hostinfo_json: json.into(),
@@ -191,7 +179,7 @@ fn a_login_without_tags_takes_a_tagged_node_over() {
 
 #[test]
 fn tags_without_a_grant_are_refused_at_approval() {
-    let mut world = World::new();
+    let mut world = Tailnet::new();
     let user = world.create_user("alice");
     let json = br#"{"RequestTags":["tag:b"]}"#.to_vec();
     world.ok(StartLogin {
@@ -205,7 +193,7 @@ fn tags_without_a_grant_are_refused_at_approval() {
 
 #[test]
 fn a_node_key_of_another_device_is_refused_at_once() {
-    let mut world = World::new();
+    let mut world = Tailnet::new();
     let user = world.create_user("alice");
     let key = world.auth_key(user);
     world.register(1, &key);
@@ -215,7 +203,7 @@ fn a_node_key_of_another_device_is_refused_at_once() {
 
 #[test]
 fn a_node_key_that_was_taken_meanwhile_is_refused_at_approval() {
-    let mut world = World::new();
+    let mut world = Tailnet::new();
     let user = world.create_user("alice");
     let auth_id = world.start_login(1, 5);
     let key = world.auth_key(user);
@@ -232,7 +220,7 @@ fn a_node_key_that_was_taken_meanwhile_is_refused_at_approval() {
 
 #[test]
 fn the_approval_sets_the_expiry() {
-    let mut world = World::new();
+    let mut world = Tailnet::new();
     let user = world.create_user("alice");
     let auth_id = world.start_login(1, 1);
     let at = world.now.unix_ms() + 5_000;
@@ -249,7 +237,7 @@ fn the_approval_sets_the_expiry() {
 
 #[test]
 fn the_oldest_login_makes_room() {
-    let mut world = World::new();
+    let mut world = Tailnet::new();
     for number in 0..MAX_LOGINS_PER_MACHINE {
         world.pass(1);
         world.ok(login(number as u64, 1, 1));
@@ -268,7 +256,7 @@ fn the_oldest_login_makes_room() {
 
 #[test]
 fn the_whole_tailnet_keeps_a_bounded_number_of_logins() {
-    let mut world = World::new();
+    let mut world = Tailnet::new();
     let logins = (0..=MAX_PENDING_LOGINS as u64).map(|number| {
         let mut key = [7; 32];
         key[..8].copy_from_slice(&number.to_be_bytes());
@@ -289,7 +277,7 @@ fn the_whole_tailnet_keeps_a_bounded_number_of_logins() {
 
 #[test]
 fn logout_expires_now_and_once() {
-    let mut world = World::new();
+    let mut world = Tailnet::new();
     let user = world.create_user("alice");
     let key = world.auth_key(user);
     let id = world.register(1, &key);

@@ -6,25 +6,24 @@ mod owners;
 mod tags;
 
 use hydrascale_proto::state::v1::{
-    CreatePreAuthKey, DeletePreAuthKey, ExpirePreAuthKey, LogoutNode, OpenMapStream, RefusalCode,
-    RegisterNode, RenameNode, SetNodeExpiry, SetNodeTags, SetPolicy, TagGrant, UpdateNode,
-    UpdateSettings,
+    CreatePreAuthKey, DeletePreAuthKey, ExpirePreAuthKey, LogoutNode, RefusalCode, RegisterNode,
+    RenameNode, SetNodeExpiry, SetNodeTags, SetPolicy, TagGrant, UpdateNode, UpdateSettings,
 };
 use hydrascale_types::{MachineKey, NodeId, NodeKey, RegionId, Timestamp, UserId};
 
-use crate::testing::{World, done_id, refusal, registration, settings};
+use crate::testing::{Tailnet, done_id, op, refusal, registration, settings};
 use crate::{Node, RegisterMethod};
 
-fn node(world: &World, id: NodeId) -> Node {
+fn node(world: &Tailnet, id: NodeId) -> Node {
     (**world.state.node(id).unwrap()).clone()
 }
 
-fn arrive(world: &mut World, command: RegisterNode) -> Node {
+fn arrive(world: &mut Tailnet, command: RegisterNode) -> Node {
     let id = NodeId(done_id(&world.ok(command)));
     node(world, id)
 }
 
-fn one_time_key(world: &mut World, user: UserId) -> crate::testing::Key {
+fn one_time_key(world: &mut Tailnet, user: UserId) -> crate::testing::Key {
     world.create_key(CreatePreAuthKey {
         user_id: Some(user.0),
         expires_at_ms: Some(world.now.unix_ms() + 86_400_000),
@@ -32,7 +31,7 @@ fn one_time_key(world: &mut World, user: UserId) -> crate::testing::Key {
     })
 }
 
-fn tagged_key(world: &mut World, tag: &str) -> crate::testing::Key {
+fn tagged_key(world: &mut Tailnet, tag: &str) -> crate::testing::Key {
     world.create_key(CreatePreAuthKey {
         reusable: true,
         expires_at_ms: Some(world.now.unix_ms() + 86_400_000),
@@ -41,13 +40,13 @@ fn tagged_key(world: &mut World, tag: &str) -> crate::testing::Key {
     })
 }
 
-fn refused(world: &mut World, command: RegisterNode) -> (RefusalCode, String) {
+fn refused(world: &mut Tailnet, command: RegisterNode) -> (RefusalCode, String) {
     refusal(&world.apply(command))
 }
 
 #[test]
 fn a_new_node_gets_id_addresses_and_label_in_order() {
-    let mut world = World::new();
+    let mut world = Tailnet::new();
     let user = world.create_user("alice");
     let key = world.auth_key(user);
     let applied = world.ok(registration(1, 11, &key));
@@ -69,11 +68,11 @@ fn a_new_node_gets_id_addresses_and_label_in_order() {
 
 #[test]
 fn ids_and_fresh_addresses_are_not_reused_after_a_deletion() {
-    let mut world = World::new();
+    let mut world = Tailnet::new();
     let user = world.create_user("alice");
     let key = world.auth_key(user);
     let first = world.register(1, &key);
-    world.delete_node(first);
+    world.ok(op::delete_node(first.0));
     let again = arrive(&mut world, registration(1, 1, &key));
     assert_eq!(again.id, NodeId(2));
     assert_eq!(again.ipv4.unwrap().to_string(), "100.64.0.2");
@@ -82,7 +81,7 @@ fn ids_and_fresh_addresses_are_not_reused_after_a_deletion() {
 
 #[test]
 fn equal_host_names_get_numbers() {
-    let mut world = World::new();
+    let mut world = Tailnet::new();
     let user = world.create_user("alice");
     let key = world.auth_key(user);
     for (device, label) in [(1, "host1"), (2, "host1-1"), (3, "host1-2")] {
@@ -98,7 +97,7 @@ fn equal_host_names_get_numbers() {
 
 #[test]
 fn malformed_registrations_are_refused_by_field() {
-    let mut world = World::new();
+    let mut world = Tailnet::new();
     let user = world.create_user("alice");
     let key = world.auth_key(user);
     let good = registration(1, 1, &key);
@@ -156,7 +155,7 @@ fn malformed_registrations_are_refused_by_field() {
 
 #[test]
 fn expiry_is_the_default_or_sooner_and_never_moves_back_on_a_restart() {
-    let mut world = World::new();
+    let mut world = Tailnet::new();
     let mut with_expiry = settings();
     with_expiry.node_expiry_ms = 10_000;
     world.ok(UpdateSettings {
@@ -169,7 +168,7 @@ fn expiry_is_the_default_or_sooner_and_never_moves_back_on_a_restart() {
         requested_expiry_ms: Some(start + ms),
         ..registration(1, 1, &key)
     };
-    let at = |world: &World| world.state.node(NodeId(1)).unwrap().expires_at;
+    let at = |world: &Tailnet| world.state.node(NodeId(1)).unwrap().expires_at;
     let after = |ms| Some(Timestamp::from_unix_ms(start + ms));
     world.ok(asking(60_000));
     assert_eq!(at(&world), after(10_000));
@@ -197,7 +196,7 @@ fn expiry_is_the_default_or_sooner_and_never_moves_back_on_a_restart() {
 
 #[test]
 fn a_registration_without_a_key_needs_a_known_node_key() {
-    let mut world = World::new();
+    let mut world = Tailnet::new();
     let user = world.create_user("alice");
     let key = world.auth_key(user);
     world.register(1, &key);
@@ -215,7 +214,7 @@ fn a_registration_without_a_key_needs_a_known_node_key() {
 
 #[test]
 fn home_and_net_info_survive_a_registration_that_lacks_them() {
-    let mut world = World::new();
+    let mut world = Tailnet::new();
     let user = world.create_user("alice");
     let key = world.auth_key(user);
     let id = world.register(1, &key);
@@ -234,7 +233,7 @@ fn home_and_net_info_survive_a_registration_that_lacks_them() {
 
 #[test]
 fn ephemeral_comes_of_the_key_or_the_client() {
-    let mut world = World::new();
+    let mut world = Tailnet::new();
     let user = world.create_user("alice");
     let key = world.auth_key(user);
     let id = NodeId(done_id(&world.ok(RegisterNode {
@@ -259,7 +258,7 @@ fn ephemeral_comes_of_the_key_or_the_client() {
 
 #[test]
 fn an_ephemeral_node_that_registers_again_gets_its_time_anew() {
-    let mut world = World::new();
+    let mut world = Tailnet::new();
     world.replica_up(1, 1);
     let user = world.create_user("alice");
     let key = world.auth_key(user);
@@ -272,20 +271,14 @@ fn an_ephemeral_node_that_registers_again_gets_its_time_anew() {
     world.ok(command());
     world.tick_after(119_000);
     assert!(world.state.node(id).is_some());
-    world.ok(OpenMapStream {
-        node_id: id.0,
-        replica_id: 1,
-        incarnation: 1,
-        known: None,
-        process: 0,
-    });
+    world.ok(op::open_stream(id.0, 1, 1));
     world.tick_after(1_000_000);
     assert!(world.state.node(id).is_some(), "it is online");
 }
 
 #[test]
 fn a_full_prefix_refuses_and_names_the_remedy() {
-    let mut world = World::new();
+    let mut world = Tailnet::new();
     let mut small = settings();
     small.ipv4_prefix = "10.0.0.0/30".into();
     world.ok(UpdateSettings {
@@ -298,7 +291,7 @@ fn a_full_prefix_refuses_and_names_the_remedy() {
     let (code, message) = refused(&mut world, registration(3, 3, &key));
     assert_eq!(code, RefusalCode::AddressesExhausted);
     assert!(message.contains("10.0.0.0/30 is full"), "{message}");
-    world.delete_node(first);
+    world.ok(op::delete_node(first.0));
     let third = world.register(3, &key);
     assert_eq!(node(&world, third).ipv4.unwrap().to_string(), "10.0.0.1");
     assert_eq!(third, NodeId(3), "the refused registration took no id");
@@ -306,7 +299,7 @@ fn a_full_prefix_refuses_and_names_the_remedy() {
 
 #[test]
 fn random_allocation_follows_the_entropy() {
-    let mut world = World::new();
+    let mut world = Tailnet::new();
     let mut random = settings();
     random.random_allocation = true;
     world.ok(UpdateSettings {
@@ -331,7 +324,7 @@ fn random_allocation_follows_the_entropy() {
 
 #[test]
 fn a_chosen_label_survives_a_new_login_with_another_host_name() {
-    let mut world = World::new();
+    let mut world = Tailnet::new();
     let user = world.create_user("alice");
     let key = world.auth_key(user);
     let id = world.register(1, &key);
@@ -345,10 +338,7 @@ fn a_chosen_label_survives_a_new_login_with_another_host_name() {
         "fresh",
         "a derived label follows"
     );
-    world.ok(RenameNode {
-        node_id: id.0,
-        given_name: "mine".into(),
-    });
+    world.ok(op::rename_node(id.0, "mine"));
     world.ok(named("Other"));
     assert_eq!(
         (node(&world, id).given_name, node(&world, id).hostname),

@@ -1,15 +1,13 @@
-use hydrascale_proto::state::v1::{
-    CreateApiKey, CreatePreAuthKey, ExpireApiKey, ExpirePreAuthKey, SetNodeExpiry,
-};
+use hydrascale_proto::state::v1::{CreateApiKey, CreatePreAuthKey, ExpireApiKey, ExpirePreAuthKey};
 use hydrascale_types::NodeId;
 
 use super::*;
-use crate::testing::World;
+use crate::testing::{Tailnet, op};
 
 const HOUR_MS: i64 = 3_600_000;
 const YEAR_MS: i64 = 365 * 24 * HOUR_MS;
 
-fn api_key(world: &mut World, id: u64) {
+fn api_key(world: &mut Tailnet, id: u64) {
     world.ok(CreateApiKey {
         prefix: format!("{id:012x}"),
         secret_hash: vec![0; 32].into(),
@@ -18,7 +16,7 @@ fn api_key(world: &mut World, id: u64) {
     });
 }
 
-fn pre_auth_key(world: &mut World) -> u64 {
+fn pre_auth_key(world: &mut Tailnet) -> u64 {
     let command = CreatePreAuthKey {
         tags: vec!["tag:a".to_owned()],
         lifetime_ms: Some(HOUR_MS.unsigned_abs()),
@@ -27,16 +25,13 @@ fn pre_auth_key(world: &mut World) -> u64 {
     world.create_key(command).id
 }
 
-fn expire_node(world: &mut World, id: NodeId, at_ms: i64) {
-    world.ok(SetNodeExpiry {
-        node_id: id.0,
-        expires_at_ms: Some(at_ms),
-    });
+fn expire_node(world: &mut Tailnet, id: NodeId, at_ms: i64) {
+    world.ok(op::set_expiry(id.0, Some(at_ms)));
 }
 
 #[test]
 fn a_reset_revives_what_the_wrong_time_expired_and_nothing_that_was_revoked() {
-    let mut world = World::new();
+    let mut world = Tailnet::new();
     let real = world.now;
     let nodes = [1, 2].map(|device| world.add_node(device));
     let pre_auth = [(); 2].map(|()| pre_auth_key(&mut world));
@@ -83,7 +78,7 @@ fn a_reset_revives_what_the_wrong_time_expired_and_nothing_that_was_revoked() {
 
 #[test]
 fn what_was_issued_while_the_time_was_ahead_does_not_last_longer_after_a_reset() {
-    let mut world = World::new();
+    let mut world = Tailnet::new();
     let time_ms = world.now.unix_ms();
     world.replica_up(1, 1);
     let node = world.add_node(1);
@@ -105,7 +100,7 @@ fn what_was_issued_while_the_time_was_ahead_does_not_last_longer_after_a_reset()
 
 #[test]
 fn a_revoked_key_is_expired_by_any_clock_until_it_is_renewed() {
-    let mut world = World::new();
+    let mut world = Tailnet::new();
     let node = world.add_node(1);
     api_key(&mut world, 1);
     expire_node(&mut world, node, 0);
@@ -120,7 +115,7 @@ fn a_revoked_key_is_expired_by_any_clock_until_it_is_renewed() {
 
 #[test]
 fn webhooks_get_expiries_and_their_warnings_after_a_reset() {
-    let mut world = World::new();
+    let mut world = Tailnet::new();
     let time_ms = world.now.unix_ms();
     let node = world.add_node(1);
     expire_node(&mut world, node, time_ms + 48 * HOUR_MS);
@@ -138,6 +133,6 @@ fn webhooks_get_expiries_and_their_warnings_after_a_reset() {
 
 #[test]
 fn the_time_is_not_set_before_1970_when_valid_keys_would_count_as_expired() {
-    let applied = World::new().ok(ResetTime { time_ms: -HOUR_MS });
+    let applied = Tailnet::new().ok(ResetTime { time_ms: -HOUR_MS });
     assert_eq!(applied.set_time, Some(Timestamp::default()));
 }

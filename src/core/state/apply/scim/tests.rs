@@ -2,13 +2,13 @@ use hydrascale_proto::state::v1::{CreateUser, DestroyUser, RefusalCode, ScimLogi
 
 use crate::testing::scim::Status::{Active, Deleted, Inactive};
 use crate::testing::scim::{delete_group, group, login, new_group, user};
-use crate::testing::{World, refusal};
+use crate::testing::{Tailnet, refusal};
 
 #[test]
 fn users_are_linked_by_subject_or_name_in_both_orders() {
     for (external_id, name) in [("a", "other"), ("nickname", "ann"), ("", "ann")] {
         for status in [Inactive, Deleted] {
-            let (mut early, mut late) = (World::new(), World::new());
+            let (mut early, mut late) = (Tailnet::new(), Tailnet::new());
             early.ok(user((1, 0), external_id, name, status));
             early.ok(login("a", "ann", &[]));
             late.ok(login("a", "ann", &[]));
@@ -21,7 +21,7 @@ fn users_are_linked_by_subject_or_name_in_both_orders() {
 #[test]
 fn a_new_name_escapes_no_deactivation_and_gains_no_groups() {
     for status in [Inactive, Deleted] {
-        let mut world = World::new();
+        let mut world = Tailnet::new();
         world.ok(user((1, 0), "", "ann", Active));
         world.ok(user((2, 0), "", "bob", Active));
         world.ok(new_group(1, "ops", &[2]));
@@ -41,7 +41,7 @@ fn a_new_name_escapes_no_deactivation_and_gains_no_groups() {
 
 #[test]
 fn a_subject_ends_links_by_name() {
-    let mut world = World::new();
+    let mut world = Tailnet::new();
     world.ok(user((1, 0), "a", "ann", Active));
     world.ok(user((2, 0), "b", "bob", Active));
     world.ok(new_group(1, "ops", &[1, 2]));
@@ -54,7 +54,7 @@ fn a_subject_ends_links_by_name() {
 
 #[test]
 fn a_reused_name_restores_a_deleted_user_only_at_a_login() {
-    let mut world = World::new();
+    let mut world = Tailnet::new();
     world.ok(login("a", "ann", &[]));
     world.ok(user((1, 0), "ann", "ann", Deleted));
     world.ok(user((2, 0), "ann", "ann", Active));
@@ -65,7 +65,7 @@ fn a_reused_name_restores_a_deleted_user_only_at_a_login() {
 
 #[test]
 fn the_link_of_an_imported_user_follows_a_new_provider_id() {
-    let mut world = World::new();
+    let mut world = Tailnet::new();
     deactivate_imported(&mut world, "k/9", "");
     world.ok(login("k%2F9", "ann", &[]));
     assert_eq!(access(&world, "k%2F9"), "suspended");
@@ -75,7 +75,7 @@ fn the_link_of_an_imported_user_follows_a_new_provider_id() {
 
 #[test]
 fn an_imported_user_is_deactivated_after_others_were_linked_by_oid() {
-    let mut world = World::new();
+    let mut world = Tailnet::new();
     let mut bob = login("b", "bob", &[]);
     let identity = bob.scim_identity.as_mut().unwrap();
     identity.subjects.push("oid-b".into());
@@ -87,7 +87,7 @@ fn an_imported_user_is_deactivated_after_others_were_linked_by_oid() {
 
 #[test]
 fn a_user_waits_for_required_provisioning() {
-    let mut world = World::new();
+    let mut world = Tailnet::new();
     let mut op = login("a", "ann", &[]);
     op.scim_provider.as_mut().unwrap().required = true;
     world.ok(op);
@@ -98,7 +98,7 @@ fn a_user_waits_for_required_provisioning() {
 
 #[test]
 fn a_scim_group_overrides_the_claim_under_both_of_its_names() {
-    let mut world = World::new();
+    let mut world = Tailnet::new();
     let claim = login("a", "ann", &["7f", "all", "ops"]);
     world.ok(claim.clone());
     world.ok(user((1, 0), "a", "ann", Active));
@@ -117,7 +117,7 @@ fn a_scim_group_overrides_the_claim_under_both_of_its_names() {
 
 #[test]
 fn a_list_of_members_writes_only_its_difference() {
-    let mut world = World::new();
+    let mut world = Tailnet::new();
     let ids: Vec<u64> = (1..=20).collect();
     for id in &ids {
         world.ok(user((*id, 0), "", &id.to_string(), Active));
@@ -129,7 +129,7 @@ fn a_list_of_members_writes_only_its_difference() {
 
 #[test]
 fn a_change_of_an_outdated_version_is_refused() {
-    let mut world = World::new();
+    let mut world = Tailnet::new();
     world.ok(user((1, 0), "", "ann", Active));
     world.ok(user((1, 1), "", "ann", Inactive));
     let late = world.apply(user((1, 1), "", "anne", Active));
@@ -137,7 +137,7 @@ fn a_change_of_an_outdated_version_is_refused() {
 }
 
 /// Imports `ann`, and provisions her as inactive.
-fn deactivate_imported(world: &mut World, subject: &str, external_id: &str) {
+fn deactivate_imported(world: &mut Tailnet, subject: &str, external_id: &str) {
     let former = login(subject, "ann", &[]);
     world.ok(CreateUser {
         provider: "oidc".into(),
@@ -154,7 +154,7 @@ fn deactivate_imported(world: &mut World, subject: &str, external_id: &str) {
 }
 
 /// Describes the role and the groups of the user with this subject.
-fn access(world: &World, subject: &str) -> String {
+fn access(world: &Tailnet, subject: &str) -> String {
     let id = format!("https://idp/{subject}");
     let user = world.state.user_by_provider_id(&id).unwrap();
     if user.is_suspended() {

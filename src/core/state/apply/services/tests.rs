@@ -1,11 +1,9 @@
-use hydrascale_proto::state::v1::{
-    AdvertisedService, DeleteNode, OpenMapStream, RenameNode, SetNodeIpv4, SetNodeTags, UpdateNode,
-};
+use hydrascale_proto::state::v1::{AdvertisedService, SetNodeIpv4, SetNodeTags};
 use hydrascale_types::RegionId;
 
 use super::*;
 use crate::State;
-use crate::testing::{World, refusal};
+use crate::testing::{Tailnet, op, refusal};
 
 fn put(name: &str, addresses: &[&str]) -> PutService {
     PutService {
@@ -26,18 +24,18 @@ fn decide(node: NodeId, approved: bool) -> DecideServiceHost {
     }
 }
 
-fn tag(world: &mut World, node: NodeId, tag: &str) {
+fn tag(world: &mut Tailnet, node: NodeId, tag: &str) {
     let (node_id, tags) = (node.0, vec![tag.to_owned()]);
     world.ok(SetNodeTags { node_id, tags });
 }
 
-fn web(world: &World) -> Service {
+fn web(world: &Tailnet) -> Service {
     Service::clone(world.state.services.get("svc:web").unwrap())
 }
 
 #[test]
 fn a_service_and_a_node_never_share_an_address_or_a_name() {
-    let mut world = World::new();
+    let mut world = Tailnet::new();
     let node_id = world.add_node(1).0;
     world.ok(put("svc:host2", &["100.64.0.2"]));
     let second = world.add_node(2);
@@ -53,10 +51,7 @@ fn a_service_and_a_node_never_share_an_address_or_a_name() {
         (world.apply(put("svc:a", &["100.64.0.1"])), "by node 1"),
         (world.apply(put("svc:a", &["100.64.0.2"])), "svc:host2"),
         (
-            world.apply(RenameNode {
-                node_id,
-                given_name,
-            }),
+            world.apply(op::rename_node(node_id, &given_name)),
             "svc:host2",
         ),
         (world.apply(SetNodeIpv4 { node_id, address }), "svc:host2"),
@@ -68,7 +63,7 @@ fn a_service_and_a_node_never_share_an_address_or_a_name() {
 
 #[test]
 fn an_invalid_definition_is_refused() {
-    let mut world = World::new();
+    let mut world = Tailnet::new();
     for op in [
         put("web", &[]),
         put("svc:", &[]),
@@ -86,7 +81,7 @@ fn an_invalid_definition_is_refused() {
 
 #[test]
 fn an_update_keeps_the_addresses_and_the_decisions() {
-    let mut world = World::new();
+    let mut world = Tailnet::new();
     let node = world.add_node(1);
     world.ok(put("svc:web", &[]));
     world.ok(decide(node, false));
@@ -105,7 +100,7 @@ fn an_update_keeps_the_addresses_and_the_decisions() {
 
 #[test]
 fn an_approval_ends_with_the_tags_and_a_refusal_with_the_node() {
-    let mut world = World::new();
+    let mut world = Tailnet::new();
     let [one, other] = [1, 2].map(|device| world.add_node(device));
     world.ok(put("svc:web", &[]));
     assert!(refusal(&world.apply(decide(one, true))).1.contains("tag"));
@@ -115,13 +110,13 @@ fn an_approval_ends_with_the_tags_and_a_refusal_with_the_node() {
         tag(&mut world, node, "tag:other");
     }
     assert_eq!(web(&world).decisions, [(other, false)].into());
-    world.ok(DeleteNode { node_id: other.0 });
+    world.ok(op::delete_node(other.0));
     assert!(web(&world).decisions.is_empty());
 }
 
 #[test]
 fn a_report_is_stored_without_invalid_entries_and_reloaded() {
-    let mut world = World::new();
+    let mut world = Tailnet::new();
     let node = world.add_node(1);
     world.ok(put("svc:web", &[]));
     let entry = |name: &str| AdvertisedService {
@@ -147,22 +142,13 @@ fn a_report_is_stored_without_invalid_entries_and_reloaded() {
 
 #[test]
 fn an_online_node_keeps_its_region_when_its_home_relay_changes() {
-    let mut world = World::new();
+    let mut world = Tailnet::new();
     world.replica_up(1, 1);
     let node = world.add_node(1);
     world.ok(put("svc:web", &[]));
-    world.ok(OpenMapStream {
-        node_id: node.0,
-        replica_id: 1,
-        incarnation: 1,
-        ..Default::default()
-    });
+    world.ok(op::open_stream(node.0, 1, 1));
     for home in [900, 901, 902] {
-        world.ok(UpdateNode {
-            node_id: node.0,
-            home_derp: Some(home),
-            ..Default::default()
-        });
+        world.ok(op::report_home(node.0, home));
     }
     let state = State::load(world.rows()).unwrap();
     let region = state.services.region_of(state.node(node).unwrap());
@@ -187,7 +173,7 @@ fn a_host_that_serves_nothing_is_ready_only_if_ports_are_not_validated() {
 
 #[test]
 fn a_random_address_is_not_the_next_one_and_does_not_move_the_sequence() {
-    let mut world = World::new();
+    let mut world = Tailnet::new();
     world.ok(PutService {
         entropy: 1_000_000,
         random_addresses: true,

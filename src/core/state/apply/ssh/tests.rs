@@ -1,7 +1,6 @@
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{
-    Batch, Command, DecideSshCheck, DeleteNode, RefusalCode, SetNodeTags, SetPolicy, StartSshCheck,
-    StartWebClientCheck,
+    Batch, Command, DecideSshCheck, RefusalCode, StartSshCheck, StartWebClientCheck,
 };
 use hydrascale_types::{NodeId, Timestamp};
 
@@ -9,21 +8,21 @@ use super::MAX_SSH_CHECKS;
 use crate::SshLogin;
 use crate::query::SSH_APPROVAL_LIFE;
 use crate::ssh_login_limit::{CHECKS_PER_OWNER_MAX, CHECKS_PER_PAIR_MAX};
-use crate::testing::{World, refusal, registration};
+use crate::testing::{Tailnet, op, refusal, registration};
 
 /// Creates a tailnet with this number of nodes.
-fn world(nodes: u8) -> (World, Vec<NodeId>) {
-    let mut world = World::new();
+fn world(nodes: u8) -> (Tailnet, Vec<NodeId>) {
+    let mut world = Tailnet::new();
     let ids = (1..=nodes).map(|device| world.add_node(device)).collect();
     (world, ids)
 }
 
-/// Returns the time at which a login as the user of [`World::start_ssh_check`] was approved.
-fn approved_at(world: &World, src: NodeId, dst: NodeId) -> Option<Timestamp> {
+/// Returns the time at which a login as the user of [`Tailnet::start_ssh_check`] was approved.
+fn approved_at(world: &Tailnet, src: NodeId, dst: NodeId) -> Option<Timestamp> {
     approved_as(world, src, dst, "deploy")
 }
 
-fn approved_as(world: &World, src: NodeId, dst: NodeId, local_user: &str) -> Option<Timestamp> {
+fn approved_as(world: &Tailnet, src: NodeId, dst: NodeId, local_user: &str) -> Option<Timestamp> {
     world.state.ssh_approved_at(&SshLogin {
         src,
         dst,
@@ -104,10 +103,7 @@ fn an_approval_ends_with_the_policy_that_it_was_given_under() {
     let (mut world, nodes) = world(2);
     let auth_id = world.start_ssh_check(nodes[0], nodes[1]);
     world.decide_ssh_check(&auth_id, true);
-    world.ok(SetPolicy {
-        text: "{}".into(),
-        ..Default::default()
-    });
+    world.ok(op::set_policy("{}"));
     assert_eq!(approved_at(&world, nodes[0], nodes[1]), None);
     let again = world.start_ssh_check(nodes[0], nodes[1]);
     world.decide_ssh_check(&again, true);
@@ -130,16 +126,13 @@ fn an_approval_is_forgotten_after_the_longest_period() {
 #[test]
 fn a_node_with_a_new_owner_or_key_is_checked_again() {
     let (mut world, nodes) = world(3);
-    let approve = |world: &mut World, src| {
+    let approve = |world: &mut Tailnet, src| {
         let auth_id = world.start_ssh_check(src, nodes[2]);
         world.decide_ssh_check(&auth_id, true);
         assert!(approved_at(world, src, nodes[2]).is_some());
     };
     approve(&mut world, nodes[0]);
-    world.ok(SetNodeTags {
-        node_id: nodes[0].0,
-        tags: vec!["tag:web".into()],
-    });
+    world.ok(op::set_tags(nodes[0].0, &["tag:web"]));
     assert_eq!(approved_at(&world, nodes[0], nodes[2]), None);
     approve(&mut world, nodes[1]);
     let owner = world.state.node(nodes[1]).unwrap().user_id.unwrap();
@@ -147,9 +140,7 @@ fn a_node_with_a_new_owner_or_key_is_checked_again() {
     world.ok(registration(2, 77, &key));
     assert_eq!(approved_at(&world, nodes[1], nodes[2]), None);
     approve(&mut world, nodes[1]);
-    world.ok(DeleteNode {
-        node_id: nodes[1].0,
-    });
+    world.ok(op::delete_node(nodes[1].0));
     assert_eq!(approved_at(&world, nodes[1], nodes[2]), None);
 }
 
@@ -166,7 +157,7 @@ fn an_approval_as_guest_opens_nothing_as_root() {
 #[test]
 fn a_login_that_waits_while_its_node_changes_hands_cannot_be_approved() {
     let (mut world, nodes) = world(3);
-    let late = |world: &mut World, auth_id: &str| {
+    let late = |world: &mut Tailnet, auth_id: &str| {
         let applied = world.apply(decide(auth_id, true));
         assert_eq!(refusal(&applied).0, RefusalCode::LoginNotFound);
         assert!(world.state.ssh_approvals.is_empty());
@@ -180,17 +171,14 @@ fn a_login_that_waits_while_its_node_changes_hands_cannot_be_approved() {
     for gone in [nodes[0], nodes[1]] {
         let waiting = world.start_ssh_check(nodes[0], nodes[1]);
         let unconcerned = world.start_ssh_check(nodes[2], nodes[2]);
-        world.ok(SetNodeTags {
-            node_id: gone.0,
-            tags: vec![format!("tag:x{gone}")],
-        });
+        world.ok(op::set_tags(gone.0, &[&format!("tag:x{gone}")]));
         late(&mut world, &waiting);
         assert!(world.state.ssh_check(&unconcerned).is_some());
     }
     for gone in [nodes[0], nodes[1]] {
         let (src, dst) = (nodes[2], gone);
         let waiting = world.start_ssh_check(src, dst);
-        world.ok(DeleteNode { node_id: gone.0 });
+        world.ok(op::delete_node(gone.0));
         late(&mut world, &waiting);
     }
 }
@@ -200,10 +188,7 @@ fn approvals_at_a_node_end_when_it_goes_to_another_owner() {
     let (mut world, nodes) = world(2);
     let auth_id = world.start_ssh_check(nodes[0], nodes[1]);
     world.decide_ssh_check(&auth_id, true);
-    world.ok(SetNodeTags {
-        node_id: nodes[1].0,
-        tags: vec!["tag:web".into()],
-    });
+    world.ok(op::set_tags(nodes[1].0, &["tag:web"]));
     assert_eq!(approved_at(&world, nodes[0], nodes[1]), None);
 }
 

@@ -1,10 +1,11 @@
 //! Registrations with and without a valid pre-auth key.
 
 use super::*;
+use crate::testing::op;
 
 #[test]
 fn an_unknown_or_wrong_key_is_refused() {
-    let mut world = World::new();
+    let mut world = Tailnet::new();
     let user = world.create_user("alice");
     let key = world.auth_key(user);
     let mut wrong = key.clone();
@@ -20,7 +21,7 @@ fn an_unknown_or_wrong_key_is_refused() {
 
 #[test]
 fn ended_keys_say_how_they_ended() {
-    let mut world = World::new();
+    let mut world = Tailnet::new();
     let user = world.create_user("alice");
     let key = world.auth_key(user);
     let forever = world.create_key(CreatePreAuthKey {
@@ -45,7 +46,7 @@ fn ended_keys_say_how_they_ended() {
 
 #[test]
 fn a_one_time_key_lets_in_one_device() {
-    let mut world = World::new();
+    let mut world = Tailnet::new();
     let user = world.create_user("alice");
     let key = one_time_key(&mut world, user);
     assert!(world.ok(registration(1, 1, &key)).change.keys);
@@ -62,7 +63,7 @@ fn a_one_time_key_lets_in_one_device() {
 
 #[test]
 fn a_forced_login_with_a_one_time_key_is_not_refused_as_already_used() {
-    let mut world = World::new();
+    let mut world = Tailnet::new();
     let user = world.create_user("alice");
     let reusable = world.auth_key(user);
     let id = world.register(1, &reusable);
@@ -82,7 +83,7 @@ fn a_forced_login_with_a_one_time_key_is_not_refused_as_already_used() {
 
 #[test]
 fn a_refused_registration_leaves_a_one_time_key_unused() {
-    let mut world = World::new();
+    let mut world = Tailnet::new();
     let user = world.create_user("alice");
     let reusable = world.auth_key(user);
     world.register(1, &reusable);
@@ -95,7 +96,7 @@ fn a_refused_registration_leaves_a_one_time_key_unused() {
 
 #[test]
 fn a_restart_with_a_spent_expired_or_deleted_key_changes_nothing() {
-    let mut world = World::new();
+    let mut world = Tailnet::new();
     let user = world.create_user("alice");
     let key = one_time_key(&mut world, user);
     let id = world.register(1, &key);
@@ -110,7 +111,7 @@ fn a_restart_with_a_spent_expired_or_deleted_key_changes_nothing() {
 
 #[test]
 fn a_restart_with_a_fresh_one_time_key_spends_it() {
-    let mut world = World::new();
+    let mut world = Tailnet::new();
     let user = world.create_user("alice");
     let reusable = world.auth_key(user);
     let id = world.register(1, &reusable);
@@ -121,7 +122,7 @@ fn a_restart_with_a_fresh_one_time_key_spends_it() {
 
 #[test]
 fn a_new_node_key_of_the_same_device_keeps_id_and_addresses() {
-    let mut world = World::new();
+    let mut world = Tailnet::new();
     let user = world.create_user("alice");
     let key = world.auth_key(user);
     let id = world.register(1, &key);
@@ -138,15 +139,12 @@ fn a_new_node_key_of_the_same_device_keeps_id_and_addresses() {
 
 #[test]
 fn an_expired_node_needs_a_valid_key() {
-    let mut world = World::new();
+    let mut world = Tailnet::new();
     let user = world.create_user("alice");
     let spent = one_time_key(&mut world, user);
     let id = world.register(1, &spent);
     let now = Some(world.now.unix_ms());
-    world.ok(SetNodeExpiry {
-        node_id: id.0,
-        expires_at_ms: now,
-    });
+    world.ok(op::set_expiry(id.0, now));
     assert_eq!(
         refused(&mut world, registration(1, 1, &spent)).0,
         RefusalCode::AuthKeyUsed
@@ -163,7 +161,7 @@ fn an_expired_node_needs_a_valid_key() {
 
 #[test]
 fn another_users_key_makes_a_second_node_of_the_device() {
-    let mut world = World::new();
+    let mut world = Tailnet::new();
     let alice = world.create_user("alice");
     let bob = world.create_user("bob");
     let (key_a, key_b) = (world.auth_key(alice), world.auth_key(bob));

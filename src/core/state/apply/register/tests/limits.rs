@@ -1,9 +1,10 @@
 //! Limits on the nodes of a user and of a key.
 
 use super::*;
+use crate::testing::op;
 
-fn limited(nodes_per_user_max: u32, nodes_per_key_max: u32) -> (World, UserId) {
-    let mut world = World::new();
+fn limited(nodes_per_user_max: u32, nodes_per_key_max: u32) -> (Tailnet, UserId) {
+    let mut world = Tailnet::new();
     let mut settings = settings();
     settings.nodes_per_user_max = nodes_per_user_max;
     settings.nodes_per_key_max = nodes_per_key_max;
@@ -27,7 +28,7 @@ fn a_reusable_key_does_not_register_without_end() {
     let third = world.register(3, &other);
     assert!(world.ok(registration(3, 3, &key)).writes.is_empty());
     assert_eq!(refused(&mut world, registration(3, 13, &key)).0, code);
-    world.delete_node(first);
+    world.ok(op::delete_node(first.0));
     assert_eq!(arrive(&mut world, registration(3, 13, &key)).id, third);
 }
 

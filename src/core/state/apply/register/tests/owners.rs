@@ -6,21 +6,18 @@ use hydrascale_proto::state::v1::{
 };
 
 use super::*;
-use crate::testing::Key;
+use crate::testing::{Key, op};
 
 /// Returns a tailnet with a user, and a node with `tag:blue` that an administrator has equipped.
-fn blue_router() -> (World, Key, Node) {
-    let mut world = World::new();
+fn blue_router() -> (Tailnet, Key, Node) {
+    let mut world = Tailnet::new();
     world.create_user("alice");
     let key = tagged_key(&mut world, "tag:blue");
     let node_id = world.register(1, &key).0;
     let routes = vec!["10.0.0.0/8".to_owned()];
     world.ok(SetApprovedRoutes { node_id, routes });
     let given_name = "database".to_owned();
-    world.ok(RenameNode {
-        node_id,
-        given_name,
-    });
+    world.ok(op::rename_node(node_id, &given_name));
     let updates = vec![Attribute {
         name: "custom:trusted".into(),
         json: "true".into(),
@@ -33,18 +30,15 @@ fn blue_router() -> (World, Key, Node) {
     (world, key, node)
 }
 
-fn log_out(world: &mut World) {
+fn log_out(world: &mut Tailnet) {
     world.ok(LogoutNode {
         machine_key: vec![1; 32].into(),
         node_key: vec![1; 32].into(),
     });
 }
 
-fn expire(world: &mut World) {
-    world.ok(SetNodeExpiry {
-        node_id: 1,
-        expires_at_ms: Some(0),
-    });
+fn expire(world: &mut Tailnet) {
+    world.ok(op::set_expiry(1, Some(0)));
 }
 
 fn assert_has_no_grants(node: &Node) {

@@ -1,10 +1,11 @@
 //! Tags of pre-auth keys, and tags requested by clients.
 
 use super::*;
+use crate::testing::op;
 
 #[test]
 fn a_tagged_key_makes_a_node_that_its_tags_own_and_that_never_expires() {
-    let mut world = World::new();
+    let mut world = Tailnet::new();
     let mut with_expiry = settings();
     with_expiry.node_expiry_ms = 1_000;
     world.ok(UpdateSettings {
@@ -21,7 +22,7 @@ fn a_tagged_key_makes_a_node_that_its_tags_own_and_that_never_expires() {
 
 #[test]
 fn a_tagged_key_takes_over_the_devices_only_node() {
-    let mut world = World::new();
+    let mut world = Tailnet::new();
     let user = world.create_user("alice");
     let key = world.auth_key(user);
     let id = world.register(1, &key);
@@ -45,7 +46,7 @@ fn a_tagged_key_takes_over_the_devices_only_node() {
 
 #[test]
 fn a_tagged_key_for_a_device_of_two_users_is_ambiguous() {
-    let mut world = World::new();
+    let mut world = Tailnet::new();
     let alice = world.create_user("alice");
     let bob = world.create_user("bob");
     let (key_a, key_b) = (world.auth_key(alice), world.auth_key(bob));
@@ -59,21 +60,18 @@ fn a_tagged_key_for_a_device_of_two_users_is_ambiguous() {
 
 #[test]
 fn a_node_that_was_tagged_since_comes_back_with_its_users_spent_key() {
-    let mut world = World::new();
+    let mut world = Tailnet::new();
     let user = world.create_user("alice");
     let key = one_time_key(&mut world, user);
     let id = world.register(1, &key);
-    world.ok(SetNodeTags {
-        node_id: id.0,
-        tags: vec!["tag:web".into()],
-    });
+    world.ok(op::set_tags(id.0, &["tag:web"]));
     assert_eq!(done_id(&world.ok(registration(1, 1, &key))), id.0);
     assert_eq!(node(&world, id).tags, ["tag:web"]);
 }
 
 #[test]
 fn requested_tags_must_be_the_keys() {
-    let mut world = World::new();
+    let mut world = Tailnet::new();
     let key = tagged_key(&mut world, "tag:web");
     let with = |tag: &str| RegisterNode {
         hostinfo_json: format!(r#"{{"RequestTags":["{tag}"]}}"#)
@@ -93,11 +91,8 @@ fn requested_tags_must_be_the_keys() {
 
 #[test]
 fn a_policy_gives_tags_beyond_the_keys() {
-    let mut world = World::new();
-    world.ok(SetPolicy {
-        text: "{}".into(),
-        ..Default::default()
-    });
+    let mut world = Tailnet::new();
+    world.ok(op::set_policy("{}"));
     let user = world.create_user("alice");
     let own = world.auth_key(user);
     let tagged = tagged_key(&mut world, "tag:web");
@@ -119,11 +114,8 @@ fn a_policy_gives_tags_beyond_the_keys() {
 
 #[test]
 fn a_node_that_logs_in_again_with_its_users_key_takes_the_tags_it_asks_for() {
-    let mut world = World::new();
-    world.ok(SetPolicy {
-        text: "{}".into(),
-        ..Default::default()
-    });
+    let mut world = Tailnet::new();
+    world.ok(op::set_policy("{}"));
     let user = world.create_user("alice");
     let key = world.auth_key(user);
     let id = world.register(1, &key);

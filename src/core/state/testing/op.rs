@@ -1,0 +1,128 @@
+//! Commands that many tests need.
+
+use hydrascale_proto::state::v1;
+use hydrascale_proto::state::v1::command::Op;
+
+use super::{proof_of, registration_with};
+
+/// Applies everything that is due.
+pub fn tick() -> Op {
+    Op::Tick(v1::Tick {})
+}
+
+/// Creates a local user.
+pub fn create_user(name: &str) -> Op {
+    Op::CreateUser(v1::CreateUser {
+        name: name.to_owned(),
+        ..Default::default()
+    })
+}
+
+/// Renames a user.
+pub fn rename_user(user_id: u64, name: &str) -> Op {
+    let name = name.to_owned();
+    Op::RenameUser(v1::RenameUser { user_id, name })
+}
+
+/// Sets the role of a user, a [`v1::UserRole`].
+pub fn set_role(user_id: u64, role: impl Into<i32>) -> Op {
+    let role = role.into();
+    Op::SetUserRole(v1::SetUserRole { user_id, role })
+}
+
+/// Suspends or restores a user, as an administrator.
+pub fn suspend(user_id: u64, suspended: bool) -> Op {
+    Op::SetUserSuspended(v1::SetUserSuspended {
+        user_id,
+        by: v1::SuspendedBy::Admin.into(),
+        suspended,
+    })
+}
+
+/// Sets the policy.
+pub fn set_policy(text: &str) -> Op {
+    Op::SetPolicy(v1::SetPolicy {
+        text: text.to_owned(),
+        ..Default::default()
+    })
+}
+
+/// Registers the Linux device `host{device}` with the key of a user of the builder. The bytes of its
+/// machine key are `device`, and those of its node key are `device + 100`.
+pub fn register(device: u8, user: &str) -> Op {
+    registration_with(device, device + 100, proof_of(user)).into()
+}
+
+/// Deletes a node.
+pub fn delete_node(node_id: u64) -> Op {
+    Op::DeleteNode(v1::DeleteNode { node_id })
+}
+
+/// Renames a node.
+pub fn rename_node(node_id: u64, name: &str) -> Op {
+    Op::RenameNode(v1::RenameNode {
+        node_id,
+        given_name: name.to_owned(),
+    })
+}
+
+/// Sets the key expiry of a node; `None` means never.
+pub fn set_expiry(node_id: u64, expires_at_ms: Option<i64>) -> Op {
+    Op::SetNodeExpiry(v1::SetNodeExpiry {
+        node_id,
+        expires_at_ms,
+    })
+}
+
+/// Replaces the tags of a node.
+pub fn set_tags(node_id: u64, tags: &[&str]) -> Op {
+    let tags = owned(tags);
+    Op::SetNodeTags(v1::SetNodeTags { node_id, tags })
+}
+
+/// Replaces the approved routes of a node.
+pub fn set_routes(node_id: u64, routes: &[&str]) -> Op {
+    let routes = owned(routes);
+    Op::SetApprovedRoutes(v1::SetApprovedRoutes { node_id, routes })
+}
+
+/// Stores the Hostinfo that a node reported.
+pub fn report_hostinfo(node_id: u64, json: &str) -> Op {
+    Op::UpdateNode(v1::UpdateNode {
+        node_id,
+        hostinfo_json: json.to_owned().into(),
+        ..Default::default()
+    })
+}
+
+/// Stores the home region that a node reported.
+pub fn report_home(node_id: u64, region: u32) -> Op {
+    Op::UpdateNode(v1::UpdateNode {
+        node_id,
+        home_derp: Some(region),
+        ..Default::default()
+    })
+}
+
+/// Records a map stream of a node on a replica.
+pub fn open_stream(node_id: u64, replica_id: u64, incarnation: u64) -> Op {
+    Op::OpenMapStream(v1::OpenMapStream {
+        node_id,
+        replica_id,
+        incarnation,
+        ..Default::default()
+    })
+}
+
+/// Declares a replica dead.
+pub fn replica_down(replica_id: u64, incarnation: u64) -> Op {
+    Op::ReplicaDown(v1::ReplicaDown {
+        replica_id,
+        incarnation,
+        ..Default::default()
+    })
+}
+
+pub(super) fn owned(texts: &[&str]) -> Vec<String> {
+    texts.iter().map(ToString::to_string).collect()
+}
