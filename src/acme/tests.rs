@@ -3,10 +3,10 @@
 use axum::Router;
 use axum::body::{Body, to_bytes};
 use axum::http::Request;
-use hydrascale_cluster::{Cluster, plain_tailnet};
+use hydrascale_cluster::Cluster;
+use hydrascale_cluster::testing::{Start as _, Tailnet};
 use hydrascale_config::ServerUrl;
 use hydrascale_proto::state::v1 as pb;
-use hydrascale_proto::state::v1::command::Op;
 use hydrascale_raft::{Keyring, SealingKeys};
 use hydrascale_types::{ReplicaId, Timestamp};
 use rcgen::{CertificateParams, KeyPair, date_time_ymd};
@@ -35,13 +35,13 @@ async fn set_mode(cluster: &Cluster, mode: pb::AcmeMode) {
         mode: mode.into(),
         only_before_tailnet: false,
     };
-    cluster.propose(Op::SetAcmeMode(op)).await.unwrap();
+    cluster.ok(op).await;
 }
 
 async fn store(cluster: &Cluster, change: impl FnOnce(&mut pb::AcmeProgress)) {
     let mut op = pb::SetAcmeProgress::default();
     change(op.progress.insert(Box::default()));
-    cluster.propose(Op::SetAcmeProgress(op)).await.unwrap();
+    cluster.ok(op).await;
 }
 
 /// Returns the status, followed by the target of a redirect or by the body.
@@ -58,7 +58,7 @@ async fn get(router: &Router, path: &str) -> String {
 
 #[tokio::test]
 async fn a_lagging_replica_answers_the_challenge_and_then_needs_no_leader() {
-    let (leader, control) = Cluster::local(plain_tailnet(), NOW).await.unwrap();
+    let (leader, control) = Tailnet::builder().at(NOW).start().await;
     let lagging = control.join_lagging(ReplicaId(2)).await.unwrap();
     let challenge = pb::AcmeChallenge {
         token: "abc".into(),
@@ -91,7 +91,7 @@ async fn a_lagging_replica_answers_the_challenge_and_then_needs_no_leader() {
 
 #[tokio::test]
 async fn plain_http_ends_only_in_the_mode_tls_only() {
-    let (cluster, _control) = Cluster::local(plain_tailnet(), NOW).await.unwrap();
+    let (cluster, _control) = Tailnet::builder().at(NOW).start().await;
     let responder = Responder::new(keys(&cluster), AcmeMetrics::default());
     let router = plain_client_routes(
         responder,
@@ -111,7 +111,7 @@ async fn plain_http_ends_only_in_the_mode_tls_only() {
 
 #[tokio::test]
 async fn only_a_complete_and_valid_chain_with_the_ordered_key_and_name_is_used() {
-    let (cluster, _control) = Cluster::local(plain_tailnet(), NOW).await.unwrap();
+    let (cluster, _control) = Tailnet::builder().at(NOW).start().await;
     let (keys, key) = (keys(&cluster), KeyPair::generate().unwrap());
     let encrypted = keys.encrypt(CERTIFICATE_KEY, key.serialized_der()).unwrap();
     let settings = pb::AcmeSettings {

@@ -96,7 +96,6 @@ mod tests {
     use hydrascale_proto::state::v1::SyncUser;
     use serde_json::json;
 
-    use super::*;
     use crate::testing::TestTailnet;
     use hydrascale_config::{Config, Environment};
 
@@ -113,7 +112,7 @@ mod tests {
                 provider_id: format!("{issuer}/1"),
                 ..SyncUser::default()
             };
-            tailnet.propose(Op::SyncUser(user)).await;
+            tailnet.propose(user).await;
             let path = format!("/user/{id}/role/admin");
             let (status, body) = tailnet.call("POST", &path, Some(json!({}))).await;
             assert_eq!(status, expected);

@@ -5,16 +5,16 @@ use std::time::Duration;
 use axum::Router;
 use axum::body::{Body, to_bytes};
 use axum::http::{Method, Request, Response};
+use hydrascale_cluster::testing::{Start as _, Tailnet};
 use hydrascale_cluster::{Cluster, LocalControl};
 use hydrascale_config::{OidcConfig, PolicyMode};
 use hydrascale_maps::map_stream::MapStreams;
 use hydrascale_net::clock::Clock;
 use hydrascale_netmap::NetmapConfig;
 use hydrascale_proto::state::v1::command::Op;
-use hydrascale_proto::state::v1::{
-    CreateApiKey, Done, InitTailnet, PreAuthKeyProof, RegisterNode, Settings, StartLogin,
-};
+use hydrascale_proto::state::v1::{CreateApiKey, Done, PreAuthKeyProof, RegisterNode, StartLogin};
 use hydrascale_state::secret::{SecretKind, SecretText};
+use hydrascale_state::testing::{PEPPER, login, registration_with};
 use hydrascale_types::{ReplicaId, Timestamp};
 use serde_json::{Value, json};
 use tower::ServiceExt;
@@ -25,7 +25,6 @@ use crate::webhooks::WebhookOptions;
 
 /// Time at which the tailnet is created.
 const START_MS: i64 = 1_750_000_000_123;
-const PEPPER: [u8; 32] = [7; 32];
 
 /// Tailnet on one in-memory replica.
 pub struct TestTailnet {
@@ -43,20 +42,8 @@ pub struct TestTailnet {
 impl TestTailnet {
     /// Creates a tailnet without users.
     pub async fn new() -> Self {
-        let init = InitTailnet {
-            settings: Some(Settings {
-                ipv4_prefix: "100.64.0.0/10".to_owned(),
-                ephemeral_inactivity_ms: 120_000,
-                login_ttl_ms: 900_000,
-                stream_grace_ms: 10_000,
-                replica_grace_ms: 25_000,
-                ..Default::default()
-            }),
-            noise_private_key: vec![1; 32].into(),
-            secret_pepper: PEPPER.to_vec().into(),
-        };
         let start = Timestamp::from_unix_ms(START_MS);
-        let (cluster, control) = Cluster::local(init, start).await.unwrap();
+        let (cluster, control) = Tailnet::builder().at(start).ipv4_only().start().await;
         let clock = || Timestamp::from_unix_ms(START_MS);
         // Tests record map streams without a client. `MapStreams` closes such records of its own
         // replica in the background, so it gets a replica that no test uses.
@@ -140,8 +127,8 @@ impl TestTailnet {
     }
 
     /// Proposes an operation that must succeed.
-    pub async fn propose(&self, op: Op) -> Done {
-        self.cluster.propose(op).await.unwrap()
+    pub async fn propose(&self, op: impl Into<Op>) -> Done {
+        self.cluster.ok(op).await
     }
 
     /// Returns the time after `by` on the log's clock.
@@ -169,35 +156,23 @@ impl TestTailnet {
             secret_hash: secret.hash(&PEPPER).to_vec().into(),
         };
         self.devices += 1;
-        self.propose(Op::RegisterNode(RegisterNode {
-            machine_key: vec![self.devices; 32].into(),
-            node_key: vec![self.devices + 100; 32].into(),
-            hostinfo_json: json!({ "Hostname": hostname })
-                .to_string()
-                .into_bytes()
-                .into(),
-            capver: 130,
-            auth_key: Some(proof),
-            ..Default::default()
-        }))
-        .await;
+        self.cluster
+            .ok(RegisterNode {
+                hostinfo_json: json!({ "Hostname": hostname }).to_string().into(),
+                ..registration_with(self.devices, self.devices + 100, proof)
+            })
+            .await;
     }
 
     /// Starts the interactive login of a new device.
     pub async fn pending_login(&mut self, auth_id: &str, hostname: &str) {
         self.devices += 1;
-        self.propose(Op::StartLogin(StartLogin {
-            auth_id: auth_id.to_owned(),
-            machine_key: vec![self.devices; 32].into(),
-            node_key: vec![self.devices + 100; 32].into(),
-            hostinfo_json: json!({ "Hostname": hostname })
-                .to_string()
-                .into_bytes()
-                .into(),
-            capver: 130,
-            ..Default::default()
-        }))
-        .await;
+        self.cluster
+            .ok(StartLogin {
+                hostinfo_json: json!({ "Hostname": hostname }).to_string().into(),
+                ..login(auth_id, self.devices, self.devices + 100)
+            })
+            .await;
     }
 
     /// Stores an API key and returns its text.

@@ -17,7 +17,6 @@ use std::time::Duration;
 use hydrascale_config::telemetry::LogLines;
 use hydrascale_config::telemetry::testing::Exports;
 use hydrascale_proto::state::v1::StartSshCheck;
-use hydrascale_proto::state::v1::command::Op;
 use hydrascale_types::{NodeId, ReplicaId, Timestamp};
 use serde_json::{Value, json};
 
@@ -473,7 +472,7 @@ async fn an_ssh_login_is_approved_or_rejected_by_its_id_alone() {
             dst_node_id: 2,
             local_user: "root".to_owned(),
         };
-        tailnet.propose(Op::StartSshCheck(op)).await;
+        tailnet.propose(op).await;
         let (path, body) = (format!("/auth/{path}"), json!({"authId": auth_id}));
         for _ in 0..2 {
             assert_eq!(tailnet.ok("POST", &path, body.clone()).await, json!({}));

@@ -66,16 +66,11 @@ impl Cluster {
 
 #[cfg(test)]
 mod tests {
-    use hydrascale_types::Timestamp;
-
-    use super::*;
-    use crate::plain_tailnet;
+    use crate::testing::{Start as _, Tailnet};
 
     #[tokio::test]
     async fn an_alarm_is_one_line_of_the_status_until_it_is_cleared() {
-        let (cluster, _control) = Cluster::local(plain_tailnet(), Timestamp::default())
-            .await
-            .unwrap();
+        let (cluster, _control) = Tailnet::builder().start().await;
         cluster.raise_alarm("DNS provider", "no\nanswer").await;
         assert_eq!(cluster.report().warnings, ["DNS provider: no answer"]);
         cluster.clear_alarm("DNS provider").await;

@@ -262,10 +262,10 @@ async fn propose_settings(cluster: &Cluster, init: &pb::InitTailnet) -> Result<(
 
 #[cfg(test)]
 mod tests {
-    use hydrascale_types::Timestamp;
+    use hydrascale_state::testing::init;
 
     use super::*;
-    use crate::plain_tailnet;
+    use crate::testing::{Start as _, Tailnet};
 
     const WAIT_TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -297,10 +297,6 @@ mod tests {
         }
     }
 
-    fn now() -> Timestamp {
-        Timestamp::from_unix_ms(1_800_000_000_000)
-    }
-
     fn announce_in(
         cluster: &Cluster,
         announcement: Announcement,
@@ -316,11 +312,11 @@ mod tests {
 
     #[tokio::test]
     async fn an_old_copy_of_a_data_folder_ends_the_replica_and_says_why() {
-        let (cluster, _log) = Cluster::local(plain_tailnet(), now()).await.unwrap();
-        cluster.propose(Op::ReplicaUp(up(7))).await.unwrap();
+        let (cluster, _log) = Tailnet::builder().start().await;
+        cluster.ok(up(7)).await;
         let mut tasks = JoinSet::new();
         let announcement = Announcement {
-            init: plain_tailnet(),
+            init: init(),
             init_check: InitCheck::Passed,
             up: up(6),
         };
@@ -333,11 +329,11 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_replica_that_finds_no_leader_goes_on_trying_ever_less_often() {
-        let (cluster, log) = Cluster::local(plain_tailnet(), now()).await.unwrap();
+        let (cluster, log) = Tailnet::builder().start().await;
         log.set_available(false);
         let mut tasks = JoinSet::new();
         let announcement = Announcement {
-            init: plain_tailnet(),
+            init: init(),
             init_check: InitCheck::Passed,
             up: up(1),
         };
@@ -351,12 +347,9 @@ mod tests {
 
     #[tokio::test]
     async fn a_restart_with_another_configuration_changes_the_settings() {
-        let (cluster, _log) = Cluster::local(plain_tailnet(), now()).await.unwrap();
+        let (cluster, _log) = Tailnet::builder().ipv4_only().start().await;
         let mut tasks = JoinSet::new();
-        let mut dual = plain_tailnet();
-        if let Some(settings) = &mut dual.settings {
-            settings.ipv6_prefix = "fd7a:115c:a1e0::/48".to_owned();
-        }
+        let dual = init();
         let mut changes = cluster.subscribe();
         let announcement = Announcement {
             init: dual.clone(),
@@ -376,9 +369,9 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_reload_is_announced_without_replacing_the_settings_of_another_replica() {
-        let (cluster, _log) = Cluster::local(plain_tailnet(), now()).await.unwrap();
+        let (cluster, _log) = Tailnet::builder().start().await;
         let with_notice = |notice: &str| Announcement {
-            init: plain_tailnet(),
+            init: init(),
             init_check: InitCheck::Passed,
             up: pb::ReplicaUp {
                 config: Some(pb::ConfigSummary {
@@ -402,10 +395,10 @@ mod tests {
         sleep(WAIT_TIMEOUT).await;
         assert_eq!(stored(), wanted.get().up.config);
 
-        let mut settings = plain_tailnet().settings;
+        let mut settings = init().settings;
         settings.as_mut().unwrap().node_expiry_ms = 1000;
         let of_another_replica = Op::UpdateSettings(pb::UpdateSettings { settings });
-        cluster.propose(of_another_replica).await.unwrap();
+        cluster.ok(of_another_replica).await;
         wanted.set(with_notice("second"));
         sleep(WAIT_TIMEOUT).await;
         assert_eq!(stored(), wanted.get().up.config);
@@ -414,7 +407,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_renewed_relay_certificate_is_announced() {
-        let (cluster, _log) = Cluster::local(plain_tailnet(), now()).await.unwrap();
+        let (cluster, _log) = Tailnet::builder().start().await;
         let up = pb::ReplicaUp {
             relay: Some(pb::Relay {
                 hostname: "relay.example".to_owned(),
@@ -427,7 +420,7 @@ mod tests {
         let (renew, cert_name) = watch::channel(Some("sha256-raw:old".to_owned()));
         let mut tasks = JoinSet::new();
         let announcement = Announcement {
-            init: plain_tailnet(),
+            init: init(),
             init_check: InitCheck::Passed,
             up,
         };
@@ -439,11 +432,9 @@ mod tests {
 
     #[tokio::test]
     async fn a_damaged_key_file_does_not_stop_a_replica_of_an_existing_tailnet() {
-        let (cluster, _) = Cluster::local(plain_tailnet(), Timestamp::default())
-            .await
-            .unwrap();
+        let (cluster, _) = Tailnet::builder().start().await;
         let announcement = Announcement {
-            init: plain_tailnet(),
+            init: init(),
             init_check: InitCheck::Failed("damaged".to_owned()),
             up: up(1),
         };

@@ -51,16 +51,10 @@ impl Cluster {
 
 #[cfg(test)]
 mod tests {
-    use hydrascale_types::Timestamp;
     use tokio::time::sleep;
 
     use super::*;
-    use crate::{LocalControl, plain_tailnet};
-
-    async fn start() -> (Cluster, LocalControl) {
-        let local = Cluster::local(plain_tailnet(), Timestamp::default());
-        local.await.unwrap()
-    }
+    use crate::testing::{Start as _, Tailnet, op};
 
     fn event(action: &str, target: &str) -> AuditEvent {
         AuditEvent {
@@ -79,12 +73,9 @@ mod tests {
 
     #[tokio::test]
     async fn a_change_and_its_record_are_one_log_entry() {
-        let (cluster, _control) = start().await;
+        let (cluster, _control) = Tailnet::builder().start().await;
         let create = |name: &str| {
-            let op = Op::CreateUser(pb::CreateUser {
-                name: name.to_owned(),
-                ..Default::default()
-            });
+            let op = op::create_user(name);
             cluster.propose_audited(op, event("user.create", name))
         };
         let index = cluster.applied_index();
@@ -97,7 +88,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn strangers_cause_one_log_entry_per_minute() {
-        let (cluster, _control) = start().await;
+        let (cluster, _control) = Tailnet::builder().start().await;
         let index = cluster.applied_index();
         for number in 0..170 {
             let stranger = AuditEvent {
@@ -112,7 +103,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_flood_without_a_leader_becomes_one_log_entry_and_hides_no_other_action() {
-        let (cluster, control) = start().await;
+        let (cluster, control) = Tailnet::builder().start().await;
         let index = cluster.applied_index();
         control.set_available(false);
         for number in 0..1000 {

@@ -47,6 +47,8 @@ mod route_approval;
 mod sealing;
 mod soft;
 mod stopping;
+#[cfg(any(test, feature = "testing"))]
+pub mod testing;
 mod upgrade;
 
 pub use self::announce::{Announcement, AnnouncementRefused, InitCheck, spawn_announcer};
@@ -61,7 +63,7 @@ pub use self::imported_secrets::testing::{argon2_of, bcrypt_of};
 pub use self::join_settings::JoinSettings;
 pub use self::limited::with_limit;
 #[cfg(any(test, feature = "testing"))]
-pub use self::local::{LocalControl, plain_tailnet};
+pub use self::local::LocalControl;
 pub use self::machine::{Applied, AppliedChange, Machine};
 pub use self::members::spawn_membership_task;
 pub use self::metrics::{ClusterMetrics, Limit};

@@ -21,22 +21,6 @@ use super::{Cluster, Consensus, Machine, MemberChange, ProposeError, ReadError};
 /// Time without a leader after which proposals are refused, as in the real consensus layer.
 const LEADERLESS_AFTER: Duration = Duration::from_secs(3);
 
-/// Returns an empty tailnet with short timeouts, for tests that do not depend on settings.
-pub fn plain_tailnet() -> pb::InitTailnet {
-    pb::InitTailnet {
-        settings: Some(pb::Settings {
-            ipv4_prefix: "100.64.0.0/10".to_owned(),
-            ephemeral_inactivity_ms: 120_000,
-            login_ttl_ms: 900_000,
-            stream_grace_ms: 10_000,
-            replica_grace_ms: 25_000,
-            ..pb::Settings::default()
-        }),
-        noise_private_key: vec![1; 32].into(),
-        secret_pepper: vec![2; 32].into(),
-    }
-}
-
 /// Log with its clock, its members and the simulated faults.
 struct Log {
     entries: Vec<(ApplyContext, Bytes)>,
@@ -155,12 +139,9 @@ pub struct LocalControl {
     machine: Arc<Machine>,
 }
 
-impl Cluster {
-    /// Creates a cluster of one replica, with an empty tailnet made from `init` at time `now`.
-    pub async fn local(
-        init: pb::InitTailnet,
-        now: Timestamp,
-    ) -> Result<(Self, LocalControl), ProposeError> {
+impl LocalControl {
+    /// Creates an empty log with one member.
+    pub(crate) fn new(now: Timestamp) -> Self {
         let log = Log {
             entries: Vec::new(),
             now,
@@ -179,28 +160,12 @@ impl Cluster {
             },
             tokens: Vec::new(),
         };
-        let control = LocalControl {
+        Self {
             log: Arc::new(Mutex::new(log)),
             machine: Arc::new(Machine::new()),
-        };
-        let cluster = control.handle(ReplicaId(1));
-        cluster.propose(Op::InitTailnet(init)).await?;
-        cluster.propose(LocalControl::up(ReplicaId(1))).await?;
-        Ok((cluster, control))
+        }
     }
-}
 
-fn member(id: ReplicaId, name: String) -> MemberStatus {
-    MemberStatus {
-        id,
-        name,
-        voter: true,
-        feature_levels: Some(FEATURE_LEVELS),
-        ..MemberStatus::default()
-    }
-}
-
-impl LocalControl {
     /// Adds another replica.
     pub async fn join(&self, id: ReplicaId) -> Result<Cluster, ProposeError> {
         self.join_with(id, &self.machine).await
@@ -281,6 +246,16 @@ impl LocalControl {
     pub fn set_available(&self, available: bool) {
         let mut log = self.log.lock();
         log.leader_lost_at = (!available).then_some(log.now);
+    }
+}
+
+fn member(id: ReplicaId, name: String) -> MemberStatus {
+    MemberStatus {
+        id,
+        name,
+        voter: true,
+        feature_levels: Some(FEATURE_LEVELS),
+        ..MemberStatus::default()
     }
 }
 

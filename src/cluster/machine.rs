@@ -233,11 +233,10 @@ fn halt(message: &str, source: impl std::error::Error + Send + Sync + 'static) -
 mod tests {
     use std::time::Duration;
 
-    use hydrascale_proto::state::v1::command::Op;
     use tokio::time::timeout;
 
-    use super::super::{Cluster, plain_tailnet};
     use super::*;
+    use crate::testing::{Start as _, Tailnet, op};
     use hydrascale_config::telemetry::testing::Exports;
 
     const WAIT_TIMEOUT: Duration = Duration::from_secs(10);
@@ -246,7 +245,7 @@ mod tests {
     fn applying_a_command_exports_a_span() {
         let exports = Exports::collect();
         let command = pb::Command {
-            op: Some(Op::Tick(pb::Tick {})),
+            op: Some(op::tick()),
         };
         let context = ApplyContext {
             index: 1,
@@ -261,13 +260,11 @@ mod tests {
 
     #[tokio::test]
     async fn an_index_is_reached_although_its_entry_changes_nothing() {
-        let (cluster, _control) = Cluster::local(plain_tailnet(), Timestamp::default())
-            .await
-            .unwrap();
+        let (cluster, _control) = Tailnet::builder().start().await;
         let mut changes = cluster.subscribe();
         let index = cluster.applied_index() + 1;
         let reached = timeout(WAIT_TIMEOUT, cluster.wait_applied(index));
-        let (reached, _) = tokio::join!(reached, cluster.propose(Op::Tick(pb::Tick {})));
+        let (reached, _) = tokio::join!(reached, cluster.propose(op::tick()));
         assert!(reached.is_ok(), "stopped at {}", cluster.applied_index());
         assert!(
             changes.try_recv().is_err(),

@@ -60,15 +60,13 @@ fn log_failure(step: &'static str, result: Result<(), ProposeError>) {
 
 #[cfg(test)]
 mod tests {
-    use hydrascale_types::Timestamp;
 
     use super::*;
-    use crate::{LocalControl, MemberChange, plain_tailnet};
+    use crate::testing::{Start as _, Tailnet};
+    use crate::{LocalControl, MemberChange};
 
     async fn two() -> (Cluster, LocalControl, JoinSet<()>) {
-        let (cluster, control) = Cluster::local(plain_tailnet(), Timestamp::default())
-            .await
-            .unwrap();
+        let (cluster, control) = Tailnet::builder().start().await;
         control.join(ReplicaId(2)).await.unwrap();
         let mut tasks = JoinSet::new();
         spawn_membership_task(cluster.clone(), &mut tasks);

@@ -106,12 +106,10 @@ pub(super) fn merge(older: &mut pb::UpdateNode, newer: pb::UpdateNode) {
 mod tests {
     use std::time::Duration;
 
-    use hydrascale_proto::state::v1::command::Op;
-    use hydrascale_state::testing::{Tailnet, op};
-    use hydrascale_types::{RegionId, Timestamp};
+    use hydrascale_types::RegionId;
 
     use super::*;
-    use crate::{Cluster, plain_tailnet};
+    use crate::testing::{Start as _, Tailnet, op};
 
     const HERE: ReplicaId = ReplicaId(2);
     /// Longer than the interval at which refused reports are checked.
@@ -191,39 +189,10 @@ mod tests {
         assert_eq!(refused.take(node.0), Some(kept));
     }
 
-    fn pre_auth_key() -> (pb::CreatePreAuthKey, pb::RegisterNode) {
-        let (prefix, secret) = ("0123456789ab".to_owned(), vec![3; 32]);
-        let key = pb::CreatePreAuthKey {
-            prefix: prefix.clone(),
-            secret_hash: secret.clone().into(),
-            user_id: Some(1),
-            expires_at_ms: Some(i64::MAX),
-            ..Default::default()
-        };
-        let register = pb::RegisterNode {
-            machine_key: vec![1; 32].into(),
-            node_key: vec![2; 32].into(),
-            hostinfo_json: "{}".into(),
-            capver: 130,
-            auth_key: Some(pb::PreAuthKeyProof {
-                prefix,
-                secret_hash: secret.into(),
-            }),
-            ..Default::default()
-        };
-        (key, register)
-    }
-
     #[tokio::test(start_paused = true)]
     async fn a_report_taken_by_a_replica_that_missed_the_nodes_last_session_is_not_lost() {
-        let (cluster, control) = Cluster::local(plain_tailnet(), Timestamp::default())
-            .await
-            .unwrap();
-        cluster.propose(op::create_user("alice")).await.unwrap();
-        let (key, register) = pre_auth_key();
-        cluster.propose(Op::CreatePreAuthKey(key)).await.unwrap();
-        let done = cluster.propose(Op::RegisterNode(register)).await.unwrap();
-        let node = NodeId(done.id);
+        let (cluster, control) = Tailnet::builder().user("alice").nodes(1).start().await;
+        let node = NodeId(1);
         let behind = control.join_lagging(HERE).await.unwrap();
         let missed = cluster.record_stream(node, MapStreamNo::default(), 0).await;
 

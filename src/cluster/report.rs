@@ -302,7 +302,7 @@ mod tests {
     use hydrascale_proto::state::v1::command::Op;
 
     use super::*;
-    use crate::plain_tailnet;
+    use crate::testing::{Start as _, Tailnet, op};
 
     fn status() -> Status {
         let member = |id: u64| MemberStatus {
@@ -330,15 +330,13 @@ mod tests {
 
     #[tokio::test]
     async fn replicas_with_another_version_are_named() {
-        let (cluster, _control) = Cluster::local(plain_tailnet(), Timestamp::default())
-            .await
-            .unwrap();
-        cluster.propose(up(2, "one")).await.unwrap();
-        cluster.propose(up(3, "one")).await.unwrap();
-        cluster.propose(up(1, "one")).await.unwrap();
+        let (cluster, _control) = Tailnet::builder().start().await;
+        cluster.ok(up(2, "one")).await;
+        cluster.ok(up(3, "one")).await;
+        cluster.ok(up(1, "one")).await;
         assert_eq!(report(status(), &cluster.state()).warnings, [""; 0]);
 
-        cluster.propose(up(2, "two")).await.unwrap();
+        cluster.ok(up(2, "two")).await;
         let seen = report(status(), &cluster.state());
         let [warning] = &seen.warnings[..] else {
             panic!("{:?}", seen.warnings);
@@ -351,9 +349,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_seal_that_is_not_what_the_files_say_is_named() {
-        let (cluster, _control) = Cluster::local(plain_tailnet(), Timestamp::default())
-            .await
-            .unwrap();
+        let (cluster, _control) = Tailnet::builder().start().await;
         let warning = |in_use: Option<&str>, files: [&[&str]; 3]| {
             let mut status = status();
             let key =
@@ -377,9 +373,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_setting_without_effect_that_costs_access_is_in_the_status_of_its_replica() {
-        let (cluster, _control) = Cluster::local(plain_tailnet(), Timestamp::default())
-            .await
-            .unwrap();
+        let (cluster, _control) = Tailnet::builder().start().await;
         cluster.own_config().replace(pb::ConfigSummary {
             warnings: vec!["oidc.issuer: no effect".to_owned()],
             ..Default::default()
@@ -390,16 +384,9 @@ mod tests {
 
     #[tokio::test]
     async fn a_dead_replica_is_named_with_what_to_do() {
-        let (cluster, _control) = Cluster::local(plain_tailnet(), Timestamp::default())
-            .await
-            .unwrap();
-        cluster.propose(up(2, "")).await.unwrap();
-        let down = pb::ReplicaDown {
-            replica_id: 2,
-            incarnation: 1,
-            ..Default::default()
-        };
-        cluster.propose(Op::ReplicaDown(down)).await.unwrap();
+        let (cluster, _control) = Tailnet::builder().start().await;
+        cluster.ok(up(2, "")).await;
+        cluster.ok(op::replica_down(2, 1)).await;
         let seen = report(status(), &cluster.state());
         let dead = seen
             .warnings

@@ -100,10 +100,9 @@ impl Cluster {
 
 #[cfg(test)]
 mod tests {
-    use hydrascale_types::Timestamp;
 
     use super::*;
-    use crate::plain_tailnet;
+    use crate::testing::{Start as _, Tailnet};
 
     fn keys(temp: &tempfile::TempDir) -> Arc<SealingKeys> {
         let path = temp.path().join("sealing.key");
@@ -114,9 +113,7 @@ mod tests {
     #[tokio::test]
     async fn the_noise_key_is_the_same_under_every_seal() {
         let temp = tempfile::tempdir().unwrap();
-        let (cluster, _log) = Cluster::local(plain_tailnet(), Timestamp::default())
-            .await
-            .unwrap();
+        let (cluster, _log) = Tailnet::builder().start().await;
         let none = SealingKeys::default();
         let public = |keys: &SealingKeys| {
             let key = unseal_noise_key(keys, &cluster.state());

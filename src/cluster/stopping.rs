@@ -65,10 +65,9 @@ pub(super) fn count_home_nodes(state: &State, region: RegionId) -> usize {
 
 #[cfg(test)]
 mod tests {
-    use hydrascale_types::Timestamp;
 
     use super::*;
-    use crate::plain_tailnet;
+    use crate::testing::{Start as _, Tailnet};
 
     fn up(replica_id: u64) -> Op {
         Op::ReplicaUp(pb::ReplicaUp {
@@ -82,13 +81,11 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_replica_announces_its_stop_only_if_another_one_accepts_clients() {
-        let (cluster, _log) = Cluster::local(plain_tailnet(), Timestamp::default())
-            .await
-            .unwrap();
-        cluster.propose(up(cluster.replica_id().0)).await.unwrap();
+        let (cluster, _log) = Tailnet::builder().start().await;
+        cluster.ok(up(cluster.replica_id().0)).await;
         cluster.move_home_nodes(Duration::from_secs(8)).await;
         assert!(!cluster.is_stopping());
-        cluster.propose(up(2)).await.unwrap();
+        cluster.ok(up(2)).await;
         cluster.move_home_nodes(Duration::from_secs(8)).await;
         assert!(cluster.is_stopping());
     }

@@ -21,10 +21,9 @@ use hydrascale_api::Access;
 use hydrascale_api::testing::TestTailnet;
 use hydrascale_config::{Config, Environment};
 use hydrascale_net::version::{ToolchainInfo, VersionInfo};
-use hydrascale_proto::state::v1::SetPolicy;
-use hydrascale_proto::state::v1::command::Op;
 use hydrascale_raft::Fatal;
 use hydrascale_server::ServeError;
+use hydrascale_state::testing::op;
 use hydrascale_types::ReplicaId;
 use tokio::net::UnixListener;
 
@@ -289,11 +288,7 @@ fn an_administrator_tags_a_node_as_the_policy_allows() {
         let mut world = TestTailnet::new().await;
         world.node("carol", "printer", &[]).await;
         let text = r#"{"tagOwners": {"tag:office": [], "tag:it": []}}"#.to_owned();
-        let policy = SetPolicy {
-            text,
-            ..Default::default()
-        };
-        world.propose(Op::SetPolicy(policy)).await;
+        world.propose(op::set_policy(&text)).await;
         serve(world, &socket);
     });
     let environment = environment(&[("HEADSCALE_UNIX_SOCKET", socket.to_str().unwrap())]);

@@ -13,9 +13,9 @@ use axum::body::Body;
 use axum::http::{HeaderMap, Request, StatusCode};
 use bytes::Bytes;
 use http_body_util::BodyExt;
+use hydrascale_cluster::testing::{Start as _, Tailnet, op};
 use hydrascale_netmap::NetmapConfig;
 use hydrascale_proto::state::v1 as pb;
-use hydrascale_proto::state::v1::command::Op;
 use hydrascale_state::secret::{SecretKind, SecretText};
 use hydrascale_types::tailcfg::CURRENT_CAPVER;
 use hydrascale_types::{ReplicaId, Timestamp, UserId};
@@ -41,7 +41,6 @@ pub(super) const WAIT_TIMEOUT: Duration = Duration::from_secs(10);
 pub(super) const CAPVER: u16 = CURRENT_CAPVER;
 
 pub(super) const SERVER_URL: &str = "https://hydra.example";
-const NOISE_KEY: [u8; 32] = [0x11; 32];
 const NOW: Timestamp = Timestamp::from_unix_ms(1_800_000_000_000);
 pub(super) const REMOTE: SocketAddr = SocketAddr::new(
     std::net::IpAddr::V4(std::net::Ipv4Addr::new(192, 0, 2, 1)),
@@ -59,20 +58,7 @@ pub(super) struct TestServer {
 
 impl TestServer {
     pub(super) async fn start() -> Self {
-        let init = pb::InitTailnet {
-            settings: Some(pb::Settings {
-                ipv4_prefix: "100.64.0.0/10".to_owned(),
-                ipv6_prefix: "fd7a:115c:a1e0::/48".to_owned(),
-                ephemeral_inactivity_ms: 120_000,
-                login_ttl_ms: 900_000,
-                stream_grace_ms: 10_000,
-                replica_grace_ms: 25_000,
-                ..pb::Settings::default()
-            }),
-            noise_private_key: NOISE_KEY.to_vec().into(),
-            secret_pepper: vec![7; 32].into(),
-        };
-        let (cluster, log) = Cluster::local(init, NOW).await.unwrap();
+        let (cluster, log) = Tailnet::builder().at(NOW).start().await;
         Self::on(cluster, log)
     }
 
@@ -186,23 +172,12 @@ impl TestServer {
     }
 
     pub(super) async fn create_user(&self, name: &str) -> UserId {
-        let op = Op::CreateUser(pb::CreateUser {
-            name: name.to_owned(),
-            ..Default::default()
-        });
-        UserId(self.cluster.propose(op).await.unwrap().id)
+        let op = op::create_user(name);
+        UserId(self.cluster.ok(op).await.id)
     }
 
     pub(super) async fn suspend(&self, user_id: u64, suspended: bool) {
-        let op = pb::SetUserSuspended {
-            user_id,
-            by: pb::SuspendedBy::Admin.into(),
-            suspended,
-        };
-        self.cluster
-            .propose(Op::SetUserSuspended(op))
-            .await
-            .unwrap();
+        self.cluster.ok(op::suspend(user_id, suspended)).await;
     }
 
     /// Creates a pre-auth key for a user; `edit` changes the command.
@@ -221,10 +196,7 @@ impl TestServer {
             ..Default::default()
         };
         edit(&mut op);
-        self.cluster
-            .propose(Op::CreatePreAuthKey(op))
-            .await
-            .unwrap();
+        self.cluster.ok(op).await;
         key.expose().to_string()
     }
 
@@ -236,7 +208,7 @@ impl TestServer {
             method: pb::RegisterMethod::Cli.into(),
             ..Default::default()
         };
-        self.cluster.propose(Op::ApproveLogin(op)).await.unwrap();
+        self.cluster.ok(op).await;
     }
 }
 

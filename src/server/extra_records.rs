@@ -260,16 +260,15 @@ fn plan(current: Option<&ExtraRecords>, records: &[ExtraRecord], is_newer: bool)
 
 #[cfg(test)]
 mod tests {
-    use hydrascale_types::{ReplicaId, Timestamp};
+    use hydrascale_cluster::testing::{Start as _, Tailnet};
+    use hydrascale_types::ReplicaId;
     use tempfile::TempDir;
 
     use super::*;
-    use hydrascale_cluster::{MemberChange, plain_tailnet};
+    use hydrascale_cluster::MemberChange;
 
     async fn cluster() -> Cluster {
-        let (cluster, control) = Cluster::local(plain_tailnet(), Timestamp::default())
-            .await
-            .unwrap();
+        let (cluster, control) = Tailnet::builder().start().await;
         control.join(ReplicaId(2)).await.unwrap();
         cluster
     }

@@ -94,10 +94,10 @@ pub(super) fn read(path: &Path) -> KeyFile {
 
 #[cfg(test)]
 mod tests {
-    use hydrascale_types::Timestamp;
+    use hydrascale_cluster::testing::{Start as _, Tailnet};
+    use hydrascale_state::testing::NOISE_KEY;
 
     use super::*;
-    use hydrascale_cluster::plain_tailnet;
     use hydrascale_config::telemetry::LogLines;
 
     #[test]
@@ -125,9 +125,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_key_file_that_an_existing_tailnet_does_not_use_is_a_warning() {
-        let (cluster, _) = Cluster::local(plain_tailnet(), Timestamp::default())
-            .await
-            .unwrap();
+        let (cluster, _) = Tailnet::builder().start().await;
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("noise_private.key");
         let logged = async || {
@@ -137,7 +135,7 @@ mod tests {
         };
         let key = |byte| MachinePrivateKey::from_bytes([byte; 32]).expose_text();
         assert_eq!(logged().await, "");
-        fs::write(&path, key(1)).unwrap();
+        fs::write(&path, key(NOISE_KEY[0])).unwrap();
         assert_eq!(logged().await, "");
         fs::write(&path, key(8)).unwrap();
         assert!(logged().await.contains("contains another key"));

@@ -323,21 +323,14 @@ fn plan(state: &State, text: &str, is_changed: bool) -> Plan {
 
 #[cfg(test)]
 mod tests {
-    use hydrascale_types::Timestamp;
+    use hydrascale_cluster::testing::{Start as _, Tailnet, op};
 
     use super::*;
-    use hydrascale_cluster::plain_tailnet;
 
     async fn cluster_with(policies: &[&str]) -> Cluster {
-        let (cluster, _control) = Cluster::local(plain_tailnet(), Timestamp::default())
-            .await
-            .unwrap();
+        let (cluster, _control) = Tailnet::builder().start().await;
         for text in policies {
-            let op = Op::SetPolicy(SetPolicy {
-                text: (*text).to_owned(),
-                ..Default::default()
-            });
-            cluster.propose(op).await.unwrap();
+            cluster.ok(op::set_policy(text)).await;
         }
         cluster
     }
@@ -461,11 +454,8 @@ mod tests {
         let cluster = cluster_with(&[]).await;
         let (mut file, _folder) = file("{}").await;
         file.apply(&cluster, false).await.unwrap();
-        let newer = Op::SetPolicy(SetPolicy {
-            text: "{ }".to_owned(),
-            ..Default::default()
-        });
-        cluster.propose(newer).await.unwrap();
+        let newer = op::set_policy("{ }");
+        cluster.ok(newer).await;
         file.reload(&cluster).await.unwrap();
         assert_eq!(cluster.state().policy().unwrap().text, "{ }");
         // An operator restores an earlier text.

@@ -349,8 +349,7 @@ fn evict(state: &State, relay: &RelayHandle, now: Timestamp) {
 
 #[cfg(test)]
 mod tests {
-    use hydrascale_proto::state::v1::command::Op;
-    use hydrascale_state::testing::Tailnet;
+    use hydrascale_state::testing::{Tailnet, login};
     use hydrascale_types::NodeId;
     use serde_json::json;
 
@@ -393,11 +392,8 @@ mod tests {
         let (_, stranger_closed) = relay.connection(2).await;
         let auth_id = format!("hskey-authreq-{:024}", 1);
         let login = pb::StartLogin {
-            auth_id: auth_id.clone(),
-            machine_key: vec![1; 32].into(),
             node_key: key.as_bytes().to_vec().into(),
-            hostinfo_json: "{}".into(),
-            ..Default::default()
+            ..login(&auth_id, 1, 1)
         };
         let approval = pb::ApproveLogin {
             auth_id,
@@ -406,8 +402,8 @@ mod tests {
             ..Default::default()
         };
         tailnet.user("alice").await;
-        tailnet.propose(Op::StartLogin(login)).await;
-        tailnet.propose(Op::ApproveLogin(approval)).await;
+        tailnet.propose(login).await;
+        tailnet.propose(approval).await;
         let mut tasks = JoinSet::new();
         spawn_evictor(tailnet.cluster.clone(), relay.handle.clone(), &mut tasks);
         // The first periodic check closes only the connection of the unknown node.

@@ -140,7 +140,7 @@ mod tests {
             records,
             replaces: 0,
         });
-        cluster.propose(op).await.unwrap();
+        cluster.ok(op).await;
         tokio::time::sleep(CHECK_INTERVAL / 4).await;
         assert!(cluster.state().reserved_labels().eq(["wiki"]));
     }

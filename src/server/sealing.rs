@@ -109,12 +109,12 @@ async fn reload_keys(source: Arc<Option<SealingKeySource>>, keyring: &Keyring, c
 
 #[cfg(test)]
 mod tests {
-    use hydrascale_proto::state::v1::InitTailnet;
+    use hydrascale_cluster::testing::{Start as _, Tailnet};
     use hydrascale_raft::SealingKeys;
-    use hydrascale_types::{MachinePrivateKey, Timestamp};
+    use hydrascale_types::MachinePrivateKey;
 
     use super::*;
-    use hydrascale_cluster::{plain_tailnet, seal_noise_key};
+    use hydrascale_cluster::seal_noise_key;
 
     #[tokio::test]
     async fn a_noise_key_that_cannot_be_unsealed_is_not_reported_as_missing() {
@@ -123,11 +123,8 @@ mod tests {
         SealingKeys::add_to_file(&path).unwrap();
         let keys = SealingKeys::read(&path).unwrap();
         let key = MachinePrivateKey::from_bytes([7; 32]);
-        let tailnet = InitTailnet {
-            noise_private_key: seal_noise_key(&keys, &key).unwrap().into(),
-            ..plain_tailnet()
-        };
-        let (cluster, _control) = Cluster::local(tailnet, Timestamp::default()).await.unwrap();
+        let sealed = seal_noise_key(&keys, &key).unwrap();
+        let (cluster, _control) = Tailnet::builder().noise_key(sealed).start().await;
         let noise_key = |keys| noise_key_source(Keyring::new(keys))(&cluster.state());
         let public = noise_key(keys).map(|key| key.public());
         assert_eq!(public, Ok(key.public()));

@@ -5,8 +5,8 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, SystemTime};
 
 use hydrascale_cluster::{
-    Announcement, Cluster, InitCheck, Machine, plain_tailnet, spawn_announcer,
-    spawn_membership_task, spawn_presence, spawn_route_approval,
+    Announcement, Cluster, InitCheck, Machine, spawn_announcer, spawn_membership_task,
+    spawn_presence, spawn_route_approval,
 };
 use hydrascale_net::reloadable::Reloadable;
 use hydrascale_proto::state::v1 as pb;
@@ -172,8 +172,7 @@ fn config(replicas: &Arc<Replicas>, id: u64) -> ReplicaConfig {
 
 fn announcement(cluster: &Cluster) -> Reloadable<Announcement> {
     let id = cluster.replica_id().0;
-    let mut init = plain_tailnet();
-    init.settings.get_or_insert_default().ipv6_prefix = "fd7a:115c:a1e0::/48".to_owned();
+    let init = hydrascale_state::testing::init();
     let relay = pb::Relay {
         region_code: simulation::name(id),
         region_name: simulation::name(id),

@@ -6,7 +6,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use hydrascale_cluster::{Cluster, LocalControl, plain_tailnet};
+use hydrascale_cluster::testing::{Start as _, Tailnet};
+use hydrascale_cluster::{Cluster, LocalControl};
 use hydrascale_machine::{Bug, plant};
 use hydrascale_net::blocking;
 use hydrascale_net::clock::block_on_paused;
@@ -53,7 +54,7 @@ impl Stream {
     }
 }
 
-struct Tailnet {
+struct Replica {
     cluster: Cluster,
     log: LocalControl,
     services: Services,
@@ -62,7 +63,7 @@ struct Tailnet {
     streams: BTreeMap<NodeId, Stream>,
 }
 
-impl Tailnet {
+impl Replica {
     /// Opens a stream for one more node, if it has none.
     async fn open_stream(&mut self) -> Option<()> {
         let state = self.cluster.state();
@@ -133,11 +134,9 @@ impl Tailnet {
 fn run(seed: u64) -> Result<usize, String> {
     blocking::simulate(|| Duration::ZERO);
     block_on_paused(Box::pin(async {
-        let mut init = plain_tailnet();
-        init.settings.get_or_insert_default().ipv6_prefix = "fd7a:115c:a1e0::/48".to_owned();
-        let (cluster, log) = Cluster::local(init, START).await.expect("the log is empty");
+        let (cluster, log) = Tailnet::builder().at(START).start().await;
         let mut tasks = JoinSet::new();
-        let mut tailnet = Tailnet {
+        let mut replica = Replica {
             services: Services::start(&cluster, &mut tasks),
             cluster,
             log,
@@ -147,9 +146,9 @@ fn run(seed: u64) -> Result<usize, String> {
         };
         let mut grants = 0;
         for round in 0..ROUNDS {
-            tailnet.open_stream().await;
-            let ops = tailnet.change().await;
-            grants += tailnet.compare().await.map_err(|difference| {
+            replica.open_stream().await;
+            let ops = replica.change().await;
+            grants += replica.compare().await.map_err(|difference| {
                 let names: Vec<_> = ops.iter().map(commands::name).collect();
                 format!("seed {seed}, round {round}, after {names:?}: {difference}")
             })?;

@@ -7,6 +7,7 @@ use hydrascale_machine::FEATURE_LEVELS;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::finish_sign_in::Decision;
 use hydrascale_proto::state::v1::{self, Command, outcome};
+use hydrascale_state::testing::{init, settings};
 use hydrascale_state::{ApplyContext, State};
 use hydrascale_types::Timestamp;
 
@@ -92,16 +93,10 @@ impl Tailnet {
             settings: Some(v1::Settings {
                 // Allocation wraps around several times in a year.
                 ipv4_prefix: "100.64.0.0/25".into(),
-                ipv6_prefix: "fd7a:115c:a1e0::/48".into(),
-                ephemeral_inactivity_ms: 120_000,
                 node_expiry_ms: 30 * HOUR_MS,
-                login_ttl_ms: 900_000,
-                stream_grace_ms: 10_000,
-                replica_grace_ms: 25_000,
-                ..Default::default()
+                ..settings()
             }),
-            noise_private_key: key(0),
-            secret_pepper: key(0),
+            ..init()
         }))?;
         self.apply(Op::CreateOauthClient(v1::CreateOauthClient {
             id: OAUTH_CLIENT.into(),

@@ -10,13 +10,11 @@ use futures::future::{BoxFuture, ready};
 use hickory_proto::op::{Edns, Message, OpCode, Query, ResponseCode};
 use hickory_proto::rr::rdata::tsig::TsigAlgorithm;
 use hickory_proto::rr::{Name, RecordType, TSigner};
-use hydrascale_cluster::{Cluster, LocalControl, plain_tailnet};
+use hydrascale_cluster::testing::{Start as _, Tailnet, op};
+use hydrascale_cluster::{Cluster, LocalControl};
 use hydrascale_config::{BuiltinDnsConfig, HostPort, Rfc2136Config};
 use hydrascale_netmap::Basis;
 use hydrascale_proto::state::v1::command::Op;
-use hydrascale_proto::state::v1::{
-    CreatePreAuthKey, CreateUser, DeleteNode, PreAuthKeyProof, RegisterNode, RenameNode,
-};
 use hydrascale_types::{NodeId, ReplicaId, Timestamp};
 use parking_lot::Mutex;
 use tokio::net::{TcpListener, TcpStream};
@@ -115,13 +113,10 @@ async fn records_are_deleted_after_their_life_a_rename_or_the_deletion_of_the_no
     assert_eq!(site.clean_up_after(9).await, (1, 1));
     assert_eq!(site.cluster.applied_index(), index);
     assert_eq!(site.clean_up_after(11).await, (0, 0));
-    let rename = Op::RenameNode(RenameNode {
-        node_id: 1,
-        given_name: "shop".into(),
-    });
-    for op in [rename, Op::DeleteNode(DeleteNode { node_id: 1 })] {
+    let rename = op::rename_node(1, "shop");
+    for op in [rename, op::delete_node(1)] {
         site.publish("one").await.unwrap();
-        site.cluster.propose(op).await.unwrap();
+        site.cluster.ok(op).await;
         for name in [NAME, "_acme-challenge.shop.tn.example"] {
             assert_eq!(site.ask(&query(name, RecordType::TXT)).await.answers, []);
         }
@@ -193,8 +188,6 @@ async fn a_record_is_visible_over_tcp_beside_idle_connections_but_not_in_another
     assert!(refused.unwrap_err().0.contains("check_servers"));
 }
 
-const START_MS: i64 = 1_750_000_000_000;
-
 /// Tailnet with the node `web`, a publisher, and the zone on a lagging replica.
 struct Site {
     cluster: Cluster,
@@ -206,9 +199,9 @@ struct Site {
 
 impl Site {
     async fn new() -> Self {
-        let start = Timestamp::from_unix_ms(START_MS);
-        let (cluster, control) = Cluster::local(plain_tailnet(), start).await.unwrap();
-        add_node(&cluster).await;
+        let web = op::report_hostinfo(1, r#"{"Hostname": "web"}"#);
+        let tailnet = Tailnet::builder().user("ann").nodes(1).with(web);
+        let (cluster, control) = tailnet.start().await;
         let provider = Arc::<Mutex<Records>>::default();
         let shared = Box::new(Arc::clone(&provider));
         let publisher = Publisher::new(cluster.clone(), "tn.example", Some(shared));
@@ -265,40 +258,6 @@ fn funnel_names(cluster: &Cluster, addresses: &[&str]) -> FunnelNames {
             let (index, state) = cluster.changed();
             Box::pin(ready(Some(Arc::new(Basis::of(index, state)))))
         }),
-    }
-}
-
-/// Registers the node `web`.
-async fn add_node(cluster: &Cluster) {
-    let proof = PreAuthKeyProof {
-        prefix: "0123456789ab".to_owned(),
-        secret_hash: vec![3; 32].into(),
-    };
-    let user = CreateUser {
-        name: "ann".to_owned(),
-        ..Default::default()
-    };
-    let key = CreatePreAuthKey {
-        prefix: proof.prefix.clone(),
-        secret_hash: proof.secret_hash.clone(),
-        user_id: Some(1),
-        expires_at_ms: Some(START_MS + 60_000),
-        ..Default::default()
-    };
-    let node = RegisterNode {
-        machine_key: vec![1; 32].into(),
-        node_key: vec![2; 32].into(),
-        hostinfo_json: r#"{"Hostname": "web"}"#.into(),
-        capver: 130,
-        auth_key: Some(proof),
-        ..Default::default()
-    };
-    for op in [
-        Op::CreateUser(user),
-        Op::CreatePreAuthKey(key),
-        Op::RegisterNode(node),
-    ] {
-        cluster.propose(op).await.unwrap();
     }
 }
 

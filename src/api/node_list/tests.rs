@@ -1,5 +1,4 @@
 use hydrascale_proto::state::v1::UpdateNode;
-use hydrascale_proto::state::v1::command::Op;
 use serde_json::json;
 
 use super::*;
@@ -46,7 +45,7 @@ async fn the_list_is_exact_after_any_step_between_two_states() {
             replica_id: 1,
             ..Default::default()
         };
-        tailnet.propose(Op::UpdateNode(update)).await;
+        tailnet.propose(update).await;
     }
     let routes = json!({"routes": ["10.0.0.0/8"]});
     for (method, path, body) in [

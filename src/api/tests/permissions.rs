@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use hydrascale_proto::state::v1::CreateApiKey;
-use hydrascale_proto::state::v1::command::Op;
 use hydrascale_state::rights::Rights;
 use hydrascale_state::secret::{SecretKind, SecretText};
 use serde_json::{Value, json};
@@ -209,7 +208,7 @@ pub(super) async fn person(tailnet: &TestTailnet, role: &str) -> String {
         user_id: Some(id.into()),
         ..Default::default()
     };
-    tailnet.propose(Op::CreateApiKey(key)).await;
+    tailnet.propose(key).await;
     secret.expose().to_string()
 }
 

@@ -2,8 +2,7 @@
 
 use std::time::Duration;
 
-use hydrascale_proto::state::v1 as pb;
-use hydrascale_proto::state::v1::command::Op;
+use hydrascale_state::testing::op;
 use hydrascale_types::NodeId;
 use serde_json::{Value, json};
 
@@ -16,12 +15,8 @@ async fn with_router() -> TestTailnet {
     let mut tailnet = TestTailnet::new().await;
     tailnet.node("alice", "router", &[]).await;
     let routes = json!(["10.0.0.0/8", "0.0.0.0/0", "::/0"]);
-    let update = pb::UpdateNode {
-        node_id: ROUTER.0,
-        hostinfo_json: json!({"RoutableIPs": routes}).to_string().into(),
-        ..Default::default()
-    };
-    tailnet.propose(Op::UpdateNode(update)).await;
+    let update = op::report_hostinfo(ROUTER.0, &json!({"RoutableIPs": routes}).to_string());
+    tailnet.propose(update).await;
     let body = json!({"routes": routes});
     tailnet.ok("POST", "/node/1/approve_routes", body).await;
     tailnet
@@ -64,7 +59,7 @@ async fn an_offline_or_expired_router_is_listed_offline_and_not_serving() {
 
     let before = tailnet.cluster.state();
     tailnet.control.advance(Duration::from_secs(5));
-    tailnet.propose(Op::Tick(pb::Tick {})).await;
+    tailnet.propose(op::tick()).await;
     assert_listed(&tailnet, false).await;
     let cached = tailnet.cluster.state().differing_nodes(&before);
     assert!(cached.contains(&ROUTER), "the cached list would stay");

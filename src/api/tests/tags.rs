@@ -1,6 +1,7 @@
 //! Tags of nodes: set by an administrator, or requested by a node at its login.
 
-use hydrascale_proto::state::v1::{SetPolicy, StartLogin, command::Op};
+use hydrascale_proto::state::v1::StartLogin;
+use hydrascale_state::testing::{login, op};
 use serde_json::json;
 
 use super::super::testing::TestTailnet;
@@ -14,11 +15,7 @@ const AUTH: &str = "hskey-authreq-0123456789abcdef01234567";
 async fn tailnet() -> TestTailnet {
     let mut tailnet = TestTailnet::new().await;
     tailnet.node("alice", "node-a", &[]).await;
-    let policy = SetPolicy {
-        text: POLICY.to_owned(),
-        ..Default::default()
-    };
-    tailnet.propose(Op::SetPolicy(policy)).await;
+    tailnet.propose(op::set_policy(POLICY)).await;
     tailnet
 }
 
@@ -65,14 +62,10 @@ async fn a_login_gives_the_tags_that_its_user_owns() {
     tailnet.user("bob").await;
     let hostinfo = json!({"Hostname": "gw", "RequestTags": ["tag:web"]});
     tailnet
-        .propose(Op::StartLogin(StartLogin {
-            auth_id: AUTH.to_owned(),
-            machine_key: vec![50; 32].into(),
-            node_key: vec![51; 32].into(),
-            hostinfo_json: hostinfo.to_string().into_bytes().into(),
-            capver: 130,
-            ..Default::default()
-        }))
+        .propose(StartLogin {
+            hostinfo_json: hostinfo.to_string().into(),
+            ..login(AUTH, 50, 51)
+        })
         .await;
     let as_user = |user: &str| json!({"user": user, "authId": AUTH});
     let (status, problem) = tailnet

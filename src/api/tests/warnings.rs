@@ -1,7 +1,7 @@
 //! Warnings about nodes in the status of the cluster.
 
 use hydrascale_proto::state::v1 as pb;
-use hydrascale_proto::state::v1::command::Op;
+use hydrascale_state::testing::op;
 
 use super::super::testing::TestTailnet;
 
@@ -18,29 +18,23 @@ async fn a_client_that_is_too_old_for_pinned_relays_is_named() {
     };
     let (node_id, replica_id, incarnation) = (1, 2, 1);
     tailnet
-        .propose(Op::ReplicaUp(pb::ReplicaUp {
+        .propose(pb::ReplicaUp {
             replica_id,
             incarnation,
             relay: Some(relay),
             ..Default::default()
-        }))
+        })
         .await;
     tailnet
-        .propose(Op::OpenMapStream(pb::OpenMapStream {
-            node_id,
-            replica_id,
-            incarnation,
-            known: None,
-            process: 0,
-        }))
+        .propose(op::open_stream(node_id, replica_id, incarnation))
         .await;
     assert!(tailnet.cluster.report().warnings.is_empty());
     tailnet
-        .propose(Op::UpdateNode(pb::UpdateNode {
+        .propose(pb::UpdateNode {
             node_id,
             capver: Some(113),
             ..Default::default()
-        }))
+        })
         .await;
     let warnings = tailnet.cluster.report().warnings.concat();
     assert!(warnings.contains("node 1 (laptop)"), "{warnings}");

@@ -5,11 +5,12 @@ use std::time::Duration;
 
 use futures::FutureExt;
 use futures::future::{BoxFuture, pending, ready};
-use hydrascale_cluster::{Cluster, LocalControl, plain_tailnet};
+use hydrascale_cluster::testing::{Start as _, Tailnet, op};
+use hydrascale_cluster::{Cluster, LocalControl};
 use hydrascale_net::clock::Clock;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{self as pb, WebhookProvider};
-use hydrascale_types::{ReplicaId, Timestamp};
+use hydrascale_types::ReplicaId;
 use parking_lot::Mutex;
 use reqwest::StatusCode;
 use serde_json::{Value, json};
@@ -162,8 +163,7 @@ struct World {
 
 impl World {
     async fn start() -> Self {
-        let local = Cluster::local(plain_tailnet(), Timestamp::default());
-        let (cluster, control) = local.await.unwrap();
+        let (cluster, control) = Tailnet::builder().start().await;
         let (endpoints, metrics) = (Arc::<Endpoints>::default(), WebhookMetrics::default());
         let join = async |id| control.join(ReplicaId(id)).await.unwrap();
         let replicas = [cluster.clone(), join(2).await, join(3).await].map(|cluster| {
@@ -191,7 +191,7 @@ impl World {
     }
 
     async fn propose(&self, op: Op) -> u64 {
-        self.cluster.propose(op).await.unwrap().id
+        self.cluster.ok(op).await.id
     }
 
     async fn webhook(&self, url: &str, provider: WebhookProvider) -> u64 {
@@ -207,11 +207,7 @@ impl World {
     }
 
     async fn user(&self, name: &str) -> u64 {
-        let user = pb::CreateUser {
-            name: name.to_owned(),
-            ..Default::default()
-        };
-        self.propose(Op::CreateUser(user)).await
+        self.propose(op::create_user(name)).await
     }
 
     /// Kills the replica with this ID, and lets the next one lead.

@@ -1,6 +1,7 @@
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use hydrascale_raft::Status;
+use hydrascale_state::testing::op;
 use hydrascale_types::ReplicaId;
 use parking_lot::Mutex;
 
@@ -81,15 +82,7 @@ fn cluster(log: &Arc<Gated>) -> Cluster {
 
 /// Returns an operation of about this many bytes.
 fn report(bytes: usize) -> Op {
-    Op::UpdateNode(pb::UpdateNode {
-        node_id: 1,
-        hostinfo_json: vec![b' '; bytes].into(),
-        ..Default::default()
-    })
-}
-
-fn tick() -> Op {
-    Op::Tick(pb::Tick {})
+    op::report_hostinfo(1, &" ".repeat(bytes))
 }
 
 /// Occupies all in-flight slots, each with one entry.
@@ -97,7 +90,7 @@ async fn occupy(cluster: &Cluster, log: &Gated, tasks: &mut JoinSet<()>) {
     for taken in 1..=IN_FLIGHT_MAX {
         let cluster = cluster.clone();
         tasks.spawn(async move {
-            let _ = cluster.propose(tick()).await;
+            let _ = cluster.propose(op::tick()).await;
         });
         while log.seen.lock().len() < taken {
             sleep(GATHER_MAX).await;
@@ -112,7 +105,7 @@ async fn a_cluster_whose_gathering_task_panics_is_noticed_and_one_that_has_caugh
     let alive = tokio::time::timeout(Duration::from_secs(60), cluster.ended()).await;
     assert!(alive.is_err() && cluster.has_caught_up());
     log.gate.close();
-    let proposed = cluster.propose(tick()).await;
+    let proposed = cluster.propose(op::tick()).await;
     assert!(proposed.is_err());
     assert!(cluster.ended().await.contains("of the cluster failed"));
 }
@@ -123,7 +116,7 @@ async fn without_a_leader_a_change_is_refused_at_once() {
     let cluster = cluster(&log);
     *log.without_leader.lock() = Some(Duration::from_millis(3_500));
     let start = Instant::now();
-    let error = cluster.propose(tick()).await.unwrap_err();
+    let error = cluster.propose(op::tick()).await.unwrap_err();
     assert!(error.is_retryable());
     assert!(error.to_string().contains("no leader for 3.5 s"), "{error}");
     assert_eq!(
@@ -139,14 +132,14 @@ async fn a_change_whose_turn_does_not_come_is_refused_and_never_made() {
     let mut tasks = JoinSet::new();
     occupy(&cluster, &log, &mut tasks).await;
     let start = Instant::now();
-    let (one, two) = tokio::join!(cluster.propose(tick()), cluster.propose(tick()));
+    let (one, two) = tokio::join!(cluster.propose(op::tick()), cluster.propose(op::tick()));
     for error in [one.unwrap_err(), two.unwrap_err()] {
         assert!(error.is_retryable(), "{error}");
     }
     assert_eq!(start.elapsed().as_secs(), QUEUE_WAIT_MAX.as_secs());
     assert_eq!(cluster.metrics().limit_hits(Limit::QueueWait), 2);
     log.gate.add_permits(100);
-    cluster.propose(tick()).await.unwrap();
+    cluster.ok(op::tick()).await;
     assert_eq!(log.entries(), [1; IN_FLIGHT_MAX + 1]);
 }
 
@@ -158,11 +151,11 @@ async fn an_abandoned_proposal_is_not_made_later() {
     occupy(&cluster, &log, &mut tasks).await;
     for _ in 0..3 {
         let time_limit = Duration::from_millis(10);
-        let given_up = tokio::time::timeout(time_limit, cluster.propose(tick())).await;
+        let given_up = tokio::time::timeout(time_limit, cluster.propose(op::tick())).await;
         assert!(given_up.is_err());
     }
     log.gate.add_permits(100);
-    cluster.propose(tick()).await.unwrap();
+    cluster.ok(op::tick()).await;
     assert_eq!(log.entries(), [1; IN_FLIGHT_MAX + 1]);
 }
 
@@ -192,7 +185,7 @@ async fn a_change_that_no_entry_can_hold_is_invalid_and_fails_no_other() {
     let cluster = cluster(&log);
     let (large, small) = tokio::join!(
         cluster.propose(report(COMMAND_BYTES_MAX)),
-        cluster.propose(tick())
+        cluster.propose(op::tick())
     );
     let Err(ProposeError::Refused(refusal)) = large else {
         panic!("{large:?}");
@@ -230,7 +223,7 @@ async fn a_full_queue_is_told_and_counted() {
     let cluster = cluster(&log);
     let mut tasks = JoinSet::new();
     occupy(&cluster, &log, &mut tasks).await;
-    let many = (0..=QUEUE_DEPTH).map(|_| cluster.propose(tick()));
+    let many = (0..=QUEUE_DEPTH).map(|_| cluster.propose(op::tick()));
     let results: Vec<_> = many.map(FutureExt::now_or_never).collect();
     let Some(Err(error)) = results.last().unwrap() else {
         panic!("{:?}", results.last());
@@ -245,7 +238,7 @@ async fn a_change_of_another_feature_level_shares_no_entry() {
     let _answers = [3, 3, 4, 4, 3].map(|level| {
         let (done, answer) = oneshot::channel();
         let queued = QueuedProposal {
-            op: tick(),
+            op: op::tick(),
             bytes: 1,
             level,
             queued_at: Instant::now(),
@@ -269,7 +262,7 @@ async fn proposals_during_a_commit_share_the_next_entry_unless_the_commit_is_slo
     let mut tasks = JoinSet::new();
     let mut propose = async |pause| {
         let cluster = cluster.clone();
-        tasks.spawn(async move { cluster.propose(tick()).await });
+        tasks.spawn(async move { cluster.propose(op::tick()).await });
         sleep(pause).await;
     };
     for _ in 0..3 {
@@ -287,11 +280,13 @@ async fn proposals_during_a_commit_share_the_next_entry_unless_the_commit_is_slo
 async fn an_audited_command_is_counted_under_its_own_name() {
     let cluster = cluster(&Gated::new(2));
     let audited = Op::Audited(Box::new(pb::Audited {
-        command: Some(Box::new(pb::Command { op: Some(tick()) })),
+        command: Some(Box::new(pb::Command {
+            op: Some(op::tick()),
+        })),
         ..Default::default()
     }));
-    cluster.propose(audited).await.unwrap();
-    cluster.propose(tick()).await.unwrap();
+    cluster.ok(audited).await;
+    cluster.ok(op::tick()).await;
     let mut registry = prometheus_client::registry::Registry::default();
     cluster.metrics().register(&mut registry);
     let mut text = String::new();
@@ -315,7 +310,7 @@ async fn a_revocation_does_not_wait_for_a_storm_of_registrations_and_reports() {
     }
     sleep(QUEUE_WAIT_MAX / 2).await;
     log.seen.lock().clear();
-    propose(Op::DeleteNode(pb::DeleteNode { node_id: 1 }));
+    propose(op::delete_node(1));
     sleep(REPORT_DELAY).await;
     assert_eq!(log.entries(), [1]);
 }
@@ -326,7 +321,7 @@ async fn reports_share_entries_even_if_each_commit_is_fast() {
     let cluster = cluster(&log);
     let report_after = async |ms| {
         sleep(Duration::from_millis(ms)).await;
-        cluster.propose(report(1)).await.unwrap();
+        cluster.ok(report(1)).await;
     };
     futures::future::join_all([0, 0, 5, 10, 15].map(report_after)).await;
     assert_eq!(log.entries(), [2, 3]);
@@ -339,7 +334,7 @@ async fn registrations_wait_for_others_only_after_a_commit_of_several() {
     let register_after = async |ms| {
         sleep(Duration::from_millis(ms)).await;
         let op = Op::RegisterNode(pb::RegisterNode::default());
-        cluster.propose(op).await.unwrap();
+        cluster.ok(op).await;
     };
     futures::future::join_all([1, 1, 1, 3, 6, 9, 100, 103].map(register_after)).await;
     assert_eq!(log.entries(), [3, 3, 1, 1]);

@@ -1,13 +1,11 @@
-use hydrascale_proto::state::v1::{CreatePreAuthKey, CreateUser, PreAuthKeyProof};
-use hydrascale_state::secret::{SecretKind, hash_secret};
-use hydrascale_types::Timestamp;
+use hydrascale_state::testing::{proof_of, registration_with};
 use tokio::sync::broadcast;
 
 use super::super::{Applied, LocalControl};
 use super::*;
+use crate::testing::{Start as _, Tailnet, op};
 
 const WAIT_TIMEOUT: Duration = Duration::from_secs(10);
-const PEPPER: [u8; 32] = [2; 32];
 const POLICY: &str = r#"{
     "tagOwners": {"tag:router": []},
     "autoApprovers": {
@@ -26,79 +24,33 @@ struct World {
 impl World {
     /// Creates the user `alice` and a pre-auth key of hers, and starts the route approval task.
     async fn new() -> Self {
-        let settings = pb::Settings {
-            ipv4_prefix: "100.64.0.0/10".to_owned(),
-            ephemeral_inactivity_ms: 120_000,
-            login_ttl_ms: 900_000,
-            ..pb::Settings::default()
-        };
-        let init = pb::InitTailnet {
-            settings: Some(settings),
-            noise_private_key: vec![1; 32].into(),
-            secret_pepper: PEPPER.to_vec().into(),
-        };
-        let now = Timestamp::from_unix_ms(1_800_000_000_000);
-        let (cluster, log) = Cluster::local(init, now).await.unwrap();
+        let (cluster, log) = Tailnet::builder().user("alice").start().await;
         let changes = cluster.subscribe();
         let mut tasks = JoinSet::new();
         spawn_route_approval(cluster.clone(), &mut tasks);
-        let world = Self {
+        Self {
             cluster,
             log,
             changes,
             tasks,
-        };
-        let name = "alice".to_owned();
-        let user = CreateUser {
-            name,
-            ..Default::default()
-        };
-        let user_id = Some(world.ok(Op::CreateUser(user)).await);
-        let key = CreatePreAuthKey {
-            prefix: proof().prefix,
-            secret_hash: proof().secret_hash,
-            user_id,
-            reusable: true,
-            expires_at_ms: Some(i64::MAX),
-            ..Default::default()
-        };
-        world.ok(Op::CreatePreAuthKey(key)).await;
-        world
-    }
-
-    async fn ok(&self, op: Op) -> u64 {
-        self.cluster.propose(op).await.unwrap().id
+        }
     }
 
     async fn policy(&self, text: &str) {
-        let text = text.to_owned();
-        self.ok(Op::SetPolicy(pb::SetPolicy {
-            text,
-            ..Default::default()
-        }))
-        .await;
+        self.cluster.ok(op::set_policy(text)).await;
     }
 
     /// Registers a node of Alice's that advertises these routes.
     async fn router(&self, device: u8, routes: &str) -> u64 {
         let register = pb::RegisterNode {
-            machine_key: vec![device; 32].into(),
-            node_key: vec![device; 32].into(),
-            hostinfo_json: hostinfo(routes),
-            capver: 130,
-            auth_key: Some(proof()),
-            ..Default::default()
+            hostinfo_json: hostinfo(routes).into(),
+            ..registration_with(device, device, proof_of("alice"))
         };
-        self.ok(Op::RegisterNode(register)).await
+        self.cluster.ok(register).await.id
     }
 
     async fn set_routes(&self, node_id: u64, routes: &[&str]) {
-        let routes = routes.iter().map(|route| (*route).to_owned()).collect();
-        self.ok(Op::SetApprovedRoutes(pb::SetApprovedRoutes {
-            node_id,
-            routes,
-        }))
-        .await;
+        self.cluster.ok(op::set_routes(node_id, routes)).await;
     }
 
     fn approved(&self, node: u64) -> Vec<String> {
@@ -118,17 +70,8 @@ impl World {
     }
 }
 
-fn proof() -> PreAuthKeyProof {
-    PreAuthKeyProof {
-        prefix: "0123456789ab".to_owned(),
-        secret_hash: hash_secret(&PEPPER, SecretKind::PreAuthKey, &[1])
-            .to_vec()
-            .into(),
-    }
-}
-
-fn hostinfo(routes: &str) -> bytes::Bytes {
-    format!(r#"{{"Hostname":"router","RoutableIPs":{routes}}}"#).into()
+fn hostinfo(routes: &str) -> String {
+    format!(r#"{{"Hostname":"router","RoutableIPs":{routes}}}"#)
 }
 
 #[tokio::test]
@@ -137,19 +80,11 @@ async fn routes_are_approved_at_registration_when_advertised_later_and_for_new_t
     world.policy(POLICY).await;
     let node = world.router(1, r#"["10.1.0.0/16","192.168.1.0/24"]"#).await;
     world.wait_for(node, &["10.1.0.0/16"]).await;
-    let update = pb::UpdateNode {
-        node_id: node,
-        hostinfo_json: hostinfo(r#"["192.168.1.0/24","0.0.0.0/0","::/0"]"#),
-        ..Default::default()
-    };
-    world.ok(Op::UpdateNode(update)).await;
+    let update = op::report_hostinfo(node, &hostinfo(r#"["192.168.1.0/24","0.0.0.0/0","::/0"]"#));
+    world.cluster.ok(update).await;
     let more = ["0.0.0.0/0", "10.1.0.0/16", "::/0"];
     world.wait_for(node, &more).await;
-    let tags = pb::SetNodeTags {
-        node_id: node,
-        tags: vec!["tag:router".to_owned()],
-    };
-    world.ok(Op::SetNodeTags(tags)).await;
+    world.cluster.ok(op::set_tags(node, &["tag:router"])).await;
     let all = ["0.0.0.0/0", "10.1.0.0/16", "192.168.1.0/24", "::/0"];
     world.wait_for(node, &all).await;
     world.tasks.abort_all();
@@ -166,11 +101,7 @@ async fn a_new_policy_or_user_approves_what_was_advertised_before() {
         nodes
     };
     world.policy(&POLICY.replace("alice", "carol")).await;
-    let rename = pb::RenameUser {
-        user_id: 1,
-        name: "carol".to_owned(),
-    };
-    world.ok(Op::RenameUser(rename)).await;
+    world.cluster.ok(op::rename_user(1, "carol")).await;
     for node in &many {
         world.wait_for(*node, &["10.1.0.0/16"]).await;
     }

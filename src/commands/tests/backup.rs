@@ -11,14 +11,14 @@ use std::time::Duration;
 use futures::StreamExt;
 use hydrascale_cli::Output;
 use hydrascale_cluster::backup::{check, sealing_key};
-use hydrascale_cluster::{Cluster, Machine, plain_tailnet, seal_noise_key};
+use hydrascale_cluster::{Cluster, Machine, seal_noise_key};
 use hydrascale_config::Environment;
 use hydrascale_net::version::VersionInfo;
-use hydrascale_proto::state::v1::command::Op;
-use hydrascale_proto::state::v1::{CreateApiKey, CreatePreAuthKey, CreateUser, InitTailnet};
+use hydrascale_proto::state::v1::{CreateApiKey, CreatePreAuthKey, InitTailnet};
 use hydrascale_raft::{BackupError, KeyId, Replica, ReplicaConfig, SealingKeys};
 use hydrascale_state::State;
 use hydrascale_state::secret::{SecretKind, SecretText, same_hash};
+use hydrascale_state::testing::{init, op};
 use hydrascale_types::{MachinePrivateKey, ReplicaId};
 use tempfile::TempDir;
 use tokio::net::TcpListener;
@@ -31,7 +31,7 @@ const TIMING_MULTIPLIER: u32 = 3;
 
 /// Returns the backup of a single-replica cluster with a tailnet, a user and keys, and its state.
 async fn backup(folder: &TempDir) -> (Vec<u8>, Arc<Machine>) {
-    backup_of(folder, plain_tailnet()).await
+    backup_of(folder, init()).await
 }
 
 async fn backup_of(folder: &TempDir, tailnet: InitTailnet) -> (Vec<u8>, Arc<Machine>) {
@@ -59,12 +59,8 @@ async fn start(data_dir: &Path, tailnet: InitTailnet) -> (Replica, Arc<Machine>)
         .unwrap();
     let id = ReplicaId(replica.id().0);
     let cluster = Cluster::new(Arc::new(replica.clone()), machine.clone(), id, 1);
-    cluster.propose(Op::InitTailnet(tailnet)).await.unwrap();
-    let user = CreateUser {
-        name: "alice".to_owned(),
-        ..CreateUser::default()
-    };
-    let user = cluster.propose(Op::CreateUser(user)).await.unwrap();
+    cluster.ok(tailnet).await;
+    let user = cluster.ok(op::create_user("alice")).await;
     let pepper = *cluster.state().secret_pepper().unwrap();
     let (api, auth) = (secret(SecretKind::ApiKey), secret(SecretKind::PreAuthKey));
     let api = CreateApiKey {
@@ -72,7 +68,7 @@ async fn start(data_dir: &Path, tailnet: InitTailnet) -> (Replica, Arc<Machine>)
         secret_hash: api.hash(&pepper).to_vec().into(),
         ..CreateApiKey::default()
     };
-    cluster.propose(Op::CreateApiKey(api)).await.unwrap();
+    cluster.ok(api).await;
     let auth = CreatePreAuthKey {
         prefix: auth.prefix().to_owned(),
         secret_hash: auth.hash(&pepper).to_vec().into(),
@@ -81,7 +77,7 @@ async fn start(data_dir: &Path, tailnet: InitTailnet) -> (Replica, Arc<Machine>)
         expires_at_ms: Some(IN_2100_MS),
         ..CreatePreAuthKey::default()
     };
-    cluster.propose(Op::CreatePreAuthKey(auth)).await.unwrap();
+    cluster.ok(auth).await;
     (replica, machine)
 }
 
@@ -114,7 +110,7 @@ fn sealed_tailnet(path: &Path) -> (KeyId, InitTailnet) {
     let noise_key = MachinePrivateKey::from_bytes([7; 32]);
     let tailnet = InitTailnet {
         noise_private_key: seal_noise_key(&keys, &noise_key).unwrap().into(),
-        ..plain_tailnet()
+        ..init()
     };
     (key, tailnet)
 }

@@ -11,8 +11,7 @@ use std::time::Duration;
 use clap::CommandFactory as _;
 use hydrascale_api::testing::TestTailnet;
 use hydrascale_config::Environment;
-use hydrascale_proto::state::v1::OpenMapStream;
-use hydrascale_proto::state::v1::command::Op;
+use hydrascale_state::testing::op;
 use tempfile::TempDir;
 use tokio::runtime::Runtime;
 
@@ -165,14 +164,7 @@ fn a_script_that_expires_unseen_nodes_expires_no_others() {
         let mut world = TestTailnet::new().await;
         world.node("alice", "away", &[]).await;
         world.node("bob", "connected", &[]).await;
-        let stream = OpenMapStream {
-            node_id: 2,
-            replica_id: 1,
-            incarnation: 1,
-            known: None,
-            process: 0,
-        };
-        world.propose(Op::OpenMapStream(stream)).await;
+        world.propose(op::open_stream(2, 1, 1)).await;
         world.control.advance(365 * day);
         world.node("carol", "new", &[]).await;
         serve(world, socket);

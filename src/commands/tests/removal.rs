@@ -8,7 +8,8 @@ use hydrascale_cluster::{Cluster, LocalControl};
 use hydrascale_config::Environment;
 use hydrascale_net::clock;
 use hydrascale_proto::state::v1::command::Op;
-use hydrascale_proto::state::v1::{CloseMapStream, MapStreamNo, OpenMapStream, ReplicaDown};
+use hydrascale_proto::state::v1::{CloseMapStream, MapStreamNo};
+use hydrascale_state::testing::op;
 use hydrascale_types::ReplicaId;
 use tempfile::TempDir;
 use tokio::runtime::Runtime;
@@ -84,25 +85,12 @@ impl Three {
     }
 
     fn declare_dead(&self, replica_id: u64) {
-        let down = ReplicaDown {
-            replica_id,
-            incarnation: 1,
-            last_heard_ms: None,
-            silence_ms: None,
-        };
-        let declared = self.cluster.propose(Op::ReplicaDown(down));
+        let declared = self.cluster.propose(op::replica_down(replica_id, 1));
         self.server.block_on(declared).unwrap();
     }
 
     fn open_stream(&self, replica_id: u64) -> Option<MapStreamNo> {
-        let open = OpenMapStream {
-            node_id: 1,
-            replica_id,
-            incarnation: 1,
-            known: None,
-            process: 0,
-        };
-        let opened = self.cluster.propose(Op::OpenMapStream(open));
+        let opened = self.cluster.propose(op::open_stream(1, replica_id, 1));
         self.server.block_on(opened).unwrap().stream_no
     }
 

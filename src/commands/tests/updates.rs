@@ -4,7 +4,6 @@
 use std::path::Path;
 
 use hydrascale_api::testing::TestTailnet;
-use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{
     DnsOverrides, Nameserver, Nameservers, OverrideDns, SplitDns, SplitDomain,
 };
@@ -60,7 +59,7 @@ fn a_name_server_that_stays_keeps_its_option_for_exit_nodes() {
             split: Some(SplitDns { domains }),
             ..Default::default()
         });
-        world.propose(Op::OverrideDns(OverrideDns { set })).await;
+        world.propose(OverrideDns { set }).await;
         serve(world, socket);
     });
     run(&replica, "dns set nameservers 10.0.0.1,10.0.0.2", "");

@@ -4,6 +4,7 @@ use axum::body::Body;
 use axum::http::{Request, StatusCode, header};
 use bytes::BytesMut;
 use data_encoding::BASE64;
+use hydrascale_state::testing::NOISE_KEY;
 use hydrascale_types::{MachinePrivateKey, NodeKey};
 use hyper::client::conn::http1;
 use hyper::upgrade::Upgraded;
@@ -13,7 +14,7 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite};
 use tokio_tungstenite::WebSocketStream;
 use tokio_tungstenite::tungstenite::protocol::Role;
 
-use super::{CAPVER, NOISE_KEY, TestServer, TestSession, within};
+use super::{CAPVER, TestServer, TestSession, within};
 use crate::noise::record::SessionKeys;
 use crate::noise::upgrade::{HANDSHAKE_NAME, PROTOCOL};
 use crate::noise::{NoiseStream, handshake};

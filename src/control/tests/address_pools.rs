@@ -2,8 +2,7 @@
 
 use std::time::Duration;
 
-use hydrascale_proto::state::v1 as pb;
-use hydrascale_proto::state::v1::command::Op;
+use hydrascale_state::testing::op;
 use serde_json::json;
 
 use super::super::testing::{TestClient, TestServer};
@@ -18,11 +17,7 @@ const POLICY: &str = r#"{
 }"#;
 
 async fn set_policy(server: &TestServer) {
-    let policy = pb::SetPolicy {
-        text: POLICY.to_owned(),
-        ..Default::default()
-    };
-    server.cluster.propose(Op::SetPolicy(policy)).await.unwrap();
+    server.cluster.ok(op::set_policy(POLICY)).await;
 }
 
 /// Returns the address of a new node, or the error.

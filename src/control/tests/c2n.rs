@@ -9,8 +9,7 @@ use futures::StreamExt;
 use hydrascale_config::ProbeConfig;
 use hydrascale_maps::c2n::{ANSWER_BYTES_MAX, AnswerError, C2n, ECHO, Prober};
 use hydrascale_proto::relay::v1::MeshBatch;
-use hydrascale_proto::state::v1 as pb;
-use hydrascale_proto::state::v1::command::Op;
+use hydrascale_state::testing::op;
 use hydrascale_types::{NodeId, ReplicaId};
 use prost::Message;
 use serde_json::json;
@@ -80,15 +79,10 @@ impl Router {
         let request = client.map_request(json!({"Hostinfo": {"RoutableIPs": [SUBNET]}}));
         let mut frames = session.map(&request).await;
         frames.next().await.unwrap();
-        let approval = pb::SetApprovedRoutes {
-            node_id: seed.into(),
-            routes: vec![SUBNET.to_owned()],
-        };
         server
             .cluster
-            .propose(Op::SetApprovedRoutes(approval))
-            .await
-            .unwrap();
+            .ok(op::set_routes(seed.into(), &[SUBNET]))
+            .await;
         stored(server, &client, |node| {
             !node.hostinfo.routable_ips.is_empty() && server.cluster.state().is_online(node.id)
         })

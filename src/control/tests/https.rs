@@ -4,8 +4,7 @@ use std::sync::Arc;
 
 use data_encoding::BASE64URL_NOPAD;
 use hydrascale_acme::dns_challenge::Publisher;
-use hydrascale_proto::state::v1 as pb;
-use hydrascale_proto::state::v1::command::Op;
+use hydrascale_state::testing::op;
 use serde_json::{Value, json};
 
 use super::super::testing::{TestClient, TestServer, TestSession};
@@ -78,33 +77,14 @@ async fn a_node_sets_only_challenges_for_its_own_name() {
 async fn a_lagging_replica_refuses_a_node_that_was_renamed_expired_suspended_or_deleted() {
     let (node_id, given_name, expires_at_ms) = (1, "other".to_owned(), Some(1));
     for (op, status) in [
-        (
-            Op::RenameNode(pb::RenameNode {
-                node_id,
-                given_name,
-            }),
-            403,
-        ),
-        (
-            Op::SetNodeExpiry(pb::SetNodeExpiry {
-                node_id,
-                expires_at_ms,
-            }),
-            403,
-        ),
-        (
-            Op::SetUserSuspended(pb::SetUserSuspended {
-                user_id: 1,
-                by: pb::SuspendedBy::Admin.into(),
-                suspended: true,
-            }),
-            403,
-        ),
-        (Op::DeleteNode(pb::DeleteNode { node_id }), 404),
+        (op::rename_node(node_id, &given_name), 403),
+        (op::set_expiry(node_id, expires_at_ms), 403),
+        (op::suspend(1, true), 403),
+        (op::delete_node(node_id), 404),
     ] {
         let (server, _, on) = start().await;
         assert_eq!(on.post(SET_DNS, &challenge(1)).await.1, "{}");
-        server.cluster.propose(op).await.unwrap();
+        server.cluster.ok(op).await;
         assert_eq!(on.post(SET_DNS, &challenge(2)).await.0, status);
     }
 }

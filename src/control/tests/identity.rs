@@ -3,7 +3,8 @@
 use std::time::Duration;
 
 use axum::http::Method;
-use hydrascale_proto::state::v1::{self as pb, command::Op};
+use hydrascale_proto::state::v1 as pb;
+use hydrascale_state::testing::op;
 use hydrascale_types::NodeId;
 use jsonwebtoken::jwk::JwkSet;
 use jsonwebtoken::{Algorithm, DecodingKey, Validation};
@@ -38,7 +39,7 @@ async fn a_retired_key_is_published_for_an_hour_unless_it_is_revoked() {
     let (server, session) = tailnet().await;
     for revoke in [false, true] {
         let old = token(&session).await;
-        propose(&server, Op::RetireTokenKey(pb::RetireTokenKey { revoke })).await;
+        server.cluster.ok(pb::RetireTokenKey { revoke }).await;
         assert_eq!(verify(&server, &old).await.is_none(), revoke);
         server.log.advance(Duration::from_hours(1));
         assert_eq!(verify(&server, &old).await, None);
@@ -74,13 +75,9 @@ async fn other_machines_and_suspended_expired_and_deleted_nodes_are_refused() {
     server.suspend(1, true).await;
     assert_eq!(statuses(&session).await, [403, 403, 403]);
     server.suspend(1, false).await;
-    let expiry = pb::SetNodeExpiry {
-        node_id: 1,
-        expires_at_ms: Some(1),
-    };
-    propose(&server, Op::SetNodeExpiry(expiry)).await;
+    server.cluster.ok(op::set_expiry(1, Some(1))).await;
     assert_eq!(statuses(&session).await, [403, 403, 403]);
-    propose(&server, Op::DeleteNode(pb::DeleteNode { node_id: 1 })).await;
+    server.cluster.ok(op::delete_node(1)).await;
     assert_eq!(statuses(&session).await, [404, 404, 403]);
 }
 
@@ -110,7 +107,7 @@ async fn only_allowed_changes_of_device_attributes_are_written() {
         node_id: 1,
         updates: vec![assigned],
     };
-    propose(&server, Op::SetNodeAttributes(op)).await;
+    server.cluster.ok(op).await;
     let stored = || {
         let state = server.cluster.state();
         state.node(NodeId(1)).unwrap().attributes.posture("self:A")
@@ -186,7 +183,7 @@ async fn an_approved_ssh_login_completes_no_sign_in() {
         dst_node_id: 1,
         local_user: "guest".into(),
     };
-    propose(&server, Op::StartSshCheck(check)).await;
+    server.cluster.ok(check).await;
     decide(&server, &id, true).await;
     assert_eq!(web(&session, &format!("wait/2/to/1/{id}")).await.0, 404);
 }
@@ -201,11 +198,7 @@ async fn foreign_tagged_and_hidden_sources_are_refused_like_unknown_ones() {
     assert_eq!(web(&session, "init/3/to/1").await.0, 200);
     tag(&server, 2).await;
     assert_eq!(web(&session, "init/2/to/1").await, unknown);
-    let policy = pb::SetPolicy {
-        text: r#"{"acls": []}"#.into(),
-        ..Default::default()
-    };
-    propose(&server, Op::SetPolicy(policy)).await;
+    server.cluster.ok(op::set_policy(r#"{"acls": []}"#)).await;
     assert_eq!(web(&session, "init/3/to/1").await, unknown);
 }
 
@@ -232,19 +225,15 @@ async fn tailnet() -> (TestServer, TestSession) {
     (server, session)
 }
 
-async fn propose(server: &TestServer, op: Op) {
-    server.cluster.propose(op).await.unwrap();
-}
-
 async fn tag(server: &TestServer, node_id: u64) {
     let tags = vec!["tag:ci".into()];
-    propose(server, Op::SetNodeTags(pb::SetNodeTags { node_id, tags })).await;
+    server.cluster.ok(pb::SetNodeTags { node_id, tags }).await;
 }
 
 async fn decide(server: &TestServer, auth_id: &str, approved: bool) {
     let auth_id = auth_id.to_owned();
     let op = pb::DecideSshCheck { auth_id, approved };
-    propose(server, Op::DecideSshCheck(op)).await;
+    server.cluster.ok(op).await;
 }
 
 async fn ask_token(session: &TestSession, audience: &str) -> (u16, String) {

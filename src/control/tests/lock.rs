@@ -8,6 +8,7 @@ use hydrascale_state::lock::testing::{
     add, by_auth_key, direct, genesis, key, loosely_rotated, remove, rotated,
 };
 use hydrascale_state::lock::{LOCK_ATTRIBUTE, disablement_value};
+use hydrascale_state::testing::op;
 use hydrascale_types::NodeId;
 use serde_json::{Value, json};
 
@@ -15,15 +16,8 @@ use self::tailnet::{Device, Tailnet, hash, next_with, signed, submission, text};
 use crate::limits::BODY_BYTES_MAX;
 use crate::testing::TestClient;
 
-async fn propose(tailnet: &Tailnet, op: Op) {
-    tailnet.server.cluster.propose(op).await.unwrap();
-}
-
 fn policy(policy: &Value) -> Op {
-    Op::SetPolicy(pb::SetPolicy {
-        text: policy.to_string(),
-        ..Default::default()
-    })
+    op::set_policy(&policy.to_string())
 }
 
 #[tokio::test]
@@ -31,14 +25,14 @@ async fn a_lock_is_started_only_with_a_role_or_the_attribute() {
     let tailnet = Tailnet::start().await;
     let begin = || json!({ "GenesisAUM": text(genesis(&[2], [7; 32]).bytes()) });
     assert_eq!(tailnet.member.ask("init/begin", begin()).await.0, 403);
-    let no_role = pb::SetUserRole {
-        user_id: 1,
-        role: pb::UserRole::Member.into(),
-    };
-    propose(&tailnet, Op::SetUserRole(no_role)).await;
+    tailnet
+        .server
+        .cluster
+        .ok(op::set_role(1, pb::UserRole::Member))
+        .await;
     assert_eq!(tailnet.admin.ask("init/begin", begin()).await.0, 403);
     let grant = json!({ "nodeAttrs": [{ "target": ["bob@"], "attr": [LOCK_ATTRIBUTE] }] });
-    propose(&tailnet, policy(&grant)).await;
+    tailnet.server.cluster.ok(policy(&grant)).await;
     tailnet.member.ok("init/begin", begin()).await;
     let for_support = json!({ "SupportDisablement": "AA==" });
     assert_eq!(tailnet.member.ask("init/finish", for_support).await.0, 400);
@@ -94,7 +88,11 @@ async fn a_stream_has_the_head_and_only_valid_signatures() {
 #[tokio::test]
 async fn bad_requests_get_typed_answers_and_write_nothing() {
     let (tailnet, first) = Tailnet::locked().await;
-    propose(&tailnet, policy(&json!({ "acls": [] }))).await;
+    tailnet
+        .server
+        .cluster
+        .ok(policy(&json!({ "acls": [] })))
+        .await;
     let before = tailnet.server.cluster.applied_index();
     let mut forged = add(&first, 2, &[1]).bytes().to_vec();
     *forged.last_mut().unwrap() ^= 1;

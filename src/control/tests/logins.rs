@@ -3,7 +3,8 @@
 use std::time::Duration;
 
 use axum::http::StatusCode;
-use hydrascale_proto::state::v1::{self as pb, command::Op};
+use hydrascale_proto::state::v1 as pb;
+use hydrascale_state::testing::op;
 use serde_json::json;
 
 use super::super::limits;
@@ -85,11 +86,7 @@ async fn a_rejected_or_unknown_login_gives_a_new_url() {
     let begun = session.register(&client.register_request(json!({}))).await;
     let url = begun["AuthURL"].as_str().unwrap();
     let auth_id = url.rsplit_once('/').unwrap().1.to_owned();
-    server
-        .cluster
-        .propose(Op::RejectLogin(pb::RejectLogin { auth_id }))
-        .await
-        .unwrap();
+    server.cluster.ok(pb::RejectLogin { auth_id }).await;
     let unknown = format!("{SERVER_URL}/register/hskey-authreq-{}", "0".repeat(24));
     for old in [url, &unknown] {
         let response = session
@@ -110,7 +107,7 @@ async fn a_login_whose_time_is_up_gives_the_waiting_client_a_new_url() {
     let followup = client.register_request(json!({ "Followup": url }));
     let expire = async {
         server.log.advance(Duration::from_secs(901));
-        server.cluster.propose(Op::Tick(pb::Tick {})).await.unwrap();
+        server.cluster.ok(op::tick()).await;
     };
     let (response, ()) = tokio::join!(session.register(&followup), expire);
     let new = response["AuthURL"].as_str().unwrap();

@@ -4,9 +4,8 @@ use std::time::Duration;
 
 use axum::http::{Method, StatusCode};
 use hydrascale_config::telemetry::testing::Exports;
-use hydrascale_proto::state::v1 as pb;
-use hydrascale_proto::state::v1::command::Op;
 use hydrascale_state::Node;
+use hydrascale_state::testing::op;
 use hydrascale_types::ReplicaId;
 use serde_json::{Value, json};
 
@@ -118,12 +117,7 @@ async fn a_node_that_was_deleted_meanwhile_is_told_so_instead_of_an_empty_answer
     let (client, session) = join(&behind, &key, 1).await;
     let node = behind.cluster.state();
     let node = node.node_by_node_key(&client.node_key).unwrap();
-    let delete = pb::DeleteNode { node_id: node.id.0 };
-    server
-        .cluster
-        .propose(Op::DeleteNode(delete))
-        .await
-        .unwrap();
+    server.cluster.ok(op::delete_node(node.id.0)).await;
     let request = client.map_request(json!({}));
     let (status, text) = session.post("/machine/map", &request).await;
     assert_eq!(
@@ -188,11 +182,7 @@ async fn a_deleted_nodes_stream_ends() {
     let (server, client, session) = registered().await;
     let mut frames = session.map(&client.map_request(json!({}))).await;
     frames.next().await.unwrap();
-    server
-        .cluster
-        .propose(Op::DeleteNode(pb::DeleteNode { node_id: 1 }))
-        .await
-        .unwrap();
+    server.cluster.ok(op::delete_node(1)).await;
     while frames.next().await.is_some() {}
     let (status, _) = session
         .post("/machine/map", &client.map_request(json!({})))

@@ -4,7 +4,6 @@ use std::time::Duration;
 
 use axum::http::{Method, StatusCode, header};
 use hydrascale_proto::state::v1 as pb;
-use hydrascale_proto::state::v1::command::Op;
 use serde_json::{Value, json};
 
 use super::super::limits;
@@ -92,11 +91,7 @@ async fn keys_that_do_not_let_in_say_why_in_headscales_words() {
         key_id,
         revoke: true,
     };
-    server
-        .cluster
-        .propose(Op::ExpirePreAuthKey(revoke))
-        .await
-        .unwrap();
+    server.cluster.ok(revoke).await;
     let unknown = format!("hskey-auth-{}-{}", "0".repeat(12), "0".repeat(64));
     let client = TestClient::new(1);
     let session = client.dial(&server).await;
@@ -346,10 +341,6 @@ async fn a_container_comes_back_with_a_key_that_was_deleted() {
     session.register(&request).await;
     let key_id = server.cluster.state().pre_auth_keys().last().unwrap().id;
     let delete = pb::DeletePreAuthKey { key_id };
-    server
-        .cluster
-        .propose(Op::DeletePreAuthKey(delete))
-        .await
-        .unwrap();
+    server.cluster.ok(delete).await;
     assert_eq!(session.register(&request).await["MachineAuthorized"], true);
 }

@@ -62,7 +62,7 @@ async fn a_router_without_ip_forwarding_is_reported_to_webhooks() {
         subscriptions: vec!["categoryDeviceMisconfigurations".into()],
         ..CreateWebhook::default()
     });
-    server.cluster.propose(op).await.unwrap();
+    server.cluster.ok(op).await;
     let hostinfo = json!({ "RoutableIPs": ["10.0.0.0/8"] });
     let fields = json!({ "Hostinfo": hostinfo, "DebugFlags": ["warn-ip-forwarding-off"] });
     session.post("/machine/map", &report(&client, fields)).await;

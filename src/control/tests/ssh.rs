@@ -4,7 +4,8 @@
 use std::time::Duration;
 
 use axum::http::{Method, StatusCode};
-use hydrascale_proto::state::v1::{self as pb, command::Op};
+use hydrascale_proto::state::v1 as pb;
+use hydrascale_state::testing::op;
 use serde_json::{Value, json};
 
 use super::super::limits;
@@ -27,25 +28,16 @@ async fn tailnet() -> (TestServer, TestClient) {
         let request = client.register_request(json!({ "Auth": { "AuthKey": key } }));
         client.dial(&server).await.register(&request).await;
     }
-    let policy = pb::SetPolicy {
-        text: POLICY.to_owned(),
-        ..Default::default()
-    };
-    propose(&server, Op::SetPolicy(policy)).await;
+    server.cluster.ok(op::set_policy(POLICY)).await;
     (server, TestClient::new(2))
-}
-
-async fn propose(server: &TestServer, op: Op) {
-    server.cluster.propose(op).await.unwrap();
 }
 
 async fn decide(server: &TestServer, auth_id: &str, approved: bool) {
     let auth_id = auth_id.to_owned();
-    propose(
-        server,
-        Op::DecideSshCheck(pb::DecideSshCheck { auth_id, approved }),
-    )
-    .await;
+    server
+        .cluster
+        .ok(pb::DecideSshCheck { auth_id, approved })
+        .await;
 }
 
 async fn ask(session: &TestSession, path: &str) -> Value {
@@ -143,7 +135,7 @@ async fn an_expired_login_leaves_no_client_waiting() {
     let (path, auth_id) = delegated(&ask(&session, ASK).await);
     let expire = async {
         server.log.advance(Duration::from_secs(901));
-        propose(&server, Op::Tick(pb::Tick {})).await;
+        server.cluster.ok(op::tick()).await;
     };
     let (answer, ()) = tokio::join!(ask(&session, &path), expire);
     // The check may expire before or after the client starts to wait for it.
@@ -159,7 +151,7 @@ async fn a_check_that_the_cluster_has_forgotten_is_begun_anew() {
     let session = client.dial(&server).await;
     let (path, auth_id) = delegated(&ask(&session, ASK).await);
     server.log.advance(Duration::from_secs(901));
-    propose(&server, Op::Tick(pb::Tick {})).await;
+    server.cluster.ok(op::tick()).await;
     let (_, fresh) = delegated(&ask(&session, &path).await);
     assert_ne!(fresh, auth_id);
     assert!(server.cluster.state().ssh_check(&fresh).is_some());

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use hydrascale_proto::state::v1 as pb;
-use hydrascale_proto::state::v1::command::Op;
+use hydrascale_state::testing::op;
 use hydrascale_types::UserId;
 use serde_json::{Value, json};
 
@@ -18,11 +18,7 @@ async fn server() -> (TestServer, UserId, UserId) {
     let server = TestServer::start().await;
     let ann = server.create_user("ann").await;
     let bob = server.create_user("bob").await;
-    let policy = pb::SetPolicy {
-        text: POLICY.to_owned(),
-        ..Default::default()
-    };
-    server.cluster.propose(Op::SetPolicy(policy)).await.unwrap();
+    server.cluster.ok(op::set_policy(POLICY)).await;
     (server, ann, bob)
 }
 

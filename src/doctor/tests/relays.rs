@@ -30,7 +30,7 @@ async fn announcing(relay: Relay) -> Report {
         panic!("another command");
     };
     (up.incarnation, up.relay) = (2, Some(relay));
-    cluster.propose(Op::ReplicaUp(up)).await.unwrap();
+    cluster.ok(up).await;
     let addr = Replica::default().join(&cluster).await;
     from_outside(&probe(), &format!("http://{addr}")).await
 }

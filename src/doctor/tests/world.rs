@@ -7,7 +7,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::Router;
-use hydrascale_cluster::{Cluster, LocalControl, plain_tailnet};
+use hydrascale_cluster::testing::{Start as _, Tailnet};
+use hydrascale_cluster::{Cluster, LocalControl};
 use hydrascale_config::{Config, Environment, ServerUrl};
 use hydrascale_control::{Control, ControlMetrics, ControlOptions, Transport, router, serve};
 use hydrascale_maps::map_stream::MapStreams;
@@ -96,9 +97,8 @@ pub(super) async fn web_server(routes: Router) -> SocketAddr {
 
 /// Creates a cluster whose Noise key consists of the byte `key`.
 pub(super) async fn cluster(key: u8) -> (Cluster, LocalControl) {
-    let mut tailnet = plain_tailnet();
-    tailnet.noise_private_key = vec![key; 32].into();
-    Cluster::local(tailnet, now()).await.unwrap()
+    let tailnet = Tailnet::builder().at(now()).ipv4_only();
+    tailnet.noise_key(vec![key; 32]).start().await
 }
 
 /// Settings of a client port.

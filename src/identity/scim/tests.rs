@@ -6,7 +6,8 @@ mod users;
 use axum::Router;
 use axum::body::{Body, to_bytes};
 use axum::http::Request;
-use hydrascale_cluster::{Cluster, LocalControl, plain_tailnet};
+use hydrascale_cluster::testing::{Start as _, Tailnet};
+use hydrascale_cluster::{Cluster, LocalControl};
 use hydrascale_config::{Config, Environment};
 use hydrascale_types::{ReplicaId, Timestamp};
 use serde_json::{Value, json};
@@ -127,7 +128,7 @@ impl Api {
         let path = folder.path().join("config.yaml");
         let config = Config::from_text(&environment, &path, CONFIG).unwrap();
         let start = Timestamp::from_unix_ms(1_750_000_000_000);
-        let (cluster, control) = Cluster::local(plain_tailnet(), start).await.unwrap();
+        let (cluster, control) = Tailnet::builder().at(start).start().await;
         let lagging = control.join_lagging(ReplicaId(2)).await.unwrap();
         let routers = [&cluster, &lagging].map(|it| {
             let providers = super::Providers::new(&config.oidc).into();

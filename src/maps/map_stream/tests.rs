@@ -11,10 +11,10 @@ mod pace;
 use std::time::Duration;
 
 use bytes::Bytes;
+use hydrascale_cluster::testing::{Start as _, Tailnet, op};
 use hydrascale_cluster::{Cluster, LocalControl};
 use hydrascale_netmap::NetmapConfig;
 use hydrascale_proto::state::v1 as pb;
-use hydrascale_proto::state::v1::command::Op;
 use hydrascale_types::tailcfg::{MapResponse, decode};
 use hydrascale_types::{NodeId, ReplicaId, Timestamp};
 use tokio::sync::mpsc;
@@ -60,80 +60,31 @@ impl FrameSink for StalledSink {
     }
 }
 
-struct Tailnet {
+/// Replica with the map streams of the nodes of alice.
+struct Replica {
     cluster: Cluster,
     control: LocalControl,
     streams: MapStreams,
     tasks: JoinSet<StreamEnd>,
 }
 
-impl Tailnet {
+impl Replica {
     async fn with_nodes(count: u8) -> Self {
-        let settings = pb::Settings {
-            ipv4_prefix: "100.64.0.0/10".to_owned(),
-            ipv6_prefix: "fd7a:115c:a1e0::/48".to_owned(),
-            ephemeral_inactivity_ms: 120_000,
-            login_ttl_ms: 900_000,
-            stream_grace_ms: 10_000,
-            replica_grace_ms: 25_000,
-            ..Default::default()
-        };
-        let init = pb::InitTailnet {
-            settings: Some(settings),
-            noise_private_key: vec![1; 32].into(),
-            secret_pepper: vec![2; 32].into(),
-        };
-        let (cluster, control) = Cluster::local(init, NOW).await.unwrap();
-        let user = pb::CreateUser {
-            name: "alice".to_owned(),
-            ..Default::default()
-        };
-        cluster.propose(Op::CreateUser(user)).await.unwrap();
-        let key = pb::CreatePreAuthKey {
-            prefix: "0123456789ab".to_owned(),
-            secret_hash: vec![3; 32].into(),
-            user_id: Some(1),
-            reusable: true,
-            expires_at_ms: Some(NOW.unix_ms() + 1_000_000),
-            ..Default::default()
-        };
-        cluster.propose(Op::CreatePreAuthKey(key)).await.unwrap();
+        let nodes = Tailnet::builder().at(NOW).user("alice").nodes(count);
+        let (cluster, control) = nodes.start().await;
         let streams = streams_on(&cluster);
-        let tailnet = Self {
+        sleep(JOIN_DELAY_MAX).await;
+        settle().await;
+        Self {
             cluster,
             control,
             streams,
             tasks: JoinSet::new(),
-        };
-        for seed in 1..=count {
-            tailnet.register(seed).await;
         }
-        sleep(JOIN_DELAY_MAX).await;
-        settle().await;
-        tailnet
     }
 
-    async fn register(&self, seed: u8) -> NodeId {
-        let register = pb::RegisterNode {
-            machine_key: vec![seed; 32].into(),
-            node_key: vec![seed + 100; 32].into(),
-            hostinfo_json: format!(r#"{{"Hostname":"host{seed}"}}"#)
-                .into_bytes()
-                .into(),
-            capver: 130,
-            auth_key: Some(pb::PreAuthKeyProof {
-                prefix: "0123456789ab".to_owned(),
-                secret_hash: vec![3; 32].into(),
-            }),
-            ..Default::default()
-        };
-        NodeId(
-            self.cluster
-                .propose(Op::RegisterNode(register))
-                .await
-                .unwrap()
-                .id,
-        )
+    async fn register(&self, device: u8) -> NodeId {
+        NodeId(self.cluster.ok(op::register(device, "alice")).await.id)
     }
 
     fn stream(&mut self, node_id: NodeId) -> mpsc::Receiver<Bytes> {
@@ -186,10 +137,7 @@ impl Tailnet {
     }
 
     async fn delete(&self, node: NodeId) {
-        self.cluster
-            .propose(Op::DeleteNode(pb::DeleteNode { node_id: node.0 }))
-            .await
-            .unwrap();
+        self.cluster.ok(op::delete_node(node.0)).await;
     }
 }
 

@@ -7,6 +7,7 @@ use hydrascale_policy::Engine;
 use hydrascale_proto::state::v1;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_state::secret::{SecretKind, SecretText};
+use hydrascale_state::testing::op;
 use hydrascale_types::{NodeId, UserId};
 
 use super::world::{NOISE_KEY, V30, World};
@@ -17,25 +18,16 @@ fn changes_and_deletions_of_both_sides_survive_a_repetition() {
     let mut world = World::new(V30);
     world.import();
     for op in [
-        Op::DeleteNode(v1::DeleteNode { node_id: 14 }),
-        Op::DeleteNode(v1::DeleteNode { node_id: 20 }),
-        Op::RenameNode(v1::RenameNode {
-            node_id: 12,
-            given_name: "gate".into(),
-        }),
-        Op::SetNodeExpiry(v1::SetNodeExpiry {
-            node_id: 12,
-            expires_at_ms: Some(5),
-        }),
+        op::delete_node(14),
+        op::delete_node(20),
+        op::rename_node(12, "gate"),
+        op::set_expiry(12, Some(5)),
         Op::ExpirePreAuthKey(v1::ExpirePreAuthKey {
             key_id: 1,
             revoke: false,
         }),
         Op::DeleteApiKey(v1::DeleteApiKey { key_id: 1 }),
-        Op::SetPolicy(v1::SetPolicy {
-            text: "acls: []".into(),
-            ..Default::default()
-        }),
+        op::set_policy("acls: []"),
     ] {
         assert!(world.apply(op));
     }
@@ -83,10 +75,7 @@ fn an_ephemeral_node_that_timed_out_in_a_rehearsal_returns() {
 fn objects_that_were_created_here_keep_their_ids_and_addresses() {
     let mut world = World::new(V30);
     for name in ["admin", "alice"] {
-        assert!(world.apply(Op::CreateUser(v1::CreateUser {
-            name: name.into(),
-            ..Default::default()
-        })));
+        assert!(world.apply(op::create_user(name)));
     }
     world.import();
     assert_eq!(
@@ -123,10 +112,7 @@ fn a_plan_does_not_undo_a_concurrent_change() {
     world.import();
     world.sql("UPDATE nodes SET given_name = 'other' WHERE id = 1");
     let command = world.plan().unwrap().commands.remove(0);
-    world.apply(Op::SetNodeExpiry(v1::SetNodeExpiry {
-        node_id: 1,
-        expires_at_ms: Some(5),
-    }));
+    world.apply(op::set_expiry(1, Some(5)));
     assert!(!world.apply(Op::ImportRows(command)));
 }
 

@@ -4,10 +4,9 @@ use std::fs;
 
 use axum::Router;
 use axum::http::StatusCode;
-use hydrascale_cluster::plain_tailnet;
+use hydrascale_cluster::testing::{Start as _, Tailnet};
 use hydrascale_config::Environment;
 use hydrascale_config::telemetry::LogLines;
-use hydrascale_types::Timestamp;
 use parking_lot::Mutex;
 use serde_json::json;
 use tempfile::TempDir;
@@ -117,9 +116,7 @@ struct Site {
 
 impl Site {
     async fn new() -> Self {
-        let (cluster, _) = Cluster::local(plain_tailnet(), Timestamp::default())
-            .await
-            .unwrap();
+        let (cluster, _) = Tailnet::builder().start().await;
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let text = format!(
             "server_url: https://hs.example.org\nprefixes: {{v4: 100.64.0.0/10}}\n\

@@ -1,7 +1,5 @@
 //! Tests of the records for names with Funnel on.
 
-use hydrascale_proto::state::v1::{SetNodeExpiry, SetPolicy, UpdateNode};
-
 use super::*;
 
 const ADDRESSES: [&str; 2] = ["192.0.2.1", "2001:db8::1"];
@@ -15,42 +13,32 @@ fn policy(attribute: &str) -> Op {
             {"target": ["ann@"], "attr": [attribute]},
         ],
     });
-    Op::SetPolicy(SetPolicy {
-        text: text.to_string(),
-        ..Default::default()
-    })
+    op::set_policy(&text.to_string())
 }
 
 fn report(is_on: bool) -> Op {
-    Op::UpdateNode(UpdateNode {
-        node_id: 1,
-        hostinfo_json: format!(r#"{{"Hostname": "web", "IngressEnabled": {is_on}}}"#).into(),
-        ..Default::default()
-    })
-}
-
-fn rename() -> Op {
-    Op::RenameNode(RenameNode {
-        node_id: 1,
-        given_name: "shop".into(),
-    })
+    let hostinfo = format!(r#"{{"Hostname": "web", "IngressEnabled": {is_on}}}"#);
+    op::report_hostinfo(1, &hostinfo)
 }
 
 /// Returns each command after which `web` is no longer published.
 fn withdrawals() -> [Op; 5] {
-    let expire = Op::SetNodeExpiry(SetNodeExpiry {
-        node_id: 1,
-        expires_at_ms: Some(0),
-    });
-    let delete = Op::DeleteNode(DeleteNode { node_id: 1 });
-    [report(false), policy("other"), rename(), expire, delete]
+    let expire = op::set_expiry(1, Some(0));
+    let delete = op::delete_node(1);
+    [
+        report(false),
+        policy("other"),
+        op::rename_node(1, "shop"),
+        expire,
+        delete,
+    ]
 }
 
 impl Site {
     async fn with_funnel() -> Self {
         let mut site = Self::new().await;
         for op in [policy("funnel"), report(true)] {
-            site.cluster.propose(op).await.unwrap();
+            site.cluster.ok(op).await;
         }
         site.zone.cluster = site.cluster.clone();
         site.zone.funnel = funnel_names(&site.cluster, &ADDRESSES);
@@ -91,7 +79,7 @@ async fn the_name_server_answers_for_a_name_only_while_it_has_funnel_on() {
                 assert_eq!(site.answers(other, kind).await, [""; 0]);
             }
         }
-        site.cluster.propose(withdrawal).await.unwrap();
+        site.cluster.ok(withdrawal).await;
         assert_eq!(site.answers("web.tn.example", RecordType::A).await, [""; 0]);
     }
 }
@@ -113,8 +101,12 @@ async fn the_next_leader_deletes_the_records_of_a_withdrawn_name() {
         let site = Site::with_funnel().await;
         site.leader(&ADDRESSES).sync().await.unwrap();
         assert_eq!(site.records(), WEB);
-        let left = if withdrawal == rename() { 2 } else { 0 };
-        site.cluster.propose(withdrawal).await.unwrap();
+        let left = if withdrawal == op::rename_node(1, "shop") {
+            2
+        } else {
+            0
+        };
+        site.cluster.ok(withdrawal).await;
         site.leader(&ADDRESSES).sync().await.unwrap();
         assert!(site.records().iter().all(|it| it.starts_with("shop.")));
         assert_eq!(site.records().len(), left);

@@ -49,7 +49,7 @@ async fn the_list_of_hosts_names_the_next_step() {
         hash: "a".into(),
         services,
     });
-    api.0.cluster.propose(report).await.unwrap();
+    api.0.cluster.ok(report).await;
     let problem = async || api.ok("GET services/svc:web/devices").await["hosts"][0].to_string();
     assert!(problem().await.contains("services approve"));
     let approve =

@@ -2,10 +2,10 @@
 
 use axum::http::{Method, StatusCode};
 use data_encoding::BASE64;
-use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{self as pb};
 use hydrascale_state::lock::testing::{direct, genesis, key};
 use hydrascale_state::lock::{KeySignature, Update};
+use hydrascale_state::testing::op;
 use hydrascale_types::UserId;
 use serde_json::{Value, json};
 
@@ -42,11 +42,10 @@ impl Tailnet {
         };
         let (admin, ann, _) = join(1, "ann").await;
         let (member, user, auth_key) = join(2, "bob").await;
-        let role = pb::SetUserRole {
-            user_id: ann.0,
-            role: pb::UserRole::Admin.into(),
-        };
-        server.cluster.propose(Op::SetUserRole(role)).await.unwrap();
+        server
+            .cluster
+            .ok(op::set_role(ann.0, pb::UserRole::Admin))
+            .await;
         Self {
             server,
             admin,

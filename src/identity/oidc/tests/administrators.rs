@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use data_encoding::BASE64URL_NOPAD;
 use hydrascale_proto::state::v1::{self as pb, command::Op};
+use hydrascale_state::testing::op;
 use hydrascale_state::{CLI_LOGIN_LIFETIME, SIGN_IN_LIFE, UserRole};
 use serde_json::Value;
 use sha2::{Digest, Sha256};
@@ -140,7 +141,7 @@ async fn the_approval_page_needs_its_browser_the_current_role_and_a_recent_sign_
     let mut world = World::new(ADMIN).await;
     let cluster = world.sso.cluster.clone();
     let required = Op::SetDeviceApproval(pb::SetDeviceApproval { required: true });
-    cluster.propose(required).await.unwrap();
+    cluster.ok(required).await;
     let link = world.link(&[]).await;
     confirm(&mut world, &link).await.expect(200, "approval");
     let form = session(&mut world, "/admin/devices").await + "&node=1";
@@ -151,11 +152,7 @@ async fn the_approval_page_needs_its_browser_the_current_role_and_a_recent_sign_
         .expect(403, "this browser");
     world.cookie = cookie;
     for (role, status) in [(UserRole::Auditor, 403), (UserRole::ItAdmin, 200)] {
-        let op = Op::SetUserRole(pb::SetUserRole {
-            user_id: 1,
-            role: role.into(),
-        });
-        cluster.propose(op).await.unwrap();
+        cluster.ok(op::set_role(1, role)).await;
         world.decide(&form, "approve").await.expect(status, "");
     }
     world

@@ -78,7 +78,7 @@ async fn a_refused_offline_token_does_not_blame_the_client_secret() {
 async fn test(world: &mut World) -> Value {
     let id = TestId::random();
     world.get(&id.link()).await.expect(410, "expired");
-    world.sso.cluster.propose(id.start()).await.unwrap();
+    world.sso.cluster.ok(id.start()).await;
     world.sign_in(&id.link()).await.expect(200, "Test finished");
     world.get(&id.link()).await.expect(410, "expired");
     json!(id.report(&world.sso.cluster.state()))

@@ -2,6 +2,7 @@
 
 use hydrascale_proto::state::v1::{self as pb, command::Op};
 use hydrascale_state::secret::AuthId;
+use hydrascale_state::testing::op;
 use hydrascale_state::{SIGN_IN_LIFE, USER_GROUPS_MAX, UserRole};
 use hydrascale_types::NodeId;
 use serde_json::json;
@@ -200,11 +201,7 @@ async fn invented_codes_use_up_only_the_limit_of_their_link() {
 async fn a_first_login_gets_the_tags_of_its_account_or_creates_no_user() {
     let mut world = World::new("").await;
     let text = json!({"tagOwners": {"tag:own": ["ann@example.org"], "tag:other": []}}).to_string();
-    let op = Op::SetPolicy(pb::SetPolicy {
-        text,
-        ..Default::default()
-    });
-    world.sso.cluster.propose(op).await.unwrap();
+    world.sso.cluster.ok(op::set_policy(&text)).await;
     let url = world.confirmation(&["tag:other"]).await;
     world.decide(&url, "approve").await.expect(403, "tag:other");
     assert_eq!(world.sso.cluster.state().users().count(), 0);
@@ -217,12 +214,7 @@ async fn a_login_does_not_lift_the_suspension_by_an_administrator() {
     let mut world = World::new("").await;
     world.join().await;
     let url = world.confirmation(&[]).await;
-    let op = Op::SetUserSuspended(pb::SetUserSuspended {
-        user_id: 1,
-        by: pb::SuspendedBy::Admin.into(),
-        suspended: true,
-    });
-    world.sso.cluster.propose(op).await.unwrap();
+    world.sso.cluster.ok(op::suspend(1, true)).await;
     world.decide(&url, "approve").await.expect(403, "suspended");
 }
 
@@ -236,7 +228,7 @@ async fn a_check_needs_a_fresh_login_of_the_owner_of_its_source() {
         src_node_id: 1,
         dst_node_id: 1,
     });
-    world.sso.cluster.propose(op).await.unwrap();
+    world.sso.cluster.ok(op).await;
     let mut url = String::new();
     for (subject, auth_time, status, text) in [
         ("1", None, 403, "a new sign-in"),

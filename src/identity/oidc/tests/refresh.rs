@@ -114,7 +114,7 @@ async fn a_user_without_a_usable_token_is_an_alarm_until_the_next_login() {
         details: "details".into(),
         refresh_token: "from a replica with another client_id".into(),
     });
-    world.sso.cluster.propose(op).await.unwrap();
+    world.sso.cluster.ok(op).await;
     world.sso.report_unchecked(&world.sso.providers()[0]).await;
     assert!(world.alarms().await.ends_with("require a login"));
     world.join().await;

@@ -6,6 +6,7 @@ use std::time::Duration;
 use hydrascale_proto::state::v1::{self as pb, command::Op};
 use hydrascale_state::User;
 use hydrascale_state::rights::Rights;
+use hydrascale_state::testing::op;
 use serde_json::json;
 
 use super::world::World;
@@ -32,7 +33,7 @@ async fn refuse(world: &World, tokens: &[&str], description: &'static str) {
 }
 
 async fn propose(world: &World, op: Op) -> u64 {
-    world.sso.cluster.propose(op).await.unwrap().id
+    world.sso.cluster.ok(op).await.id
 }
 
 /// Lets time pass here and at the provider.
@@ -41,7 +42,7 @@ async fn pass(world: &World, time: Duration) {
     let now = world.sso.now().unix_ms() / 1000;
     world.provider.lock().id_token["iat"] = json!(now);
     world.provider.lock().id_token["exp"] = json!(now + 600);
-    propose(world, Op::Tick(pb::Tick {})).await;
+    propose(world, op::tick()).await;
 }
 
 fn users(world: &World) -> Vec<Arc<User>> {
@@ -155,11 +156,7 @@ async fn an_administrator_ends_the_grace_period_or_lifts_its_suspensions_for_all
         assert_eq!(decide(false).await, ended);
         assert_eq!(clients(&world), ["asks for a login"; 3]);
         assert!(world.alarms().await.contains("oidc grace lift"));
-        let expiry = pb::SetNodeExpiry {
-            node_id: 1,
-            expires_at_ms: Some(0),
-        };
-        propose(&world, Op::SetNodeExpiry(expiry)).await;
+        propose(&world, op::set_expiry(1, Some(0))).await;
         assert_eq!(decide(true).await, 3);
         world.refresh().await;
         assert_eq!(clients(&world), ["asks for a login", "runs", "runs"]);

@@ -7,7 +7,8 @@ use std::sync::Arc;
 use axum::body::{Body, to_bytes};
 use axum::http::{Request, header};
 use axum::routing::{Router, get};
-use hydrascale_cluster::{Cluster, LocalControl, plain_tailnet, raw_noise_key};
+use hydrascale_cluster::testing::{Start as _, Tailnet};
+use hydrascale_cluster::{LocalControl, raw_noise_key};
 use hydrascale_config::{Config, Environment};
 use hydrascale_net::clock::Clock;
 use hydrascale_proto::state::v1::command::Op;
@@ -58,7 +59,7 @@ impl World {
         );
         let config = Config::from_text(&Environment::default(), Path::new("c"), &text).unwrap();
         let now = Timestamp::from_unix_ms(NOW * 1000);
-        let (cluster, log) = Cluster::local(plain_tailnet(), now).await.unwrap();
+        let (cluster, log) = Tailnet::builder().at(now).start().await;
         let clock = log.clone();
         let clock = Clock::new(move || clock.now());
         let sso = Arc::new(Sso::new(
@@ -106,7 +107,7 @@ impl World {
             hostinfo_json: hostinfo.to_string().into(),
             ..Default::default()
         });
-        self.sso.cluster.propose(op).await.unwrap();
+        self.sso.cluster.ok(op).await;
         format!("/register/{id}")
     }
 

@@ -168,7 +168,7 @@ async fn imported_users_of_the_same_issuer_are_suspended() {
             email: email.into(),
             ..CreateUser::default()
         });
-        api.cluster.propose(user).await.unwrap();
+        api.cluster.ok(user).await;
     }
     for (id, name) in [("k/1", "ann"), ("", "Bob@a.org"), ("b/1", "cy")] {
         let user = json!({"externalId": id, "userName": name, "active": false});
@@ -186,7 +186,7 @@ async fn the_status_warns_of_imported_and_other_users_without_a_link() {
         provider_id: "https://idp.example.org/1".into(),
         ..CreateUser::default()
     });
-    api.cluster.propose(imported).await.unwrap();
+    api.cluster.ok(imported).await;
     for (provider, subject) in [("default", "2"), ("other", "b/3")] {
         let login = Op::SyncUser(SyncUser {
             provider_id: format!("https://idp.example.org/{subject}"),
@@ -200,7 +200,7 @@ async fn the_status_warns_of_imported_and_other_users_without_a_link() {
             }),
             ..SyncUser::default()
         });
-        api.cluster.propose(login).await.unwrap();
+        api.cluster.ok(login).await;
     }
     let warning = || api.cluster.report().warnings.concat();
     let provision = |id: &str| api.create("Users", json!({"userName": id, "externalId": id}));

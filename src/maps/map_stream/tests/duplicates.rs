@@ -23,13 +23,13 @@ async fn count_warnings(client: &mut Client, frames: &mut mpsc::Receiver<Bytes>)
 }
 
 /// Records a stream of the second process on another replica.
-async fn open_elsewhere(tailnet: &Tailnet) {
+async fn open_elsewhere(tailnet: &Replica) {
     let up = pb::ReplicaUp {
         replica_id: 2,
         incarnation: 1,
         ..Default::default()
     };
-    tailnet.cluster.propose(Op::ReplicaUp(up)).await.unwrap();
+    tailnet.cluster.ok(up).await;
     let open = pb::OpenMapStream {
         node_id: NODE.0,
         replica_id: 2,
@@ -37,17 +37,13 @@ async fn open_elsewhere(tailnet: &Tailnet) {
         known: None,
         process: 2,
     };
-    tailnet
-        .cluster
-        .propose(Op::OpenMapStream(open))
-        .await
-        .unwrap();
+    tailnet.cluster.ok(open).await;
 }
 
 #[tokio::test(start_paused = true)]
 async fn copies_on_one_replica_are_named_and_warned_until_one_stops() {
     for capver in [113, 130] {
-        let mut tailnet = Tailnet::with_nodes(1).await;
+        let mut tailnet = Replica::with_nodes(1).await;
         let mut streams = Vec::new();
         for number in [1, 2, 1, 2] {
             assert!(tailnet.cluster.report().warnings.is_empty());
@@ -63,11 +59,7 @@ async fn copies_on_one_replica_are_named_and_warned_until_one_stops() {
         );
 
         tailnet.control.advance(Duration::from_secs(30));
-        tailnet
-            .cluster
-            .propose(Op::Tick(pb::Tick {}))
-            .await
-            .unwrap();
+        tailnet.cluster.ok(op::tick()).await;
         assert_eq!(count_warnings(&mut client, frames).await, 0);
         assert!(tailnet.cluster.report().warnings.is_empty());
     }
@@ -75,7 +67,7 @@ async fn copies_on_one_replica_are_named_and_warned_until_one_stops() {
 
 #[tokio::test(start_paused = true)]
 async fn a_stream_is_taken_back_from_another_replica_only_for_a_client_that_answers() {
-    let mut tailnet = Tailnet::with_nodes(1).await;
+    let mut tailnet = Replica::with_nodes(1).await;
     let (c2n, here) = (tailnet.streams.c2n().clone(), tailnet.cluster.replica_id());
     c2n.set_server_url("https://control.test");
     let mut frames = tailnet.stream_with(process(1, 130), 64);

@@ -57,15 +57,9 @@ async fn a_revocation_does_not_wait_for_a_joining_node() {
 #[tokio::test(start_paused = true)]
 async fn the_wider_filter_after_several_joins_is_stored_by_one_later_rebuild() {
     let (tailnet, mut viewer) = with_viewer().await;
-    let policy = pb::SetPolicy {
-        text: r#"{"grants": [{"src": ["alice@"], "dst": ["alice@"], "ip": ["*"]}]}"#.to_owned(),
-        ..Default::default()
-    };
-    tailnet
-        .cluster
-        .propose(Op::SetPolicy(policy))
-        .await
-        .unwrap();
+    let policy =
+        op::set_policy(r#"{"grants": [{"src": ["alice@"], "dst": ["alice@"], "ip": ["*"]}]}"#);
+    tailnet.cluster.ok(policy).await;
     settled(&mut viewer).await;
     for seed in 3..6 {
         tailnet.register(seed).await;
@@ -80,8 +74,8 @@ async fn the_wider_filter_after_several_joins_is_stored_by_one_later_rebuild() {
 }
 
 /// Returns a tailnet of two nodes, and the stream of the first after its full map.
-async fn with_viewer() -> (Tailnet, mpsc::Receiver<Bytes>) {
-    let mut tailnet = Tailnet::with_nodes(2).await;
+async fn with_viewer() -> (Replica, mpsc::Receiver<Bytes>) {
+    let mut tailnet = Replica::with_nodes(2).await;
     let mut viewer = tailnet.stream(NodeId(1));
     settled(&mut viewer).await;
     (tailnet, viewer)

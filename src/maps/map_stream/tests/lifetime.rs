@@ -4,7 +4,7 @@ use super::*;
 
 #[tokio::test(start_paused = true)]
 async fn a_newer_stream_of_the_node_ends_the_older() {
-    let mut tailnet = Tailnet::with_nodes(1).await;
+    let mut tailnet = Replica::with_nodes(1).await;
     let mut older = tailnet.stream(NodeId(1));
     next(&mut older).await;
     let mut newer = tailnet.stream(NodeId(1));
@@ -15,7 +15,7 @@ async fn a_newer_stream_of_the_node_ends_the_older() {
 
 #[tokio::test(start_paused = true)]
 async fn a_newer_stream_ends_an_older_that_is_stuck_in_the_middle_of_a_frame() {
-    let mut tailnet = Tailnet::with_nodes(2).await;
+    let mut tailnet = Replica::with_nodes(2).await;
     let stuck = tailnet.stream_with(request(NodeId(1)), 1);
     settle().await;
     tailnet.update_endpoint(NodeId(2), 1);
@@ -28,7 +28,7 @@ async fn a_newer_stream_ends_an_older_that_is_stuck_in_the_middle_of_a_frame() {
 
 #[tokio::test(start_paused = true)]
 async fn the_client_of_a_deleted_node_is_told_that_its_key_is_over() {
-    let mut tailnet = Tailnet::with_nodes(1).await;
+    let mut tailnet = Replica::with_nodes(1).await;
     let mut frames = tailnet.stream(NodeId(1));
     settled(&mut frames).await;
     tailnet.delete(NodeId(1)).await;
@@ -39,7 +39,7 @@ async fn the_client_of_a_deleted_node_is_told_that_its_key_is_over() {
 
 #[tokio::test(start_paused = true)]
 async fn a_node_that_is_deleted_before_its_first_map_is_told_so_too() {
-    let tailnet = Tailnet::with_nodes(1).await;
+    let tailnet = Replica::with_nodes(1).await;
     let found = tailnet.cluster.state();
     tailnet.delete(NodeId(1)).await;
     let (sender, mut frames) = mpsc::channel(64);
@@ -51,7 +51,7 @@ async fn a_node_that_is_deleted_before_its_first_map_is_told_so_too() {
 
 #[tokio::test(start_paused = true)]
 async fn a_client_that_leaves_ends_its_stream_and_goes_offline_after_its_grace() {
-    let mut tailnet = Tailnet::with_nodes(2).await;
+    let mut tailnet = Replica::with_nodes(2).await;
     let frames = tailnet.stream(NodeId(1));
     settle().await;
     assert!(tailnet.cluster.state().is_online(NodeId(1)));
@@ -63,35 +63,27 @@ async fn a_client_that_leaves_ends_its_stream_and_goes_offline_after_its_grace()
         "within the grace period"
     );
     tailnet.control.advance(Duration::from_secs(11));
-    tailnet
-        .cluster
-        .propose(Op::Tick(pb::Tick {}))
-        .await
-        .unwrap();
+    tailnet.cluster.ok(op::tick()).await;
     assert!(!tailnet.cluster.state().is_online(NodeId(1)));
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_client_that_comes_back_at_once_never_goes_offline() {
-    let mut tailnet = Tailnet::with_nodes(2).await;
+    let mut tailnet = Replica::with_nodes(2).await;
     let mut peer = tailnet.stream(NodeId(2));
     drop(tailnet.stream(NodeId(1)));
     settle().await;
     let _again = tailnet.stream(NodeId(1));
     settled(&mut peer).await;
     tailnet.control.advance(Duration::from_secs(60));
-    tailnet
-        .cluster
-        .propose(Op::Tick(pb::Tick {}))
-        .await
-        .unwrap();
+    tailnet.cluster.ok(op::tick()).await;
     assert!(tailnet.cluster.state().is_online(NodeId(1)));
     assert_eq!(settled(&mut peer).await, []);
 }
 
 #[tokio::test(start_paused = true)]
 async fn without_a_leader_a_stream_starts_and_is_recorded_once_there_is_one() {
-    let mut tailnet = Tailnet::with_nodes(2).await;
+    let mut tailnet = Replica::with_nodes(2).await;
     tailnet.control.set_available(false);
     let mut frames = tailnet.stream(NodeId(1));
     assert_eq!(next(&mut frames).await.peers.len(), 1);
@@ -103,7 +95,7 @@ async fn without_a_leader_a_stream_starts_and_is_recorded_once_there_is_one() {
 
 #[tokio::test(start_paused = true)]
 async fn clients_are_warned_while_there_is_no_leader_each_in_its_own_way() {
-    let mut tailnet = Tailnet::with_nodes(2).await;
+    let mut tailnet = Replica::with_nodes(2).await;
     let mut old = tailnet.stream_with(
         StreamRequest {
             capver: 116,
@@ -135,7 +127,7 @@ async fn clients_are_warned_while_there_is_no_leader_each_in_its_own_way() {
 
 #[tokio::test(start_paused = true)]
 async fn the_streams_of_a_replica_that_is_cut_off_end_at_different_moments() {
-    let mut tailnet = Tailnet::with_nodes(20).await;
+    let mut tailnet = Replica::with_nodes(20).await;
     let streams: Vec<_> = (1..=20).map(|id| tailnet.stream(NodeId(id))).collect();
     settle().await;
     tailnet.control.set_available(false);
@@ -159,36 +151,28 @@ async fn the_streams_of_a_replica_that_is_cut_off_end_at_different_moments() {
 }
 
 /// Adds a replica to the tailnet, with its own map streams.
-async fn second_replica(tailnet: &Tailnet) -> (Cluster, MapStreams) {
+async fn second_replica(tailnet: &Replica) -> (Cluster, MapStreams) {
     let cluster = tailnet.control.join(ReplicaId(2)).await.unwrap();
     let streams = streams_on(&cluster);
     (cluster, streams)
 }
 
-fn holder(tailnet: &Tailnet, node: NodeId) -> Option<ReplicaId> {
+fn holder(tailnet: &Replica, node: NodeId) -> Option<ReplicaId> {
     let state = tailnet.cluster.state();
     state.map_stream(node).map(|stream| stream.replica)
 }
 
-async fn tick(tailnet: &Tailnet) {
-    let tick = Op::Tick(pb::Tick {});
-    tailnet.cluster.propose(tick).await.unwrap();
+async fn tick(tailnet: &Replica) {
+    tailnet.cluster.ok(op::tick()).await;
 }
 
-async fn declare_down(tailnet: &Tailnet) {
-    let down = pb::ReplicaDown {
-        replica_id: 1,
-        incarnation: 1,
-        last_heard_ms: None,
-        silence_ms: None,
-    };
-    let op = Op::ReplicaDown(down);
-    tailnet.cluster.propose(op).await.unwrap();
+async fn declare_down(tailnet: &Replica) {
+    tailnet.cluster.ok(op::replica_down(1, 1)).await;
 }
 
 #[tokio::test(start_paused = true)]
 async fn streams_that_outlive_the_death_of_their_replica_show_online_again() {
-    let mut tailnet = Tailnet::with_nodes(1).await;
+    let mut tailnet = Replica::with_nodes(1).await;
     let _frames = tailnet.stream(NodeId(1));
     settle().await;
     declare_down(&tailnet).await;
@@ -198,14 +182,14 @@ async fn streams_that_outlive_the_death_of_their_replica_show_online_again() {
     sleep(Duration::from_secs(5)).await;
     assert!(!tailnet.cluster.state().is_online(NodeId(1)), "still dead");
     let up = LocalControl::up(ReplicaId(1));
-    tailnet.cluster.propose(up).await.unwrap();
+    tailnet.cluster.ok(up).await;
     sleep(Duration::from_secs(2)).await;
     assert!(tailnet.cluster.state().is_online(NodeId(1)));
 }
 
 #[tokio::test(start_paused = true)]
 async fn an_old_stream_leaves_the_session_alone_that_its_node_has_on_another_replica() {
-    let mut tailnet = Tailnet::with_nodes(1).await;
+    let mut tailnet = Replica::with_nodes(1).await;
     let _half_dead = tailnet.stream(NodeId(1));
     settle().await;
     declare_down(&tailnet).await;
@@ -214,14 +198,14 @@ async fn an_old_stream_leaves_the_session_alone_that_its_node_has_on_another_rep
     let _moved = tailnet.stream_on(&others, request(NodeId(1)), 64);
     settle().await;
     let up = LocalControl::up(ReplicaId(1));
-    tailnet.cluster.propose(up).await.unwrap();
+    tailnet.cluster.ok(up).await;
     sleep(Duration::from_secs(10)).await;
     assert_eq!(holder(&tailnet, NodeId(1)), Some(ReplicaId(2)));
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_stream_that_ended_with_its_outcome_unknown_takes_no_session_from_another_replica() {
-    let mut tailnet = Tailnet::with_nodes(1).await;
+    let mut tailnet = Replica::with_nodes(1).await;
     tailnet.control.set_discard_outcomes(true);
     drop(tailnet.stream(NodeId(1)));
     settle().await;
@@ -240,7 +224,7 @@ async fn a_stream_that_ended_with_its_outcome_unknown_takes_no_session_from_anot
 
 #[tokio::test(start_paused = true)]
 async fn a_session_whose_answer_was_lost_is_closed_when_its_stream_ends() {
-    let mut tailnet = Tailnet::with_nodes(1).await;
+    let mut tailnet = Replica::with_nodes(1).await;
     tailnet.control.set_discard_outcomes(true);
     let frames = tailnet.stream(NodeId(1));
     settle().await;
@@ -262,21 +246,21 @@ async fn a_session_whose_answer_was_lost_is_closed_when_its_stream_ends() {
 
 #[tokio::test(start_paused = true)]
 async fn a_stream_that_begins_before_its_replica_is_announced_is_recorded_once_it_is() {
-    let mut tailnet = Tailnet::with_nodes(1).await;
+    let mut tailnet = Replica::with_nodes(1).await;
     let unknown = tailnet.control.handle(ReplicaId(2));
     let streams = streams_on(&unknown);
     let _frames = tailnet.stream_on(&streams, request(NodeId(1)), 64);
     sleep(Duration::from_secs(5)).await;
     assert_eq!(holder(&tailnet, NodeId(1)), None);
     let up = LocalControl::up(ReplicaId(2));
-    tailnet.cluster.propose(up).await.unwrap();
+    tailnet.cluster.ok(up).await;
     sleep(Duration::from_secs(2)).await;
     assert_eq!(holder(&tailnet, NodeId(1)), Some(ReplicaId(2)));
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_stream_takes_the_node_back_when_its_session_elsewhere_ends() {
-    let mut tailnet = Tailnet::with_nodes(1).await;
+    let mut tailnet = Replica::with_nodes(1).await;
     let _stays = tailnet.stream(NodeId(1));
     settle().await;
     let (other, others) = second_replica(&tailnet).await;
@@ -291,7 +275,7 @@ async fn a_stream_takes_the_node_back_when_its_session_elsewhere_ends() {
 
 #[tokio::test(start_paused = true)]
 async fn the_streams_of_a_drained_replica_leave_without_a_warning_until_it_is_undrained() {
-    let mut tailnet = Tailnet::with_nodes(20).await;
+    let mut tailnet = Replica::with_nodes(20).await;
     let mut streams: Vec<_> = (1..=20).map(|id| tailnet.stream(NodeId(id))).collect();
     for stream in &mut streams {
         settled(stream).await;
@@ -334,14 +318,10 @@ async fn the_streams_of_a_drained_replica_leave_without_a_warning_until_it_is_un
 
 #[tokio::test(start_paused = true)]
 async fn an_expired_node_learns_nothing_about_its_peers_until_its_key_is_extended() {
-    let mut tailnet = Tailnet::with_nodes(2).await;
+    let mut tailnet = Replica::with_nodes(2).await;
     let cluster = tailnet.cluster.clone();
     let set_expiry = async |expires_at_ms| {
-        let op = pb::SetNodeExpiry {
-            node_id: 1,
-            expires_at_ms,
-        };
-        cluster.propose(Op::SetNodeExpiry(op)).await.unwrap();
+        cluster.ok(op::set_expiry(1, expires_at_ms)).await;
     };
     let mut frames = tailnet.stream(NodeId(1));
     settled(&mut frames).await;
@@ -366,9 +346,7 @@ async fn an_expired_node_learns_nothing_about_its_peers_until_its_key_is_extende
 
 #[tokio::test(start_paused = true)]
 async fn a_suspension_shows_its_reason_on_old_and_new_clients_until_it_ends() {
-    use hydrascale_proto::state::v1::{SetUserSuspended, SuspendedBy, command::Op};
-
-    let mut tailnet = Tailnet::with_nodes(2).await;
+    let mut tailnet = Replica::with_nodes(2).await;
     let mut streams = [(1, 116), (2, 117)].map(|(id, capver)| {
         tailnet.stream_with(
             StreamRequest {
@@ -383,16 +361,7 @@ async fn a_suspension_shows_its_reason_on_old_and_new_clients_until_it_ends() {
     }
     for suspended in [true, false] {
         for user in tailnet.cluster.state().users() {
-            let op = SetUserSuspended {
-                user_id: user.id.0,
-                by: SuspendedBy::Admin.into(),
-                suspended,
-            };
-            tailnet
-                .cluster
-                .propose(Op::SetUserSuspended(op))
-                .await
-                .unwrap();
+            tailnet.cluster.ok(op::suspend(user.id.0, suspended)).await;
         }
         for stream in &mut streams {
             let told = settled(stream).await;

@@ -6,7 +6,7 @@ use super::*;
 
 #[tokio::test(start_paused = true)]
 async fn the_first_message_is_a_full_map_and_peers_are_sorted_without_the_viewer() {
-    let mut tailnet = Tailnet::with_nodes(3).await;
+    let mut tailnet = Replica::with_nodes(3).await;
     let mut frames = tailnet.stream(NodeId(2));
     let first = next(&mut frames).await;
     assert_eq!(first.node.as_ref().map(|node| node.id), Some(NodeId(2)));
@@ -25,7 +25,7 @@ async fn the_first_message_is_a_full_map_and_peers_are_sorted_without_the_viewer
 
 #[tokio::test(start_paused = true)]
 async fn a_new_node_an_update_and_a_removal_reach_a_stream_as_deltas() {
-    let mut tailnet = Tailnet::with_nodes(1).await;
+    let mut tailnet = Replica::with_nodes(1).await;
     let mut frames = tailnet.stream(NodeId(1));
     settled(&mut frames).await;
     let id = tailnet.register(2).await;
@@ -46,7 +46,7 @@ async fn a_new_node_an_update_and_a_removal_reach_a_stream_as_deltas() {
 
 #[tokio::test(start_paused = true)]
 async fn a_node_that_streams_is_online_for_its_peers() {
-    let mut tailnet = Tailnet::with_nodes(2).await;
+    let mut tailnet = Replica::with_nodes(2).await;
     let mut frames = tailnet.stream(NodeId(1));
     settled(&mut frames).await;
     let _other = tailnet.stream(NodeId(2));
@@ -60,7 +60,7 @@ async fn a_node_that_streams_is_online_for_its_peers() {
 
 #[tokio::test(start_paused = true)]
 async fn all_receivers_of_a_change_share_its_bytes() {
-    let mut tailnet = Tailnet::with_nodes(3).await;
+    let mut tailnet = Replica::with_nodes(3).await;
     let mut streams = [1, 2, 3].map(|id| tailnet.stream(NodeId(id)));
     for frames in &mut streams {
         settled(frames).await;
@@ -73,7 +73,7 @@ async fn all_receivers_of_a_change_share_its_bytes() {
 
 #[tokio::test(start_paused = true)]
 async fn compressed_streams_say_the_same() {
-    let mut tailnet = Tailnet::with_nodes(2).await;
+    let mut tailnet = Replica::with_nodes(2).await;
     let mut raw = tailnet.stream(NodeId(1));
     let plain = next_frame(&mut raw).await;
     let mut frames = tailnet.stream_with(
@@ -100,7 +100,7 @@ async fn compressed_streams_say_the_same() {
 
 #[tokio::test(start_paused = true)]
 async fn one_shot_requests_get_one_message_and_leave_the_stream_alone() {
-    let mut tailnet = Tailnet::with_nodes(1).await;
+    let mut tailnet = Replica::with_nodes(1).await;
     let mut frames = tailnet.stream(NodeId(1));
     next(&mut frames).await;
     let once = StreamRequest {
@@ -118,7 +118,7 @@ async fn one_shot_requests_get_one_message_and_leave_the_stream_alone() {
 
 #[tokio::test(start_paused = true)]
 async fn streams_that_start_in_the_middle_of_changes_end_up_with_the_same_netmap() {
-    let mut tailnet = Tailnet::with_nodes(6).await;
+    let mut tailnet = Replica::with_nodes(6).await;
     let mut clients = Vec::new();
     for round in 0..30_u16 {
         let id = NodeId(u64::from(round % 5) + 1);
@@ -152,7 +152,7 @@ async fn streams_that_start_in_the_middle_of_changes_end_up_with_the_same_netmap
 
 #[tokio::test(start_paused = true)]
 async fn a_new_configuration_reaches_open_streams_although_the_state_is_unchanged() {
-    let mut tailnet = Tailnet::with_nodes(2).await;
+    let mut tailnet = Replica::with_nodes(2).await;
     let config = hydrascale_net::reloadable::Reloadable::from(NetmapConfig::default());
     let streams = MapStreams::new(tailnet.cluster.clone(), config.clone(), || NOW);
     let mut frames = tailnet.stream_on(&streams, request(NodeId(1)), 64);
@@ -168,7 +168,7 @@ async fn a_new_configuration_reaches_open_streams_although_the_state_is_unchange
 
 #[tokio::test(start_paused = true)]
 async fn clients_get_the_time_twice_after_it_was_set_back() {
-    let mut tailnet = Tailnet::with_nodes(2).await;
+    let mut tailnet = Replica::with_nodes(2).await;
     let ahead = NOW.saturating_add(Duration::from_secs(3600));
     let (time, read) = tokio::sync::watch::channel(ahead);
     let config = NetmapConfig::default().into();
@@ -186,7 +186,7 @@ async fn clients_get_the_time_twice_after_it_was_set_back() {
 
 #[tokio::test(start_paused = true)]
 async fn a_home_relay_that_was_sent_without_a_leader_and_never_committed_is_taken_back() {
-    let mut tailnet = Tailnet::with_nodes(2).await;
+    let mut tailnet = Replica::with_nodes(2).await;
     let lagging = tailnet.control.join_lagging(ReplicaId(2)).await.unwrap();
     let mut frames = tailnet.stream_on(&streams_on(&lagging), request(NodeId(1)), 64);
     settled(&mut frames).await;

@@ -10,7 +10,7 @@ use super::*;
 
 const DAY: Duration = Duration::from_hours(24);
 
-fn streams_with(tailnet: &Tailnet, features: FeatureConfig) -> (MapStreams, Arc<AtomicI64>) {
+fn streams_with(tailnet: &Replica, features: FeatureConfig) -> (MapStreams, Arc<AtomicI64>) {
     let config = NetmapConfig {
         features,
         ..NetmapConfig::default()
@@ -33,7 +33,7 @@ async fn titles(frames: &mut mpsc::Receiver<Bytes>) -> Vec<String> {
 
 #[tokio::test(start_paused = true)]
 async fn a_client_is_told_once_about_the_release_that_it_is_below() {
-    let mut tailnet = Tailnet::with_nodes(1).await;
+    let mut tailnet = Replica::with_nodes(1).await;
     let features = FeatureConfig {
         minimum_release: Release::parse("1.90"),
         recommended_release: Release::parse("1.102.5"),
@@ -65,7 +65,7 @@ async fn a_client_is_told_once_about_the_release_that_it_is_below() {
 
 #[tokio::test(start_paused = true)]
 async fn an_idle_client_is_warned_once_before_its_key_expires_until_the_key_is_extended() {
-    let mut tailnet = Tailnet::with_nodes(1).await;
+    let mut tailnet = Replica::with_nodes(1).await;
     let features = FeatureConfig {
         expiry_warning: 7 * DAY,
         ..FeatureConfig::default()
@@ -73,12 +73,10 @@ async fn an_idle_client_is_warned_once_before_its_key_expires_until_the_key_is_e
     let (streams, time) = streams_with(&tailnet, features);
     let mut frames = tailnet.stream_on(&streams, request(NodeId(1)), 64);
     let expire_after = |days: u32| {
-        tailnet
-            .cluster
-            .propose(Op::SetNodeExpiry(pb::SetNodeExpiry {
-                node_id: 1,
-                expires_at_ms: Some(NOW.saturating_add(days * DAY).unix_ms()),
-            }))
+        tailnet.cluster.propose(op::set_expiry(
+            1,
+            Some(NOW.saturating_add(days * DAY).unix_ms()),
+        ))
     };
     expire_after(8).await.unwrap();
     assert_eq!(titles(&mut frames).await, [""; 0]);

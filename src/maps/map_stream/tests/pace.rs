@@ -12,7 +12,7 @@ const KEEP_ALIVE: &[u8] = b"\x12\0\0\0{\"KeepAlive\":true}";
 
 #[tokio::test(start_paused = true)]
 async fn silence_is_broken_every_50_to_60_seconds_with_the_same_bytes() {
-    let mut tailnet = Tailnet::with_nodes(1).await;
+    let mut tailnet = Replica::with_nodes(1).await;
     let mut frames = tailnet.stream(NodeId(1));
     settled(&mut frames).await;
     let mut gaps = Vec::new();
@@ -32,7 +32,7 @@ async fn silence_is_broken_every_50_to_60_seconds_with_the_same_bytes() {
 
 #[tokio::test(start_paused = true)]
 async fn a_compressed_keep_alive_is_one_constant_frame() {
-    let mut tailnet = Tailnet::with_nodes(1).await;
+    let mut tailnet = Replica::with_nodes(1).await;
     let mut frames = tailnet.stream_with(
         StreamRequest {
             zstd: true,
@@ -51,7 +51,7 @@ async fn a_compressed_keep_alive_is_one_constant_frame() {
 
 #[tokio::test(start_paused = true)]
 async fn any_message_puts_the_keep_alive_off() {
-    let mut tailnet = Tailnet::with_nodes(2).await;
+    let mut tailnet = Replica::with_nodes(2).await;
     let mut frames = tailnet.stream(NodeId(1));
     settled(&mut frames).await;
     sleep(Duration::from_secs(45)).await;
@@ -64,7 +64,7 @@ async fn any_message_puts_the_keep_alive_off() {
 
 #[tokio::test(start_paused = true)]
 async fn a_lone_change_goes_out_at_once_and_a_storm_in_one_message_per_window() {
-    let mut tailnet = Tailnet::with_nodes(2).await;
+    let mut tailnet = Replica::with_nodes(2).await;
     let mut frames = tailnet.stream(NodeId(1));
     settled(&mut frames).await;
     let start = Instant::now();
@@ -83,7 +83,7 @@ async fn a_lone_change_goes_out_at_once_and_a_storm_in_one_message_per_window() 
 
 #[tokio::test(start_paused = true)]
 async fn a_change_that_concerns_no_client_is_not_sent() {
-    let mut tailnet = Tailnet::with_nodes(2).await;
+    let mut tailnet = Replica::with_nodes(2).await;
     let mut frames = tailnet.stream(NodeId(1));
     settled(&mut frames).await;
     let key = pb::CreateApiKey {
@@ -91,17 +91,13 @@ async fn a_change_that_concerns_no_client_is_not_sent() {
         secret_hash: vec![3; 32].into(),
         ..Default::default()
     };
-    tailnet
-        .cluster
-        .propose(Op::CreateApiKey(key))
-        .await
-        .unwrap();
+    tailnet.cluster.ok(key).await;
     assert_eq!(settled(&mut frames).await, []);
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_client_that_takes_nothing_loses_its_stream() {
-    let mut tailnet = Tailnet::with_nodes(2).await;
+    let mut tailnet = Replica::with_nodes(2).await;
     let _frames = tailnet.stream_with(request(NodeId(1)), 1);
     settle().await;
     let start = Instant::now();
@@ -113,7 +109,7 @@ async fn a_client_that_takes_nothing_loses_its_stream() {
 
 #[tokio::test(start_paused = true)]
 async fn a_client_that_lags_far_behind_gets_a_fresh_full_map() {
-    let mut tailnet = Tailnet::with_nodes(2).await;
+    let mut tailnet = Replica::with_nodes(2).await;
     let mut frames = tailnet.stream_with(request(NodeId(1)), 1);
     settle().await;
     for port in 1..=u16::try_from(DELTAS_KEPT).unwrap() + 8 {
@@ -143,7 +139,7 @@ async fn a_client_that_lags_far_behind_gets_a_fresh_full_map() {
 
 #[tokio::test(start_paused = true)]
 async fn a_burst_of_clients_gets_complete_full_maps_and_misses_no_delta() {
-    let mut tailnet = Tailnet::with_nodes(40).await;
+    let mut tailnet = Replica::with_nodes(40).await;
     let mut herd: Vec<_> = (1..=40).map(|id| tailnet.stream(NodeId(id))).collect();
     for (id, frames) in (1..).zip(&mut herd) {
         let first = next(frames).await;
@@ -159,7 +155,7 @@ async fn a_burst_of_clients_gets_complete_full_maps_and_misses_no_delta() {
 async fn slow_clients_do_not_keep_others_from_their_first_map() {
     // A stream and a single map of each node are as many requests as there are slots.
     let nodes = u8::try_from(SLOTS / 2).unwrap();
-    let mut tailnet = Tailnet::with_nodes(nodes + 1).await;
+    let mut tailnet = Replica::with_nodes(nodes + 1).await;
     for id in (1..=nodes).map(|id| NodeId(id.into())) {
         tailnet.serve_to(request(id), StalledSink);
         tailnet.serve_to(once(id), StalledSink);
@@ -174,7 +170,7 @@ async fn slow_clients_do_not_keep_others_from_their_first_map() {
 
 #[tokio::test(start_paused = true)]
 async fn a_slow_client_is_cut_off_when_others_hold_all_the_memory_for_slow_ones() {
-    let mut tailnet = Tailnet::with_nodes(1).await;
+    let mut tailnet = Replica::with_nodes(1).await;
     let streams = tailnet.streams.clone();
     let mut held = Vec::new();
     let mut left = SLOW_BYTES_MAX as usize;
@@ -194,7 +190,7 @@ async fn a_slow_client_is_cut_off_when_others_hold_all_the_memory_for_slow_ones(
 
 #[tokio::test(start_paused = true)]
 async fn a_client_that_never_gets_to_the_end_of_its_netmap_is_cut_off() {
-    let mut tailnet = Tailnet::with_nodes(1).await;
+    let mut tailnet = Replica::with_nodes(1).await;
     tailnet.serve_to(request(NodeId(1)), StalledSink);
     assert_eq!(tailnet.ended().await, StreamEnd::Slow);
     assert_eq!(tailnet.streams.metrics().bound_hits(Bound::Rate), 1);
@@ -202,7 +198,7 @@ async fn a_client_that_never_gets_to_the_end_of_its_netmap_is_cut_off() {
 
 #[tokio::test(start_paused = true)]
 async fn unread_single_maps_of_one_node_do_not_add_up() {
-    let mut tailnet = Tailnet::with_nodes(1).await;
+    let mut tailnet = Replica::with_nodes(1).await;
     for _ in 0..3 {
         tailnet.serve_to(once(NodeId(1)), StalledSink);
         settle().await;
@@ -215,7 +211,7 @@ async fn unread_single_maps_of_one_node_do_not_add_up() {
 
 #[tokio::test(start_paused = true)]
 async fn the_first_message_of_a_single_map_is_the_map_however_long_it_takes() {
-    let mut tailnet = Tailnet::with_nodes(1).await;
+    let mut tailnet = Replica::with_nodes(1).await;
     let streams = tailnet.streams.clone();
     let slots = take_all_slots(&streams).await;
     let mut single = tailnet.stream_with(once(NodeId(1)), 4);
@@ -228,7 +224,7 @@ async fn the_first_message_of_a_single_map_is_the_map_however_long_it_takes() {
 
 #[tokio::test(start_paused = true)]
 async fn an_expired_node_loses_its_peers_before_new_streams_get_their_maps() {
-    let mut tailnet = Tailnet::with_nodes(9).await;
+    let mut tailnet = Replica::with_nodes(9).await;
     let mut established = tailnet.stream(NodeId(1));
     settled(&mut established).await;
     let streams = tailnet.streams.clone();
@@ -236,15 +232,10 @@ async fn an_expired_node_loses_its_peers_before_new_streams_get_their_maps() {
     let full_maps = &streams.inner.context.full_maps;
     let mut new = futures::future::join_all((2..=9).map(|_| full_maps.acquire_first_slot()));
     assert!(futures::poll!(&mut new).is_pending());
-    let expire = pb::SetNodeExpiry {
-        node_id: 1,
-        expires_at_ms: Some(NOW.unix_ms() - 1),
-    };
     tailnet
         .cluster
-        .propose(Op::SetNodeExpiry(expire))
-        .await
-        .unwrap();
+        .ok(op::set_expiry(1, Some(NOW.unix_ms() - 1)))
+        .await;
     settle().await;
     slots.truncate(SLOTS - 2);
     assert_eq!(settled(&mut established).await[0].peers_removed.len(), 8);
@@ -252,7 +243,7 @@ async fn an_expired_node_loses_its_peers_before_new_streams_get_their_maps() {
 
 #[tokio::test(start_paused = true)]
 async fn a_storm_of_reports_costs_one_delta_per_second_and_delays_no_revocation() {
-    let mut tailnet = Tailnet::with_nodes(60).await;
+    let mut tailnet = Replica::with_nodes(60).await;
     let mut streams: Vec<_> = (1..=60).map(|id| tailnet.stream(NodeId(id))).collect();
     sleep(STORM_WINDOW_MAX).await;
     settled(&mut streams[0]).await;
@@ -270,7 +261,7 @@ async fn a_storm_of_reports_costs_one_delta_per_second_and_delays_no_revocation(
 
 #[tokio::test(start_paused = true)]
 async fn a_queued_client_that_reads_no_keep_alive_does_not_block_the_queue() {
-    let mut tailnet = Tailnet::with_nodes(2).await;
+    let mut tailnet = Replica::with_nodes(2).await;
     let streams = tailnet.streams.clone();
     let slots = take_all_slots(&streams).await;
     tailnet.serve_to(request(NodeId(1)), StalledSink);
@@ -290,7 +281,7 @@ static CLOCK: Mutex<()> = Mutex::new(());
 
 #[tokio::test(start_paused = true)]
 async fn no_state_stays_in_memory_when_a_client_left_while_its_netmap_was_made() {
-    let tailnet = Tailnet::with_nodes(1).await;
+    let tailnet = Replica::with_nodes(1).await;
     let streams = MapStreams::new(
         tailnet.cluster.clone(),
         NetmapConfig::default().into(),
@@ -316,7 +307,7 @@ fn once(node_id: NodeId) -> StreamRequest {
 
 #[tokio::test(start_paused = true)]
 async fn a_fresh_full_map_without_peers_names_those_that_are_gone() {
-    let mut tailnet = Tailnet::with_nodes(2).await;
+    let mut tailnet = Replica::with_nodes(2).await;
     let mut frames = tailnet.stream_with(request(NodeId(1)), 1);
     settle().await;
     // The client has no room for this frame and misses the next one.
@@ -324,15 +315,10 @@ async fn a_fresh_full_map_without_peers_names_those_that_are_gone() {
     settle().await;
     tailnet.delete(NodeId(2)).await;
     for number in 0..DELTAS_KEPT + 8 {
-        let rename = pb::RenameUser {
-            user_id: 1,
-            name: format!("alice{number}"),
-        };
         tailnet
             .cluster
-            .propose(Op::RenameUser(rename))
-            .await
-            .unwrap();
+            .ok(op::rename_user(1, &format!("alice{number}")))
+            .await;
         sleep(Duration::from_millis(60)).await;
     }
     let mut gone = Vec::new();

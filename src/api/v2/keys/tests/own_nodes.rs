@@ -136,7 +136,7 @@ async fn only_services_with_its_tags_can_be_changed_and_not_their_addresses() {
         ..Default::default()
     };
     let op = hydrascale_proto::state::v1::command::Op::PutService(foreign);
-    world.tailnet.cluster.propose(op).await.unwrap();
+    world.tailnet.cluster.ok(op).await;
     let own = json!({"tags": ["tag:owned"]});
     let placed = json!({"tags": ["tag:owned"], "addrs": ["100.64.9.9"]});
     for (status, method, name, body) in [

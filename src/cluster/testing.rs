@@ -1,0 +1,42 @@
+//! Start of a cluster in one process, for tests of the layers above the log:
+//!
+//! ```text
+//! let (cluster, control) = Tailnet::builder().user("alice").nodes(2).start().await;
+//! cluster.ok(op::delete_node(1)).await;
+//! ```
+
+use hydrascale_proto::state::v1::Done;
+use hydrascale_proto::state::v1::command::Op;
+use hydrascale_state::testing::Builder;
+pub use hydrascale_state::testing::{Tailnet, op};
+use hydrascale_types::ReplicaId;
+
+use crate::{Cluster, LocalControl};
+
+/// Start of a described tailnet.
+pub trait Start {
+    /// Creates the tailnet on a cluster whose only replica has the ID 1.
+    fn start(self) -> impl Future<Output = (Cluster, LocalControl)> + Send;
+}
+
+impl Start for Builder {
+    async fn start(self) -> (Cluster, LocalControl) {
+        let control = LocalControl::new(self.now());
+        let cluster = control.handle(ReplicaId(1));
+        for op in self.commands() {
+            cluster.ok(op).await;
+        }
+        cluster.ok(LocalControl::up(ReplicaId(1))).await;
+        (cluster, control)
+    }
+}
+
+impl Cluster {
+    /// Proposes a command that must be accepted.
+    pub async fn ok(&self, op: impl Into<Op>) -> Done {
+        let op = op.into();
+        let name = op.name();
+        let done = self.propose(op).await;
+        done.unwrap_or_else(|error| panic!("{name} failed: {error:?}"))
+    }
+}
