@@ -13,10 +13,11 @@ mod server;
 mod standard_node;
 
 pub use connection::{Connection, Registered, Registration, fetch_server_key};
-pub use handshake::CAPVER;
+pub use handshake::{CAPVER, Initiator};
 pub use identity::Identity;
 pub use map::MapStream;
 pub(crate) use map::with_json;
 pub(crate) use overload::Overload;
+pub use record::Records;
 pub use server::{Server, Wire};
 pub(crate) use standard_node::StandardNode;

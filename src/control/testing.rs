@@ -1,7 +1,9 @@
 //! Test replica: a client port over an in-memory cluster, and a small client that speaks the whole
 //! protocol: HTTP/1.1, the upgrade, Noise and HTTP/2.
 
+#[cfg(test)]
 mod client;
+#[cfg(test)]
 mod session;
 
 use std::net::SocketAddr;
@@ -23,7 +25,9 @@ use hyper::client::conn::http1;
 use hyper_util::rt::TokioIo;
 use tokio::io::{DuplexStream, duplex};
 
+#[cfg(test)]
 pub(super) use self::client::TestClient;
+#[cfg(test)]
 pub(super) use self::session::{TestFrames, TestSession};
 use super::grpc_port::serve_http2;
 use super::listener::serve_connection;

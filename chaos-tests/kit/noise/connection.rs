@@ -14,11 +14,10 @@ use tokio::{
 };
 
 use super::{
-    handshake::{CAPVER, Initiator, RESPONSE_BYTES},
+    handshake::{CAPVER, Initiator},
     identity::Identity,
     map::MapStream,
     overload::{Overload, retry_after, status_error},
-    record::Records,
     server::{Server, Wire},
 };
 
@@ -110,12 +109,7 @@ impl Connection {
         exchange_heads(&mut wire, &ask, 101)
             .await
             .context("request /ts2021")?;
-        let mut response = [0u8; RESPONSE_BYTES];
-        wire.read_exact(&mut response)
-            .await
-            .context("read the handshake response")?;
-        let (sending, receiving) = initiator.finish(&response)?;
-        let mut records = Records::new(wire, &sending, &receiving)?;
+        let mut records = initiator.secure(wire).await?;
         records.skip_early_payload().await?;
 
         let (requests, connection) = h2::client::Builder::new()

@@ -9,27 +9,27 @@
 
 use anyhow::{Context as _, Result, ensure};
 use snow::{Builder, HandshakeState};
+use tokio::io::{AsyncBufRead, AsyncReadExt as _, AsyncWrite};
+
+use super::record::Records;
 
 /// Capability version that this client sends: the newest one today.
 pub const CAPVER: u16 = 152;
 /// Length of the server's response in bytes.
-pub(crate) const RESPONSE_BYTES: usize = 51;
+const RESPONSE_BYTES: usize = 51;
 
 const PATTERN: &str = "Noise_IK_25519_ChaChaPoly_BLAKE2s";
 
 /// Handshake that waits for the server's response.
-pub(crate) struct Initiator {
+pub struct Initiator {
     state: HandshakeState,
     /// Message to send, 101 bytes.
-    pub(crate) initiation: Vec<u8>,
+    pub initiation: Vec<u8>,
 }
 
 impl Initiator {
-    pub(crate) fn new(
-        machine_private: &[u8; 32],
-        server_key: &[u8; 32],
-        capver: u16,
-    ) -> Result<Self> {
+    /// Starts a handshake with the server that has this public key.
+    pub fn new(machine_private: &[u8; 32], server_key: &[u8; 32], capver: u16) -> Result<Self> {
         let prologue = format!("Tailscale Control Protocol v{capver}");
         let mut state = Builder::new(PATTERN.parse()?)
             .prologue(prologue.as_bytes())?
@@ -45,11 +45,20 @@ impl Initiator {
         Ok(Self { state, initiation })
     }
 
+    /// Reads the server's response from `wire`, and returns the plaintext side of the session.
+    pub async fn secure<W: AsyncBufRead + AsyncWrite + Unpin>(
+        self,
+        mut wire: W,
+    ) -> Result<Records<W>> {
+        let mut response = [0u8; RESPONSE_BYTES];
+        let read = wire.read_exact(&mut response).await;
+        read.context("read the handshake response")?;
+        let (sending, receiving) = self.finish(&response)?;
+        Records::new(wire, &sending, &receiving)
+    }
+
     /// Returns the keys for sending and for receiving.
-    pub(crate) fn finish(
-        mut self,
-        response: &[u8; RESPONSE_BYTES],
-    ) -> Result<([u8; 32], [u8; 32])> {
+    fn finish(mut self, response: &[u8; RESPONSE_BYTES]) -> Result<([u8; 32], [u8; 32])> {
         let body = response
             .strip_prefix(&[2, 0, 48])
             .with_context(|| format!("invalid handshake response: {:?}", &response[..3]))?;

@@ -24,7 +24,7 @@ const EARLY_PAYLOAD_MAGIC: [u8; 5] = *b"\xff\xff\xffTS";
 const EARLY_PAYLOAD_BYTES_MAX: usize = 1024;
 
 /// Plaintext side of a Noise session on `wire`. Written data is sent by the next write or flush.
-pub(super) struct Records<W> {
+pub struct Records<W> {
     wire: W,
     sending: Cipher,
     receiving: Cipher,

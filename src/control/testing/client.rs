@@ -1,23 +1,22 @@
-//! Test client: its keys, its handshake and its requests.
+//! Test client: its keys and its requests. The handshake and the records are those of the test kit,
+//! which shares no code with the server.
 
 use axum::body::Body;
 use axum::http::{Request, StatusCode, header};
-use bytes::BytesMut;
 use data_encoding::BASE64;
+use hydrascale_kit::noise::Initiator;
 use hydrascale_state::testing::NOISE_KEY;
 use hydrascale_types::{MachinePrivateKey, NodeKey};
 use hyper::client::conn::http1;
 use hyper::upgrade::Upgraded;
 use hyper_util::rt::TokioIo;
 use serde_json::{Value, json};
-use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite};
+use tokio::io::{AsyncReadExt, BufReader};
 use tokio_tungstenite::WebSocketStream;
 use tokio_tungstenite::tungstenite::protocol::Role;
 
 use super::{CAPVER, TestServer, TestSession, within};
-use crate::noise::record::SessionKeys;
 use crate::noise::upgrade::{HANDSHAKE_NAME, PROTOCOL};
-use crate::noise::{NoiseStream, handshake};
 
 /// Test client with its keys.
 #[derive(Clone)]
@@ -47,18 +46,12 @@ impl TestClient {
     pub(crate) async fn upgrade(
         &self,
         server: &TestServer,
-    ) -> Result<
-        (
-            impl AsyncRead + AsyncWrite + Unpin + Send + 'static,
-            snow::HandshakeState,
-        ),
-        StatusCode,
-    > {
-        let mut noise = self.initiator();
+    ) -> Result<(BufReader<TokioIo<Upgraded>>, Initiator), StatusCode> {
+        let noise = self.initiator();
         let request = Request::post("http://hydra.example/ts2021")
             .header(header::UPGRADE, PROTOCOL)
             .header(header::CONNECTION, "upgrade")
-            .header(HANDSHAKE_NAME, BASE64.encode(&self.initiation(&mut noise)))
+            .header(HANDSHAKE_NAME, BASE64.encode(&noise.initiation))
             .body(Body::empty())
             .unwrap();
         let (mut sender, connection) = http1::handshake(TokioIo::new(server.connect()))
@@ -71,47 +64,12 @@ impl TestClient {
         }
         assert_eq!(response.headers()[header::UPGRADE], PROTOCOL);
         let upgraded = within(hyper::upgrade::on(response)).await.unwrap();
-        Ok((TokioIo::new(upgraded), noise))
+        Ok((BufReader::new(TokioIo::new(upgraded)), noise))
     }
 
-    pub(crate) fn initiator(&self) -> snow::HandshakeState {
-        let prologue = format!("Tailscale Control Protocol v{}", self.capver);
-        snow::Builder::new("Noise_IK_25519_ChaChaPoly_BLAKE2s".parse().unwrap())
-            .local_private_key(self.machine.expose_bytes())
-            .unwrap()
-            .remote_public_key(MachinePrivateKey::from_bytes(NOISE_KEY).public().as_bytes())
-            .unwrap()
-            .prologue(prologue.as_bytes())
-            .unwrap()
-            .build_initiator()
-            .unwrap()
-    }
-
-    pub(crate) fn initiation(&self, noise: &mut snow::HandshakeState) -> Vec<u8> {
-        let mut message = vec![0; handshake::INITIATION_LEN];
-        message[..2].copy_from_slice(&self.capver.to_be_bytes());
-        message[2..5].copy_from_slice(&[1, 0, 96]);
-        assert_eq!(noise.write_message(&[], &mut message[5..]), Ok(96));
-        message
-    }
-
-    /// Reads the server's handshake response and returns the record layer; the early payload is not
-    /// read yet.
-    pub(crate) async fn secure<T: AsyncRead + AsyncWrite + Unpin>(
-        mut io: T,
-        mut noise: snow::HandshakeState,
-    ) -> NoiseStream<T> {
-        let mut response = [0; handshake::RESPONSE_LEN];
-        within(io.read_exact(&mut response)).await.unwrap();
-        assert_eq!(response[..3], [2, 0, 48]);
-        noise.read_message(&response[3..], &mut []).unwrap();
-        let (client_to_server, server_to_client) = noise.dangerously_get_raw_split();
-        let keys = SessionKeys {
-            client_to_server,
-            server_to_client,
-        };
-        let (opener, sealer) = keys.client_halves();
-        NoiseStream::new(io, opener, sealer, BytesMut::new(), BytesMut::new())
+    pub(crate) fn initiator(&self) -> Initiator {
+        let server = MachinePrivateKey::from_bytes(NOISE_KEY).public();
+        Initiator::new(self.machine.expose_bytes(), server.as_bytes(), self.capver).unwrap()
     }
 
     /// Sends the WebSocket variant of the upgrade, as clients in a browser do.
@@ -147,7 +105,7 @@ impl TestClient {
     /// Opens a session that is ready for requests.
     pub(crate) async fn dial(&self, server: &TestServer) -> TestSession {
         let (io, noise) = self.upgrade(server).await.unwrap();
-        let mut stream = Self::secure(io, noise).await;
+        let mut stream = within(noise.secure(io)).await.unwrap();
         let mut head = [0; 9];
         within(stream.read_exact(&mut head)).await.unwrap();
         assert_eq!(head[..5], *b"\xff\xff\xffTS");

@@ -10,7 +10,6 @@ use serde_json::Value;
 use tokio::io::{AsyncRead, AsyncWrite};
 
 use super::within;
-use crate::noise::NoiseStream;
 
 const ZSTD_MAGIC: [u8; 4] = [0x28, 0xb5, 0x2f, 0xfd];
 
@@ -28,7 +27,7 @@ impl Drop for TestSession {
 
 impl TestSession {
     /// Starts HTTP/2 on a stream whose early payload has been read.
-    pub(crate) async fn start<T>(stream: NoiseStream<T>) -> Self
+    pub(crate) async fn start<T>(stream: T) -> Self
     where
         T: AsyncRead + AsyncWrite + Unpin + Send + 'static,
     {

@@ -36,7 +36,7 @@ async fn garbage_at_each_layer_closes_only_that_connection() {
     let _ = within(records.read_to_end(&mut rest)).await;
 
     let (io, noise) = client.upgrade(&server).await.unwrap();
-    let mut http2 = TestClient::secure(io, noise).await;
+    let mut http2 = within(noise.secure(io)).await.unwrap();
     http2
         .write_all(b"GET / HTTP/1.1\r\n\r\n this is no preface")
         .await

@@ -32,8 +32,7 @@ async fn whoami_names_the_machine_that_the_handshake_proved() {
 async fn a_client_with_another_server_key_is_refused_before_the_upgrade() {
     let server = TestServer::start().await;
     let client = TestClient::new(1);
-    let mut noise = client.initiator();
-    let mut initiation = client.initiation(&mut noise);
+    let mut initiation = client.initiator().initiation;
     initiation[60] ^= 1;
     let request = axum::http::Request::post("/ts2021")
         .header("upgrade", "tailscale-control-protocol")
@@ -218,14 +217,16 @@ async fn the_server_key_is_the_clusters() {
 async fn a_client_in_a_browser_speaks_noise_inside_a_websocket() {
     let server = TestServer::start().await;
     let client = TestClient::new(1);
-    let mut noise = client.initiator();
-    let initiation = client.initiation(&mut noise);
-    let socket = client.upgrade_websocket(&server, Some(&initiation)).await;
+    let noise = client.initiator();
+    let socket = client
+        .upgrade_websocket(&server, Some(&noise.initiation))
+        .await;
     let socket = socket
         .with(|message: Message| ready(Ok::<_, WsError>(Ws::Binary(message.into_data()))))
         .map(|message| message.map(|message| Message::Binary(message.into_data())));
     // This variant has no early payload.
-    let stream = TestClient::secure(WebSocketIo::new(socket), noise).await;
+    let wire = tokio::io::BufReader::new(WebSocketIo::new(socket));
+    let stream = within(noise.secure(wire)).await.unwrap();
     let session = TestSession::start(stream).await;
     let (status, text) = session.exchange(Method::GET, "/machine/whoami", "").await;
     assert_eq!(status, StatusCode::OK);
@@ -240,7 +241,7 @@ async fn a_websocket_without_a_good_handshake_is_closed_as_a_policy_violation() 
     let server = TestServer::start().await;
     let client = TestClient::new(1);
     let damaged = {
-        let mut initiation = client.initiation(&mut client.initiator());
+        let mut initiation = client.initiator().initiation;
         initiation[60] ^= 1;
         initiation
     };
