@@ -19,9 +19,9 @@ START_LIMIT_S = 60
 TOP_KEY = re.compile(r"^(?:# )?([a-z][a-z0-9_]*):(?: |$)", re.M)
 # Options of every command, which only the first section shows.
 GLOBAL_OPTION = re.compile(r"^ +(?:-\w, )?--(?:config <FILE>|output <FORMAT>|force|help)(?![\w-]).*\n(?: {10}.*\n)*\n?", re.M)
-REGISTRATION = re.compile(
-    r'(?:self\.(\w+)\s*\.|registry\.)register\(\s*(?:(?:&mut )?registry,\s*)?"(\w+)",\s*(?:help|"([^"]+)")(?:,\s*self\.(\w+))?'
-)
+# The head of a table of `metrics!`, and the row of a metric with labels.
+METRIC_TABLE = re.compile(r'struct \w+(?:, prefix "(\w+)")? \{')
+METRIC_ROW = re.compile(r': (?:Family|CounterBy)<(.*)> = "(\w+)",\s*"([^"]+)"')
 # Sections of the page. A metric is in the one with its longest prefix.
 METRIC_GROUPS = {
     "hydrascale_": "Replica",
@@ -246,18 +246,13 @@ def registered_metrics():
     """Returns the type and the help of the metrics with labels, by name. /metrics omits them while they have no series."""
     metrics = {}
     for file in sorted((ROOT / "src").rglob("*.rs")):
-        if "tests" in file.parts or file.stem.endswith("tests"):
-            continue
-        code = file.read_text()
-        for found in REGISTRATION.finditer(code):
-            field = re.search(rf"\b{found[1] or found[4]}: (Family|LimitCounter)<(.*)>,", code)
-            if not field:
-                continue
-            before = code[: found.start()]
-            kind = next((it for it in ("Gauge", "Histogram") if field[2].endswith(it)), "Counter").lower()
-            prefixes = re.findall(r'with_prefix\("(\w+)"\)', before)[-1:]
-            name = "_".join([*prefixes, found[2]]) + ("_total" if kind == "counter" else "")
-            metrics[name] = kind, (found[3] or re.findall(r'let help =\s*"([^"]+)"', before)[-1]) + "."
+        # Leaves out the example in the documentation of the macro.
+        code = re.sub(r"^ *//.*\n", "", file.read_text(), flags=re.M)
+        for row in METRIC_ROW.finditer(code):
+            kind = next((it for it in ("Gauge", "Histogram") if row[1].endswith(it)), "Counter").lower()
+            prefix = METRIC_TABLE.findall(code, 0, row.start())[-1]
+            name = "_".join(filter(None, [prefix, row[2]])) + ("_total" if kind == "counter" else "")
+            metrics[name] = kind, row[3] + "."
     return metrics
 
 

@@ -24,11 +24,11 @@ use hydrascale_api_types::apikeys::{KeysResponse, LIST_API_KEYS};
 use hydrascale_api_types::session::GET_SESSION;
 use hydrascale_net::acceptor::Connection;
 use hydrascale_net::client_address::ClientAddress;
+use hydrascale_net::metrics::family_with;
 use hydrascale_proto::HEADSCALE_DESCRIPTORS;
 use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
-use prometheus_client::registry::Registry;
 use prost_reflect::{DescriptorPool, MessageDescriptor, ServiceDescriptor};
 use serde_json::Value;
 use tokio::sync::Semaphore;
@@ -222,9 +222,13 @@ async fn read_json(body: Body) -> Result<Bytes, ApiError> {
     to_bytes(body, usize::MAX).await.map_err(wire::internal)
 }
 
-/// Counters of calls. Clones share them.
-#[derive(Clone, Debug, Default)]
-pub struct GrpcMetrics(Family<CallLabels, Counter>);
+hydrascale_net::metrics! {
+    /// Counters of calls.
+    pub struct GrpcMetrics {
+        calls: Family<CallLabels, Counter> = "grpc_calls", "Answered gRPC calls",
+            family_with(&CallLabels::new("Health", Code::Ok));
+    }
+}
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
 struct CallLabels {
@@ -232,16 +236,16 @@ struct CallLabels {
     code: String,
 }
 
-impl GrpcMetrics {
-    /// Registers the counters in `registry`, which adds the prefix `hydrascale`.
-    pub fn register(&self, registry: &mut Registry) {
-        // A family without a series is not exported.
-        self.calls("Health", Code::Ok);
-        registry.register("grpc_calls", "Answered gRPC calls", self.0.clone());
-    }
-
-    fn calls(&self, method: &'static str, code: Code) -> Counter {
+impl CallLabels {
+    fn new(method: &'static str, code: Code) -> Self {
         let code = format!("{code:?}");
-        self.0.get_or_create_owned(&CallLabels { method, code })
+        Self { method, code }
+    }
+}
+
+impl GrpcMetrics {
+    fn calls(&self, method: &'static str, code: Code) -> Counter {
+        self.calls
+            .get_or_create_owned(&CallLabels::new(method, code))
     }
 }

@@ -14,7 +14,7 @@ use bytes::Bytes;
 use governor::{DefaultKeyedRateLimiter, Quota, RateLimiter};
 use http_body_util::BodyExt;
 use hydrascale_net::client_address::ClientAddress;
-use hydrascale_net::limit_counter::LimitCounter;
+use hydrascale_net::metrics::CounterBy;
 use hydrascale_state::State;
 use hydrascale_state::secret::SecretText;
 use hyper::body::Frame;
@@ -96,8 +96,16 @@ impl AsRef<[u8]> for AdmittedBytes {
 pub struct ApiLimits {
     callers: Mutex<HashMap<String, Weak<Slots>>>,
     sources: DefaultKeyedRateLimiter<Option<IpAddr>>,
-    hits: LimitCounter<Limit>,
-    failures: Counter,
+    metrics: ApiMetrics,
+}
+
+hydrascale_net::metrics! {
+    /// Counters of refusals.
+    struct ApiMetrics {
+        hits: CounterBy<Limit> = "api_bound_hits", "API requests refused because a limit was reached",
+            CounterBy::new("bound");
+        failures: Counter = "api_authentication_failures", "API requests without valid credentials";
+    }
 }
 
 impl Default for ApiLimits {
@@ -105,8 +113,7 @@ impl Default for ApiLimits {
         Self {
             callers: Mutex::default(),
             sources: RateLimiter::keyed(UNKNOWN_CREDENTIALS),
-            hits: LimitCounter::with_label("bound"),
-            failures: Counter::default(),
+            metrics: ApiMetrics::default(),
         }
     }
 }
@@ -114,14 +121,11 @@ impl Default for ApiLimits {
 impl ApiLimits {
     /// Registers the counter of refusals in `registry`, which adds the prefix `hydrascale`.
     pub fn register(&self, registry: &mut Registry) {
-        let help = "API requests refused because a limit was reached";
-        self.hits.register(registry, "api_bound_hits", help);
-        let help = "API requests without valid credentials";
-        registry.register("api_authentication_failures", help, self.failures.clone());
+        self.metrics.register(registry);
     }
 
     pub(super) fn count_failure(&self) {
-        self.failures.inc();
+        self.metrics.failures.inc();
     }
 
     /// Runs a request within the limits of its caller. It counts until its response is sent. The
@@ -207,7 +211,7 @@ impl ApiLimits {
     }
 
     fn refuse(&self, bound: Limit) -> ApiError {
-        self.hits.hit(bound);
+        self.metrics.hits.inc(bound);
         let detail = match bound {
             Limit::Requests => {
                 format!("{REQUESTS_MAX} of your requests are unfinished; send fewer at once")

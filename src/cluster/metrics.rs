@@ -1,10 +1,9 @@
 //! Counters of the cluster handle.
 
-use hydrascale_net::limit_counter::LimitCounter;
+use hydrascale_net::metrics::CounterBy;
 use prometheus_client::encoding::EncodeLabelValue;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
-use prometheus_client::registry::Registry;
 
 use super::error::ProposeError;
 
@@ -25,49 +24,22 @@ pub enum Limit {
     OauthTokens,
 }
 
-/// Counters of proposals. Clones share them.
-#[derive(Clone, Debug)]
-pub struct ClusterMetrics {
-    limits: LimitCounter<Limit>,
-    soft_retries: Counter,
-    commands: Family<[(&'static str, &'static str); 2], Counter>,
-}
-
-impl Default for ClusterMetrics {
-    fn default() -> Self {
-        Self {
-            limits: LimitCounter::with_label("bound"),
-            soft_retries: Counter::default(),
-            commands: Family::default(),
-        }
+hydrascale_net::metrics! {
+    /// Counters of proposals.
+    pub struct ClusterMetrics {
+        limits: CounterBy<Limit> = "proposal_bound_hits", "Proposals refused because a limit was reached",
+            CounterBy::new("bound").with(Limit::Queue);
+        soft_retries: Counter = "soft_state_retries",
+            "Node reports and ends of map streams that had to be proposed again";
+        commands: Family<[(&'static str, &'static str); 2], Counter> = "commands",
+            "Commands that this replica sent to the log, by their result";
     }
 }
 
 impl ClusterMetrics {
-    /// Registers all metrics in `registry`, which adds the prefix `hydrascale`.
-    pub fn register(&self, registry: &mut Registry) {
-        // A family without a series is not exported; reading creates one.
-        self.limit_hits(Limit::Queue);
-        self.limits.register(
-            registry,
-            "proposal_bound_hits",
-            "Proposals refused because a limit was reached",
-        );
-        registry.register(
-            "soft_state_retries",
-            "Node reports and ends of map streams that had to be proposed again",
-            self.soft_retries.clone(),
-        );
-        registry.register(
-            "commands",
-            "Commands that this replica sent to the log, by their result",
-            self.commands.clone(),
-        );
-    }
-
     /// Counts that a limit was reached.
     pub fn limit_hit(&self, limit: Limit) {
-        self.limits.hit(limit);
+        self.limits.inc(limit);
     }
 
     /// Counts a command that was sent to the log.
@@ -88,7 +60,7 @@ impl ClusterMetrics {
 
     /// Returns how often a limit was reached.
     pub fn limit_hits(&self, limit: Limit) -> u64 {
-        self.limits.count(limit)
+        self.limits.get(limit)
     }
 
     /// Returns the number of reports that had to be proposed again.

@@ -1,12 +1,11 @@
 //! Metrics of the client port and its sessions.
 
 use hydrascale_budget::Refusal;
-use hydrascale_net::limit_counter::LimitCounter;
+use hydrascale_net::metrics::CounterBy;
 use prometheus_client::encoding::{EncodeLabelSet, EncodeLabelValue};
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
-use prometheus_client::registry::Registry;
 
 /// Limits of [`super::limits`], as label values.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, EncodeLabelValue)]
@@ -130,76 +129,35 @@ pub(super) enum SessionEnd {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
-struct HandshakeLabel {
-    result: Handshake,
-}
-
-#[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
-struct EndLabel {
-    reason: SessionEnd,
-}
-
-#[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
 struct RequestLabel {
     route: &'static str,
     status: u16,
 }
 
-/// Counters and gauges of the client port. Clones share them.
-#[derive(Clone, Debug, Default)]
-pub struct ControlMetrics {
-    limits: LimitCounter<Limit>,
-    handshakes: Family<HandshakeLabel, Counter>,
-    session_ends: Family<EndLabel, Counter>,
-    requests: Family<RequestLabel, Counter>,
-    /// Number of open sessions.
-    pub(super) sessions: Gauge,
+hydrascale_net::metrics! {
+    /// Counters and gauges of the client port.
+    pub struct ControlMetrics {
+        limits: CounterBy<Limit> = "client_limit_hits", "Requests or connections that reached a limit",
+            CounterBy::new("limit").with(Limit::Connections);
+        handshakes: CounterBy<Handshake> = "noise_handshakes", "Noise handshakes", CounterBy::new("result");
+        session_ends: CounterBy<SessionEnd> = "noise_session_ends", "Ended Noise sessions",
+            CounterBy::new("reason");
+        requests: Family<RequestLabel, Counter> = "noise_requests", "Answered requests inside Noise sessions";
+        pub(super) sessions: Gauge = "noise_sessions", "Open Noise sessions";
+    }
 }
 
 impl ControlMetrics {
-    /// Registers all metrics in `registry`, which adds the prefix `hydrascale`.
-    pub fn register(&self, registry: &mut Registry) {
-        // A family without a series is not exported; reading creates one.
-        self.limit_hits(Limit::Connections);
-        self.limits.register(
-            registry,
-            "client_limit_hits",
-            "Requests or connections that reached a limit",
-        );
-        registry.register(
-            "noise_handshakes",
-            "Noise handshakes",
-            self.handshakes.clone(),
-        );
-        registry.register(
-            "noise_session_ends",
-            "Ended Noise sessions",
-            self.session_ends.clone(),
-        );
-        registry.register(
-            "noise_requests",
-            "Answered requests inside Noise sessions",
-            self.requests.clone(),
-        );
-        registry.register(
-            "noise_sessions",
-            "Open Noise sessions",
-            self.sessions.clone(),
-        );
-    }
-
     pub(super) fn limit_hit(&self, limit: Limit) {
-        self.limits.hit(limit);
+        self.limits.inc(limit);
     }
 
     pub(super) fn handshake(&self, result: Handshake) {
-        self.handshakes
-            .get_or_create(&HandshakeLabel { result })
-            .inc();
+        self.handshakes.inc(result);
     }
 
     pub(super) fn session_end(&self, reason: SessionEnd) {
-        self.session_ends.get_or_create(&EndLabel { reason }).inc();
+        self.session_ends.inc(reason);
     }
 
     pub(super) fn request(&self, route: &'static str, status: u16) {
@@ -210,6 +168,6 @@ impl ControlMetrics {
 
     /// Returns how often a limit was reached.
     pub fn limit_hits(&self, limit: Limit) -> u64 {
-        self.limits.count(limit)
+        self.limits.get(limit)
     }
 }

@@ -62,7 +62,7 @@ impl Ingress {
     pub(crate) fn admit(&self, remote: SocketAddr) -> Option<Connection> {
         let admitted = self.acceptor.admit(remote);
         admitted
-            .map_err(|it| self.metrics.closed.hit(it.into()))
+            .map_err(|it| self.metrics.closed.inc(it.into()))
             .ok()
     }
 
@@ -70,8 +70,8 @@ impl Ingress {
     pub(crate) async fn serve(&self, connection: Connection, mut tcp: TcpStream, port: u16) {
         let connection = match self.acceptor.identify(connection, &mut tcp).await {
             Ok(connection) => connection,
-            Err(Rejection::Budget(refusal)) => return self.metrics.closed.hit(refusal.into()),
-            Err(Rejection::ProxyHeader) => return self.metrics.closed.hit(Refusal::ProxyHeader),
+            Err(Rejection::Budget(refusal)) => return self.metrics.closed.inc(refusal.into()),
+            Err(Rejection::ProxyHeader) => return self.metrics.closed.inc(Refusal::ProxyHeader),
         };
         let client = connection.remote;
         let served = match read_hello(connection, &mut tcp).await {
@@ -81,7 +81,7 @@ impl Ingress {
             Err(refusal) => Err(refusal),
         };
         if let Err(reason) = served {
-            self.metrics.closed.hit(reason);
+            self.metrics.closed.inc(reason);
             tracing::debug!(remote.addr = %client, port, %reason, "connection closed");
         }
     }

@@ -2,11 +2,10 @@
 
 use std::fmt;
 
-use hydrascale_net::limit_counter::LimitCounter;
+use hydrascale_net::metrics::CounterBy;
 use prometheus_client::encoding::{EncodeLabelValue, LabelValueEncoder};
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::gauge::Gauge;
-use prometheus_client::registry::Registry;
 
 /// Reason why the ingress closes a connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, thiserror::Error)]
@@ -63,58 +62,15 @@ impl EncodeLabelValue for Refusal {
     }
 }
 
-pub(crate) struct Metrics {
-    pub(crate) nodes: Gauge,
-    pub(crate) open: Gauge,
-    pub(crate) passed: Counter,
-    pub(crate) closed: LimitCounter<Refusal>,
-    pub(crate) received: Counter,
-    pub(crate) sent: Counter,
-    pub(crate) delays: Counter,
-}
-
-impl Default for Metrics {
-    fn default() -> Self {
-        Self {
-            nodes: Gauge::default(),
-            open: Gauge::default(),
-            passed: Counter::default(),
-            closed: LimitCounter::with_label("reason"),
-            received: Counter::default(),
-            sent: Counter::default(),
-            delays: Counter::default(),
-        }
-    }
-}
-
-impl Metrics {
-    pub(crate) fn registry(&self) -> Registry {
-        let mut registry = Registry::with_prefix("hydrascale_ingress");
-        for (name, help, gauge) in [
-            ("nodes", "Published nodes", &self.nodes),
-            ("open_connections", "Open connections to nodes", &self.open),
-        ] {
-            registry.register(name, help, gauge.clone());
-        }
-        for (name, help, counter) in [
-            (
-                "passed_connections",
-                "Connections that a node accepted",
-                &self.passed,
-            ),
-            ("received_bytes", "Bytes from clients", &self.received),
-            ("sent_bytes", "Bytes to clients", &self.sent),
-            (
-                "delayed_writes",
-                "Writes that waited for a rate limit",
-                &self.delays,
-            ),
-        ] {
-            registry.register(name, help, counter.clone());
-        }
-        let help = "Connections that the ingress refused or ended";
-        self.closed
-            .register(&mut registry, "closed_connections", help);
-        registry
+hydrascale_net::metrics! {
+    pub(crate) struct Metrics, prefix "hydrascale_ingress" {
+        pub(crate) nodes: Gauge = "nodes", "Published nodes";
+        pub(crate) open: Gauge = "open_connections", "Open connections to nodes";
+        pub(crate) passed: Counter = "passed_connections", "Connections that a node accepted";
+        pub(crate) received: Counter = "received_bytes", "Bytes from clients";
+        pub(crate) sent: Counter = "sent_bytes", "Bytes to clients";
+        pub(crate) delays: Counter = "delayed_writes", "Writes that waited for a rate limit";
+        pub(crate) closed: CounterBy<Refusal> = "closed_connections",
+            "Connections that the ingress refused or ended", CounterBy::new("reason");
     }
 }

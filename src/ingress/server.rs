@@ -11,6 +11,7 @@ use axum::routing::get;
 use hydrascale_net::reloadable::Reloadable;
 use hydrascale_net::tasks::Tasks;
 use prometheus_client::encoding::text;
+use prometheus_client::registry::Registry;
 use tokio::net::TcpListener;
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
@@ -170,8 +171,9 @@ fn monitoring_routes(ingress: &Arc<Ingress>, problem: &Problem) -> Router {
             .nodes
             .set(count(ingress.directory.get().targets.len()));
         metrics.open.set(count(ingress.usage.connections()));
-        let mut body = String::new();
-        let encoded = text::encode(&mut body, &metrics.registry());
+        let (mut registry, mut body) = (Registry::default(), String::new());
+        metrics.register(&mut registry);
+        let encoded = text::encode(&mut body, &registry);
         let response = encoded.map(|()| ([(header::CONTENT_TYPE, OPEN_METRICS)], body));
         std::future::ready(response.map_err(|_| StatusCode::INTERNAL_SERVER_ERROR))
     };

@@ -105,10 +105,10 @@ impl Setup {
 
     async fn assert_closed(&self, reason: Refusal, count: u64) {
         // A connection is counted after it is closed.
-        while self.ingress.metrics.closed.count(reason) < count {
+        while self.ingress.metrics.closed.get(reason) < count {
             tokio::task::yield_now().await;
         }
-        assert_eq!(self.ingress.metrics.closed.count(reason), count);
+        assert_eq!(self.ingress.metrics.closed.get(reason), count);
     }
 }
 

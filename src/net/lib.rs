@@ -8,7 +8,7 @@ pub mod client_address;
 pub mod clock;
 pub mod http2;
 pub mod http_client;
-pub mod limit_counter;
+pub mod metrics;
 pub mod page;
 pub mod proxy_protocol;
 pub mod queue;

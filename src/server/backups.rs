@@ -16,7 +16,6 @@ use hydrascale_runtime::timers::next_tick;
 use hydrascale_types::{ReplicaId, Timestamp};
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::gauge::Gauge;
-use prometheus_client::registry::Registry;
 use time::OffsetDateTime;
 use tokio::runtime::Handle;
 use tokio::task::{JoinError, JoinSet, spawn_blocking};
@@ -37,26 +36,13 @@ const START_INTERVAL: Duration = Duration::from_millis(100);
 const ALARM: &str = "scheduled backup of replica ";
 const SUFFIX: &str = ".backup";
 
-/// Results of the scheduled backups since the start. Clones share them.
-#[derive(Clone, Debug, Default)]
-pub(super) struct BackupMetrics {
-    written: Counter,
-    failed: Counter,
-    last_written_at: Gauge,
-}
-
-impl BackupMetrics {
-    pub(super) fn register(&self, registry: &mut Registry) {
-        let help = "Scheduled backups written";
-        registry.register("backups_written", help, self.written.clone());
-        let help = "Scheduled backups that failed";
-        registry.register("backups_failed", help, self.failed.clone());
-        let help = "Unix time in seconds at which the last scheduled backup was written; 0 if none";
-        registry.register(
-            "backup_last_written_seconds",
-            help,
-            self.last_written_at.clone(),
-        );
+hydrascale_net::metrics! {
+    /// Results of the scheduled backups since the start.
+    pub(super) struct BackupMetrics {
+        written: Counter = "backups_written", "Scheduled backups written";
+        failed: Counter = "backups_failed", "Scheduled backups that failed";
+        last_written_at: Gauge = "backup_last_written_seconds",
+            "Unix time in seconds at which the last scheduled backup was written; 0 if none";
     }
 }
 

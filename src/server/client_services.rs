@@ -101,7 +101,7 @@ pub(super) fn serve_clients(
     let client_port = listeners.port.listen();
     let client_port = client_port.map_err(|source| cannot_listen("clients", addr, source))?;
     let router = hydrascale_control::with_security_headers(router.merge(acme.routes()));
-    let http_metrics = HttpMetrics::new();
+    let http_metrics = HttpMetrics::default();
     let router = http_metrics.observe(router);
     acme.spawn_listener(config, (&control, &acceptors.challenges), tasks);
     let transport = acme.transport(config, tls, &router);

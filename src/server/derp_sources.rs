@@ -19,7 +19,6 @@ use hydrascale_runtime::timers::next_tick;
 use hydrascale_state::{SourceRegions, State};
 use hydrascale_types::tailcfg::{DerpNode, DerpRegion};
 use prometheus_client::metrics::counter::Counter;
-use prometheus_client::registry::Registry;
 use tokio::sync::Notify;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout_at};
@@ -40,25 +39,12 @@ const DEFAULT_DERP_PORT: u16 = 443;
 /// Start of the subjects of alarms; the name of the source follows.
 const ALARM_PREFIX: &str = "DERP map ";
 
-/// Reads of sources by this replica.
-#[derive(Clone, Default)]
-pub(super) struct DerpSourceMetrics {
-    reads: Counter,
-    failures: Counter,
-}
-
-impl DerpSourceMetrics {
-    pub(super) fn register(self, registry: &mut Registry) {
-        registry.register(
-            "derp_source_reads",
-            "Reads of derp.urls and derp.paths",
-            self.reads,
-        );
-        registry.register(
-            "derp_source_failures",
-            "Reads of derp.urls and derp.paths that failed or exceeded a limit",
-            self.failures,
-        );
+hydrascale_net::metrics! {
+    /// Reads of sources by this replica.
+    pub(super) struct DerpSourceMetrics {
+        reads: Counter = "derp_source_reads", "Reads of derp.urls and derp.paths";
+        failures: Counter = "derp_source_failures",
+            "Reads of derp.urls and derp.paths that failed or exceeded a limit";
     }
 }
 

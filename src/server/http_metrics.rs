@@ -9,19 +9,21 @@ use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::metrics::histogram::Histogram;
-use prometheus_client::registry::Registry;
 use tokio::time::Instant;
 
 /// Methods that become labels; clients can invent others.
 const METHODS: [&str; 6] = ["GET", "HEAD", "POST", "PUT", "PATCH", "DELETE"];
 const BUCKETS_SECONDS: [f64; 9] = [0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 1.0, 2.5, 10.0];
 
-/// Counters of requests. Clones share them.
-#[derive(Clone)]
-pub(super) struct HttpMetrics {
-    requests: Family<Labels, Counter>,
-    durations: Family<Labels, Histogram>,
-    in_flight: Gauge,
+hydrascale_net::metrics! {
+    /// Counters of requests.
+    pub(super) struct HttpMetrics {
+        requests: Family<Labels, Counter> = "http_requests", "Answered requests";
+        durations: Family<Labels, Histogram> = "http_request_duration_seconds",
+            "Time until the response starts, without client errors",
+            Family::new_with_constructor(|| Histogram::new(BUCKETS_SECONDS));
+        in_flight: Gauge = "http_requests_inflight", "Open requests";
+    }
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
@@ -32,24 +34,9 @@ struct Labels {
 }
 
 impl HttpMetrics {
-    pub(super) fn new() -> Self {
-        Self {
-            requests: Family::default(),
-            durations: Family::new_with_constructor(|| Histogram::new(BUCKETS_SECONDS)),
-            in_flight: Gauge::default(),
-        }
-    }
-
     /// Counts the requests to `router`.
     pub(super) fn observe(&self, router: Router) -> Router {
         router.layer(from_fn_with_state(self.clone(), count))
-    }
-
-    pub(super) fn register(self, registry: &mut Registry) {
-        registry.register("http_requests", "Answered requests", self.requests);
-        let help = "Time until the response starts, without client errors";
-        registry.register("http_request_duration_seconds", help, self.durations);
-        registry.register("http_requests_inflight", "Open requests", self.in_flight);
     }
 }
 
@@ -94,13 +81,14 @@ impl Drop for InFlight {
 mod tests {
     use axum::body::Body;
     use axum::routing::any;
+    use prometheus_client::registry::Registry;
     use tower::ServiceExt;
 
     use super::*;
 
     #[tokio::test]
     async fn no_text_of_a_client_becomes_a_label() {
-        let metrics = HttpMetrics::new();
+        let metrics = HttpMetrics::default();
         let router = metrics.observe(Router::new().route("/a/{id}", any(async || ())));
         for (method, path) in [("GET", "/a/OWN"), ("OWN", "/a/1"), ("GET", "/OWN")] {
             let request = Request::builder().method(method).uri(path);

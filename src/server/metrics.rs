@@ -95,7 +95,7 @@ pub(super) fn metrics_router(sources: MetricsSources) -> Router {
         backups,
         budgets,
     } = sources;
-    let mut plain = headscale_registry(cluster.clone(), &streams, http);
+    let mut plain = headscale_registry(cluster.clone(), &streams, &http);
     let mut own = Registry::with_prefix("hydrascale");
     oidc.register(&mut own);
     grpc.register(&mut own);
@@ -135,16 +135,16 @@ pub(super) fn metrics_router(sources: MetricsSources) -> Router {
 }
 
 /// Returns the metrics that have the same names in headscale.
-fn headscale_registry(cluster: Cluster, streams: &MapStreams, http: HttpMetrics) -> Registry {
+fn headscale_registry(cluster: Cluster, streams: &MapStreams, http: &HttpMetrics) -> Registry {
     let mut registry = Registry::default();
     http.register(&mut registry);
     on_scrape(&mut registry, process_metrics::collect);
     let headscale = registry.sub_registry_with_prefix("headscale");
-    streams.metrics().headscale.register(headscale);
     on_scrape(headscale, move |scrape| {
         let nodes = cluster.state().node_count();
         scrape.gauge("nodestore_nodes", "Nodes of the tailnet", nodes)
     });
+    streams.metrics().headscale.register(&mut registry);
     registry
 }
 

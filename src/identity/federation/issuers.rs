@@ -6,10 +6,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::BoxFuture;
+use hydrascale_net::metrics::CounterBy;
 use hydrascale_state::State;
 use parking_lot::Mutex;
-use prometheus_client::metrics::counter::Counter;
-use prometheus_client::metrics::family::Family;
 use prometheus_client::registry::Registry;
 use serde_json::Value;
 use tokio::sync::watch;
@@ -68,7 +67,15 @@ pub struct Issuers {
     transport: Arc<dyn Transport>,
     /// One entry per issuer of the state, so their number is limited like that of the identities.
     entries: Mutex<BTreeMap<String, Entry>>,
-    fetches: Family<[(&'static str, &'static str); 1], Counter>,
+    metrics: IssuerMetrics,
+}
+
+hydrascale_net::metrics! {
+    /// Counter of fetches.
+    struct IssuerMetrics {
+        fetches: CounterBy<&'static str> = "federation_key_fetches",
+            "Fetches of the keys of an issuer of federated identities", CounterBy::new("result");
+    }
 }
 
 #[derive(Default)]
@@ -103,14 +110,13 @@ impl Issuers {
         Self {
             transport,
             entries: Mutex::default(),
-            fetches: Family::default(),
+            metrics: IssuerMetrics::default(),
         }
     }
 
     /// Registers the counter of fetches in `registry`, which adds the prefix `hydrascale`.
     pub fn register(&self, registry: &mut Registry) {
-        let help = "Fetches of the keys of an issuer of federated identities";
-        registry.register("federation_key_fetches", help, self.fetches.clone());
+        self.metrics.register(registry);
     }
 
     /// Checks that the issuer has signed the token. Fetches its keys if they are old or do not fit.
@@ -159,14 +165,14 @@ impl Issuers {
             return;
         }
         let (transport, issuer) = (Arc::clone(&self.transport), issuer.to_owned());
-        let (known, fetches) = (entry.known.clone(), self.fetches.clone());
+        let (known, fetches) = (entry.known.clone(), self.metrics.fetches.clone());
         entry.fetch = JoinSet::new();
         entry.fetch.spawn(async move {
             let started = Instant::now();
             let fetched = timeout(FETCH_TIMEOUT, fetch(&*transport, &issuer)).await;
             let fetched = fetched.unwrap_or(Err(FetchError::Timeout));
             let result = if fetched.is_ok() { "ok" } else { "error" };
-            fetches.get_or_create(&[("result", result)]).inc();
+            fetches.inc(result);
             if let Err(error) = &fetched {
                 tracing::warn!(issuer, %error, "cannot fetch the keys of an issuer");
             }

@@ -2,11 +2,8 @@
 
 use std::time::Duration;
 
-use hydrascale_net::limit_counter::LimitCounter;
+use hydrascale_net::metrics::CounterBy;
 use prometheus_client::encoding::EncodeLabelValue;
-use prometheus_client::metrics::counter::Counter;
-use prometheus_client::metrics::family::Family;
-use prometheus_client::registry::Registry;
 
 /// Size of a body. Okta sends all members of a group in a PUT, about 80 bytes for each.
 pub(super) const BODY_BYTES_MAX: usize = 4 << 20;
@@ -40,28 +37,22 @@ pub(super) enum Limit {
     State,
 }
 
-/// Counters of SCIM requests. Clones share them.
-#[derive(Clone, Debug, Default)]
-pub struct ScimMetrics {
-    responses: Family<[(&'static str, u16); 1], Counter>,
-    limits: LimitCounter<Limit>,
+hydrascale_net::metrics! {
+    /// Counters of SCIM requests.
+    pub struct ScimMetrics, prefix "scim" {
+        responses: CounterBy<u16> = "requests", "SCIM requests by the status of their response",
+            CounterBy::new("status");
+        limits: CounterBy<Limit> = "limit_hits", "SCIM requests that reached a limit",
+            CounterBy::new("limit");
+    }
 }
 
 impl ScimMetrics {
-    /// Registers all metrics in `registry`.
-    pub fn register(&self, registry: &mut Registry) {
-        let registry = registry.sub_registry_with_prefix("scim");
-        let help = "SCIM requests by the status of their response";
-        registry.register("requests", help, self.responses.clone());
-        let help = "SCIM requests that reached a limit";
-        self.limits.register(registry, "limit_hits", help);
-    }
-
     pub(super) fn responded(&self, status: u16) {
-        self.responses.get_or_create(&[("status", status)]).inc();
+        self.responses.inc(status);
     }
 
     pub(super) fn limit_hit(&self, limit: Limit) {
-        self.limits.hit(limit);
+        self.limits.inc(limit);
     }
 }

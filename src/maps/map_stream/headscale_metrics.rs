@@ -3,10 +3,10 @@
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use hydrascale_net::metrics::family_with;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
-use prometheus_client::registry::Registry;
 
 type Counters<const LABELS: usize> = Family<[(&'static str, &'static str); LABELS], Counter>;
 
@@ -19,55 +19,29 @@ pub(super) enum MessageKind {
     KeepAlive,
 }
 
-/// Counters and histograms. Clones share them.
-#[derive(Clone, Debug)]
-pub struct HeadscaleMetrics {
-    sent: Counters<2>,
-    generated: Counters<1>,
-    /// Series of `sent` and `generated` for delivered deltas, which are too many for a lookup each.
-    deltas: Arc<OnceLock<[Counter; 2]>>,
-    reports: Counters<1>,
-    ended: Counters<1>,
-    batch_size: Histogram,
-    batch_duration: Histogram,
-}
-
-impl Default for HeadscaleMetrics {
-    fn default() -> Self {
-        Self {
-            sent: starting_with([("status", "ok"), ("type", "keepalive")]),
-            generated: starting_with([("response_type", "full")]),
-            deltas: Arc::default(),
-            reports: starting_with([("status", "ok")]),
-            ended: starting_with([("reason", "done")]),
-            batch_size: Histogram::new(exponential_buckets(1.0, 4.0, 8)),
-            batch_duration: Histogram::new(exponential_buckets(0.000_25, 4.0, 8)),
-        }
+hydrascale_net::metrics! {
+    /// Counters and histograms.
+    pub struct HeadscaleMetrics, prefix "headscale" {
+        sent: Counters<2> = "mapresponse_sent", "Messages sent to nodes",
+            family_with(&[("status", "ok"), ("type", "keepalive")]);
+        generated: Counters<1> = "mapresponse_generated", "Messages built for nodes, without keep-alives",
+            family_with(&[("response_type", "full")]);
+        /// Series of `sent` and `generated` for delivered deltas, which are too many for a lookup each.
+        deltas: Arc<OnceLock<[Counter; 2]>>;
+        reports: Counters<1> = "mapresponse_endpoint_updates",
+            "Map requests that only report the state of a node", family_with(&[("status", "ok")]);
+        ended: Counters<1> = "mapresponse_ended", "Ended map streams", family_with(&[("reason", "done")]);
+        batch_size: Histogram = "nodestore_batch_size", "Changed nodes in a batch of changes",
+            Histogram::new(exponential_buckets(1.0, 4.0, 8));
+        batch_duration: Histogram = "nodestore_batch_duration_seconds",
+            "Time to update peers and routes for a batch of changes",
+            Histogram::new(exponential_buckets(0.000_25, 4.0, 8));
+        "nodestore_peers_calculation_duration_seconds",
+            "Time to update peers and routes for a batch of changes", |it| it.batch_duration.clone();
     }
 }
 
 impl HeadscaleMetrics {
-    /// Registers all metrics in `registry`, which adds the prefix `headscale`.
-    pub fn register(&self, registry: &mut Registry) {
-        let maps = registry.sub_registry_with_prefix("mapresponse");
-        maps.register("sent", "Messages sent to nodes", self.sent.clone());
-        let help = "Messages built for nodes, without keep-alives";
-        maps.register("generated", help, self.generated.clone());
-        let help = "Map requests that only report the state of a node";
-        maps.register("endpoint_updates", help, self.reports.clone());
-        maps.register("ended", "Ended map streams", self.ended.clone());
-        let store = registry.sub_registry_with_prefix("nodestore");
-        let help = "Changed nodes in a batch of changes";
-        store.register("batch_size", help, self.batch_size.clone());
-        let help = "Time to update peers and routes for a batch of changes";
-        for name in [
-            "batch_duration_seconds",
-            "peers_calculation_duration_seconds",
-        ] {
-            store.register(name, help, self.batch_duration.clone());
-        }
-    }
-
     /// Counts a map request that asks for no map.
     pub fn reported(&self) {
         self.reports.get_or_create(&[("status", "ok")]).inc();
@@ -110,11 +84,4 @@ impl HeadscaleMetrics {
         self.batch_size.observe(nodes as f64);
         self.batch_duration.observe(duration.as_secs_f64());
     }
-}
-
-/// Creates a family with one series, because an empty one is not exported.
-fn starting_with<const N: usize>(labels: [(&'static str, &'static str); N]) -> Counters<N> {
-    let family = Counters::<N>::default();
-    family.get_or_create(&labels).inc_by(0);
-    family
 }

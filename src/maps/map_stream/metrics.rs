@@ -1,9 +1,8 @@
 //! Counters of map streams.
 
-use prometheus_client::encoding::{EncodeLabelSet, EncodeLabelValue};
+use hydrascale_net::metrics::CounterBy;
+use prometheus_client::encoding::EncodeLabelValue;
 use prometheus_client::metrics::counter::Counter;
-use prometheus_client::metrics::family::Family;
-use prometheus_client::registry::Registry;
 
 use super::headscale_metrics::HeadscaleMetrics;
 
@@ -49,61 +48,28 @@ pub enum StreamEnd {
     Stopped,
 }
 
-#[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
-struct BoundLabel {
-    bound: Bound,
-}
-
-#[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
-struct EndLabel {
-    reason: StreamEnd,
-}
-
-/// Counters of map streams. Clones share them.
-#[derive(Clone, Debug, Default)]
-pub struct MapMetrics {
-    bounds: Family<BoundLabel, Counter>,
-    ends: Family<EndLabel, Counter>,
-    resent: Counter,
-    pages: Counter,
-    /// Metrics under headscale's names, which are registered separately.
-    pub headscale: HeadscaleMetrics,
+hydrascale_net::metrics! {
+    /// Counters of map streams.
+    pub struct MapMetrics {
+        bounds: CounterBy<Bound> = "map_bound_hits", "Map streams that reached a limit",
+            CounterBy::new("bound").with(Bound::Deltas);
+        ends: CounterBy<StreamEnd> = "map_ends", "Ended map streams and single maps",
+            CounterBy::new("reason").with(StreamEnd::Closed);
+        resent: Counter = "map_resent_whole",
+            "Full maps sent again in an open stream that lagged, or after a change of settings";
+        pages: Counter = "map_pages_encoded", "Pages of peers encoded, for one full map or for several";
+        /// Metrics under headscale's names, which are registered separately.
+        pub headscale: HeadscaleMetrics;
+    }
 }
 
 impl MapMetrics {
-    /// Registers all metrics in `registry`, which adds the prefix `hydrascale`.
-    pub fn register(&self, registry: &mut Registry) {
-        // A family without a series is not exported; reading creates one.
-        self.bound_hits(Bound::Deltas);
-        self.ends(StreamEnd::Closed);
-        registry.register(
-            "map_bound_hits",
-            "Map streams that reached a limit",
-            self.bounds.clone(),
-        );
-        registry.register(
-            "map_ends",
-            "Ended map streams and single maps",
-            self.ends.clone(),
-        );
-        registry.register(
-            "map_resent_whole",
-            "Full maps sent again in an open stream that lagged, or after a change of settings",
-            self.resent.clone(),
-        );
-        registry.register(
-            "map_pages_encoded",
-            "Pages of peers encoded, for one full map or for several",
-            self.pages.clone(),
-        );
-    }
-
     pub(super) fn bound_hit(&self, bound: Bound) {
-        self.bounds.get_or_create(&BoundLabel { bound }).inc();
+        self.bounds.inc(bound);
     }
 
     pub(super) fn ended(&self, reason: StreamEnd) {
-        self.ends.get_or_create(&EndLabel { reason }).inc();
+        self.ends.inc(reason);
         if reason != StreamEnd::Sent {
             self.headscale.ended(reason == StreamEnd::Closed);
         }
@@ -119,12 +85,12 @@ impl MapMetrics {
 
     /// Returns how often a limit was reached.
     pub fn bound_hits(&self, bound: Bound) -> u64 {
-        self.bounds.get_or_create(&BoundLabel { bound }).get()
+        self.bounds.get(bound)
     }
 
     /// Returns the number of streams that ended for this reason.
     pub fn ends(&self, reason: StreamEnd) -> u64 {
-        self.ends.get_or_create(&EndLabel { reason }).get()
+        self.ends.get(reason)
     }
 
     /// Returns the number of full maps sent again in an open stream.

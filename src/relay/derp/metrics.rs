@@ -8,14 +8,14 @@ use std::sync::atomic::AtomicU64;
 use prometheus_client::encoding::{EncodeMetric, MetricEncoder};
 use prometheus_client::metrics::MetricType;
 use prometheus_client::metrics::counter::Counter;
-use prometheus_client::metrics::gauge::Gauge;
-use prometheus_client::registry::Registry;
 
 use super::admission::DenyReason;
 use super::frame::PacketKind;
 
+type Gauge = prometheus_client::metrics::gauge::Gauge<u64, AtomicU64>;
+
 /// Packet counts by kind, and bytes.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct Traffic {
     /// Packets that are not disco.
     pub data: Counter,
@@ -62,273 +62,124 @@ pub(crate) enum DropReason {
     WriteError,
 }
 
-/// Counters and gauges of one relay.
-#[derive(Debug, Default)]
-#[expect(missing_docs, reason = "`register` has a help text for each field")]
-pub struct RelayMetrics {
-    pub accepts: Counter,
-    pub accept_errors: Counter,
-    pub connections_refused: Counter,
-    pub tls_handshake_errors: Counter,
-    pub http_requests: Counter,
-    pub http_errors: Counter,
-    pub fast_starts: Counter,
-    pub websocket_accepts: Counter,
-    pub handshake_errors: Counter,
-    pub denied_unknown: Counter,
-    pub denied_expired: Counter,
-    pub denied_unauthorized: Counter,
-    pub denied_unavailable: Counter,
-    pub current_connections: Gauge<u64, AtomicU64>,
-    pub current_clients: Gauge<u64, AtomicU64>,
-    pub current_home_connections: Gauge<u64, AtomicU64>,
-    pub current_dup_client_keys: Gauge<u64, AtomicU64>,
-    pub current_dup_client_conns: Gauge<u64, AtomicU64>,
-    pub total_dup_client_conns: Counter,
-    pub evicted_connections: Counter,
-    pub received: Traffic,
-    pub sent: Traffic,
-    pub forwarded_in: Traffic,
-    pub forwarded_out: Traffic,
-    pub clients_remote: Gauge<u64, AtomicU64>,
-    pub mesh_links: Gauge<u64, AtomicU64>,
-    pub mesh_clients_refused: Counter,
-    pub mesh_malformed: Counter,
-    pub dropped_gone: Traffic,
-    pub dropped_mesh_queue: Traffic,
-    pub dropped_unknown_on_forward: Traffic,
-    pub dropped_queue_head: Traffic,
-    pub dropped_unknown: Traffic,
-    pub dropped_write_error: Traffic,
-    pub queue_wait_us: Counter,
-    pub unknown_frames: Counter,
-    pub frame_errors: Counter,
-    pub home_moves_in: Counter,
-    pub home_moves_out: Counter,
-    pub got_ping: Counter,
-    pub sent_pong: Counter,
-    pub keep_alives: Counter,
-    pub peer_gone_disconnected: Counter,
-    pub peer_gone_not_here: Counter,
-    pub peer_gone_overflow: Counter,
-    pub peer_gone_rate_limited: Counter,
-    pub write_timeouts: Counter,
+hydrascale_net::metrics! {
+    /// Counters and gauges of one relay.
+    pub struct RelayMetrics {
+        pub accepts: Counter = "derp_accepts", "Connections accepted";
+        pub accept_errors: Counter = "derp_accept_errors", "Failed accepts of connections";
+        pub connections_refused: Counter = "derp_connections_refused",
+            "Connections refused because of a limit";
+        pub tls_handshake_errors: Counter = "derp_tls_handshake_errors", "Failed TLS handshakes";
+        pub http_requests: Counter = "derp_http_requests", "HTTP requests, including upgrades";
+        pub http_errors: Counter = "derp_http_errors", "Connections closed on an HTTP error";
+        pub fast_starts: Counter = "derp_fast_starts", "DERP upgrades with fast start";
+        pub websocket_accepts: Counter = "derp_websocket_accepts", "DERP upgrades inside a WebSocket";
+        pub handshake_errors: Counter = "derp_handshake_errors", "Failed DERP handshakes";
+        pub write_timeouts: Counter = "derp_sclient_write_timeouts", "Connections closed on stalled writes";
+        /// Denied clients with an unknown node key.
+        pub denied_unknown: Counter;
+        /// Denied clients with an expired node key.
+        pub denied_expired: Counter;
+        /// Denied clients that are not authorized.
+        pub denied_unauthorized: Counter;
+        /// Denied clients whose admission could not be decided.
+        pub denied_unavailable: Counter;
+        "derp_admission_denied", "Clients denied by admission", Self::denials;
+
+        pub current_connections: Gauge = "derp_current_connections", "Connections of admitted clients";
+        pub current_clients: Gauge = "derp_clients_local", "Node keys connected to this relay";
+        pub current_home_connections: Gauge = "derp_current_home_connections",
+            "Connections with this relay as home";
+        pub current_dup_client_keys: Gauge = "derp_current_dup_client_keys",
+            "Node keys with several connections";
+        pub current_dup_client_conns: Gauge = "derp_current_dup_client_conns",
+            "Connections of node keys that have several";
+        pub total_dup_client_conns: Counter = "derp_total_dup_client_conns",
+            "New connections of connected node keys";
+        pub evicted_connections: Counter = "derp_evicted_connections",
+            "Connections closed because their node key had too many";
+        pub home_moves_in: Counter = "derp_home_moves_in", "Clients that moved their home here";
+        pub home_moves_out: Counter = "derp_home_moves_out", "Clients that moved their home away";
+
+        /// Packets from clients.
+        pub received: Traffic;
+        /// Packets to clients.
+        pub sent: Traffic;
+        "derp_packets_received_kind", "Packets received from clients", |it| it.received.by_kind();
+        "derp_packets_sent_kind", "Packets sent to clients", |it| it.sent.by_kind();
+        "derp_bytes_received", "Packet bytes received from clients", |it| it.received.bytes.clone();
+        "derp_bytes_sent", "Packet bytes sent to clients", |it| it.sent.bytes.clone();
+        pub queue_wait_us: Counter = "derp_queue_wait_microseconds", "Total time of packets in send queues";
+        /// Packets for a connection that has ended.
+        pub dropped_gone: Traffic;
+        /// Packets that did not fit into the queue for another relay.
+        pub dropped_mesh_queue: Traffic;
+        /// Forwarded packets for a client that is not connected here.
+        pub dropped_unknown_on_forward: Traffic;
+        /// Packets that a full queue has dropped.
+        pub dropped_queue_head: Traffic;
+        /// Packets for an unknown client.
+        pub dropped_unknown: Traffic;
+        /// Packets that could not be written.
+        pub dropped_write_error: Traffic;
+        "derp_packets_dropped", "Dropped packets", Self::dropped_packets;
+        "derp_bytes_dropped", "Bytes of dropped packets", Self::dropped_bytes;
+
+        pub unknown_frames: Counter = "derp_unknown_frames", "Ignored frames of unknown types";
+        pub frame_errors: Counter = "derp_frame_errors", "Connections closed on an invalid frame";
+        pub got_ping: Counter = "derp_got_ping", "Pings received";
+        pub sent_pong: Counter = "derp_sent_pong", "Pongs sent";
+        pub keep_alives: Counter = "derp_keep_alives", "Keep-alive frames sent";
+        pub peer_gone_disconnected: Counter = "derp_peer_gone_disconnected_frames",
+            "PeerGone frames for disconnected peers";
+        pub peer_gone_not_here: Counter = "derp_peer_gone_not_here_frames",
+            "PeerGone frames for unknown peers";
+        pub peer_gone_overflow: Counter = "derp_peer_gone_overflow", "PeerGone frames lost to full queues";
+        pub peer_gone_rate_limited: Counter = "derp_peer_gone_rate_limited",
+            "PeerGone frames suppressed by the rate limit";
+
+        /// Packets from other relays.
+        pub forwarded_in: Traffic;
+        /// Packets to other relays.
+        pub forwarded_out: Traffic;
+        "derp_packets_forwarded_in", "Packets received from other relays", |it| it.forwarded_in.by_kind();
+        "derp_packets_forwarded_out", "Packets sent to other relays", |it| it.forwarded_out.by_kind();
+        "derp_bytes_forwarded_in", "Packet bytes received from other relays",
+            |it| it.forwarded_in.bytes.clone();
+        "derp_bytes_forwarded_out", "Packet bytes sent to other relays", |it| it.forwarded_out.bytes.clone();
+        pub clients_remote: Gauge = "derp_clients_remote", "Node keys connected to other relays";
+        pub mesh_links: Gauge = "derp_mesh_links", "Other relays with an open stream";
+        pub mesh_clients_refused: Counter = "derp_mesh_clients_refused",
+            "Clients of other relays not recorded because of a limit";
+        pub mesh_malformed: Counter = "derp_mesh_malformed",
+            "Malformed messages, or parts of them, from other relays";
+    }
 }
 
 impl RelayMetrics {
-    /// Registers all metrics in `registry`, which must have no prefix.
-    pub fn register(&self, registry: &mut Registry) {
-        self.register_connections(registry);
-        self.register_clients(registry);
-        self.register_packets(registry);
-        self.register_frames(registry);
-        self.register_mesh(registry);
-    }
-
-    fn register_connections(&self, registry: &mut Registry) {
-        let help = "Connections accepted";
-        registry.register("derp_accepts", help, self.accepts.clone());
-        let help = "Failed accepts of connections";
-        registry.register("derp_accept_errors", help, self.accept_errors.clone());
-        let help = "Connections refused because of a limit";
-        registry.register(
-            "derp_connections_refused",
-            help,
-            self.connections_refused.clone(),
-        );
-        let help = "Failed TLS handshakes";
-        registry.register(
-            "derp_tls_handshake_errors",
-            help,
-            self.tls_handshake_errors.clone(),
-        );
-        let help = "HTTP requests, including upgrades";
-        registry.register("derp_http_requests", help, self.http_requests.clone());
-        let help = "Connections closed on an HTTP error";
-        registry.register("derp_http_errors", help, self.http_errors.clone());
-        let help = "DERP upgrades with fast start";
-        registry.register("derp_fast_starts", help, self.fast_starts.clone());
-        let help = "DERP upgrades inside a WebSocket";
-        registry.register(
-            "derp_websocket_accepts",
-            help,
-            self.websocket_accepts.clone(),
-        );
-        let help = "Failed DERP handshakes";
-        registry.register("derp_handshake_errors", help, self.handshake_errors.clone());
-        let help = "Connections closed on stalled writes";
-        registry.register(
-            "derp_sclient_write_timeouts",
-            help,
-            self.write_timeouts.clone(),
-        );
+    fn denials(&self) -> CounterSet {
         let reasons = [
             ("unknown_node", &self.denied_unknown),
             ("expired", &self.denied_expired),
             ("unauthorized", &self.denied_unauthorized),
             ("unavailable", &self.denied_unavailable),
         ];
-        let help = "Clients denied by admission";
-        registry.register(
-            "derp_admission_denied",
-            help,
-            CounterSet::new("reason", reasons),
-        );
+        CounterSet::new("reason", reasons)
     }
 
-    fn register_clients(&self, registry: &mut Registry) {
-        let help = "Connections of admitted clients";
-        registry.register(
-            "derp_current_connections",
-            help,
-            self.current_connections.clone(),
-        );
-        let help = "Node keys connected to this relay";
-        registry.register("derp_clients_local", help, self.current_clients.clone());
-        let help = "Connections with this relay as home";
-        registry.register(
-            "derp_current_home_connections",
-            help,
-            self.current_home_connections.clone(),
-        );
-        let help = "Node keys with several connections";
-        registry.register(
-            "derp_current_dup_client_keys",
-            help,
-            self.current_dup_client_keys.clone(),
-        );
-        let help = "Connections of node keys that have several";
-        registry.register(
-            "derp_current_dup_client_conns",
-            help,
-            self.current_dup_client_conns.clone(),
-        );
-        let help = "New connections of connected node keys";
-        registry.register(
-            "derp_total_dup_client_conns",
-            help,
-            self.total_dup_client_conns.clone(),
-        );
-        let help = "Connections closed because their node key had too many";
-        registry.register(
-            "derp_evicted_connections",
-            help,
-            self.evicted_connections.clone(),
-        );
-        let help = "Clients that moved their home here";
-        registry.register("derp_home_moves_in", help, self.home_moves_in.clone());
-        let help = "Clients that moved their home away";
-        registry.register("derp_home_moves_out", help, self.home_moves_out.clone());
-    }
-
-    fn register_packets(&self, registry: &mut Registry) {
-        let help = "Packets received from clients";
-        registry.register("derp_packets_received_kind", help, self.received.by_kind());
-        let help = "Packets sent to clients";
-        registry.register("derp_packets_sent_kind", help, self.sent.by_kind());
-        let help = "Packet bytes received from clients";
-        registry.register("derp_bytes_received", help, self.received.bytes.clone());
-        let help = "Packet bytes sent to clients";
-        registry.register("derp_bytes_sent", help, self.sent.bytes.clone());
-        let help = "Total time of packets in send queues";
-        registry.register(
-            "derp_queue_wait_microseconds",
-            help,
-            self.queue_wait_us.clone(),
-        );
-
+    fn dropped_packets(&self) -> CounterSet {
         let mut packets = Vec::new();
         for (reason, traffic) in self.dropped() {
             for (kind, counter) in traffic.kinds() {
                 packets.push((vec![("reason", reason), ("kind", kind)], counter.clone()));
             }
         }
-        registry.register(
-            "derp_packets_dropped",
-            "Dropped packets",
-            CounterSet(packets),
-        );
-        let bytes = self
-            .dropped()
-            .map(|(reason, traffic)| (reason, &traffic.bytes));
-        let help = "Bytes of dropped packets";
-        registry.register("derp_bytes_dropped", help, CounterSet::new("reason", bytes));
+        CounterSet(packets)
     }
 
-    fn register_frames(&self, registry: &mut Registry) {
-        let help = "Ignored frames of unknown types";
-        registry.register("derp_unknown_frames", help, self.unknown_frames.clone());
-        let help = "Connections closed on an invalid frame";
-        registry.register("derp_frame_errors", help, self.frame_errors.clone());
-        let help = "Pings received";
-        registry.register("derp_got_ping", help, self.got_ping.clone());
-        let help = "Pongs sent";
-        registry.register("derp_sent_pong", help, self.sent_pong.clone());
-        let help = "Keep-alive frames sent";
-        registry.register("derp_keep_alives", help, self.keep_alives.clone());
-        let help = "PeerGone frames for disconnected peers";
-        registry.register(
-            "derp_peer_gone_disconnected_frames",
-            help,
-            self.peer_gone_disconnected.clone(),
-        );
-        let help = "PeerGone frames for unknown peers";
-        registry.register(
-            "derp_peer_gone_not_here_frames",
-            help,
-            self.peer_gone_not_here.clone(),
-        );
-        let help = "PeerGone frames lost to full queues";
-        registry.register(
-            "derp_peer_gone_overflow",
-            help,
-            self.peer_gone_overflow.clone(),
-        );
-        let help = "PeerGone frames suppressed by the rate limit";
-        registry.register(
-            "derp_peer_gone_rate_limited",
-            help,
-            self.peer_gone_rate_limited.clone(),
-        );
-    }
-
-    fn register_mesh(&self, registry: &mut Registry) {
-        let help = "Packets received from other relays";
-        registry.register(
-            "derp_packets_forwarded_in",
-            help,
-            self.forwarded_in.by_kind(),
-        );
-        let help = "Packets sent to other relays";
-        registry.register(
-            "derp_packets_forwarded_out",
-            help,
-            self.forwarded_out.by_kind(),
-        );
-        let help = "Packet bytes received from other relays";
-        registry.register(
-            "derp_bytes_forwarded_in",
-            help,
-            self.forwarded_in.bytes.clone(),
-        );
-        let help = "Packet bytes sent to other relays";
-        registry.register(
-            "derp_bytes_forwarded_out",
-            help,
-            self.forwarded_out.bytes.clone(),
-        );
-        let help = "Node keys connected to other relays";
-        registry.register("derp_clients_remote", help, self.clients_remote.clone());
-        let help = "Other relays with an open stream";
-        registry.register("derp_mesh_links", help, self.mesh_links.clone());
-        let help = "Clients of other relays not recorded because of a limit";
-        registry.register(
-            "derp_mesh_clients_refused",
-            help,
-            self.mesh_clients_refused.clone(),
-        );
-        let help = "Malformed messages, or parts of them, from other relays";
-        registry.register("derp_mesh_malformed", help, self.mesh_malformed.clone());
+    fn dropped_bytes(&self) -> CounterSet {
+        let bytes = self.dropped().map(|(reason, it)| (reason, &it.bytes));
+        CounterSet::new("reason", bytes)
     }
 
     /// Returns the counters of dropped packets with their values of the label `reason`.
@@ -413,6 +264,7 @@ mod tests {
     use std::collections::BTreeSet;
 
     use prometheus_client::encoding::text::encode;
+    use prometheus_client::registry::Registry;
 
     use super::*;
 

@@ -1,26 +1,34 @@
 //! Metrics of the STUN server.
 
 use prometheus_client::metrics::counter::Counter;
-use prometheus_client::registry::Registry;
 
 use crate::derp::CounterSet;
 
-/// Counters of one STUN server, for all of its sockets.
-#[derive(Debug, Default)]
-#[expect(missing_docs, reason = "`register` has a help text for each field")]
-pub struct StunMetrics {
-    pub success: Counter,
-    pub not_stun: Counter,
-    pub quiet: Counter,
-    pub read_error: Counter,
-    pub write_error: Counter,
-    pub ipv4: Counter,
-    pub ipv6: Counter,
+hydrascale_net::metrics! {
+    /// Counters of one STUN server, for all of its sockets.
+    pub struct StunMetrics {
+        /// Answered requests.
+        pub success: Counter;
+        /// Datagrams that are not a request.
+        pub not_stun: Counter;
+        /// Requests without an answer, because the relay is not healthy.
+        pub quiet: Counter;
+        /// Failed reads.
+        pub read_error: Counter;
+        /// Failed writes.
+        pub write_error: Counter;
+        "stun_requests", "Datagrams by disposition; quiet means relay not healthy", Self::dispositions;
+        /// Answered requests over IPv4.
+        pub ipv4: Counter;
+        /// Answered requests over IPv6.
+        pub ipv6: Counter;
+        "stun_addrfamily", "Answered requests by address family",
+            |it| CounterSet::new("family", [("ipv4", &it.ipv4), ("ipv6", &it.ipv6)]);
+    }
 }
 
 impl StunMetrics {
-    /// Registers all metrics in `registry`, which must have no prefix.
-    pub fn register(&self, registry: &mut Registry) {
+    fn dispositions(&self) -> CounterSet {
         let requests = [
             ("success", &self.success),
             ("not_stun", &self.not_stun),
@@ -28,14 +36,6 @@ impl StunMetrics {
             ("read_error", &self.read_error),
             ("write_error", &self.write_error),
         ];
-        let help = "Datagrams by disposition; quiet means relay not healthy";
-        registry.register(
-            "stun_requests",
-            help,
-            CounterSet::new("disposition", requests),
-        );
-        let families = [("ipv4", &self.ipv4), ("ipv6", &self.ipv6)];
-        let help = "Answered requests by address family";
-        registry.register("stun_addrfamily", help, CounterSet::new("family", families));
+        CounterSet::new("disposition", requests)
     }
 }
