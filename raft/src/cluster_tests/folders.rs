@@ -64,7 +64,7 @@ async fn an_old_copy_of_a_folder_is_refused_for_good_however_often_it_starts() {
     cluster.replicas[1].stop().await;
     cluster.replicas[0].add("k", 1).await;
     cluster.replicas[0].kill().await;
-    let [witness, _, old] = &mut cluster.replicas[..] else {
+    let [witness, unaware, old] = &mut cluster.replicas[..] else {
         unreachable!()
     };
     old.kill().await;
@@ -86,6 +86,9 @@ async fn an_old_copy_of_a_folder_is_refused_for_good_however_often_it_starts() {
         reason.contains(&format!("cluster replace {id}")),
         "{reason}"
     );
+    // A replica that missed the later history does not lift the refusal.
+    unaware.start().await;
+    assert_eq!(refusal(old).await, reason);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
