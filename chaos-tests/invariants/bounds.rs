@@ -10,11 +10,13 @@ use hydrascale_types::Timestamp;
 use prost::Message;
 
 use crate::Invariant::Bounded;
-use crate::Violation;
 use crate::violation::require;
+use crate::{Step, Violation};
 
 /// Longest time for which a policy can accept the approval of an SSH login.
 const SSH_APPROVAL_LIFE: Duration = Duration::from_hours(168);
+/// Number of rows whose deadlines one command can process: 1,000 deadlines, and up to five for a row.
+const ROWS_WITHOUT_BACKLOG: usize = 200;
 const WEBHOOKS_MAX: usize = 16;
 const REFUSED_CLIENTS_MAX: usize = 32;
 /// Maximum length of the queue of a webhook.
@@ -116,6 +118,17 @@ pub(crate) fn has_backlog(state: &State, now: Timestamp) -> bool {
     state.next_deadline().is_some_and(|at| at <= now)
 }
 
+/// Checks that a command on a small state leaves no deadline that is due.
+pub(crate) fn check_backlog(step: &Step<'_>, now: Timestamp, found: &mut Vec<Violation>) {
+    require!(
+        found,
+        Bounded,
+        !has_backlog(step.after, now) || step.before.rows().count() > ROWS_WITHOUT_BACKLOG,
+        "the deadline {:?} is still due at {now}",
+        step.after.next_deadline()
+    );
+}
+
 /// Checks that the leader will propose a tick no later than any row must be deleted.
 pub(crate) fn check_deadlines(state: &State, now: Timestamp, found: &mut Vec<Violation>) {
     let Some(settings) = state.settings().filter(|_| !has_backlog(state, now)) else {
@@ -174,8 +187,8 @@ pub(crate) fn check_deadlines(state: &State, now: Timestamp, found: &mut Vec<Vio
 
 #[cfg(test)]
 mod tests {
-    use hydrascale_proto::state::v1::SetPolicy;
     use hydrascale_proto::state::v1::command::Op;
+    use hydrascale_proto::state::v1::{ResetTime, SetPolicy};
 
     use super::*;
     use crate::check_stored;
@@ -209,6 +222,15 @@ mod tests {
         let twice = |it: &mut RefusedClientsRow| it.clients.extend_from_within(..);
         let state = crate::testing::edited(&world.state, "refused_clients", twice);
         assert_eq!(invariants(check_stored(state.rows().collect())), [Bounded]);
+    }
+
+    #[test]
+    fn a_deadline_that_a_command_leaves_due_is_reported() {
+        let mut world = World::new().with(crate::testing::start_login());
+        let with_login = world.state.clone();
+        let reset = Op::ResetTime(ResetTime { time_ms: 1 << 42 });
+        let found = world.forge(reset, |after, _| *after = with_login);
+        assert!(found.contains(&Bounded), "{found:?}");
     }
 
     #[test]

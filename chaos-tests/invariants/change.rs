@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use hydrascale_state::{Node, NodeChange, State};
+use hydrascale_state::{HostinfoSummary, Node, NodeChange, State};
 use hydrascale_types::Timestamp;
 
 use crate::Invariant::Change;
@@ -33,11 +33,13 @@ pub(crate) fn check(
         require!(
             found,
             Change,
-            listed.removed == new.is_none(),
+            new.map_or_else(|| listed == removed(), |_| !listed.removed),
             "node {id} is wrongly listed as removed or as existing"
         );
         let Some(new) = new else { continue };
-        let has_other_access = is_in_time && old.has_access(earlier) != new.has_access(now);
+        let has_expired = !old.is_expired(earlier) && new.is_expired(now);
+        let has_other_access =
+            is_in_time && (has_expired || old.has_access(earlier) != new.has_access(now));
         require!(
             found,
             Change,
@@ -74,6 +76,13 @@ pub(crate) fn check(
     );
 }
 
+fn removed() -> NodeChange {
+    NodeChange {
+        removed: true,
+        ..NodeChange::default()
+    }
+}
+
 /// Returns the first name whose condition is false.
 fn first_false<const N: usize>(conditions: [(&'static str, bool); N]) -> Option<&'static str> {
     conditions
@@ -82,7 +91,16 @@ fn first_false<const N: usize>(conditions: [(&'static str, bool); N]) -> Option<
 }
 
 fn unlisted_field(old: &Node, new: &Node, it: NodeChange) -> Option<&'static str> {
+    let summary = HostinfoSummary {
+        has_net_info: new.hostinfo.has_net_info,
+        ..HostinfoSummary::clone(&old.hostinfo)
+    };
     first_false([
+        ("creation time", it.full || old.created_at == new.created_at),
+        (
+            "proxy group",
+            it.full || old.hostinfo.in_proxy_group == new.hostinfo.in_proxy_group,
+        ),
         (
             "owner",
             it.full || (old.user_id, &old.tags) == (new.user_id, &new.tags),
@@ -102,8 +120,9 @@ fn unlisted_field(old: &Node, new: &Node, it: NodeChange) -> Option<&'static str
         ),
         (
             "Hostinfo",
-            it.hostinfo || it.details || old.hostinfo == new.hostinfo,
+            it.hostinfo || it.details || old.hostinfo_json == new.hostinfo_json,
         ),
+        ("Hostinfo summary", it.hostinfo || summary == *new.hostinfo),
         (
             "attributes",
             it.attributes || old.attributes == new.attributes,
@@ -123,7 +142,7 @@ fn unlisted_field(old: &Node, new: &Node, it: NodeChange) -> Option<&'static str
         ("expiry", it.expiry || old.expires_at == new.expires_at),
         (
             "authorization",
-            it.expiry
+            it.expiry && it.routes
                 || (old.awaits_approval, old.owner_suspended)
                     == (new.awaits_approval, new.owner_suspended),
         ),
@@ -162,6 +181,12 @@ fn unlisted_status(
         ),
         (
             "signature",
+            it.full
+                || change.signatures
+                || before.lock().signature(new) == after.lock().signature(new),
+        ),
+        (
+            "lockout",
             lists_signature || before.lock().locks_out(old) == after.lock().locks_out(new),
         ),
     ])
@@ -218,6 +243,8 @@ fn unlisted_flag(step: &Step<'_>) -> Option<&'static str> {
         ("auto-update", it.settings || old.auto_update(false) == new.auto_update(false)),
         ("the policy", it.policy || old.policy() == new.policy()),
         ("Tailnet Lock", it.lock || old.lock().info() == new.lock().info()),
+        ("signatures", it.signatures || old.lock().enabled().is_some() == new.lock().enabled().is_some()),
+        ("reserved labels", it.extra_records || old.reserved_labels().eq(new.reserved_labels())),
         ("DNS records", it.extra_records || old.extra_records() == new.extra_records()),
         ("added records", it.extra_records || old.added_dns_records() == new.added_dns_records()),
         ("DNS overrides", it.dns_overrides || old.dns_overrides() == new.dns_overrides()),

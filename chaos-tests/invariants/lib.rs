@@ -5,10 +5,12 @@
 
 mod address_pools;
 mod audit;
+mod batch;
 mod bounds;
 mod change;
 mod credentials;
 mod events;
+mod history;
 mod ids;
 mod monitor;
 mod operation;

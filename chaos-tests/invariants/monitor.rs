@@ -8,7 +8,7 @@ use crate::Invariant::Atomic;
 use crate::credentials::Credentials;
 use crate::ids::Ids;
 use crate::violation::require;
-use crate::{Violation, address_pools, audit, bounds, change, check_state, events};
+use crate::{Violation, address_pools, audit, batch, bounds, change, check_state, events, history};
 
 /// Command with its effect.
 #[derive(Clone, Copy, Debug)]
@@ -68,6 +68,7 @@ impl Monitor {
             }
             events::check(it, &mut found);
             address_pools::check(it, &mut found);
+            history::check(it, &mut found);
             // Most commands find no deadline due.
             if position > 0 || !deadlines.writes.is_empty() {
                 self.credentials.observe(it, step.ctx.index, &mut found);
@@ -77,6 +78,8 @@ impl Monitor {
         }
         audit::check_writes(step, &operations, &mut found);
         change::check(step, earlier, now, &mut found);
+        batch::check(step, &mut found);
+        bounds::check_backlog(step, now, &mut found);
         bounds::check_deadlines(step.after, now, &mut found);
         found.extend(check_state(step.after));
         found

@@ -7,9 +7,12 @@ use hydrascale_state::rights::Rights;
 use hydrascale_state::{Node, State};
 use hydrascale_types::NodeId;
 
-use crate::Invariant::{References, Reload, Revocation, Unique};
+use crate::Invariant::{Bounded, References, Reload, Revocation, Unique};
 use crate::Violation;
 use crate::violation::require;
+
+/// Limit of DNS.
+const LABEL_BYTES_MAX: usize = 63;
 
 /// Checks that values are unique, that references have a target, and that suspended users have no
 /// access.
@@ -143,12 +146,20 @@ fn check_node(state: &State, node: &Node, found: &mut Vec<Violation>) {
         has_one_owner,
         "node {id} has both a user and tags, or neither"
     );
+    let is_label = node.given_name.len() <= LABEL_BYTES_MAX;
+    require!(found, Bounded, is_label, "node {id} has a long label");
+    require!(
+        found,
+        Revocation,
+        !node.expired_on_request || node.expires_at.is_some(),
+        "node {id} was expired on request, but has no expiry"
+    );
     let is_suspended = state.is_suspended(node.user_id);
     require!(
         found,
         Revocation,
-        !(is_suspended && node.is_authorized()),
-        "node {id} of a suspended user is authorized"
+        !is_suspended || node.owner_suspended && !node.is_authorized(),
+        "node {id} of a suspended user is not cut off"
     );
     require!(
         found,

@@ -27,6 +27,10 @@ pub enum Invariant {
     Bounded,
     /// A new address of a node is in the pools of its command, and in no smaller pool of others.
     Pools,
+    /// A batch has the effects of its operations, one after the other.
+    Sequence,
+    /// What has happened to a node or a key stays as it was, and does not lie in the future.
+    History,
 }
 
 impl fmt::Display for Invariant {
@@ -43,6 +47,8 @@ impl fmt::Display for Invariant {
             Self::Events => "events",
             Self::Bounded => "bounded state",
             Self::Pools => "address pools",
+            Self::Sequence => "batch as a sequence",
+            Self::History => "history",
         })
     }
 }

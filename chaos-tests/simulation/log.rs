@@ -57,6 +57,10 @@ pub(crate) fn run(seed: u64) -> Report {
         log.push(Entry { ctx, op });
         let entry = &log[log.len() - 1];
         let applied = run.apply(entry)?;
+        // A later write could hide a wrong row from the next reload.
+        if !run.state().rows().eq(run.rows()) {
+            run.reload()?;
+        }
         coverage.record(&entry.op, &applied.outcome);
         ctx.now = applied.set_time.unwrap_or(ctx.now);
         Ok(())

@@ -1,0 +1,78 @@
+//! What has happened to a node or a key stays as it was, and does not lie in the future.
+
+use hydrascale_proto::state::v1::command::Op;
+use hydrascale_state::Node;
+
+use crate::Invariant::{History, Unique};
+use crate::Violation;
+use crate::operation::Operation;
+use crate::violation::require;
+
+/// Checks an accepted operation.
+pub(crate) fn check(it: &Operation<'_>, found: &mut Vec<Violation>) {
+    for new in it.after.nodes() {
+        let (id, old) = (new.id, it.before.node(new.id));
+        let keeps_label = old.is_some_and(|old| old.given_name == new.given_name);
+        require!(
+            found,
+            Unique,
+            new.given_name != "localhost" || keeps_label || matches!(it.op, Op::ImportRows(_)),
+            "node {id} got the reserved label localhost"
+        );
+        require!(
+            found,
+            History,
+            old.is_none_or(|old| keeps_past(it, old, new)),
+            "node {id} has another machine key, or a wrong time of its creation or last contact"
+        );
+    }
+    if matches!(it.op, Op::ResetTime(_)) {
+        let [old, new] = [&it.before, &it.after]
+            .map(|state| state.pre_auth_keys().map(|it| (it.id, it.used, it.revoked)));
+        require!(
+            found,
+            History,
+            old.eq(new),
+            "setting the time has changed which pre-auth keys are used or revoked"
+        );
+    }
+}
+
+fn keeps_past(it: &Operation<'_>, old: &Node, new: &Node) -> bool {
+    let has_right_times = if matches!(it.op, Op::ResetTime(_)) {
+        // An import can bring times that lay in the future already.
+        let stays_past = |old, new| old > Some(it.earlier) || new <= Some(it.now);
+        stays_past(Some(old.created_at), Some(new.created_at))
+            && stays_past(old.last_seen, new.last_seen)
+    } else {
+        old.created_at == new.created_at && old.last_seen <= new.last_seen
+    };
+    has_right_times && old.machine_key == new.machine_key
+}
+
+#[cfg(test)]
+mod tests {
+    use hydrascale_proto::state::v1::{NodeRow, ResetTime, Tick};
+
+    use super::*;
+    use crate::testing::{World, edited};
+
+    #[test]
+    fn another_machine_key_an_earlier_creation_and_a_reserved_label_are_reported() {
+        let after = |edit: fn(&mut NodeRow)| {
+            let falsify = |state: &mut _, _: &mut _| *state = edited(state, "nodes", edit);
+            World::new().forge(Op::Tick(Tick {}), falsify)
+        };
+        assert!(after(|it| it.machine_key = vec![7; 32].into()).contains(&History));
+        assert!(after(|it| it.created_at_ms -= 1).contains(&History));
+        assert!(after(|it| it.given_name = "localhost".into()).contains(&Unique));
+    }
+
+    #[test]
+    fn a_node_that_was_created_after_the_new_time_is_reported() {
+        let reset = Op::ResetTime(ResetTime { time_ms: 1000 });
+        World::new().apply(reset.clone());
+        let found = World::new().forge(reset, |after, _| *after = World::new().state);
+        assert!(found.contains(&History), "{found:?}");
+    }
+}
