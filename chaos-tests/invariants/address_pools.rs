@@ -64,13 +64,15 @@ fn check_node(it: &Operation<'_>, id: NodeId, pools: &AddressPools, found: &mut 
 
 #[cfg(test)]
 mod tests {
+    use hydrascale_state::testing::op;
+
     use super::*;
-    use crate::testing::{World, registration};
+    use crate::testing::Monitored;
 
     #[test]
     fn an_address_outside_the_pool_in_another_pool_or_of_another_policy_is_reported() {
         let with = |own: &[&str], others: &[&str], policy_version| {
-            let Op::RegisterNode(mut op) = registration(2) else {
+            let Op::RegisterNode(mut op) = op::register(2, "ann") else {
                 unreachable!()
             };
             op.address_pools = Some(AddressPools {
@@ -85,8 +87,11 @@ mod tests {
             with(&[], &["100.64.0.0/24"], 0),
             with(&[], &[], 1),
         ] {
-            World::new().apply(op.clone());
-            assert_eq!(World::new().pretend(op, registration(2)), [Pools]);
+            Monitored::new().apply(op.clone());
+            assert_eq!(
+                Monitored::new().pretend(op, op::register(2, "ann")),
+                [Pools]
+            );
         }
     }
 }

@@ -169,11 +169,12 @@ pub(crate) fn check_chains(state: &State, found: &mut Vec<Violation>) {
 
 #[cfg(test)]
 mod tests {
-    use hydrascale_proto::state::v1::{AuditRow, Audited, Command, Tick};
+    use hydrascale_proto::state::v1::{AuditRow, Audited, Command};
+    use hydrascale_state::testing::op;
 
     use super::*;
     use crate::check_stored;
-    use crate::testing::{World, edited, invariants};
+    use crate::testing::{Monitored, edited, invariants};
 
     fn audited(op: Op) -> Op {
         Op::Audited(Box::new(Audited {
@@ -185,25 +186,28 @@ mod tests {
 
     #[test]
     fn a_missing_and_a_second_record_are_reported() {
-        let (tick, once) = (Op::Tick(Tick {}), audited(Op::Tick(Tick {})));
-        assert_eq!(World::new().pretend(once.clone(), tick), [Audit]);
-        assert_eq!(World::new().pretend(once.clone(), audited(once)), [Audit]);
+        let (tick, once) = (op::tick(), audited(op::tick()));
+        assert_eq!(Monitored::new().pretend(once.clone(), tick), [Audit]);
+        assert_eq!(
+            Monitored::new().pretend(once.clone(), audited(once)),
+            [Audit]
+        );
     }
 
     #[test]
     fn records_that_are_deleted_early_or_edited_are_reported() {
-        let record = || audited(Op::Tick(Tick {}));
-        let world = World::new().with(record()).with(record());
+        let record = || audited(op::tick());
+        let net = Monitored::new().with(record()).with(record());
         let trim = |bytes_max| {
             Op::TrimAudit(TrimAudit {
                 bytes_max,
                 ..TrimAudit::default()
             })
         };
-        world.clone().apply(trim(0));
-        assert_eq!(world.clone().pretend(trim(10_000), trim(0)), [Audit]);
-        assert_eq!(world.clone().pretend(Op::Tick(Tick {}), trim(0)), [Audit]);
-        let state = edited(&world.state, "audit", |it: &mut AuditRow| it.at_ms = 1);
+        net.clone().apply(trim(0));
+        assert_eq!(net.clone().pretend(trim(10_000), trim(0)), [Audit]);
+        assert_eq!(net.clone().pretend(op::tick(), trim(0)), [Audit]);
+        let state = edited(&net.state, "audit", |it: &mut AuditRow| it.at_ms = 1);
         assert_eq!(invariants(check_stored(state.rows().collect())), [Audit]);
     }
 }

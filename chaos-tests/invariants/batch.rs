@@ -94,18 +94,20 @@ fn without_last_outcome(mut applied: Applied) -> Applied {
 
 #[cfg(test)]
 mod tests {
+    use hydrascale_state::testing::op;
+
     use super::*;
-    use crate::testing::{World, registration};
+    use crate::testing::Monitored;
 
     #[test]
     fn a_batch_with_the_effects_of_another_order_is_reported() {
         let [one, other] = [[2, 3], [3, 2]].map(|devices| {
-            let ops = devices.map(|device| Some(registration(device)));
+            let ops = devices.map(|device| Some(op::register(device, "ann")));
             let commands = ops.map(|op| Command { op }).to_vec();
             Op::Batch(Batch { commands })
         });
-        World::new().apply(one.clone());
-        let found = World::new().pretend(one, other);
+        Monitored::new().apply(one.clone());
+        let found = Monitored::new().pretend(one, other);
         assert!(found.contains(&Sequence), "{found:?}");
     }
 }

@@ -187,24 +187,22 @@ pub(crate) fn check_deadlines(state: &State, now: Timestamp, found: &mut Vec<Vio
 
 #[cfg(test)]
 mod tests {
+    use hydrascale_proto::state::v1::ResetTime;
     use hydrascale_proto::state::v1::command::Op;
-    use hydrascale_proto::state::v1::{ResetTime, SetPolicy};
+    use hydrascale_state::testing::op;
 
     use super::*;
     use crate::check_stored;
-    use crate::testing::{World, invariants};
+    use crate::testing::{Monitored, invariants};
 
     #[test]
     fn a_table_above_its_limit_is_reported() {
-        let (mut world, mut rows) = (World::new(), BTreeMap::new());
+        let (mut net, mut rows) = (Monitored::new(), BTreeMap::new());
         for version in 0..=100 {
-            world.apply(Op::SetPolicy(SetPolicy {
-                text: version.to_string(),
-                ..SetPolicy::default()
-            }));
-            rows.extend(world.state.rows().map(|row| (row.key.clone(), row)));
+            net.apply(op::set_policy(&version.to_string()));
+            rows.extend(net.state.rows().map(|row| (row.key.clone(), row)));
         }
-        assert_eq!(check_stored(world.state.rows().collect()), []);
+        assert_eq!(check_stored(net.state.rows().collect()), []);
         assert_eq!(
             invariants(check_stored(rows.into_values().collect())),
             [Bounded]
@@ -218,26 +216,26 @@ mod tests {
             machine_key: vec![1; 32].into(),
             ..Default::default()
         });
-        let world = World::new().with(Op::RecordRefusedClient(RecordRefusedClient { client }));
+        let net = Monitored::new().with(Op::RecordRefusedClient(RecordRefusedClient { client }));
         let twice = |it: &mut RefusedClientsRow| it.clients.extend_from_within(..);
-        let state = crate::testing::edited(&world.state, "refused_clients", twice);
+        let state = crate::testing::edited(&net.state, "refused_clients", twice);
         assert_eq!(invariants(check_stored(state.rows().collect())), [Bounded]);
     }
 
     #[test]
     fn a_deadline_that_a_command_leaves_due_is_reported() {
-        let mut world = World::new().with(crate::testing::start_login());
-        let with_login = world.state.clone();
+        let mut net = Monitored::new().with(crate::testing::start_login());
+        let with_login = net.state.clone();
         let reset = Op::ResetTime(ResetTime { time_ms: 1 << 42 });
-        let found = world.forge(reset, |after, _| *after = with_login);
+        let found = net.forge(reset, |after, _| *after = with_login);
         assert!(found.contains(&Bounded), "{found:?}");
     }
 
     #[test]
     fn a_row_without_a_deadline_is_reported() {
-        let mut world = World::new().with(crate::testing::start_login());
+        let mut net = Monitored::new().with(crate::testing::start_login());
         let found = crate::testing::planted(hydrascale_machine::Bug::LoginNeverRemoved, || {
-            world.forge(crate::testing::reject_login(), |_, _| {})
+            net.forge(crate::testing::reject_login(), |_, _| {})
         });
         assert_eq!(found, [Bounded]);
     }

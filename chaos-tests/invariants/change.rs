@@ -257,29 +257,27 @@ fn unlisted_flag(step: &Step<'_>) -> Option<&'static str> {
 
 #[cfg(test)]
 mod tests {
-    use hydrascale_proto::state::v1::command::Op;
-    use hydrascale_proto::state::v1::{DeleteNode, RenameNode};
+
+    use hydrascale_state::testing::op;
 
     use super::*;
-    use crate::testing::{World, create_api_key, create_user, registration, start_login};
+    use crate::testing::{Monitored, create_api_key, start_login};
 
     #[test]
     fn a_difference_that_the_change_omits_is_reported() {
-        let rename = Op::RenameNode(RenameNode {
-            node_id: 1,
-            given_name: "other".into(),
-        });
-        let delete = Op::DeleteNode(DeleteNode { node_id: 1 });
+        let rename = op::rename_node(1, "other");
+        let delete = op::delete_node(1);
         for op in [
             rename,
             delete,
-            registration(2),
-            create_user("bob"),
+            op::register(2, "ann"),
+            op::create_user("bob"),
             create_api_key(),
             start_login(),
         ] {
-            World::new().apply(op.clone());
-            let found = World::new().forge(op, |_, applied| applied.change = Default::default());
+            Monitored::new().apply(op.clone());
+            let found =
+                Monitored::new().forge(op, |_, applied| applied.change = Default::default());
             assert_eq!(found, [Change]);
         }
     }

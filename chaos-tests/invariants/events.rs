@@ -232,13 +232,14 @@ fn other_events(it: &Operation<'_>) -> Vec<Event> {
 
 #[cfg(test)]
 mod tests {
-    use hydrascale_proto::state::v1::{CreateWebhook, DequeueEvents, TestWebhook, Tick};
+    use hydrascale_proto::state::v1::{CreateWebhook, DequeueEvents, TestWebhook};
+    use hydrascale_state::testing::op;
 
     use super::*;
-    use crate::testing::{World, create_user, edited};
+    use crate::testing::{Monitored, edited};
 
-    fn world() -> World {
-        World::new().with(Op::CreateWebhook(CreateWebhook {
+    fn tailnet() -> Monitored {
+        Monitored::new().with(Op::CreateWebhook(CreateWebhook {
             subscriptions: vec!["userCreated".into()],
             ..CreateWebhook::default()
         }))
@@ -246,18 +247,20 @@ mod tests {
 
     #[test]
     fn an_event_that_is_missing_or_has_no_cause_is_reported() {
-        let found = world().forge(create_user("bob"), |after, _| {
+        let found = tailnet().forge(op::create_user("bob"), |after, _| {
             *after = edited(after, "events", |it: &mut EventRow| it.object_id = 9);
         });
         assert_eq!(found, [Events]);
-        let (tick, test) = (Op::Tick(Tick {}), Op::TestWebhook(TestWebhook { id: 1 }));
-        assert_eq!(world().pretend(test.clone(), tick.clone()), [Events]);
-        assert_eq!(world().pretend(tick, test), [Events]);
+        let (tick, test) = (op::tick(), Op::TestWebhook(TestWebhook { id: 1 }));
+        assert_eq!(tailnet().pretend(test.clone(), tick.clone()), [Events]);
+        assert_eq!(tailnet().pretend(tick, test), [Events]);
     }
 
     #[test]
     fn an_event_that_leaves_its_queue_undelivered_is_reported() {
-        let mut world = world().with(create_user("bob")).with(create_user("eve"));
+        let mut net = tailnet()
+            .with(op::create_user("bob"))
+            .with(op::create_user("eve"));
         let dequeue = |last_number| {
             Op::DequeueEvents(DequeueEvents {
                 webhook_id: 1,
@@ -265,7 +268,7 @@ mod tests {
                 dropped: false,
             })
         };
-        world.clone().apply(dequeue(1));
-        assert_eq!(world.pretend(dequeue(1), dequeue(2)), [Events]);
+        net.clone().apply(dequeue(1));
+        assert_eq!(net.pretend(dequeue(1), dequeue(2)), [Events]);
     }
 }

@@ -55,13 +55,13 @@ mod tests {
     use hydrascale_proto::state::v1::{NodeRow, ResetTime, Tick};
 
     use super::*;
-    use crate::testing::{World, edited};
+    use crate::testing::{Monitored, edited};
 
     #[test]
     fn another_machine_key_an_earlier_creation_and_a_reserved_label_are_reported() {
         let after = |edit: fn(&mut NodeRow)| {
             let falsify = |state: &mut _, _: &mut _| *state = edited(state, "nodes", edit);
-            World::new().forge(Op::Tick(Tick {}), falsify)
+            Monitored::new().forge(Op::Tick(Tick {}), falsify)
         };
         assert!(after(|it| it.machine_key = vec![7; 32].into()).contains(&History));
         assert!(after(|it| it.created_at_ms -= 1).contains(&History));
@@ -71,8 +71,8 @@ mod tests {
     #[test]
     fn a_node_that_was_created_after_the_new_time_is_reported() {
         let reset = Op::ResetTime(ResetTime { time_ms: 1000 });
-        World::new().apply(reset.clone());
-        let found = World::new().forge(reset, |after, _| *after = World::new().state);
+        Monitored::new().apply(reset.clone());
+        let found = Monitored::new().forge(reset, |after, _| *after = Monitored::new().state);
         assert!(found.contains(&History), "{found:?}");
     }
 }

@@ -66,16 +66,17 @@ impl Ids {
 mod tests {
     use hydrascale_proto::state::v1::DestroyUser;
     use hydrascale_proto::state::v1::command::Op;
+    use hydrascale_state::testing::op;
 
     use super::*;
-    use crate::testing::{World, create_user};
+    use crate::testing::Monitored;
 
     #[test]
     fn a_user_with_the_id_of_a_deleted_one_is_reported() {
-        let mut world = World::new().with(create_user("bob"));
-        let with_bob = world.state.clone();
-        world.apply(Op::DestroyUser(DestroyUser { user_id: 2 }));
-        let found = world.forge(create_user("bob"), |after, _| *after = with_bob);
+        let mut net = Monitored::new().with(op::create_user("bob"));
+        let with_bob = net.state.clone();
+        net.apply(Op::DestroyUser(DestroyUser { user_id: 2 }));
+        let found = net.forge(op::create_user("bob"), |after, _| *after = with_bob);
         assert!(found.contains(&Unique), "{found:?}");
     }
 }

@@ -88,21 +88,22 @@ impl Monitor {
 
 #[cfg(test)]
 mod tests {
+    use hydrascale_proto::state::v1::Batch;
     use hydrascale_proto::state::v1::command::Op;
-    use hydrascale_proto::state::v1::{Batch, DeleteNode};
+    use hydrascale_state::testing::op;
 
     use super::*;
-    use crate::testing::{World, create_user};
+    use crate::testing::Monitored;
 
     #[test]
     fn a_refusal_that_changes_the_state_is_reported_also_in_a_batch() {
-        let refused = Op::DeleteNode(DeleteNode { node_id: 9 });
-        let commands = [refused.clone(), create_user("bob"), refused.clone()];
+        let refused = op::delete_node(9);
+        let commands = [refused.clone(), op::create_user("bob"), refused.clone()];
         let commands = commands.map(|op| Command { op: Some(op) }).to_vec();
         for op in [refused, Op::Batch(Batch { commands })] {
-            World::new().apply(op.clone());
-            let found = World::new().forge(op, |after, _| {
-                *after = World::new().with(create_user("eve")).state;
+            Monitored::new().apply(op.clone());
+            let found = Monitored::new().forge(op, |after, _| {
+                *after = Monitored::new().with(op::create_user("eve")).state;
             });
             assert!(found.contains(&Atomic), "{found:?}");
         }
@@ -110,9 +111,9 @@ mod tests {
 
     #[test]
     fn a_refusal_that_writes_a_row_is_reported() {
-        let writes = World::new().apply(create_user("bob")).writes;
-        let refused = Op::DeleteNode(DeleteNode { node_id: 9 });
-        let found = World::new().forge(refused, |_, applied| applied.writes = writes);
+        let writes = Monitored::new().apply(op::create_user("bob")).writes;
+        let refused = op::delete_node(9);
+        let found = Monitored::new().forge(refused, |_, applied| applied.writes = writes);
         assert_eq!(found, [Atomic]);
     }
 }

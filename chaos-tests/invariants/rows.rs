@@ -78,17 +78,18 @@ fn describe(row: &Row) -> String {
 
 #[cfg(test)]
 mod tests {
+    use hydrascale_proto::state::v1::UpdateNode;
     use hydrascale_proto::state::v1::command::Op;
-    use hydrascale_proto::state::v1::{DeleteNode, UpdateNode};
+    use hydrascale_state::testing::op;
 
     use super::*;
-    use crate::testing::{World, create_user, invariants};
+    use crate::testing::{Monitored, invariants};
 
     #[test]
     fn rows_of_another_state_and_damaged_rows_are_reported() {
         let (one, other) = (
-            World::new().state,
-            World::new().with(create_user("bob")).state,
+            Monitored::new().state,
+            Monitored::new().with(op::create_user("bob")).state,
         );
         assert_eq!(check_stored(one.rows().collect()), []);
         assert_eq!(invariants(check_rows(&one, other.rows())), [Reload]);
@@ -100,14 +101,14 @@ mod tests {
 
     #[test]
     fn a_row_that_outlives_its_node_is_reported() {
-        let mut world = World::new().with(Op::UpdateNode(UpdateNode {
+        let mut net = Monitored::new().with(Op::UpdateNode(UpdateNode {
             node_id: 1,
             ip_forwarding_off: Some(true),
             ..UpdateNode::default()
         }));
-        let marks = world.state.rows().last();
-        world.apply(Op::DeleteNode(DeleteNode { node_id: 1 }));
-        let found = check_stored(world.state.rows().chain(marks).collect());
+        let marks = net.state.rows().last();
+        net.apply(op::delete_node(1));
+        let found = check_stored(net.state.rows().chain(marks).collect());
         assert!(invariants(found).contains(&References));
     }
 }

@@ -261,61 +261,55 @@ fn check_references(state: &State, found: &mut Vec<Violation>) {
 
 #[cfg(test)]
 mod tests {
-    use hydrascale_proto::state::v1::command::Op;
-    use hydrascale_proto::state::v1::{
-        ApiKeyRow, NodeRow, SetUserSuspended, SuspendedBy, TailnetRow, UserRow,
-    };
+    use hydrascale_proto::state::v1::{ApiKeyRow, NodeRow, TailnetRow, UserRow};
+    use hydrascale_state::testing::op;
 
     use super::*;
     use crate::Invariant;
-    use crate::testing::{World, create_api_key, create_user, edited, invariants, registration};
+    use crate::testing::{Monitored, create_api_key, edited, invariants};
 
     fn after_edit<M: prost::Message + Default>(
-        world: &World,
+        net: &Monitored,
         table: &str,
         edit: fn(&mut M),
     ) -> Vec<Invariant> {
-        invariants(check_state(&edited(&world.state, table, edit)))
+        invariants(check_state(&edited(&net.state, table, edit)))
     }
 
     #[test]
     fn equal_names_two_nodes_of_a_device_and_a_low_counter_are_reported() {
-        let world = World::new().with(create_user("bob")).with(registration(2));
+        let net = Monitored::new()
+            .with(op::create_user("bob"))
+            .with(op::register(2, "ann"));
         assert_eq!(
-            after_edit(&world, "users", |it: &mut UserRow| it.name = "ann".into()),
+            after_edit(&net, "users", |it: &mut UserRow| it.name = "ann".into()),
             [Unique]
         );
         assert_eq!(
-            after_edit(&world, "nodes", |it: &mut NodeRow| it.machine_key =
+            after_edit(&net, "nodes", |it: &mut NodeRow| it.machine_key =
                 vec![1; 32].into()),
             [Unique]
         );
         assert_eq!(
-            after_edit(&world, "tailnet", |it: &mut TailnetRow| it.last_node_id = 1),
+            after_edit(&net, "tailnet", |it: &mut TailnetRow| it.last_node_id = 1),
             [Unique]
         );
     }
 
     #[test]
     fn a_key_of_a_missing_user_is_reported() {
-        let world = World::new().with(create_api_key());
+        let net = Monitored::new().with(create_api_key());
         assert_eq!(
-            after_edit(&world, "api_keys", |it: &mut ApiKeyRow| it.user_id =
-                Some(7)),
+            after_edit(&net, "api_keys", |it: &mut ApiKeyRow| it.user_id = Some(7)),
             [References]
         );
     }
 
     #[test]
     fn an_authorized_node_of_a_suspended_user_is_reported() {
-        let world = World::new().with(Op::SetUserSuspended(SetUserSuspended {
-            user_id: 1,
-            by: SuspendedBy::Admin.into(),
-            suspended: true,
-        }));
+        let net = Monitored::new().with(op::suspend(1, true));
         assert_eq!(
-            after_edit(&world, "nodes", |it: &mut NodeRow| it.owner_suspended =
-                false),
+            after_edit(&net, "nodes", |it: &mut NodeRow| it.owner_suspended = false),
             [Revocation]
         );
     }

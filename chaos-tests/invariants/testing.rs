@@ -3,8 +3,8 @@
 use hydrascale_machine::{Bug, FEATURE_LEVELS, Row, plant};
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{self, Command};
+use hydrascale_state::testing::{Tailnet, login};
 use hydrascale_state::{Applied, ApplyContext, State, table_name};
-use hydrascale_types::Timestamp;
 use prost::Message;
 
 use crate::{Invariant, Monitor, Step, Violation};
@@ -13,51 +13,26 @@ pub(crate) const AUTH_ID: &str = "hskey-authreq-0123456789abcdef01234567";
 pub(crate) const PREFIX: &str = "0123456789ab";
 
 #[derive(Clone)]
-pub(crate) struct World {
+pub(crate) struct Monitored {
     pub(crate) state: State,
     ctx: ApplyContext,
     monitor: Monitor,
 }
 
-impl World {
+impl Monitored {
     /// Creates a tailnet with the user `ann`, her reusable key and her node, each with the ID 1.
     pub(crate) fn new() -> Self {
-        let world = Self {
+        let tailnet = Tailnet::builder().user("ann").nodes(1);
+        let empty = Self {
             state: State::default(),
             ctx: ApplyContext {
                 index: 0,
-                now: Timestamp::from_unix_ms(1_700_000_000_000),
+                now: tailnet.now(),
                 level: FEATURE_LEVELS.max,
             },
             monitor: Monitor::default(),
         };
-        let init = v1::InitTailnet {
-            settings: Some(v1::Settings {
-                ipv4_prefix: "100.64.0.0/10".into(),
-                ephemeral_inactivity_ms: 120_000,
-                login_ttl_ms: 900_000,
-                stream_grace_ms: 10_000,
-                replica_grace_ms: 25_000,
-                ..Default::default()
-            }),
-            noise_private_key: vec![1; 32].into(),
-            secret_pepper: vec![2; 32].into(),
-        };
-        let key = v1::CreatePreAuthKey {
-            prefix: PREFIX.into(),
-            secret_hash: vec![3; 32].into(),
-            user_id: Some(1),
-            reusable: true,
-            expires_at_ms: Some(i64::MAX),
-            ..Default::default()
-        };
-        let ops = [
-            Op::InitTailnet(init),
-            create_user("ann"),
-            Op::CreatePreAuthKey(key),
-            registration(1),
-        ];
-        ops.into_iter().fold(world, Self::with)
+        tailnet.commands().fold(empty, Self::with)
     }
 
     /// Applies a command that must be accepted.
@@ -146,13 +121,6 @@ pub(crate) fn edited<M: Message + Default>(
     State::load(rows).unwrap()
 }
 
-pub(crate) fn create_user(name: &str) -> Op {
-    Op::CreateUser(v1::CreateUser {
-        name: name.into(),
-        ..Default::default()
-    })
-}
-
 pub(crate) fn create_api_key() -> Op {
     Op::CreateApiKey(v1::CreateApiKey {
         prefix: PREFIX.into(),
@@ -161,31 +129,8 @@ pub(crate) fn create_api_key() -> Op {
     })
 }
 
-pub(crate) fn registration(device: u8) -> Op {
-    registration_with(device, PREFIX)
-}
-
-pub(crate) fn registration_with(device: u8, prefix: &str) -> Op {
-    Op::RegisterNode(v1::RegisterNode {
-        machine_key: vec![device; 32].into(),
-        node_key: vec![device; 32].into(),
-        hostinfo_json: "{}".into(),
-        auth_key: Some(v1::PreAuthKeyProof {
-            prefix: prefix.into(),
-            secret_hash: vec![3; 32].into(),
-        }),
-        ..Default::default()
-    })
-}
-
 pub(crate) fn start_login() -> Op {
-    Op::StartLogin(v1::StartLogin {
-        auth_id: AUTH_ID.into(),
-        machine_key: vec![9; 32].into(),
-        node_key: vec![9; 32].into(),
-        hostinfo_json: "{}".into(),
-        ..Default::default()
-    })
+    login(AUTH_ID, 9, 9).into()
 }
 
 pub(crate) fn reject_login() -> Op {

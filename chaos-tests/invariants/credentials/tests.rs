@@ -1,13 +1,13 @@
 use hydrascale_proto::state::v1;
 use hydrascale_proto::state::v1::command::Op;
+use hydrascale_state::testing::{auth_key, op};
 
 use crate::Invariant::{self, Revocation, SingleUse};
-use crate::testing::{
-    AUTH_ID, PREFIX, World, create_api_key, registration, registration_with, reject_login,
-    start_login,
-};
+use crate::testing::{AUTH_ID, Monitored, PREFIX, create_api_key, reject_login, start_login};
 
 const OTHER_PREFIX: &str = "ba9876543210";
+/// Name of a pre-auth key.
+const SINGLE_USE: &str = "single use";
 
 fn suspension(by: v1::SuspendedBy, suspended: bool) -> Op {
     Op::SetUserSuspended(v1::SetUserSuspended {
@@ -22,18 +22,15 @@ fn expire_key(revoke: bool) -> Op {
 }
 
 /// Returns a tailnet with credentials of all kinds.
-fn world() -> World {
+fn tailnet() -> Monitored {
     let client = Op::CreateOauthClient(v1::CreateOauthClient {
         id: PREFIX.into(),
         secret_hash: vec![5; 32].into(),
         ..Default::default()
     });
     let single_use = Op::CreatePreAuthKey(v1::CreatePreAuthKey {
-        prefix: OTHER_PREFIX.into(),
-        secret_hash: vec![3; 32].into(),
-        user_id: Some(1),
-        expires_at_ms: Some(i64::MAX),
-        ..Default::default()
+        reusable: false,
+        ..auth_key(SINGLE_USE, 1)
     });
     let cli_login = Op::StartCliLogin(v1::StartCliLogin {
         user_id: Some(1),
@@ -51,10 +48,10 @@ fn world() -> World {
         cli_login,
         sign_in,
     ];
-    ops.into_iter().fold(World::new(), World::with)
+    ops.into_iter().fold(Monitored::new(), Monitored::with)
 }
 
-/// Returns commands that end a credential of [`world`].
+/// Returns commands that end a credential of [`tailnet`].
 fn ends() -> Vec<(Op, Invariant)> {
     let expiry = v1::SetNodeExpiry {
         node_id: 1,
@@ -75,13 +72,13 @@ fn ends() -> Vec<(Op, Invariant)> {
             Revocation,
         ),
         (Op::SetNodeExpiry(expiry), Revocation),
-        (Op::DeleteNode(v1::DeleteNode { node_id: 1 }), Revocation),
+        (op::delete_node(1), Revocation),
         (
             Op::RevokeNodeApproval(v1::RevokeNodeApproval { node_id: 1 }),
             Revocation,
         ),
         (suspension(v1::SuspendedBy::Admin, true), Revocation),
-        (registration_with(2, OTHER_PREFIX), SingleUse),
+        (op::register(2, SINGLE_USE), SingleUse),
         (reject_login(), SingleUse),
         (Op::RedeemCliLogin(redeem), SingleUse),
         (Op::FinishSignIn(v1::FinishSignIn::default()), SingleUse),
@@ -91,7 +88,7 @@ fn ends() -> Vec<(Op, Invariant)> {
 #[test]
 fn a_credential_that_survives_its_end_is_reported() {
     for (end, invariant) in ends() {
-        let found = world().pretend(end.clone(), Op::Tick(v1::Tick {}));
+        let found = tailnet().pretend(end.clone(), op::tick());
         assert!(found.contains(&invariant), "{end:?}: {found:?}");
     }
 }
@@ -99,10 +96,10 @@ fn a_credential_that_survives_its_end_is_reported() {
 #[test]
 fn a_credential_that_returns_later_is_reported() {
     for (end, invariant) in ends() {
-        let mut ended = world().with(end.clone()).with(Op::Tick(v1::Tick {}));
+        let mut ended = tailnet().with(end.clone()).with(op::tick());
         let reset = Op::ResetTime(v1::ResetTime { time_ms: 0 });
         ended.clone().apply(reset.clone());
-        let found = ended.forge(reset, |after, _| *after = world().state);
+        let found = ended.forge(reset, |after, _| *after = tailnet().state);
         assert!(found.contains(&invariant), "{end:?}: {found:?}");
     }
 }
@@ -116,21 +113,21 @@ fn a_node_that_an_ended_credential_admits_is_reported() {
     });
     let suspend = suspension(v1::SuspendedBy::Scim, true);
     for (end, login, invariant) in [
-        (expire_key(true), registration(2), Revocation),
-        (suspend.clone(), registration(2), Revocation),
+        (expire_key(true), op::register(2, "ann"), Revocation),
+        (suspend.clone(), op::register(2, "ann"), Revocation),
         (suspend, approval.clone(), Revocation),
         (reject_login(), approval, SingleUse),
         (
-            registration_with(3, OTHER_PREFIX),
-            registration_with(2, OTHER_PREFIX),
+            op::register(3, SINGLE_USE),
+            op::register(2, SINGLE_USE),
             SingleUse,
         ),
     ] {
-        let mut ended = world().with(end.clone());
+        let mut ended = tailnet().with(end.clone());
         // A tailnet in which the login is accepted, with the same number of nodes as `ended`.
         let mut valid = match ended.state.node_count() {
-            1 => world(),
-            _ => world().with(registration(3)),
+            1 => tailnet(),
+            _ => tailnet().with(op::register(3, "ann")),
         };
         let accepted = valid.apply(login.clone());
         valid.apply(end.clone());
@@ -144,11 +141,11 @@ fn a_node_that_an_ended_credential_admits_is_reported() {
 
 #[test]
 fn only_the_source_of_a_suspension_ends_it() {
-    let mut world = World::new().with(suspension(v1::SuspendedBy::Admin, true));
+    let mut net = Monitored::new().with(suspension(v1::SuspendedBy::Admin, true));
     let [by_admin, by_scim] =
         [v1::SuspendedBy::Admin, v1::SuspendedBy::Scim].map(|by| suspension(by, false));
-    world.clone().apply(by_admin.clone());
-    assert_eq!(world.pretend(by_scim, by_admin), [Revocation]);
+    net.clone().apply(by_admin.clone());
+    assert_eq!(net.pretend(by_scim, by_admin), [Revocation]);
 }
 
 #[test]
@@ -178,7 +175,7 @@ fn a_token_against_the_rules_of_a_federated_identity_is_reported() {
             ..Default::default()
         })
     };
-    let world = World::new().with(Op::CreateOauthClient(v1::CreateOauthClient {
+    let net = Monitored::new().with(Op::CreateOauthClient(v1::CreateOauthClient {
         id: PREFIX.into(),
         secret_hash: vec![5; 32].into(),
         trust: Some(trust("job")),
@@ -186,8 +183,8 @@ fn a_token_against_the_rules_of_a_federated_identity_is_reported() {
     }));
     let valid = exchange("job", i64::MAX);
     for claimed in [exchange("other", i64::MAX), exchange("job", 0)] {
-        assert_eq!(world.clone().pretend(claimed, valid.clone()), [Revocation]);
+        assert_eq!(net.clone().pretend(claimed, valid.clone()), [Revocation]);
     }
-    let found = world.with(valid).pretend(update("other"), update("job"));
+    let found = net.with(valid).pretend(update("other"), update("job"));
     assert_eq!(found, [Revocation]);
 }
